@@ -42,7 +42,29 @@ COMMANDS = """
     service stop resting
     service update --image IMAGES/web:2 web
     service scale web=3
+    secret create --label team=a password FILES/password
+    config create greeting FILES/greeting
+    service create --name reader --secret source=password,target=pw,mode=0400 --config greeting --shm-size 32m
+        --depends-on web IMAGES/web:1
+    stack deploy -c FILES/stack.yml blog
+    service create --name plain --replicas 4 IMAGES/web:1
 """  # something of every kind; a command goes on where a line is indented further
+FILES = {
+    "password": "geheim ✓\n",
+    "greeting": "grüß dich\n",
+    "stack.yml": """
+services:
+  front:
+    image: IMAGES/web:1
+    secrets: [token]
+    volumes: ["pages:/pages"]
+    deploy: {replicas: 2}
+secrets:
+  token: {file: ./password}
+volumes:
+  pages:
+""",
+}
 KEPT = (
     "state/node.json", "state/identity", "state/manager", "state/agent/t*", "state/containers/*/record.json",
     "state/volumes", "run/node.json", "run/dns",
@@ -69,8 +91,12 @@ def main(folder: Path) -> None:
         home = Path(next(row["log"] for row in rows if row["name"] == NODE)).parents[1]
         registry = next(row["address"] for row in rows if row["name"] == "registry")
         host, images = f"unix://{home}/run/covey.sock", f"{registry}:5000/demo"
-        for command in re.split(r"\n {4}(?! )", COMMANDS.replace("IMAGES", images))[1:]:
-            covey(*shlex.split(command), COVEY_HOST=host)
+        with TemporaryDirectory() as files:
+            for name, text in FILES.items():
+                Path(files, name).write_text(text.replace("IMAGES", images))
+            commands = COMMANDS.replace("IMAGES", images).replace("FILES", files)
+            for command in re.split(r"\n {4}(?! )", commands)[1:]:
+                covey(*shlex.split(command), COVEY_HOST=host)
         time.sleep(2)  # until the last tables are written
         folder.mkdir(parents=True)
         covey("cluster", "backup", str(folder / "cluster.backup"), COVEY_HOST=host)

@@ -3,6 +3,7 @@
 Each function returns plain values (what JSON takes), so that a later release can be compared with an earlier one.
 """
 
+import json
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
@@ -17,6 +18,8 @@ from agent.tunnels.io import keys as tunnel_keys
 from covey.model import node_config
 from covey.model.objects import KINDS
 from manager.backup import open_archive
+from manager.raft.entry import EntryKind
+from manager.raft.io.sqlite_disk import SqliteDisk
 from node import membership
 from tests.support.store_alone import open_alone
 
@@ -52,6 +55,18 @@ async def manager(state: Path, cluster_id: str) -> Values:
         return _objects(each for kind in KINDS for each in store.all(kind))
     finally:
         await store.close()
+
+
+async def entry_formats(state: Path) -> list[int]:
+    """Return the format of each entry that a manager reads after its snapshot."""
+    cluster_id = json.loads((state / "node.json").read_text())["cluster_id"]
+    disk = await SqliteDisk.open(state / "manager", cluster_id)
+    try:
+        stored = await disk.load()
+    finally:
+        await disk.close()
+    after_snapshot = [entry for entry in stored.entries if entry.index > stored.snapshot.index]
+    return [entry.data[0] for entry in after_snapshot if entry.kind is EntryKind.DATA]
 
 
 async def agent(state: Path, cluster_id: str) -> Values:

@@ -15,9 +15,10 @@ import pytest
 from tests.compat import reading
 
 STORED = Path(__file__).parents[1] / "compat" / "stored"
+RELEASES = sorted(path.name for path in STORED.iterdir())
 
 
-@pytest.mark.parametrize("release", sorted(path.name for path in STORED.iterdir()))
+@pytest.mark.parametrize("release", RELEASES)
 def test_a_released_node_opens_whole(release: str, tmp_path: Path) -> None:
     copy = shutil.copytree(STORED / release, tmp_path / "stored")
     found = json.loads(json.dumps(asyncio.run(reading.everything(copy))))
@@ -59,8 +60,25 @@ def test_contents_are_what_was_asked_for() -> None:
     }
 
 
-def test_volumes_are_found() -> None:
-    assert (reading.volume(STORED / "ae3156d" / "state", "data") / "note").read_text() == "grüß\n"
+def test_the_second_release_stored_secrets_and_a_stack() -> None:
+    objects = json.loads((STORED / "e8c6c04" / "contents.json").read_text())["objects"]
+    assert {each["spec"]["name"] for each in objects["StoredFile"].values()} == {
+        "password",
+        "greeting",
+        "blog_token",
+    }
+    assert {"blog_front", "reader"} < {each["name"] for each in objects["Service"].values()}
+
+
+def test_the_log_of_the_second_release_has_tasks_as_columns_after_its_snapshot(tmp_path: Path) -> None:
+    """Nothing writes that format any more, so this log is what proves its decoder."""
+    state = shutil.copytree(STORED / "e8c6c04" / "state", tmp_path / "state")
+    assert set(asyncio.run(reading.entry_formats(state))) == {1, 2}
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_volumes_are_found(release: str) -> None:
+    assert (reading.volume(STORED / release / "state", "data") / "note").read_text() == "grüß\n"
 
 
 def test_a_difference_is_seen() -> None:
