@@ -19,7 +19,7 @@ Port 53 itself stays free in the container, which may run a DNS server of its ow
 * `forwarder.py`: queries that go to upstream servers.
 * `dns_server.py` and `io/`: the process with its sockets and files.
 * `names.py`: `Names`, the interface for the agent. `feed_client.DnsFeed` implements it with `feed.py` (the messages)
-  and `feed_outbox.py`; `fake_names.FakeNames` is for tests.
+  and `feed_outbox.py`.
 * `resolv_conf.py`: the text of a container's /etc/resolv.conf.
 
 Rules:

@@ -1,4 +1,4 @@
-"""What the agent asks of the DNS server of its node. Makes: `client.DnsFeed`, `fake.FakeNames`."""
+"""What the agent asks of the DNS server of its node. `feed_client.DnsFeed` implements it."""
 
 from collections.abc import Iterable
 from typing import Protocol

@@ -5,7 +5,7 @@ and its configuration. An image that the node has needs no network. Any other is
 it at the same time.
 
 The implementations: `store/` uses skopeo and containers/storage below `STATE/images`. This store is our own, so that a
-`podman system prune` of a user does not reach it. `fake_images.py` is in memory, for tests.
+`podman system prune` of a user does not reach it.
 
 Rules:
 

@@ -40,8 +40,7 @@ A plan can be interrupted anywhere: the next one continues from what is there.
 
 Which file does what
 --------------------
-- `networks`: the interface, `Networks`, with `Sandbox` (all networking of one task). `fake_networks` is the one for
-  tests.
+- `networks`: the interface, `Networks`, with `Sandbox` (all networking of one task).
 - `netlink_networks`: runs it all, on one thread.
 - `reconcile_state`: decides what an attempt covers, and what follows if it fails. Its docstring has the phases.
 - `blocked_networks`: networks that this host refuses for now, since their VNI is taken.

@@ -1,6 +1,6 @@
 """The interface to a node's networks: what the agent asks for, and nothing of how it is done.
 
-Implementations: `NetlinkNetworks` (kernel namespaces) and `FakeNetworks` (in memory, for tests).
+`NetlinkNetworks` implements it with namespaces of the kernel.
 """
 
 from collections.abc import Iterable, Mapping

@@ -8,8 +8,6 @@ The implementations:
 
 * `oci/`: conmon with runc or crun, over overlayfs. There is no daemon. A container outlives the agent, and the next
   agent takes it over from the records in `STATE/containers`.
-* `fake_runtime.py`: containers in memory. A `FakeHost` outlives the runtime object, so a test can restart the agent.
-* `faulty_runtime.py`: wraps any other one, and lets calls fail or hang on demand.
 
 Rules:
 

@@ -31,7 +31,7 @@ No node needs to know how far the others are. One that was away for some generat
 
 Which file does what
 --------------------
-- `tunnels`: the interface, `Tunnels`. `fake_tunnels` is the one for tests.
+- `tunnels`: the interface, `Tunnels`.
 - `node_tunnels`: runs it all. At each change, and each second, it reads the host, lets the files below decide, and
   applies the steps.
 - `key_rotation`: which keys the node has, with new ones if the host's clock was set back.

@@ -1,4 +1,4 @@
-"""The interface to a node's tunnels. Implementations: `NodeTunnels`, and `FakeTunnels` for tests."""
+"""The interface to a node's tunnels. `NodeTunnels` implements it."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -11,7 +11,7 @@
 * `role_manager`: runs the planner on the leader, and carries out its steps.
 * `quorum`: pure. Who is reachable, and whose removal leaves a reachable majority.
 * `admission`: pure. Who may join the group, and by which single steps. `join_server` is the RPC.
-* `raft_group`: what is needed of the Raft replica. `fake_group` implements it for tests.
+* `raft_group`: what is needed of the Raft replica.
 
 Rules: the last voter is never removed. A voter is removed only if a majority of the rest answers. The membership is
 changed by one member at a time, and not again before that is committed.

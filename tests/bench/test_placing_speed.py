@@ -26,9 +26,9 @@ from covey.model.specs import (
 from covey.model.states import Availability, NodeState
 from manager.gc_tuning import freeze_survivors
 from manager.leader.planning_loop import lead
-from manager.store.log.fake_log import FakeLog
 from manager.store.store import Store, Watch
 from tests.bench.figures import QUICK, Figure, machine, show
+from tests.fakes.fake_log import FakeLog
 
 BOUND_S = 900.0
 PER_COMMIT = 5_000

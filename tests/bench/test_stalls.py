@@ -34,9 +34,9 @@ from manager.dispatcher.dispatcher import Dispatcher
 from manager.dispatcher.dispatcher_server import DispatcherServer
 from manager.gc_tuning import freeze_survivors
 from manager.leader.planning_loop import lead
-from manager.store.log.fake_log import FakeLog
 from manager.store.store import Store
 from manager.store.view import BY_SERVICE
+from tests.fakes.fake_log import FakeLog
 
 T = TypeVar("T")
 TASKS = int(os.environ.get("COVEY_BENCH_TASKS", "100000"))

@@ -14,9 +14,9 @@ import pytest
 
 from covey import errors, limits
 from manager.raft.entry import EntryKind
-from manager.raft.faulty_disk import FaultyDisk
 from manager.raft.interfaces import RaftDisk, SavedSnapshot
 from manager.raft.replica import Replica
+from tests.fakes.faulty_disk import FaultyDisk
 from tests.support.raft_group import Group, until
 
 SEEDS = [int(os.environ["COVEY_TEST_SEED"])] if "COVEY_TEST_SEED" in os.environ else [1, 2, 3]

@@ -13,10 +13,10 @@ from covey.model.states import NodeRole
 from manager.raft.entry import Member, RaftMembership
 from manager.roles import quorum
 from manager.roles.admission import check_id, next_step
-from manager.roles.fake_group import FakeGroup, FakePeer
 from manager.roles.planner import PromoteLearner, RemoveMember, TransferLeadership, plan
 from manager.roles.raft_group import group_state
 from manager.store.tables import Tables
+from tests.fakes.fake_group import FakeGroup, FakePeer
 from tests.support.cluster_objects import change
 
 M, W = NodeRole.MANAGER, NodeRole.WORKER

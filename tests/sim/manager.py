@@ -13,7 +13,6 @@ from msgspec.structs import replace
 from covey import errors, limits
 from manager.raft.core import Raft
 from manager.raft.entry import EntryKind, RaftEntry, RaftMembership
-from manager.raft.fake_disk import MemoryDisk
 from manager.raft.invariants import check, check_log
 from manager.raft.messages import AnyMessage, InstallSnapshot
 from manager.raft.ready import RaftRole, Ready
@@ -22,6 +21,7 @@ from manager.store import snapshot
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit, Transaction
+from tests.fakes.fake_disk import MemoryDisk
 from tests.sim.leader import SimulatedLeader
 
 if TYPE_CHECKING:

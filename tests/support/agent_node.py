@@ -9,21 +9,21 @@ from random import Random
 
 import covey.wire  # noqa: F401  before grpc
 from agent.agent import Agent, Parts
-from agent.dns.fake_names import FakeNames
-from agent.images.fake_images import FakeImages
 from agent.local_server import LocalServer
-from agent.network.fake_networks import FakeNetworks
-from agent.runtime.fake_runtime import Behaviour, FakeHost, FakeRuntime
-from agent.runtime.faulty_runtime import FaultyRuntime
 from agent.session.manager_session import ManagerSession
 from agent.session.messages import NodeMembership
 from agent.tasks.io.database import Database
 from agent.tasks.node_tasks import NodeTasks
-from agent.tunnels.fake_tunnels import FakeTunnels
 from covey.errors import FailedPrecondition
 from covey.model.objects import NodeDescription
 from covey.model.states import NodeRole
 from covey.wire.channel import connect_control
+from tests.fakes.fake_images import FakeImages
+from tests.fakes.fake_names import FakeNames
+from tests.fakes.fake_networks import FakeNetworks
+from tests.fakes.fake_runtime import Behaviour, FakeHost, FakeRuntime
+from tests.fakes.fake_tunnels import FakeTunnels
+from tests.fakes.faulty_runtime import FaultyRuntime
 from tests.support.fake_manager import BOUND_S, FakeManager
 from tests.support.pki import Authority
 from tests.support.task_host import NODE

@@ -17,10 +17,10 @@ from manager.raft.entry import (
     RaftMembership,
     SnapshotMark,
 )
-from manager.raft.fake_disk import MemoryDisk
 from manager.raft.interfaces import RaftDisk
 from manager.raft.io.sqlite_disk import SqliteDisk
 from manager.raft.membership import encode_membership
+from tests.fakes.fake_disk import MemoryDisk
 
 CLUSTER = "c1"
 

@@ -15,9 +15,9 @@ from covey.model.states import Availability, NodeRole
 from covey.wire.server import serve_bootstrap, serve_control
 from manager.ca import AuthorityServer, join_token
 from manager.store.draft import Draft
-from manager.store.log.fake_log import FakeLog
 from manager.store.store import Store
 from node.new_cluster import cluster_spec, create_cluster
+from tests.fakes.fake_log import FakeLog
 
 
 class FakeManagers(threading.Thread):

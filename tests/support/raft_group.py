@@ -5,12 +5,12 @@ from collections.abc import Callable
 from random import Random
 
 from manager.raft.entry import Member, RaftMembership
-from manager.raft.fake_disk import FakeDisk, MemoryDisk
 from manager.raft.interfaces import RaftDisk
-from manager.raft.io.loopback import LoopbackNetwork, LoopbackTransport
 from manager.raft.ready import RaftRole
 from manager.raft.replica import Replica
 from manager.store.log.replicated_log import ReplicatedLog
+from tests.fakes.fake_disk import FakeDisk, MemoryDisk
+from tests.fakes.loopback import LoopbackNetwork, LoopbackTransport
 
 NOBODY_KNOWN = RaftMembership()
 

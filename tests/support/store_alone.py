@@ -2,10 +2,10 @@
 
 from pathlib import Path
 
-from manager.raft.io.loopback import LoopbackNetwork, LoopbackTransport
 from manager.raft.io.sqlite_disk import SqliteDisk
 from manager.store.log.replicated_log import ReplicatedLog, open_replicated
 from manager.store.store import Store
+from tests.fakes.loopback import LoopbackNetwork, LoopbackTransport
 
 ADDRESS = "127.0.0.1:2377"
 NODE = "n" * 25

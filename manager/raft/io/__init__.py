@@ -6,7 +6,6 @@
 * `snapshots`: snapshots as files. `keys`: the key that log and snapshots are encrypted with.
 * `member_files`: opens all of that, and checks that it fits together. `files`: durable directories and files.
 * `recovery`: makes a member the only one, after the majority was lost.
-* `loopback`: a transport within one process, for tests.
 
 What makes it durable, and why each setting is there:
 

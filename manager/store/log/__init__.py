@@ -4,7 +4,6 @@
 
 * `replicated_log`: replicated by the managers with Raft (`manager/raft`), also if there is only one manager.
 * `etcd`: in an etcd cluster.
-* `fake_log`: in memory, and tests say who leads. `faulty_log`: around another one, fails on command.
 
 The store and its log exchange only bytes, indexes, and who leads.
 """

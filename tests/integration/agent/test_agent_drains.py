@@ -6,8 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from agent.network.fake_networks import FakeNetworks
-from agent.runtime.fake_runtime import Behaviour
 from agent.session.messages import Withdrawn
 from agent.tasks.lifecycle import ActionKind
 from covey import limits
@@ -16,6 +14,8 @@ from covey.model.objects import ClusterVersion, Revision, TaskStatus
 from covey.model.specs import EndpointSpec, HealthCheck, PortConfig, ServiceSpec
 from covey.model.states import HealthState, PublishMode, TaskState
 from covey.model.tables import NetworkTable
+from tests.fakes.fake_networks import FakeNetworks
+from tests.fakes.fake_runtime import Behaviour
 from tests.support.agent_node import Node, holds, play, registered
 from tests.support.fake_manager import FakeManager
 from tests.support.task_host import full, revision, task

@@ -10,12 +10,8 @@ from pathlib import Path
 import pytest
 
 import covey.wire  # noqa: F401  before grpc
-from agent.dns.fake_names import FakeNames
 from agent.dns.feed import Upstream
-from agent.images.fake_images import FakeImages
-from agent.network.fake_networks import FakeNetworks
 from agent.network.networks import NO_PROCESSES, Sandbox
-from agent.runtime.fake_runtime import FakeRuntime
 from agent.session.messages import LogSelection, LogSubscription, NodeMembership, Redirect, SessionStarted
 from agent.tasks.io.database import Database
 from agent.tasks.io.stop import stop_everything
@@ -27,6 +23,10 @@ from covey.model.objects import ClusterVersion, Network, TunnelKey
 from covey.model.specs import RegistryAuth
 from covey.model.states import NodeRole, PullPolicy, TaskState
 from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta
+from tests.fakes.fake_images import FakeImages
+from tests.fakes.fake_names import FakeNames
+from tests.fakes.fake_networks import FakeNetworks
+from tests.fakes.fake_runtime import FakeRuntime
 from tests.support.agent_node import AUTHORITY, Node, holds, play, registered
 from tests.support.fake_manager import BOUND_S, FakeManager
 from tests.support.task_host import full, revision, task

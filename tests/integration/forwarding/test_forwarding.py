@@ -18,8 +18,8 @@ from covey.wire.method import Caller, Role, bind
 from covey.wire.server import Server, serve_control
 from covey.wire.services import ControlService, LogsService, NodeCaService
 from manager.forwarding import Forwarding, LeaderConnection
-from manager.store.log.fake_log import FakeLog, FakeLogDisk
 from manager.store.store import Store
+from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.support.pki import Authority
 
 AUTHORITY = Authority()

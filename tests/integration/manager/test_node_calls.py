@@ -24,8 +24,8 @@ from covey.wire.codec import from_message
 from covey.wire.server import Server, serve_control
 from manager.forwarding import Forwarding, LeaderConnection
 from manager.node_calls.node_call_server import NodeCallServer
-from manager.store.log.fake_log import FakeLog, FakeLogDisk
 from manager.store.store import Store
+from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.support.pki import Authority
 
 AUTHORITY = Authority()

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from agent.network.fake_networks import FakeNetworks
 from agent.network.networks import Attachment, Networks, Sandbox
 from covey.errors import FailedPrecondition
 from covey.io import netns
 from covey.model.objects import Endpoint, Network
 from covey.model.tables import NetworkTable
+from tests.fakes.fake_networks import FakeNetworks
 from tests.support.network_bed import INGRESS, NET, Bed
 
 pytestmark = pytest.mark.root

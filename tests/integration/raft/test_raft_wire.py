@@ -13,10 +13,10 @@ from covey.v1.raft_pb2 import Hello, RaftFrame
 from covey.wire import services
 from covey.wire.channel import connect_control
 from manager.raft.entry import Member
-from manager.raft.fake_disk import FakeDisk, MemoryDisk
 from manager.raft.handshake import FORMAT
 from manager.raft.interfaces import Removed
 from manager.raft.ready import RaftRole
+from tests.fakes.fake_disk import FakeDisk, MemoryDisk
 from tests.support.freezing_proxy import FreezingProxy
 from tests.support.pki import Authority
 from tests.support.raft_group import applied, until

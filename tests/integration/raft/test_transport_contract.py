@@ -10,8 +10,8 @@ from covey import errors
 from covey.model.states import NodeRole
 from manager.raft.entry import Member, RaftEntry, RaftMembership, SnapshotMark
 from manager.raft.interfaces import SavedSnapshot, Transport
-from manager.raft.io.loopback import LoopbackNetwork, LoopbackTransport
 from manager.raft.messages import AnyMessage, AppendEntries, InstallSnapshot, RaftHeartbeat
+from tests.fakes.loopback import LoopbackNetwork, LoopbackTransport
 from tests.support.pki import Authority
 from tests.support.raft_group import until
 from tests.support.raft_wire import Wired

@@ -9,9 +9,6 @@ import pytest
 
 from agent.audit.auditor import Auditor
 from agent.audit.known_tasks import known_tasks
-from agent.dns.fake_names import FakeNames
-from agent.images.fake_images import FakeImages
-from agent.network.fake_networks import FakeNetworks
 from agent.runtime.oci import cgroups
 from agent.runtime.oci.garbage import mounted_images
 from agent.runtime.oci.mounts import mount, unmount
@@ -22,6 +19,9 @@ from covey.model.audit import Finding
 from covey.model.objects import Task, TaskStatus
 from covey.model.states import TaskState
 from devcluster.images.oci_layout import LayerEntry
+from tests.fakes.fake_images import FakeImages
+from tests.fakes.fake_names import FakeNames
+from tests.fakes.fake_networks import FakeNetworks
 from tests.support.container_bed import ContainerBed
 
 pytestmark = pytest.mark.root

@@ -13,7 +13,6 @@ from pathlib import Path
 
 import pytest
 
-from agent.network.fake_networks import FakeNetworks
 from agent.tunnels import names
 from agent.tunnels.io import keys
 from agent.tunnels.io.tunnelled_networks import TunnelledNetworks
@@ -26,6 +25,7 @@ from covey.io import netns
 from covey.model.objects import ClusterVersion, Network, TunnelKey
 from covey.model.specs import NetworkSpec
 from covey.model.tables import NetworkTable, PeerRow
+from tests.fakes.fake_networks import FakeNetworks
 from tests.integration.tunnels.test_tunnels_bed import served_by
 from tests.support.leftovers import prefix
 from tests.support.network_bed import run_in

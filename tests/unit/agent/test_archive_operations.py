@@ -9,11 +9,11 @@ import pytest
 
 from agent.calls.archive_operations import ArchiveOperations
 from agent.calls.received_call import ReceivedCall
-from agent.runtime.fake_runtime import FakeRuntime
 from agent.runtime.runtime import Container
 from covey.errors import CoveyError
 from covey.v1.archives_pb2 import PathStatus, ReadArchive, ReadPathStatus, WriteArchive
 from covey.v1.node_calls_pb2 import EndOfInput, NodeCallRequest, NodeCallResponse
+from tests.fakes.fake_runtime import FakeRuntime
 from tests.support import odd_tree
 
 END = NodeCallRequest(end_of_input=EndOfInput())

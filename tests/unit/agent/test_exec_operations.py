@@ -11,13 +11,13 @@ import pytest
 from agent.calls.exec_operations import ExecOperations
 from agent.calls.process_list import select
 from agent.calls.received_call import ReceivedCall
-from agent.runtime.fake_runtime import Behaviour, FakeHost, FakeRuntime
 from agent.runtime.runtime import Container
 from agent.tasks.assignment_cache import AssignmentCache
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.objects import Task
 from covey.v1.exec_pb2 import Attach, Exec
 from covey.v1.node_calls_pb2 import EndOfInput, NodeCallRequest, NodeCallResponse
+from tests.fakes.fake_runtime import Behaviour, FakeHost, FakeRuntime
 
 
 class Node:

@@ -9,7 +9,6 @@ import pytest
 from agent.calls.node_parts import NodeParts
 from agent.calls.received_call import ReceivedCall
 from agent.calls.volume_operations import VolumeOperations
-from agent.runtime.fake_runtime import FakeRuntime
 from agent.runtime.runtime import Container
 from agent.tasks.events import AssignmentsReceived
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound, Unavailable
@@ -24,6 +23,7 @@ from covey.v1.volumes_pb2 import (
     RestoreVolume,
     Volume,
 )
+from tests.fakes.fake_runtime import FakeRuntime
 from tests.support.task_host import TaskHost, full, revision, task
 
 DATA = Mount(MountKind.VOLUME, "data-{{.Task.Slot}}", "/data")

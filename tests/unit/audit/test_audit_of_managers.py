@@ -36,10 +36,10 @@ from manager.audit.cluster_audit_server import ClusterAuditServer
 from manager.dispatcher.network_table import network_table
 from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
-from manager.store.log.fake_log import FakeLog, FakeLogDisk
 from manager.store.store import Store
 from manager.store.tables import Tables
 from manager.store.transaction import Change
+from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.support.cluster_objects import change, task, two_nodes_one_service
 
 ROOT = Caller(Role.LOCAL)

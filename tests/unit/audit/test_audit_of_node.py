@@ -11,11 +11,6 @@ from agent.audit import findings
 from agent.audit.audit_result import AuditResult, merge_results
 from agent.audit.auditor import Auditor
 from agent.audit.known_tasks import KnownTasks, known_tasks
-from agent.dns.fake_names import FakeNames
-from agent.images.fake_images import FakeImages
-from agent.network.fake_networks import FakeNetworks
-from agent.runtime.fake_runtime import COMMANDS, FakeHost, FakeRuntime
-from agent.runtime.faulty_runtime import FaultyRuntime
 from agent.runtime.runtime import Container, ContainerState, ObservedContainer
 from agent.session.messages import AuditQuestion
 from agent.tasks.lifecycle import ActionKind, ContainerPhase, Goal
@@ -25,6 +20,11 @@ from covey.errors import Unavailable
 from covey.model.audit import AuditReport, Finding, summary
 from covey.model.objects import AuditCount, Task, TaskStatus
 from covey.model.states import TaskState
+from tests.fakes.fake_images import FakeImages
+from tests.fakes.fake_names import FakeNames
+from tests.fakes.fake_networks import FakeNetworks
+from tests.fakes.fake_runtime import COMMANDS, FakeHost, FakeRuntime
+from tests.fakes.faulty_runtime import FaultyRuntime
 
 WRONG = Finding("FDB", "net-1", "02:42 is missing on vx0")
 OTHER = Finding("DNS", "t1", "its container's names are not served")

@@ -16,9 +16,9 @@ from manager.backup.backup_server import BackupServer
 from manager.store import snapshot
 from manager.store.draft import Draft
 from manager.store.kinds import ObjectKind
-from manager.store.log.fake_log import FakeLog
 from manager.store.store import Store
 from manager.store.tables import Tables
+from tests.fakes.fake_log import FakeLog
 from tests.support.cluster_objects import change, two_nodes_one_service
 
 HEADER = BackupHeader("c", 3, 17, 1_700_000_000_000_000_000, "0.1.0")

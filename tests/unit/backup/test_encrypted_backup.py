@@ -30,9 +30,9 @@ from manager.control.files.changes import create_file, update_file
 from manager.control.files.fetch import fetch_content
 from manager.control.services.changes import create_service
 from manager.store.draft import Draft
-from manager.store.log.fake_log import FakeLog
 from manager.store.store import Store
 from node.new_cluster import create_cluster, restore_cluster
+from tests.fakes.fake_log import FakeLog
 
 FRAME = 64 * 1024
 COST = 1  # the real one takes about 0.4 s for each file

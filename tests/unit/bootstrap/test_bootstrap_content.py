@@ -20,9 +20,9 @@ from manager.bootstrap.content import batches, make_sole_manager, restored_conte
 from manager.bootstrap.epoch import next_epoch
 from manager.bootstrap.initial_content import write_initial_content
 from manager.store.draft import Draft
-from manager.store.log.fake_log import FakeLog, FakeLogDisk
 from manager.store.store import Store
 from manager.store.tables import Tables
+from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.support.cluster_objects import change, two_nodes_one_service
 
 M, W = NodeRole.MANAGER, NodeRole.WORKER

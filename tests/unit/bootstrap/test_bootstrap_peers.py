@@ -17,7 +17,7 @@ from manager.bootstrap.join_client import JoiningManager, announce_address
 from manager.raft.entry import Member
 from manager.raft.interfaces import Removed
 from manager.roles import quorum
-from manager.roles.fake_group import FakeGroup
+from tests.fakes.fake_group import FakeGroup
 
 MEMBERS = tuple(Member(i, f"n{i}", f"192.0.2.{i}:2377") for i in (1, 2, 3))
 

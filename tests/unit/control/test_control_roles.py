@@ -9,10 +9,10 @@ from covey.model.specs import NodeSpec
 from covey.model.states import NodeRole, NodeState
 from manager.control.nodes import remove_node, update_node
 from manager.raft.entry import Member
-from manager.roles.fake_group import FakeGroup
 from manager.roles.raft_group import GroupState, group_state
 from manager.store.draft import Draft
 from manager.store.tables import Tables
+from tests.fakes.fake_group import FakeGroup
 from tests.support.cluster_objects import change
 
 M, W = NodeRole.MANAGER, NodeRole.WORKER

@@ -12,8 +12,8 @@ from covey.v1 import control_pb2
 from covey.wire.method import Caller, Role
 from manager.control.services.service_server import ServiceServer
 from manager.store.draft import Draft
-from manager.store.log.fake_log import FakeLog
 from manager.store.store import Store
+from tests.fakes.fake_log import FakeLog
 
 
 async def _nobody(*_: object) -> str:

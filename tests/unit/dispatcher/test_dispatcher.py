@@ -30,10 +30,10 @@ from manager.dispatcher.dispatcher_server import DispatcherServer
 from manager.dispatcher.events import HeartbeatReceived, WriteNode, WriteStatuses
 from manager.dispatcher.node_writes import split_writes, write_statuses
 from manager.store.draft import Draft
-from manager.store.log.fake_log import FakeLog
-from manager.store.log.faulty_log import FaultyLog
 from manager.store.store import Store
 from manager.timeline import AssignmentTimes
+from tests.fakes.fake_log import FakeLog
+from tests.fakes.faulty_log import FaultyLog
 from tests.support.cluster_objects import two_nodes_one_service
 
 DESCRIPTION = NodeDescription(hostname="host1", data_address="192.0.2.1")

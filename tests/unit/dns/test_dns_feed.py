@@ -5,7 +5,6 @@ from random import Random
 
 import pytest
 
-from agent.dns.fake_names import FakeNames
 from agent.dns.feed import (
     ChangeTable,
     DropNetworkTable,
@@ -27,6 +26,7 @@ from covey.errors import FailedPrecondition, PeerFault, Unavailable
 from covey.model.changes import table_delta
 from covey.model.objects import ClusterVersion
 from covey.model.tables import NetworkTable, ServiceRow
+from tests.fakes.fake_names import FakeNames
 
 
 def drain(outbox: FeedOutbox, answer: bool = True) -> list[object]:

@@ -25,9 +25,9 @@ from covey.wire.codec import from_message
 from covey.wire.method import Caller, Role
 from manager.feed.feed_server import FeedServer
 from manager.feed.history import CommitHistory
-from manager.store.log.fake_log import FakeLog
 from manager.store.store import Store
 from manager.store.transaction import Commit
+from tests.fakes.fake_log import FakeLog
 
 Feed = Callable[..., AsyncIterator[StateChange]]
 

@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from agent.images.fake_images import FakeImages
 from agent.images.images import ImageConfig, LocalImage
+from tests.fakes.fake_images import FakeImages
 from tests.support.images_contract import CASES, Case
 
 

@@ -4,9 +4,9 @@ import asyncio
 from pathlib import Path
 
 from agent.images.collection import CollectionPolicy
-from agent.images.fake_images import FakeImages
 from agent.images.image_collector import CollectorSettings, ImageCollector
 from agent.images.images import PresentImage
+from tests.fakes.fake_images import FakeImages
 
 AT_ONCE = CollectionPolicy(age_min_ns=0, age_max_ns=1)
 

@@ -14,9 +14,9 @@ from covey.model.states import NodeState, TaskState
 from manager.leader.planning_loop import lead
 from manager.orchestrator.revisions import adopt, first_revision
 from manager.store.draft import Draft
-from manager.store.log.fake_log import FakeLog
 from manager.store.store import Store
 from manager.store.watch_queue import Lagged
+from tests.fakes.fake_log import FakeLog
 
 
 async def until(store: Store, true: Callable[[], object]) -> None:

@@ -8,9 +8,9 @@ import pytest
 from covey.errors import Bug, LogFailed, NotLeader, Unavailable
 from covey.model.objects import Task
 from manager.leadership import while_leading
-from manager.store.log.fake_log import FakeLog, FakeLogDisk
 from manager.store.log.log import LeaderStatus
 from manager.store.store import Store
+from tests.fakes.fake_log import FakeLog, FakeLogDisk
 
 
 class LeaderWork:

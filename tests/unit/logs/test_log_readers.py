@@ -19,8 +19,8 @@ from covey.v1.logs_pb2 import LogRecord, PublishLogsRequest, ReadLogsRequest, Re
 from covey.wire.method import Caller, Role
 from manager.logs.logs_server import LogsServer
 from manager.store.draft import Draft
-from manager.store.log.fake_log import FakeLog, FakeLogDisk
 from manager.store.store import Store, Watch
+from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.support.cluster_objects import task
 
 ROOT = Caller(Role.LOCAL)

@@ -10,10 +10,10 @@ import pytest
 from covey import errors, limits
 from covey.errors import LogFailed
 from manager.raft.entry import EntryKind, HardState, Member, RaftEntry, RaftMembership, SnapshotMark
-from manager.raft.fake_disk import FakeDisk, MemoryDisk
-from manager.raft.faulty_disk import FaultyDisk
 from manager.raft.interfaces import RaftDisk
 from manager.raft.io.sqlite_disk import SqliteDisk
+from tests.fakes.fake_disk import FakeDisk, MemoryDisk
+from tests.fakes.faulty_disk import FaultyDisk
 
 Open = Callable[[], Awaitable[RaftDisk]]
 MEMBERSHIP = RaftMembership((Member(7, "node7", "10.0.0.7:2377"), Member(9, "node9", "", False)), (3, 5))

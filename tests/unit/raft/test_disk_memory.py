@@ -8,8 +8,8 @@ import pytest
 from covey import errors
 from covey.errors import LogFailed
 from manager.raft.entry import HardState, RaftEntry, SnapshotMark
-from manager.raft.fake_disk import FakeDisk, MemoryDisk
-from manager.raft.faulty_disk import FaultyDisk
+from tests.fakes.fake_disk import FakeDisk, MemoryDisk
+from tests.fakes.faulty_disk import FaultyDisk
 
 
 def entries(first: int, last: int, term: int = 1) -> list[RaftEntry]:

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Collection, Sequence
 
 from manager.raft.entry import Member, RaftMembership
-from manager.raft.io.loopback import LoopbackTransport
+from tests.fakes.loopback import LoopbackTransport
 from tests.support.raft_group import Group
 
 

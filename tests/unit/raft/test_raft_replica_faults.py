@@ -7,9 +7,9 @@ import pytest
 
 from covey import errors, limits
 from covey.errors import LogFailed, NotLeader
-from manager.raft.faulty_disk import FaultyDisk
 from manager.raft.interfaces import RaftDisk
 from manager.raft.ready import RaftRole
+from tests.fakes.faulty_disk import FaultyDisk
 from tests.support.raft_group import Group, applied, until
 
 

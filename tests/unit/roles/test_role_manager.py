@@ -10,11 +10,11 @@ from covey.model.specs import NodeSpec
 from covey.model.states import NodeRole
 from manager.raft.entry import Member
 from manager.roles import quorum
-from manager.roles.fake_group import FakeGroup
 from manager.roles.role_manager import run_roles
 from manager.store.draft import Draft
-from manager.store.log.fake_log import FakeLog
 from manager.store.store import Store
+from tests.fakes.fake_group import FakeGroup
+from tests.fakes.fake_log import FakeLog
 
 M, W = NodeRole.MANAGER, NodeRole.WORKER
 MEMBERS = tuple(Member(i, f"n{i}", f"192.0.2.{i}:2377") for i in (1, 2, 3))

@@ -15,9 +15,9 @@ from covey.wire.method import Caller, Role
 from manager.raft.entry import Member, RaftMembership
 from manager.roles import quorum
 from manager.roles.admission import check_address, check_caller, check_id, check_unused, next_step
-from manager.roles.fake_group import FakeGroup
 from manager.roles.join_server import JoinServer
 from manager.store.tables import Tables
+from tests.fakes.fake_group import FakeGroup
 from tests.support.cluster_objects import change
 
 M, W = NodeRole.MANAGER, NodeRole.WORKER

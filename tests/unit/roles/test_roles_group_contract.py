@@ -12,8 +12,8 @@ from covey.errors import CoveyError, FailedPrecondition, NotLeader
 from manager.raft.entry import Member
 from manager.raft.ready import RaftRole
 from manager.roles import quorum
-from manager.roles.fake_group import FakeGroup
 from manager.roles.raft_group import RaftGroup
+from tests.fakes.fake_group import FakeGroup
 from tests.support import raft_group
 
 Pair = tuple[RaftGroup, RaftGroup]  # as the leader sees it, member 1, and as a follower does, member 2

@@ -10,7 +10,6 @@ from covey.model.states import NodeRole
 from manager.raft.entry import Member
 from manager.raft.ready import PeerStatus, RaftRole, SoftState, Status
 from manager.roles import quorum
-from manager.roles.fake_group import FakeGroup
 from manager.roles.planner import (
     PromoteLearner,
     RemoveMember,
@@ -21,6 +20,7 @@ from manager.roles.planner import (
 )
 from manager.roles.raft_group import group_state
 from manager.store.tables import Tables
+from tests.fakes.fake_group import FakeGroup
 from tests.support.cluster_objects import change
 
 M, W = NodeRole.MANAGER, NodeRole.WORKER

@@ -18,8 +18,6 @@ from covey.wire.method import Caller, Role
 from manager.control.nodes import update_node
 from manager.leadership import while_leading
 from manager.raft.entry import RaftMembership
-from manager.raft.fake_disk import FakeDisk, MemoryDisk
-from manager.raft.io.loopback import LoopbackNetwork, LoopbackTransport
 from manager.raft.replica import Replica
 from manager.roles.join_server import JoinServer
 from manager.roles.raft_group import group_state
@@ -27,6 +25,8 @@ from manager.roles.role_manager import run_roles
 from manager.store.draft import Draft
 from manager.store.log.replicated_log import ReplicatedLog
 from manager.store.store import Store
+from tests.fakes.fake_disk import FakeDisk, MemoryDisk
+from tests.fakes.loopback import LoopbackNetwork, LoopbackTransport
 
 M, W = NodeRole.MANAGER, NodeRole.WORKER
 

@@ -5,11 +5,11 @@ from signal import SIGTERM
 
 import pytest
 
-from agent.runtime.fake_runtime import Behaviour, FakeHost, FakeRuntime
-from agent.runtime.faulty_runtime import FaultyRuntime
 from agent.runtime.runtime import Container, ContainerFile, Exit
 from covey.errors import Unavailable
 from covey.model.specs import Mount
+from tests.fakes.fake_runtime import Behaviour, FakeHost, FakeRuntime
+from tests.fakes.faulty_runtime import FaultyRuntime
 from tests.support.runtime_contract import (
     CASES,
     EXITS_7,

@@ -15,8 +15,8 @@ from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
 from manager.status.cluster_facts import ManagerInfo
 from manager.status.feature_levels import FeatureLevels
-from manager.store.log.fake_log import FakeLog
 from manager.store.store import Store
+from tests.fakes.fake_log import FakeLog
 
 MANAGERS = tuple(ManagerInfo(f"n{i}", f"m{i}", f"10.0.0.{i}:2377") for i in (1, 2, 3))
 

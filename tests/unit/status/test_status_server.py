@@ -12,11 +12,11 @@ from covey.v1 import objects_pb2
 from covey.wire.method import Caller, Role
 from manager.raft.entry import Member
 from manager.roles import quorum
-from manager.roles.fake_group import FakeGroup
 from manager.status import StatusServer
 from manager.store.draft import Draft
-from manager.store.log.fake_log import FakeLog
 from manager.store.store import Store
+from tests.fakes.fake_group import FakeGroup
+from tests.fakes.fake_log import FakeLog
 
 M = NodeRole.MANAGER
 MEMBERS = tuple(Member(i, f"n{i}", f"10.0.0.{i}:2377") for i in (1, 2, 3))

@@ -10,10 +10,10 @@ import pytest
 from covey import errors, limits
 from covey.errors import LogFailed
 from manager.raft.replica import Replica
-from manager.store.log.fake_log import FakeLog, FakeLogDisk
-from manager.store.log.faulty_log import FaultyLog
 from manager.store.log.log import CommittedRecord, LeaderStatus, Log
 from manager.store.log.replicated_log import ReplicatedLog
+from tests.fakes.fake_log import FakeLog, FakeLogDisk
+from tests.fakes.faulty_log import FaultyLog
 from tests.support.raft_group import Group
 from tests.support.store_alone import open_log as open_alone
 

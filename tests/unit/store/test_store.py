@@ -12,13 +12,13 @@ from covey.errors import LogFailed
 from covey.model.objects import Node, Service, Task
 from covey.model.specs import NodeSpec
 from manager.store.draft import Draft
-from manager.store.log.fake_log import FakeLog, FakeLogDisk
-from manager.store.log.faulty_log import FaultyLog
 from manager.store.log.log import Log
 from manager.store.store import Store
 from manager.store.transaction import Change, Transaction
 from manager.store.view import BY_NAME
 from manager.store.watch_queue import Lagged
+from tests.fakes.fake_log import FakeLog, FakeLogDisk
+from tests.fakes.faulty_log import FaultyLog
 
 
 def run(test: Awaitable[None]) -> None:

@@ -20,9 +20,9 @@ from manager.diagnostics.explainer import Explainer
 from manager.dryrun.dry_runner import DryRunner
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import IsCancelled, StoreCopyWorker
-from manager.store.log.fake_log import FakeLog
 from manager.store.store import Store
 from manager.store.tables import Tables
+from tests.fakes.fake_log import FakeLog
 
 WEB = ServiceSpec(
     name="web", task=TaskSpec(container=ContainerSpec(image="web:1")), mode=ServiceMode(replicas=300)

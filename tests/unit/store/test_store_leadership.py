@@ -9,12 +9,12 @@ import pytest
 from covey import errors
 from covey.model.objects import Task
 from manager.store import snapshot
-from manager.store.log.fake_log import FakeLog, FakeLogDisk
-from manager.store.log.faulty_log import FaultyLog
 from manager.store.log.log import LeaderStatus, Log
 from manager.store.store import Store
 from manager.store.transaction import Transaction
 from manager.store.watch_queue import Lagged
+from tests.fakes.fake_log import FakeLog, FakeLogDisk
+from tests.fakes.faulty_log import FaultyLog
 
 
 def run(test: Awaitable[None]) -> None:

@@ -4,15 +4,15 @@ import asyncio
 
 import pytest
 
-from agent.network.fake_networks import FakeNetworks
 from agent.network.networks import Attachment, Sandbox
-from agent.tunnels.fake_tunnels import FakeTunnels
 from agent.tunnels.io.tunnelled_networks import TunnelledNetworks
 from agent.tunnels.io.wireguard import Unguarded
 from agent.tunnels.tunnels import EncryptedNetwork
 from covey.model.objects import ClusterVersion, Endpoint, Network, Subnet
 from covey.model.specs import NetworkSpec
 from covey.model.tables import NetworkTable, PeerRow
+from tests.fakes.fake_networks import FakeNetworks
+from tests.fakes.fake_tunnels import FakeTunnels
 
 SUBNETS = (Subnet(cidr="10.1.0.0/24"),)
 SECRET = Network(id="s", spec=NetworkSpec(name="s", options={"encrypted": "true"}), vni=7, subnets=SUBNETS)

@@ -1,7 +1,5 @@
 """A Raft group in memory, for tests of the role manager."""
 
-# shell: a group for tests, behind the same async interface as the replica
-
 from msgspec import Struct
 
 from covey.errors import FailedPrecondition, NotLeader, Unavailable

@@ -10,8 +10,6 @@ To test that a simulation notices a broken disk: `MemoryDisk(syncs=False)` ackno
 `crash(rng, torn=True)` may leave half a transaction.
 """
 
-# shell: a disk for tests, behind the same async interface as the real one
-
 import asyncio
 from collections.abc import AsyncIterable, Callable, Iterable, Sequence
 from copy import copy
@@ -21,9 +19,8 @@ from msgspec import Struct
 
 from covey import errors, limits
 from covey.errors import LogFailed
-
-from .entry import HardState, PersistentState, RaftEntry, SnapshotMark
-from .interfaces import SavedSnapshot
+from manager.raft.entry import HardState, PersistentState, RaftEntry, SnapshotMark
+from manager.raft.interfaces import SavedSnapshot
 
 
 class FakeSnapshot(Struct, frozen=True):

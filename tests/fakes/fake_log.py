@@ -3,8 +3,6 @@
 Several logs may share one `FakeLogDisk`, as managers share what Raft keeps: then tests say who leads.
 """
 
-# shell: a log for tests, behind the same async interface as the real ones
-
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Sequence
 from weakref import WeakSet
@@ -13,8 +11,7 @@ from msgspec.structs import replace
 
 from covey import errors, limits
 from covey.errors import LogFailed, NotLeader
-
-from .log import CommittedRecord, LeaderStatus, Snapshot
+from manager.store.log.log import CommittedRecord, LeaderStatus, Snapshot
 
 
 class FakeLogDisk:

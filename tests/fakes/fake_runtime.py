@@ -6,8 +6,6 @@ command does is a `Behaviour`, looked up by the whole argv and then by its first
 described is refused as one that is not in the image.
 """
 
-# shell: implements Runtime, whose methods are async, for tests
-
 import asyncio
 import os
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator, Mapping, Sequence
@@ -19,13 +17,8 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from agent.audit.audit_result import AuditResult
-from covey import limits
-from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, Unavailable
-from covey.model.audit import Finding
-
-from .fake_volumes import FakeVolume, FakeVolumes
-from .node_volumes import volume_names
-from .runtime import (
+from agent.runtime.node_volumes import volume_names
+from agent.runtime.runtime import (
     Command,
     CommandNotStarted,
     CommandSession,
@@ -38,6 +31,10 @@ from .runtime import (
     MountedPath,
     ObservedContainer,
 )
+from covey import limits
+from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.model.audit import Finding
+from tests.fakes.fake_volumes import FakeVolume, FakeVolumes
 
 
 class Behaviour(Struct, frozen=True):

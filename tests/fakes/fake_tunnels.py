@@ -1,16 +1,13 @@
 """Tunnels in memory, for tests, on a node that can or cannot encrypt."""
 
-# shell: stands in for the real tunnels, whose methods are awaited
-
 import asyncio
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from agent.audit.audit_result import AuditResult
+from agent.tunnels.tunnels import EncryptedNetwork, Tunnels
 from covey.errors import FailedPrecondition
 from covey.model.objects import TunnelKey
-
-from .tunnels import EncryptedNetwork, Tunnels
 
 
 @dataclass(slots=True)

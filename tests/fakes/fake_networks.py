@@ -1,21 +1,18 @@
 """Networks in memory, for tests: with the same checks as the real ones, and errors on demand."""
 
-# shell: stands in for the real networks, whose methods are awaited
-
 import asyncio
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from agent.audit.audit_result import AuditResult
+from agent.network.desired.facts import check_sandbox
+from agent.network.desired.task import uses_gateway
+from agent.network.networks import NO_PROCESSES, Networks, Sandbox
 from covey.errors import CoveyError
 from covey.io.netns import PinnedProcess
 from covey.model.audit import Finding
 from covey.model.objects import Network
 from covey.model.tables import NetworkTable
-
-from .desired.facts import check_sandbox
-from .desired.task import uses_gateway
-from .networks import NO_PROCESSES, Networks, Sandbox
 
 
 @dataclass(slots=True)

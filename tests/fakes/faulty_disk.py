@@ -1,15 +1,12 @@
 """A disk that fails on command, around any other implementation."""
 
-# shell: a disk for tests: passes calls on, late or not at all
-
 import asyncio
 from collections.abc import AsyncIterable, Iterable, Sequence
 
 from covey import errors
 from covey.errors import LogFailed
-
-from .entry import HardState, PersistentState, RaftEntry, SnapshotMark
-from .interfaces import RaftDisk, SavedSnapshot
+from manager.raft.entry import HardState, PersistentState, RaftEntry, SnapshotMark
+from manager.raft.interfaces import RaftDisk, SavedSnapshot
 
 
 class FaultyDisk:

@@ -1,7 +1,5 @@
 """Volumes in memory, for tests of the code that uses them. What is in one is the archive that was restored."""
 
-# shell: implements NodeVolumes, whose methods are async, for tests
-
 import asyncio
 from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator, Collection, Mapping, Sequence
@@ -9,9 +7,8 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from agent.runtime.node_volumes import VolumeRecord
 from covey.errors import AlreadyExists, Conflict, NotFound
-
-from .node_volumes import VolumeRecord
 
 
 class FakeVolume(Struct):

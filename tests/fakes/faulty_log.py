@@ -1,13 +1,10 @@
 """A log that fails on command, around any other implementation."""
 
-# shell: a log for tests: passes calls on, or fails on command
-
 from collections.abc import AsyncIterator, Iterable, Sequence
 
 from covey import errors
 from covey.errors import LogFailed, NotLeader
-
-from .log import CommittedRecord, LeaderStatus, Log, Snapshot
+from manager.store.log.log import CommittedRecord, LeaderStatus, Log, Snapshot
 
 
 class FaultyLog:

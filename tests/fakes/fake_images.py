@@ -1,15 +1,9 @@
 """An image store in memory, with a registry in memory."""
 
-# shell: implements Images, whose methods are async, for tests
-
 import asyncio
 from collections.abc import Mapping
 
-from covey.errors import NotFound, Unavailable
-from covey.model.reference import parse
-from covey.model.specs import RegistryAuth
-
-from .images import (
+from agent.images.images import (
     FindLogin,
     ImageConfig,
     ImageLayer,
@@ -18,6 +12,9 @@ from .images import (
     PresentImage,
     StoreContents,
 )
+from covey.errors import NotFound, Unavailable
+from covey.model.reference import parse
+from covey.model.specs import RegistryAuth
 
 
 class FakeImages:

@@ -1,7 +1,5 @@
 """A runtime that fails on demand. It wraps another one, to test how callers handle errors."""
 
-# shell: implements Runtime, whose methods are async, for tests
-
 import asyncio
 from collections import defaultdict, deque
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
@@ -9,9 +7,8 @@ from contextlib import AbstractContextManager, asynccontextmanager
 from pathlib import Path
 
 from agent.audit.audit_result import AuditResult
-
-from .node_volumes import NodeVolumes
-from .runtime import (
+from agent.runtime.node_volumes import NodeVolumes
+from agent.runtime.runtime import (
     Command,
     CommandSession,
     Container,

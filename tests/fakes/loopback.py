@@ -4,11 +4,10 @@ import asyncio
 from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 
 from covey import errors
-
-from .. import messages
-from ..entry import Member
-from ..interfaces import Inbox, SavedSnapshot
-from ..messages import AnyMessage, InstallSnapshot
+from manager.raft import messages
+from manager.raft.entry import Member
+from manager.raft.interfaces import Inbox, SavedSnapshot
+from manager.raft.messages import AnyMessage, InstallSnapshot
 
 
 class LoopbackNetwork:

@@ -1,16 +1,13 @@
 """Names without a server, for the agent's tests."""
 
-# shell: implements Names, whose methods are async, for tests
-
 from collections.abc import Iterable
 
 from agent.audit.audit_result import AuditResult
+from agent.dns.feed import Resolver
+from agent.dns.names import Names
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model.audit import Finding
 from covey.model.tables import NetworkTable
-
-from .feed import Resolver
-from .names import Names
 
 
 class FakeNames:
