@@ -145,7 +145,7 @@ status_report_tasks_max = 1_000
 reports_per_commit_max = 250  # small enough even if every report has the maximum length
 node_description_bytes_max = 8 * 1024
 
-# --- membership of managers (manager/roles, manager/bootstrap, manager/backup) -----------------------
+# --- membership of managers (manager/group/roles, manager/group/bootstrap, manager/api/backup) -----------------------
 raft_caught_up_entries = 1_000  # a learner that is at most this far behind may become a voter
 member_silent_ms_max = 1_500  # without a message for longer, a member counts as unreachable
 membership_change_timeout_s = 10.0

@@ -10,17 +10,17 @@ it knows is in the store, and everything it does starts and ends there:
   committed as one transaction.
 * `manager.dispatcher` sees that change, sends each agent the difference, and commits the statuses that come back.
 
-Other parts of a manager:
+The packages are layers, and each imports only those below it (`pyproject.toml` has the contract):
 
-* `manager.ca` signs certificates; `manager.tunnels` says when tunnels need new keys.
-* `manager.logs` passes containers' output on to readers; `manager.status` and `manager.audit` say how the cluster is.
-* `manager.diagnostics` explains what services wait for; `manager.dryrun` shows what a change would do.
-* `manager.backup` makes backups.
+    api                           answers the other calls: logs, the feed, audits, backups, status
+    control                       the control API, with `--plan` and `service why`
+    ca | group | metrics          certificates of nodes; the group of managers; metrics and traces
+    leader | dispatcher           what only the leader does: it plans, and serves the agents
+    orchestrator, scheduler, allocator       the planners
+    store, raft                   the state, and the log that makes it durable
 
-A cluster has one or several managers. `manager.log_backend` opens the log that they share (`manager.raft`, or an etcd
-cluster). `manager.bootstrap` says how a manager starts for the first time, `manager.roles` who is a member of the Raft
-group, and `manager.leadership` what starts and stops with leading. Only the leader decides and serves agents. The others
-have the whole store as well: they answer reads, and `manager.forwarding` passes everything else on to the leader.
+A cluster has one or several managers. Only the leader decides and serves agents. The others have the whole store as
+well: they answer reads, and `manager.api.forwarding` passes everything else on to the leader.
 
 Planners and state machines here are plain synchronous code: they never wait, and get the time and random numbers as
 arguments. A file that may wait says so in a line `# shell: WHY`.

@@ -32,41 +32,41 @@ from covey.wire.method import Binding, Method
 from covey.wire.services import RaftService
 from covey.wire.tls import LoadIdentity
 from manager.allocator.allocator import Allocator
-from manager.audit.cluster_audit_server import ClusterAuditServer
-from manager.backup.backup_server import BackupServer
-from manager.bootstrap.archive_state import archive_state
-from manager.bootstrap.initial_content import write_initial_content
+from manager.api.audit.cluster_audit_server import ClusterAuditServer
+from manager.api.backup.backup_server import BackupServer
+from manager.api.feed.feed_server import FeedServer
+from manager.api.forwarding import Forwarding, LeaderConnection
+from manager.api.logs.logs_server import LogsServer
+from manager.api.node_calls.node_call_server import NodeCallServer
+from manager.api.registries.image_lookups import ImageLookups
+from manager.api.registries.login_server import LoginServer
+from manager.api.registries.logins import find_login
+from manager.api.remote_access.remote_access_server import RemoteAccessServer
+from manager.api.status.cluster_facts import ManagerInfo, describe_managers
+from manager.api.status.feature_levels import FeatureLevels
+from manager.api.status.status_server import StatusServer, status_client
 from manager.ca import AuthorityServer, join_token, rotate_token
 from manager.ca.admission import get_cluster
-from manager.ca.remote_access_server import RemoteAccessServer
 from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer
 from manager.dispatcher.dispatcher import Dispatcher
 from manager.dispatcher.dispatcher_server import DispatcherServer
-from manager.feed.feed_server import FeedServer
-from manager.forwarding import Forwarding, LeaderConnection
+from manager.group.bootstrap.archive_state import archive_state
+from manager.group.bootstrap.initial_content import write_initial_content
+from manager.group.leadership import while_leading
+from manager.group.log_backend import LogBackend, open_backend
+from manager.group.roles.raft_group import group_state
+from manager.group.roles.role_manager import run_roles
 from manager.leader.leader import Leader as Planner
 from manager.leader.planning_loop import lead
 from manager.leader.planning_stats import PlanningStats
-from manager.leadership import while_leading
-from manager.log_backend import LogBackend, open_backend
-from manager.logs.logs_server import LogsServer
+from manager.leader.tunnels import rotate_keys
 from manager.metrics.manager_metrics import manager_families, read_manager, read_sessions
-from manager.node_calls.node_call_server import NodeCallServer
+from manager.metrics.tracing.exporter import export_traces, open_traces
 from manager.raft.interfaces import Removed
-from manager.registries.image_lookups import ImageLookups
-from manager.registries.login_server import LoginServer
-from manager.registries.logins import find_login
-from manager.roles.raft_group import group_state
-from manager.roles.role_manager import run_roles
-from manager.status.cluster_facts import ManagerInfo, describe_managers
-from manager.status.feature_levels import FeatureLevels
-from manager.status.status_server import StatusServer, status_client
 from manager.store.draft import Draft
 from manager.store.log.log import LeaderStatus
 from manager.store.store import Store
-from manager.tracing.exporter import export_traces, open_traces
-from manager.tunnels import rotate_keys
 
 log = logging.getLogger(__name__)
 

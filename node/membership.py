@@ -21,7 +21,7 @@ from .settings import DaemonSettings
 
 _RECORD = "node.json"
 _LEAVING = "leaving"
-_ASIDE = "manager.removed"  # see manager/bootstrap/archive_state.py
+_ASIDE = "manager.removed"  # see manager/group/bootstrap/archive_state.py
 
 
 class HostMembership(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -27,9 +27,9 @@ from covey.model.bootstrap import ClusterBootstrap, ClusterContent
 from covey.model.objects import Cluster, JoinSecrets, Network, Node, NodeDescription, RootCa
 from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec, NodeSpec
 from covey.model.states import Availability, NodeRole
-from manager.backup import archive
-from manager.bootstrap.content import restored_content as content_restored
+from manager.api.backup import archive
 from manager.control.clusters import check_cluster
+from manager.group.bootstrap.content import restored_content as content_restored
 
 INGRESS_NAME = "ingress"
 _VXLAN_PORTS = range(1024, 49_152)  # as in Docker Swarm: neither privileged nor ephemeral

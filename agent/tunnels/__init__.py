@@ -20,7 +20,8 @@ the two works, by sending a packet.
 
 How keys change
 ---------------
-1. Managers raise the *generation* of keys (`manager.tunnels`), and send it to the nodes with the rows of their peers.
+1. Managers raise the *generation* of keys (`manager.leader.tunnels`), and send it to the nodes with the rows of
+   their peers.
 2. A node makes a key of that generation, saves it in STATE/agent/tunnels.json (readable by root alone), opens a second
    device with it (`covey_t1…` for odd generations, on its own UDP port), and only then reports the public key.
 3. The devices of each generation are a mesh of their own. A node moves its route to a peer to the new mesh once the two

@@ -1,7 +1,8 @@
 """Which keys a node's tunnels have, and when they are replaced. Pure: time and new keys come in.
 
-Managers count generations of keys (`manager.tunnels`). A node has at most one key of each, and at most two keys at a
-time: that of the current generation, and the one before it until nobody has used it for `limits.tunnel_overlap_s`.
+Managers count generations of keys (`manager.leader.tunnels`). A node has at most one key of each, and at most two
+keys at a time: that of the current generation, and the one before it until nobody has used it for
+`limits.tunnel_overlap_s`.
 """
 
 from collections.abc import Callable, Iterable, Mapping

@@ -6,7 +6,6 @@ The root's key and the secrets of the two join tokens are in the `Cluster` objec
 * `rate_limit`: how often one address, and all addresses together, may ask on the bootstrap port.
 * `authority_server`: the RPCs. `Bootstrap` has a port of its own, for hosts without a certificate; `NodeCa` is on the
   control port, for nodes that renew theirs.
-* `client_certificates`, `remote_access_server`: certificates of people who operate the cluster from another machine.
 
 Three rules hold:
 

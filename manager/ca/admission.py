@@ -82,8 +82,8 @@ def admit(
 ) -> tuple[Cluster, Identity]:
     """Let a host join: write its node object if it is new, and return what its certificate must state.
 
-    With a manager token it is a manager at once, and then asks to join the Raft group (`manager.roles`). A host that
-    asks again keeps its node object.
+    With a manager token it is a manager at once, and then asks to join the Raft group (`manager.group.roles`). A host
+    that asks again keeps its node object.
     """
     cluster = get_cluster(draft)
     role = role_of_token(cluster, token_text)

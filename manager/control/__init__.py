@@ -3,7 +3,8 @@
 * `validate` checks the specs of services and nodes; `containers`, `placement` and `rollouts` check parts of them. Every
   error (`validation_errors`) names the field, the value and what to do.
 * `feasible` refuses services that cannot run on the nodes that exist.
-* `lookup` finds the object that an id or a name means.
+* `dryrun` shows what a change would do; `diagnostics` explains what services wait for.
+* `visible` takes keys and credentials out of the objects that callers get.
 * `clusters`, `nodes`, `networks` and `services` change a draft of the store as a request asks.
 * `control_server` serves the requests, on the control port and on the local socket; those about networks and services are
   in `networks.network_server` and `services.service_server`.

@@ -17,17 +17,18 @@ from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.control import clusters, nodes, validate
-from manager.control.lookup import find_node, name_of_node
 from manager.control.networks.network_server import GetAppliedVersions, NetworkServer
 from manager.control.paging import split_pages
 from manager.control.services.details import task_message
 from manager.control.services.service_server import ServiceServer
 from manager.control.services.spec_checker import RequireFeature, ResolveImage, SpecChecker
 from manager.control.stacks.stack_server import StackServer
-from manager.feed.visible import visible
-from manager.roles.raft_group import RaftGroup, group_state
+from manager.group.roles.raft_group import RaftGroup, group_state
+from manager.store.lookup import find_node, name_of_node
 from manager.store.store import Store
 from manager.store.view import BY_NODE, BY_SERVICE
+
+from .visible import visible
 
 log = logging.getLogger(__name__)
 

@@ -10,9 +10,9 @@ from covey.model.objects import Cluster, Node
 from covey.model.specs import NodeSpec
 from covey.model.states import NodeRole, NodeState
 from manager.ca.admission import check_feature_level
+from manager.group.roles import quorum
+from manager.group.roles.raft_group import GroupState
 from manager.raft.entry import Member
-from manager.roles import quorum
-from manager.roles.raft_group import GroupState
 from manager.store.draft import Draft
 from manager.store.view import View
 

@@ -12,6 +12,7 @@ pass writes a limited number of objects, and the next pass continues.
 
 * `leader`: when a pass is due, and what becomes of its transaction.
 * `planning_loop`: feeds the leader with commits and the time, and commits its plans.
+* `tunnels`: says when the tunnels of encrypted networks get new keys.
 * `planning_stats`: counts what happens, for metrics.
 * `invariants`: what is true in every state of the store. Tests check it after every step, audits on request.
 

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from covey.model.names import listed
 from covey.model.objects import Node, Object, Service, Task
 from covey.model.states import NodeState, TaskState, UpdateState
-from manager.control.lookup import name_of_node, name_of_service
+from manager.store.lookup import name_of_node, name_of_service
 from manager.store.transaction import Commit
 from manager.store.view import View
 

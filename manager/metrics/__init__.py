@@ -5,6 +5,7 @@ changes or dies. What only the leader does (planning, sessions of agents) the ot
 
 * `cluster_metrics`: counts the objects of the store. A metric that Docker Swarm has, too, has Swarm's name.
 * `manager_metrics`: Raft, the store, planning and sessions.
+* `tracing`: the steps of tasks as OpenTelemetry spans.
 
 `manager.metrics.manager_metrics.ManagerMetrics` puts them together; `covey.metrics` serves them.
 """

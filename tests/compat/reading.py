@@ -17,7 +17,7 @@ from agent.tasks.io.database import Database
 from agent.tunnels.io import keys as tunnel_keys
 from covey.model import node_config
 from covey.model.objects import KINDS
-from manager.backup import open_archive
+from manager.api.backup import open_archive
 from manager.raft.entry import EntryKind
 from manager.raft.io.sqlite_disk import SqliteDisk
 from node import membership

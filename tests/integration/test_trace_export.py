@@ -8,8 +8,8 @@ import pytest
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
 from covey.model.timeline import Stage, Step
-from manager.tracing.exporter import open_traces
-from manager.tracing.task_traces import Trace
+from manager.metrics.tracing.exporter import open_traces
+from manager.metrics.tracing.task_traces import Trace
 
 
 def test_a_collector_receives_the_steps_of_a_task(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -10,11 +10,11 @@ from covey.errors import Unavailable
 from covey.model.objects import Node
 from covey.model.specs import NodeSpec
 from covey.model.states import NodeRole
+from manager.group.roles import quorum
+from manager.group.roles.admission import check_id, next_step
+from manager.group.roles.planner import PromoteLearner, RemoveMember, TransferLeadership, plan
+from manager.group.roles.raft_group import group_state
 from manager.raft.entry import Member, RaftMembership
-from manager.roles import quorum
-from manager.roles.admission import check_id, next_step
-from manager.roles.planner import PromoteLearner, RemoveMember, TransferLeadership, plan
-from manager.roles.raft_group import group_state
 from manager.store.tables import Tables
 from tests.fakes.fake_group import FakeGroup, FakePeer
 from tests.support.cluster_objects import change

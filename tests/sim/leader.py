@@ -12,11 +12,11 @@ from covey.statemachine import Tick
 from manager.dispatcher import events
 from manager.dispatcher.node_writes import write_node, write_statuses
 from manager.dispatcher.sessions import Sessions
+from manager.group.roles import quorum
+from manager.group.roles.planner import PromoteLearner, RemoveMember, TransferLeadership, plan
+from manager.group.roles.raft_group import GroupState
 from manager.leader.leader import Changed, Leader, PlanCommitted, PlanRefused
 from manager.leader.leader import CommitPlan as Propose
-from manager.roles import quorum
-from manager.roles.planner import PromoteLearner, RemoveMember, TransferLeadership, plan
-from manager.roles.raft_group import GroupState
 from manager.store.draft import Draft
 from manager.store.transaction import Commit
 from manager.timeline import AssignmentTimes

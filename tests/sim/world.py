@@ -19,11 +19,11 @@ from covey.model.objects import Cluster, Network, Node, NodeDescription, NodeSta
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec
 from covey.model.states import Availability, NodeRole
 from manager.control import services
+from manager.group.roles import quorum
+from manager.group.roles.admission import next_step
 from manager.leader.invariants import validate
 from manager.raft.core import Raft
 from manager.raft.entry import Member, PersistentState, RaftMembership
-from manager.roles import quorum
-from manager.roles.admission import next_step
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit

@@ -36,16 +36,16 @@ from covey.v1 import control_pb2, node_pb2
 from covey.wire import server as wire
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService, NodeDaemonService
-from manager.audit.cluster_audit_server import ClusterAuditServer
-from manager.backup import open_archive
-from manager.backup.backup_server import BackupServer
-from manager.ca.remote_access_server import RemoteAccessServer
+from manager.api.audit.cluster_audit_server import ClusterAuditServer
+from manager.api.backup import open_archive
+from manager.api.backup.backup_server import BackupServer
+from manager.api.feed.feed_server import FeedServer
+from manager.api.registries.login_server import LoginServer
+from manager.api.remote_access.remote_access_server import RemoteAccessServer
 from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer
 from manager.dispatcher.applied_versions import AppliedVersions
-from manager.feed.feed_server import FeedServer
 from manager.leader.planning_loop import lead
-from manager.registries.login_server import LoginServer
 from manager.store.draft import Draft
 from manager.store.store import Store
 from tests.support.store_alone import open_alone

@@ -49,9 +49,9 @@ from covey.model.states import (
     UpdateOrder,
     UpdateState,
 )
-from manager.control.lookup import find_network
 from manager.control.networks import create_network, finish_removal, removal_progress, remove_network
 from manager.store.draft import Draft
+from manager.store.lookup import find_network
 from tests.support import raft_scenario
 from tests.support.planner_cluster import PlannerCluster
 

@@ -16,11 +16,11 @@ from covey.v1 import dispatcher_pb2, objects_pb2
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService, DispatcherService
-from manager.control.lookup import find_file
 from manager.control.paging import split_pages
 from manager.control.services.details import author_of
 from manager.control.services.spec_checker import RequireFeature
 from manager.store.draft import Draft
+from manager.store.lookup import find_file
 from manager.store.store import Store
 
 from .changes import check_file, create_file, remove_file, update_file

@@ -8,10 +8,10 @@ from covey.errors import InvalidArgument
 from covey.model.expansion import mounted_at
 from covey.model.specs import ContainerSpec, FileReference, ServiceSpec, file_target
 from covey.model.states import FileKind
-from manager.control.lookup import find_file
 from manager.control.validation_errors import check_unique, invalid
 from manager.orchestrator.revision_files import present_reference, touch_files
 from manager.store.draft import Draft
+from manager.store.lookup import find_file
 
 
 def check_references(container: ContainerSpec) -> None:

@@ -17,10 +17,10 @@ from covey.v1 import objects_pb2
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
-from manager.control.lookup import find_network
 from manager.control.paging import split_pages
 from manager.dispatcher.applied_versions import AppliedVersions
 from manager.store.io.store_copy_worker import IsCancelled, StoreCopyWorker
+from manager.store.lookup import find_network
 from manager.store.store import Store
 from manager.store.view import BY_NETWORK, View
 

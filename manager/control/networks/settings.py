@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from covey.errors import FailedPrecondition
 from covey.model.network_options import OVERLAY
 from covey.model.specs import NetworkSpec
-from manager.control.lookup import find_network
 from manager.control.validation_errors import invalid
 from manager.store.draft import Draft
+from manager.store.lookup import find_network
 
 from .validate import check_network
 

@@ -14,7 +14,6 @@ from covey.model.specs import NetworkAttachmentSpec, PortConfig, ServiceSpec, fi
 from covey.model.states import PublishMode
 from manager.control.feasible import check_feasible
 from manager.control.files.references import with_files
-from manager.control.lookup import find_network
 from manager.control.networks.macvlan import check_macvlan_ports
 from manager.control.networks.validate import check_predefined
 from manager.control.validation_errors import invalid
@@ -29,6 +28,7 @@ from manager.orchestrator.revisions import (
     rollback_revision,
 )
 from manager.store.draft import Draft
+from manager.store.lookup import find_network
 from manager.store.view import BY_SERVICE, View
 
 from .details import current_revision

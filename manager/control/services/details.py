@@ -16,7 +16,7 @@ from covey.v1.objects_pb2 import Service as ServiceMessage
 from covey.v1.objects_pb2 import Task as TaskMessage
 from covey.wire.codec import to_message
 from covey.wire.method import Caller, Role
-from manager.control.lookup import name_of_node
+from manager.store.lookup import name_of_node
 from manager.store.view import BY_SERVICE, View
 from manager.timeline import with_start_of_traffic
 

@@ -17,12 +17,12 @@ from covey.v1 import control_pb2 as pb
 from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
-from manager.control.lookup import find_service, name_of_service
+from manager.control.diagnostics.explainer import Explainer
+from manager.control.dryrun.dry_runner import DryRunner, WriteChange
 from manager.control.paging import split_pages
-from manager.diagnostics.explainer import Explainer
-from manager.dryrun.dry_runner import DryRunner, WriteChange
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
+from manager.store.lookup import find_service, name_of_service
 from manager.store.store import Store
 from manager.store.view import BY_SERVICE
 from manager.store.watch_queue import Lagged

@@ -20,13 +20,13 @@ from covey.v1 import control_pb2 as pb
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
+from manager.control.dryrun.dry_runner import DryRunner
 from manager.control.files.changes import check_file
 from manager.control.networks.settings import check_settings
 from manager.control.networks.validate import check_network
 from manager.control.services.changes import with_credentials
 from manager.control.services.details import author_of, current_revision
 from manager.control.services.spec_checker import RequireFeature, SpecChecker
-from manager.dryrun.dry_runner import DryRunner
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.store import Store

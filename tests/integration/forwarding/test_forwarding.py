@@ -17,7 +17,7 @@ from covey.wire.metadata import AGE_MS, CALLER_ROLE, INDEX, Metadata, on_behalf_
 from covey.wire.method import Caller, Role, bind
 from covey.wire.server import Server, serve_control
 from covey.wire.services import ControlService, LogsService, NodeCaService
-from manager.forwarding import Forwarding, LeaderConnection
+from manager.api.forwarding import Forwarding, LeaderConnection
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.support.pki import Authority

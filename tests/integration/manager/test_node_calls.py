@@ -22,8 +22,8 @@ from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.wire.channel import Channel, connect_control
 from covey.wire.codec import from_message
 from covey.wire.server import Server, serve_control
-from manager.forwarding import Forwarding, LeaderConnection
-from manager.node_calls.node_call_server import NodeCallServer
+from manager.api.forwarding import Forwarding, LeaderConnection
+from manager.api.node_calls.node_call_server import NodeCallServer
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.support.pki import Authority

@@ -22,13 +22,13 @@ from covey.model.specs import (
 from covey.model.states import Availability, FileKind
 from covey.v1 import control_pb2 as pb
 from covey.wire.method import Caller, Role
-from manager.backup import open_archive
-from manager.backup.backup_server import BackupServer
-from manager.bootstrap import StartNewCluster
-from manager.bootstrap.initial_content import write_initial_content
+from manager.api.backup import open_archive
+from manager.api.backup.backup_server import BackupServer
 from manager.control.files.changes import create_file, update_file
 from manager.control.files.fetch import fetch_content
 from manager.control.services.changes import create_service
+from manager.group.bootstrap import StartNewCluster
+from manager.group.bootstrap.initial_content import write_initial_content
 from manager.store.draft import Draft
 from manager.store.store import Store
 from node.new_cluster import create_cluster, restore_cluster

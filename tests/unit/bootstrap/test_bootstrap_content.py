@@ -15,10 +15,10 @@ from covey.model.objects import KINDS, Cluster, Network, Node, NodeDescription, 
 from covey.model.recovery import RecoveryOrder
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeRole
-from manager.bootstrap import ForceNewCluster, Join, Restart, StartNewCluster, start_mode
-from manager.bootstrap.content import batches, make_sole_manager, restored_content
-from manager.bootstrap.epoch import next_epoch
-from manager.bootstrap.initial_content import write_initial_content
+from manager.group.bootstrap import ForceNewCluster, Join, Restart, StartNewCluster, start_mode
+from manager.group.bootstrap.content import batches, make_sole_manager, restored_content
+from manager.group.bootstrap.epoch import next_epoch
+from manager.group.bootstrap.initial_content import write_initial_content
 from manager.store.draft import Draft
 from manager.store.store import Store
 from manager.store.tables import Tables

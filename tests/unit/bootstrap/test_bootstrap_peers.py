@@ -10,13 +10,13 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import CoveyError, Unavailable
 from covey.v1 import control_pb2 as pb
-from manager.bootstrap.archive_state import archive_state
-from manager.bootstrap.epoch import outdated_reason
-from manager.bootstrap.epoch_check import check_epoch, watch_epoch
-from manager.bootstrap.join_client import JoiningManager, announce_address
+from manager.group.bootstrap.archive_state import archive_state
+from manager.group.bootstrap.epoch import outdated_reason
+from manager.group.bootstrap.epoch_check import check_epoch, watch_epoch
+from manager.group.bootstrap.join_client import JoiningManager, announce_address
+from manager.group.roles import quorum
 from manager.raft.entry import Member
 from manager.raft.interfaces import Removed
-from manager.roles import quorum
 from tests.fakes.fake_group import FakeGroup
 
 MEMBERS = tuple(Member(i, f"n{i}", f"192.0.2.{i}:2377") for i in (1, 2, 3))

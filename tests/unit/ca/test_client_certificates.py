@@ -7,7 +7,7 @@ from covey.identity import Identity, create_request, create_root, new_key, node_
 from covey.identity.remote_certificates import find_operator, read_operator, sign_operator, sign_server
 from covey.model.objects import ClientCertificate, Cluster
 from covey.model.states import NodeRole
-from manager.ca.client_certificates import (
+from manager.api.remote_access.client_certificates import (
     add_certificate,
     check_request,
     check_server_names,

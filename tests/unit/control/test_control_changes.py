@@ -20,7 +20,6 @@ from covey.model.specs import (
 )
 from covey.model.states import NodeRole, ServiceModeKind, TaskState
 from covey.wire.codec import from_message
-from manager.control.lookup import find_network, find_node, find_service
 from manager.control.networks import create_network, remove_network
 from manager.control.nodes import remove_node, update_node
 from manager.control.services import (
@@ -33,6 +32,7 @@ from manager.control.services import (
     with_credentials,
 )
 from manager.store.draft import Draft
+from manager.store.lookup import find_network, find_node, find_service
 from manager.store.tables import Tables
 from manager.store.view import BY_SERVICE
 from tests.support.cluster_objects import change, two_nodes_one_service

@@ -33,12 +33,12 @@ from covey.model.specs import (
 )
 from covey.model.states import EndpointMode, NodeState, PublishMode, TaskState
 from manager.allocator.addresses import AddressPools
-from manager.control.lookup import find_network
 from manager.control.networks import create_network, finish_removal, remove_network
 from manager.control.networks.validate import check_network
 from manager.control.services import create_service
 from manager.dispatcher.network_table import network_table
 from manager.store.draft import Draft
+from manager.store.lookup import find_network
 from manager.store.tables import Tables
 from manager.store.view import BY_SERVICE, BY_TASK
 from tests.support.planner_cluster import PlannerCluster

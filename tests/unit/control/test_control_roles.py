@@ -8,8 +8,8 @@ from covey.model.objects import Cluster, Node, NodeDescription, NodeStatus
 from covey.model.specs import NodeSpec
 from covey.model.states import NodeRole, NodeState
 from manager.control.nodes import remove_node, update_node
+from manager.group.roles.raft_group import GroupState, group_state
 from manager.raft.entry import Member
-from manager.roles.raft_group import GroupState, group_state
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from tests.fakes.fake_group import FakeGroup

@@ -28,7 +28,7 @@ from covey.model.states import (
     TaskState,
 )
 from covey.v1.control_pb2 import ExplainServiceResponse
-from manager.diagnostics.explainer import explain
+from manager.control.diagnostics.explainer import explain
 from manager.store.draft import Draft
 from tests.support.planner_cluster import PlannerCluster
 

@@ -27,7 +27,7 @@ from covey.v1.control_pb2 import (
     PLAN_ACTION_WAIT,
     PlanStep,
 )
-from manager.dryrun.dry_runner import DryRunResult, WriteChange, dry_run
+from manager.control.dryrun.dry_runner import DryRunResult, WriteChange, dry_run
 from manager.orchestrator import revisions
 from manager.store.draft import Draft
 from manager.store.tables import Tables

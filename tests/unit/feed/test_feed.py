@@ -23,8 +23,8 @@ from covey.model.specs import ContainerSpec, RegistryAuth, ServiceSpec, TaskSpec
 from covey.v1 import control_pb2 as pb
 from covey.wire.codec import from_message
 from covey.wire.method import Caller, Role
-from manager.feed.feed_server import FeedServer
-from manager.feed.history import CommitHistory
+from manager.api.feed.feed_server import FeedServer
+from manager.api.feed.history import CommitHistory
 from manager.store.store import Store
 from manager.store.transaction import Commit
 from tests.fakes.fake_log import FakeLog

@@ -7,7 +7,7 @@ import pytest
 
 from covey.errors import Bug, LogFailed, NotLeader, Unavailable
 from covey.model.objects import Task
-from manager.leadership import while_leading
+from manager.group.leadership import while_leading
 from manager.store.log.log import LeaderStatus
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog, FakeLogDisk

@@ -2,7 +2,7 @@
 
 from covey import limits
 from covey.v1.logs_pb2 import LogRecord
-from manager.logs.log_order import WaitingLines, in_messages, take_in_order
+from manager.api.logs.log_order import WaitingLines, in_messages, take_in_order
 
 
 def lines(*times: int, **state: bool) -> WaitingLines:

@@ -17,7 +17,7 @@ from covey.model.states import TaskState
 from covey.v1.dispatcher_pb2 import LogOptions, LogSubscription, ManagerMessage
 from covey.v1.logs_pb2 import LogRecord, PublishLogsRequest, ReadLogsRequest, ReadLogsResponse
 from covey.wire.method import Caller, Role
-from manager.logs.logs_server import LogsServer
+from manager.api.logs.logs_server import LogsServer
 from manager.store.draft import Draft
 from manager.store.store import Store, Watch
 from tests.fakes.fake_log import FakeLog, FakeLogDisk

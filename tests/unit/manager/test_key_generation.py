@@ -4,9 +4,9 @@ from msgspec.structs import replace
 
 from covey.model.objects import Cluster, Network, TunnelTurn
 from covey.model.specs import ClusterSpec, NetworkSpec
+from manager.leader.tunnels.key_generation import next_generation
 from manager.store.draft import Draft
 from manager.store.tables import Tables
-from manager.tunnels.key_generation import next_generation
 
 HOUR_NS = 3_600_000_000_000
 CLUSTER = Cluster(id="c", spec=ClusterSpec(), tunnels=TunnelTurn(7, 100 * HOUR_NS))

@@ -9,7 +9,7 @@ from covey.errors import Unavailable
 from covey.io.registry import PlatformsByDigest, ResolvedImage
 from covey.model.reference import Reference, parse
 from covey.model.specs import Platform, RegistryAuth
-from manager.registries.image_lookups import ImageLookups
+from manager.api.registries.image_lookups import ImageLookups
 
 WEB = parse("web:1")
 

@@ -8,8 +8,8 @@ from covey.model.objects import Cluster, RegistryLogin, Revision, Task, TaskStat
 from covey.model.registries import registry_name
 from covey.model.specs import ContainerSpec, RegistryAuth, ServiceSpec, TaskSpec
 from covey.model.states import TaskState
-from manager.feed.visible import visible
-from manager.registries.logins import check_credentials, find_login, log_in, log_out, login_for_task
+from manager.api.registries.logins import check_credentials, find_login, log_in, log_out, login_for_task
+from manager.control.visible import visible
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 

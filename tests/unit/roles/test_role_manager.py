@@ -8,9 +8,9 @@ from msgspec.structs import replace
 from covey.model.objects import Node
 from covey.model.specs import NodeSpec
 from covey.model.states import NodeRole
+from manager.group.roles import quorum
+from manager.group.roles.role_manager import run_roles
 from manager.raft.entry import Member
-from manager.roles import quorum
-from manager.roles.role_manager import run_roles
 from manager.store.draft import Draft
 from manager.store.store import Store
 from tests.fakes.fake_group import FakeGroup

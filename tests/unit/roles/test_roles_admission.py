@@ -12,10 +12,10 @@ from covey.model.specs import NodeSpec
 from covey.model.states import NodeRole
 from covey.v1 import raft_pb2
 from covey.wire.method import Caller, Role
+from manager.group.roles import quorum
+from manager.group.roles.admission import check_address, check_caller, check_id, check_unused, next_step
+from manager.group.roles.join_server import JoinServer
 from manager.raft.entry import Member, RaftMembership
-from manager.roles import quorum
-from manager.roles.admission import check_address, check_caller, check_id, check_unused, next_step
-from manager.roles.join_server import JoinServer
 from manager.store.tables import Tables
 from tests.fakes.fake_group import FakeGroup
 from tests.support.cluster_objects import change

@@ -9,10 +9,10 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, NotLeader
+from manager.group.roles import quorum
+from manager.group.roles.raft_group import RaftGroup
 from manager.raft.entry import Member
 from manager.raft.ready import RaftRole
-from manager.roles import quorum
-from manager.roles.raft_group import RaftGroup
 from tests.fakes.fake_group import FakeGroup
 from tests.support import raft_group
 

@@ -7,10 +7,8 @@ from covey import limits
 from covey.model.objects import Node, NodeDescription
 from covey.model.specs import NodeSpec
 from covey.model.states import NodeRole
-from manager.raft.entry import Member
-from manager.raft.ready import PeerStatus, RaftRole, SoftState, Status
-from manager.roles import quorum
-from manager.roles.planner import (
+from manager.group.roles import quorum
+from manager.group.roles.planner import (
     PromoteLearner,
     RemoveMember,
     RolePlan,
@@ -18,7 +16,9 @@ from manager.roles.planner import (
     TransferLeadership,
     plan,
 )
-from manager.roles.raft_group import group_state
+from manager.group.roles.raft_group import group_state
+from manager.raft.entry import Member
+from manager.raft.ready import PeerStatus, RaftRole, SoftState, Status
 from manager.store.tables import Tables
 from tests.fakes.fake_group import FakeGroup
 from tests.support.cluster_objects import change

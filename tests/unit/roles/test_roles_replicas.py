@@ -16,12 +16,12 @@ from covey.model.states import NodeRole, NodeState
 from covey.v1 import raft_pb2
 from covey.wire.method import Caller, Role
 from manager.control.nodes import update_node
-from manager.leadership import while_leading
+from manager.group.leadership import while_leading
+from manager.group.roles.join_server import JoinServer
+from manager.group.roles.raft_group import group_state
+from manager.group.roles.role_manager import run_roles
 from manager.raft.entry import RaftMembership
 from manager.raft.replica import Replica
-from manager.roles.join_server import JoinServer
-from manager.roles.raft_group import group_state
-from manager.roles.role_manager import run_roles
 from manager.store.draft import Draft
 from manager.store.log.replicated_log import ReplicatedLog
 from manager.store.store import Store

@@ -16,7 +16,7 @@ from covey.model.specs import (
     ServiceSpec,
 )
 from covey.model.states import Availability, NodeState, Protocol, PublishMode
-from manager.diagnostics.explainer import explain as explain_service
+from manager.control.diagnostics.explainer import explain as explain_service
 from manager.scheduler import placement, preferences
 from manager.scheduler.demand import Demand, Reservation, demand_of
 from manager.scheduler.filters import FILTERS, UNLIMITED, Filter, Reason

@@ -13,8 +13,8 @@ from covey.model.specs import ContainerSpec, Dependency, ServiceSpec, TaskSpec
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
-from manager.status.cluster_facts import ManagerInfo
-from manager.status.feature_levels import FeatureLevels
+from manager.api.status.cluster_facts import ManagerInfo
+from manager.api.status.feature_levels import FeatureLevels
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog
 

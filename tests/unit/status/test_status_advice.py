@@ -4,8 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from covey.client.views import Reachability
-from manager.status.advice import advise
-from manager.status.cluster_facts import ClusterFacts, ManagerInfo
+from manager.api.status.advice import advise
+from manager.api.status.cluster_facts import ClusterFacts, ManagerInfo
 
 YES, NO, UNKNOWN = Reachability.REACHABLE, Reachability.UNREACHABLE, Reachability.UNKNOWN
 

@@ -10,9 +10,9 @@ from covey.model.states import NodeRole
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.wire.method import Caller, Role
+from manager.api.status import StatusServer
+from manager.group.roles import quorum
 from manager.raft.entry import Member
-from manager.roles import quorum
-from manager.status import StatusServer
 from manager.store.draft import Draft
 from manager.store.store import Store
 from tests.fakes.fake_group import FakeGroup

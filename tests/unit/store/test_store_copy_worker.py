@@ -15,9 +15,9 @@ from covey.model.objects import Node, NodeDescription, NodeStatus, Service, Task
 from covey.model.specs import ContainerSpec, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import NodeState
 from covey.v1.control_pb2 import PLAN_ACTION_CREATE
+from manager.control.diagnostics.explainer import Explainer
+from manager.control.dryrun.dry_runner import DryRunner
 from manager.control.services import changes
-from manager.diagnostics.explainer import Explainer
-from manager.dryrun.dry_runner import DryRunner
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import IsCancelled, StoreCopyWorker
 from manager.store.store import Store

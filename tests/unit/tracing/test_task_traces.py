@@ -10,12 +10,12 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 from covey.model.objects import Cluster, Endpoint, Meta, Object, Revision, Task, TaskStatus, Timeline
 from covey.model.specs import ContainerSpec, ServiceSpec, TaskSpec
 from covey.model.states import EndpointState, TaskState
+from manager.metrics.tracing.exporter import open_traces
+from manager.metrics.tracing.spans import SpanWriter
+from manager.metrics.tracing.task_traces import Trace, traces_of
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Change, Commit
-from manager.tracing.exporter import open_traces
-from manager.tracing.spans import SpanWriter
-from manager.tracing.task_traces import Trace, traces_of
 
 S = TaskState
 CREATED_NS = 1_000_000_000
@@ -96,6 +96,6 @@ def test_nothing_is_sent_without_an_endpoint() -> None:
 def test_a_missing_package_is_named_and_stops_nothing(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setitem(sys.modules, "manager.tracing.spans", None)
+    monkeypatch.setitem(sys.modules, "manager.metrics.tracing.spans", None)
     assert open_traces("http://192.0.2.7:4318/v1/traces") is None
     assert "pip install opentelemetry-exporter-otlp-proto-http" in caplog.text

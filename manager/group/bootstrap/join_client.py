@@ -17,9 +17,9 @@ from covey.v1 import raft_pb2
 from covey.wire.channel import connect_control
 from covey.wire.services import RaftService
 from covey.wire.tls import LoadIdentity
+from manager.group.roles.raft_group import RaftGroup
 from manager.raft.entry import NOBODY, RaftMembership
 from manager.raft.interfaces import Removed
-from manager.roles.raft_group import RaftGroup
 
 R = TypeVar("R")
 log = logging.getLogger(__name__)
@@ -109,7 +109,7 @@ async def ask_to_join(address: str, identity: NodeIdentity, own: JoiningManager)
     async with connect_control(address, identity) as channel:
         try:
             response = await channel.call(RaftService.join_raft, request, limits.join_timeout_s)
-        except AlreadyExists as error:  # the id was removed: see manager.roles.admission
+        except AlreadyExists as error:  # the id was removed: see manager.group.roles.admission
             raise Removed(str(error)) from error
     try:
         return msgspec.msgpack.decode(response.membership, type=RaftMembership)

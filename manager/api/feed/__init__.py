@@ -2,7 +2,6 @@
 
 * `history`: the latest commits, which all readers share. So a slow reader costs no memory; it misses changes, and is
   told so.
-* `visible`: objects as readers see them, without credentials and keys.
 * `feed_server`: serves `WatchChanges`.
 
 All managers apply the same log, so a reader can go on with another manager: it names the last version that it has.

@@ -8,7 +8,7 @@ state is.
   managers'.
 * `etcd_backend`: etcd replicates the log. There is nothing to join: managers are the nodes with that role.
 
-Nothing is decided here: `manager.bootstrap` says how a manager starts, `manager.roles` who is a member.
+Nothing is decided here: `manager.group.bootstrap` says how a manager starts, `manager.group.roles` who is a member.
 """
 
 from .backend import LogBackend as LogBackend

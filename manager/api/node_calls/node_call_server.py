@@ -30,10 +30,10 @@ from covey.v1.node_calls_pb2 import (
 from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, Role, bind
 from covey.wire.services import NodeCallBrokerService, NodeCallsService
-from manager.control.lookup import find_node, name_of_node
+from manager.api.forwarding import Forwarding
+from manager.api.registries.logins import find_login
 from manager.dispatcher.agent_session import SendToNode
-from manager.forwarding import Forwarding
-from manager.registries.logins import find_login
+from manager.store.lookup import find_node, name_of_node
 from manager.store.store import Store
 
 log = logging.getLogger(__name__)

@@ -15,12 +15,12 @@ from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.paging import split_pages
+from manager.control.visible import visible_change
 from manager.store.store import Store
 from manager.store.transaction import Change, Commit
 from manager.store.watch_queue import Lagged
 
 from .history import CommitHistory, merged
-from .visible import visible_change
 
 
 class FeedServer:

@@ -17,7 +17,7 @@ from covey.wire.channel import connect_control
 from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
-from manager.roles.raft_group import RaftGroup, group_state
+from manager.group.roles.raft_group import RaftGroup, group_state
 from manager.store.store import Store
 
 from .advice import advise

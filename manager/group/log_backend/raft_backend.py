@@ -15,9 +15,10 @@ from covey.model.address import join_host_port
 from covey.model.node_config import NodeConfig
 from covey.wire.method import Binding
 from covey.wire.tls import LoadIdentity
-from manager.bootstrap import ForceNewCluster, StartMode, StartNewCluster, start_mode
-from manager.bootstrap.epoch_check import check_epoch, epoch_of, status_fetcher, watch_epoch
-from manager.bootstrap.join_client import JoiningManager, announce_address, ask_to_join, join
+from manager.group.bootstrap import ForceNewCluster, StartMode, StartNewCluster, start_mode
+from manager.group.bootstrap.epoch_check import check_epoch, epoch_of, status_fetcher, watch_epoch
+from manager.group.bootstrap.join_client import JoiningManager, announce_address, ask_to_join, join
+from manager.group.roles.join_server import JoinServer, dial_back
 from manager.raft.grpc_transport import GrpcTransport
 from manager.raft.io.database import probe
 from manager.raft.io.recovery import force_single_member
@@ -25,7 +26,6 @@ from manager.raft.io.sqlite_disk import SqliteDisk
 from manager.raft.raft_server import RaftServer
 from manager.raft.ready import RaftRole
 from manager.raft.replica import Replica
-from manager.roles.join_server import JoinServer, dial_back
 from manager.store.log.log import Log
 from manager.store.log.replicated_log import ReplicatedLog, open_replicated
 from manager.store.store import Store

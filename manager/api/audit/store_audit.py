@@ -10,11 +10,11 @@ from covey.model.states import TaskState
 from covey.model.tables import NetworkTable
 from covey.v1.control_pb2 import StoredKind
 from manager.allocator.allocator import Allocator
-from manager.control.lookup import name_of_node
 from manager.dispatcher.network_table import network_table
 from manager.leader.invariants import validate
 from manager.store.entry import encode_object
 from manager.store.kinds import kind_name
+from manager.store.lookup import name_of_node
 from manager.store.transaction import Change
 from manager.store.view import View
 

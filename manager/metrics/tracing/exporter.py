@@ -27,7 +27,7 @@ def open_traces(endpoint: str) -> TraceWriter | None:
     if not endpoint:
         return None
     try:
-        return cast(TraceWriter, import_module("manager.tracing.spans").open_writer(endpoint))
+        return cast(TraceWriter, import_module("manager.metrics.tracing.spans").open_writer(endpoint))
     except ImportError as error:
         log.error(
             "otlp-endpoint is set, but no traces are sent, as OpenTelemetry is not installed (%s); install it next to "

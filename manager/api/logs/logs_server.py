@@ -18,8 +18,8 @@ from covey.v1.dispatcher_pb2 import LogOptions, LogSubscription, ManagerMessage
 from covey.v1.logs_pb2 import PublishLogsRequest, PublishLogsResponse, ReadLogsRequest, ReadLogsResponse
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import LogBrokerService, LogsService
-from manager.control.lookup import name_of_node
 from manager.dispatcher.agent_session import SendToNode, SessionIdOf
+from manager.store.lookup import name_of_node
 from manager.store.store import Store, Watch
 from manager.store.view import BY_SERVICE
 from manager.store.watch_queue import Lagged

@@ -10,9 +10,9 @@ from covey import limits
 from covey.client.views import Reachability
 from covey.model.objects import Node
 from covey.model.states import NodeRole
+from manager.group.roles import quorum
+from manager.group.roles.raft_group import GroupState
 from manager.raft.entry import Member
-from manager.roles import quorum
-from manager.roles.raft_group import GroupState
 from manager.store.log.log import LeaderStatus
 from manager.store.view import View
 

@@ -16,10 +16,10 @@ from covey.v1.control_pb2 import GetClusterStatusRequest, GetClusterStatusRespon
 from covey.wire.channel import connect_control
 from covey.wire.services import ControlService
 from covey.wire.tls import LoadIdentity
+from manager.group.roles import quorum
+from manager.group.roles.raft_group import RaftGroup
 from manager.raft.entry import Member
 from manager.raft.interfaces import Removed
-from manager.roles import quorum
-from manager.roles.raft_group import RaftGroup
 from manager.store.store import Store
 
 from .epoch import outdated_reason

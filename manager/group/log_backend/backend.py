@@ -10,7 +10,7 @@ from covey.model import store_access
 from covey.model.node_config import NodeConfig
 from covey.wire.method import Binding
 from covey.wire.tls import LoadIdentity
-from manager.bootstrap import StartMode
+from manager.group.bootstrap import StartMode
 from manager.raft.replica import Replica
 from manager.store.log.log import Log
 from manager.store.store import Store

@@ -19,7 +19,7 @@ from covey.model.objects import Node
 from covey.model.states import NodeRole
 from covey.model.store_access import StoreAccess
 from covey.wire.method import Binding
-from manager.bootstrap import ForceNewCluster, StartMode, StartNewCluster, start_mode
+from manager.group.bootstrap import ForceNewCluster, StartMode, StartNewCluster, start_mode
 from manager.store.log.etcd import EtcdLog, open_etcd
 from manager.store.log.log import Log
 from manager.store.store import Store

@@ -23,12 +23,13 @@ from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.allocator.allocator import Allocator
-from manager.audit import store_audit
-from manager.audit.store_audit import StoreAudit
-from manager.control.lookup import find_node
 from manager.dispatcher.sessions import Sessions
 from manager.store.io.store_copy_worker import StoreCopyWorker
+from manager.store.lookup import find_node
 from manager.store.store import Store
+
+from . import store_audit
+from .store_audit import StoreAudit
 
 log = logging.getLogger(__name__)
 

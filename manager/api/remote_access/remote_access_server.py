@@ -13,11 +13,11 @@ from covey.model.objects import ClientCertificate, Cluster
 from covey.v1 import control_pb2 as pb
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
+from manager.ca.admission import get_cluster
 from manager.control.services.details import author_of
 from manager.control.services.spec_checker import RequireFeature
 from manager.store.store import Store
 
-from .admission import get_cluster
 from .client_certificates import add_certificate, check_request, check_server_names, revoke_certificate
 
 log = logging.getLogger(__name__)
