@@ -1,0 +1,84 @@
+"""The one way in which tests wait for a state: ask again until it holds, and fail at a timeout.
+
+A program that is starting refuses connections, or answers with an error or with half a page. That means "not yet", so
+those errors do not end the wait; the last one is shown if the state never comes. A failed assertion or a `Bug` ends it
+at once.
+"""
+
+import asyncio
+import http.client
+import inspect
+import json
+import subprocess
+import time
+from collections.abc import Awaitable, Callable
+from typing import NoReturn, TypeVar
+
+import pytest
+
+from covey.errors import Bug, CoveyError
+
+T = TypeVar("T")
+
+TIMEOUT_S = 60.0
+NOT_READY = (OSError, CoveyError, json.JSONDecodeError, http.client.HTTPException, subprocess.SubprocessError)
+
+
+def wait_until(
+    what: str, check: Callable[[], T], timeout_s: float = TIMEOUT_S, details: Callable[[], str] = str
+) -> T:
+    """Return the first true value of `check`. `details` is added to the failure, for example the end of a log."""
+    wait = _Wait(what, timeout_s, details)
+    while True:
+        with wait:
+            if found := check():
+                return found
+        time.sleep(wait.next_pause_s())
+
+
+async def wait_until_async(
+    what: str,
+    check: Callable[[], T | Awaitable[T]],
+    timeout_s: float = TIMEOUT_S,
+    details: Callable[[], str] = str,
+) -> T:
+    """The same in an event loop; `check` may be a coroutine function."""
+    wait = _Wait(what, timeout_s, details)
+    while True:
+        with wait:
+            found = check()
+            if inspect.isawaitable(found):
+                async with asyncio.timeout(timeout_s):
+                    found = await found
+            if found:
+                return found
+        await asyncio.sleep(wait.next_pause_s())
+
+
+class _Wait:
+    """The deadline of one wait. As a context manager, it keeps the error of an attempt that came too early."""
+
+    def __init__(self, what: str, timeout_s: float, details: Callable[[], str]) -> None:
+        self._what, self._timeout_s, self._details = what, timeout_s, details
+        self._started_s = time.monotonic()
+        self._error: BaseException | None = None
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> bool:
+        self._error = error
+        return isinstance(error, NOT_READY) and not isinstance(error, Bug)
+
+    def next_pause_s(self) -> float:
+        """Short at first, for states that come at once; then longer, to leave the processor to what is waited for."""
+        waited_s = time.monotonic() - self._started_s
+        if waited_s > self._timeout_s:
+            self._fail()
+        return min(max(waited_s / 4, 0.002), 0.1)
+
+    def _fail(self) -> NoReturn:
+        lines = [f"timed out after {self._timeout_s:g} s waiting for {self._what}"]
+        if self._error is not None:
+            lines.append(f"the last attempt raised {self._error!r}")
+        pytest.fail("\n".join([*lines, self._details()]).rstrip())
