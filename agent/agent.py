@@ -46,7 +46,6 @@ from agent.tasks.lifecycle import ActionKind
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.table_queue import NetworkUpdate, UpdateRequested
 from agent.tunnels.tunnels import Tunnels
-from covey import limits
 from covey.errors import CoveyError, Unavailable
 from covey.io.clock import now_ms
 from covey.io.logs import RepeatFilter
@@ -55,6 +54,10 @@ from covey.model.audit import AuditReport, summary
 from covey.model.host_files import HostFile
 from covey.model.objects import ClusterVersion
 from covey.wire.channel import Channel
+
+RESOLV_CONF_CHECK_S = 5.0  # how often a node looks whether its own name servers have changed
+NETWORK_REMARKS_S = 5.0  # how soon managers learn of network problems on a host
+AGENT_EVENTS_PER_TURN = 256
 
 log = logging.getLogger(__name__)
 
@@ -222,7 +225,7 @@ class Agent:
         with suppress(TimeoutError):
             async with asyncio.timeout(self._timeout_s()):
                 events.append(await self._inbox.get())
-        while not self._inbox.empty() and len(events) < limits.agent_events_per_turn:
+        while not self._inbox.empty() and len(events) < AGENT_EVENTS_PER_TURN:
             events.append(self._inbox.get_nowait())
         self._advance_time()
         for event in events:
@@ -317,7 +320,7 @@ class Agent:
             if (current := session_events.RemarksChanged(remarks, networks.interfaces())) != reported:
                 reported = current
                 self._inbox.put_nowait(current)
-            await asyncio.sleep(limits.network_remarks_s)
+            await asyncio.sleep(NETWORK_REMARKS_S)
 
     async def _follow_resolv_conf(self) -> None:
         """Tell the tasks what the node's resolv.conf says, whenever that changes."""
@@ -327,7 +330,7 @@ class Agent:
                 if (text := self._parts.resolv_conf.read_text(errors="replace")) != read:
                     read = text
                     self._inbox.put_nowait(task_events.ResolvConfRead(text))
-            await asyncio.sleep(limits.resolv_conf_check_s)
+            await asyncio.sleep(RESOLV_CONF_CHECK_S)
 
     async def _report_tunnel_keys(self) -> None:
         """Tell the managers the public keys of this node's tunnels, whenever they change."""

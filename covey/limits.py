@@ -1,9 +1,10 @@
-"""All limits and defaults in one place. Each name ends with its unit.
+"""The limits, timeouts and defaults that users can meet, and those on which two processes must agree.
 
+Each name ends with its unit. Tuning (sizes of batches, pauses between retries) stands beside the code that uses it.
 Where Docker Swarm has the same constant, its value is the default here unless a comment says why not.
 """
 
-# --- names and sizes -------------------------------------------------------------------------------
+# --- names and sizes ---------------------------------------------------------------------------------
 name_length_chars_max = 63  # length of a DNS label: service and network names become DNS names
 alias_length_chars_max = 253  # of a DNS name
 label_count_max = 256
@@ -23,79 +24,32 @@ generic_resources_bytes_max = 4 * 1024  # for the names on one node, whose descr
 engine_labels_bytes_max = 2 * 1024  # for the labels in the settings of a host, for the same reason
 health_check_ns_min = 1_000_000  # same as Docker: at most one check per millisecond
 
-# --- the store -------------------------------------------------------------------------------------
+# --- the store ---------------------------------------------------------------------------------------
 entry_bytes_max = 4 * 1024 * 1024 - 64 * 1024  # below gRPC's default message size, with room for a frame
-commit_retries_max = 16
 feed_commits_kept = 4096  # by each manager, for readers that connect again
-feed_rest_ms = 10  # between responses to readers who keep a copy; what changes meanwhile comes as one
-feed_idle_rest_ms = 250  # the same, while nobody reads from this manager
-feed_hurry_s = 1.0  # how long after a read `feed_rest_ms` counts
-feed_progress_s = 10.0  # how often readers are told that nothing has changed
-watch_queue_commits_max = 4096
 log_entries_between_snapshots = 10_000
 log_entries_kept_for_followers = 500
 log_bytes_between_snapshots = 64 * 1024 * 1024  # a restart reads at most about twice this much
-log_group_bytes_max = 8 * 1024 * 1024  # written with one fsync
-log_writes_queued_max = 256  # further writers wait for the disk
-log_checkpoint_bytes = 4 * 1024 * 1024  # size at which sqlite's write-ahead log is copied into the database
-log_read_bytes = 1024 * 1024
-snapshot_chunk_bytes = 1024 * 1024
 snapshots_kept = 2  # if the newest one is corrupt, the one before is used
-commits_waiting_max = 16_384
 wait_applied_timeout_s = 10.0  # how long a read waits for this manager to catch up
 
-# --- Raft (manager/raft) ---------------------------------------------------------------------------
+# --- Raft --------------------------------------------------------------------------------------------
 raft_tick_ms = 50
 raft_heartbeat_ticks = 2
-raft_alone_ticks = 5  # pass as one for a manager without others; another that joins hears from it in time
 raft_election_ticks = 16  # 0.8 s without a heartbeat; each member then waits up to twice as long, at random
-raft_retry_ticks_max = 6  # pause before the next attempt after a lost election or a broken connection
-raft_write_ticks_max = 60  # a leader whose disk takes longer to write hands leadership over to another member
-raft_append_bytes_max = 1024 * 1024  # of entries in one message; a larger entry is sent alone
-raft_inflight_messages_max = 256  # sent to a member and not acknowledged yet
-raft_inflight_bytes_max = 8 * 1024 * 1024
 raft_uncommitted_bytes_max = 64 * 1024 * 1024  # above this, a leader refuses proposals
-raft_committed_entries_max = 4096  # passed on to be applied at once
 raft_read_timeout_s = 5.0  # long enough for a linearizable read to survive an election
-raft_read_retry_ms = 500  # the request to the leader may be lost, or the leader itself
-raft_transfer_ms = 1_500  # how long a leader that stops waits for another one to take over
-raft_change_timeout_s = 10.0  # for a membership change, from proposal to commit
-raft_proposal_outcome_ms = 3_000  # how long a change waits for its outcome after the leader has changed
-raft_stop_s = 5.0  # for a write in progress to end
-raft_full_disk_pause_ms = 200
-raft_stall_log_ms = 250  # a longer stall of the event loop is logged
-raft_stall_settle_ms = 10  # after a stall, received messages are handled before time continues
-raft_hello_timeout_ms = 3_000
-raft_linger_ms = 200  # for the last messages to be sent when a member stops
-raft_commit_notice_ms = 10  # how long news of commits may wait, to be sent together with further entries
-raft_reconnect_ms_min = 100
-raft_reconnect_ms_max = 2_000
-raft_keepalive_ms = 1_000  # how often members send something if there is nothing to say
-raft_silence_timeout_ms = 3_500  # without a message for this long, the connection is made anew
-raft_outbox_bytes_max = 16 * 1024 * 1024  # per peer; further messages are dropped, and sent again later
-raft_frame_bytes_max = 2 * 1024 * 1024  # of messages sent together; a larger one is sent alone
 raft_snapshot_timeout_s = 600.0
-raft_snapshot_idle_s = 10.0  # without receiving data
 raft_removed_ids_max = 256  # how many removed managers are remembered, so that their messages are ignored
 
-# --- the log in etcd (manager/store/log/etcd) ---------------------------------------------------------
+# --- the log in etcd ---------------------------------------------------------------------------------
 etcd_lease_ttl_s = 3  # longer than most elections of etcd; with its defaults, etcd grants at least 2 s
-etcd_lease_margin_ms = 500  # the holder stops leading this long before etcd could end its lease
-etcd_keepalive_ms = 200  # below `forward_silence_ms`, after which a follower forwards no requests
 etcd_request_timeout_s = 2.0
 etcd_open_timeout_s = 15.0  # for a manager that starts; after that it exits and is restarted
-etcd_retry_ms_min = 50
-etcd_retry_ms_max = 1_000
-etcd_value_bytes_max = 1024 * 1024 - 4096  # per key; a longer entry is stored in several keys
-etcd_request_bytes_max = 1024 * 1024  # of values in one transaction; etcd refuses requests above 1.5 MiB
-etcd_request_puts_max = 100  # etcd refuses more than 128 operations in one transaction
-etcd_page_keys = 256
-etcd_delete_keys = 1_000  # deleted at once, because etcd is blocked in the meantime
-etcd_close_timeout_s = 5.0  # for requests in progress to end
 store_credential_bytes_max = 1024 * 1024
 store_endpoints_max = 16
 
-# --- gRPC ------------------------------------------------------------------------------------------
+# --- gRPC --------------------------------------------------------------------------------------------
 control_port = 2377
 bootstrap_port = 2378
 vxlan_port = 4789
@@ -106,81 +60,40 @@ keepalive_timeout_ms = 10_000
 message_bytes_max = 64 * 1024 * 1024  # enough for all assignments, or a network table, of a large cluster
 request_bytes_max = 16 * 1024 * 1024  # accepted by a server; its responses may be larger
 status_message_chars_max = 4096  # gRPC sends error messages in a header, whose size is limited
-metadata_bytes_max = 32 * 1024  # enough for such a message in any script
 connect_timeout_ms = 3_000
 handshake_timeout_ms = 10_000
 unix_path_bytes_max = 107
-peer_certificates_cached = 4096
 
-# --- sessions --------------------------------------------------------------------------------------
+# --- sessions ----------------------------------------------------------------------------------------
 heartbeat_period_ms = 1_000  # Swarm has 5 s; with 1 s, a dead node is detected after about 3 s
 heartbeat_grace_periods = 3
-manager_grace_periods = 2  # then an agent looks for another manager, which costs little if it was not needed
 agent_restart_grace_ms = 15_000  # a host that closes its connection is alive; above `child_backoff_ms_max`
 heartbeats_per_s_max = 500  # above this, managers make the heartbeat period longer
 status_batch_ms = 20
-assignment_batch_ms = 20
-task_progress_report_ms = 1_000  # after which an agent reports a step of a task that has led to no new state
-session_queue_messages_max = 10_000
-dispatcher_events_max = 20_000  # waiting to be handled; above this, managers stop reading from agents
 withdrawal_wait_ms = 5_000  # how long a task that will stop waits for all nodes; agents restart in less
-flush_tasks_max = 1_000  # tasks that the dispatcher handles in one pass when it sends changes to nodes
 reconnect_backoff_ms_min = 100
 reconnect_backoff_ms_max = 8_000
 heartbeat_period_ms_min = 100
 heartbeat_period_ms_max = 60_000
-register_timeout_ms = 5_000
 manager_answer_ms = 2_000  # how long an agent waits for a manager before it tries another one; then doubled
-manager_suspect_ms = 3_000  # how long an agent avoids a manager that failed; longer each time
-manager_suspect_ms_max = 6_000  # short enough to find the manager again if it becomes the leader
 search_pause_ms_max = 4_000  # agents must find a new leader before it declares their nodes down
-leaderless_pause_ms_min = 50  # between two managers that know no leader; an election takes a second
-leaderless_pause_ms_max = 200
-leaderless_pauses_short = 12  # then they grow, up to `search_pause_ms_max`, since there may be no quorum
-redirects_in_a_row_max = 3
-follow_retry_ms_min = 200  # between two requests of an agent to its coveyd to apply a change of roles
-follow_retry_ms_max = 5_000
 status_reports_in_flight_max = 16
 status_report_tasks_max = 1_000
-reports_per_commit_max = 250  # small enough even if every report has the maximum length
 node_description_bytes_max = 8 * 1024
 
-# --- membership of managers (manager/group/roles, manager/group/bootstrap, manager/api/backup) -----------------------
-raft_caught_up_entries = 1_000  # a learner that is at most this far behind may become a voter
+# --- membership of managers --------------------------------------------------------------------------
 member_silent_ms_max = 1_500  # without a message for longer, a member counts as unreachable
 membership_change_timeout_s = 10.0
-membership_change_retry_ms = 100  # changes are made one at a time; the next one waits
-roles_check_ms = 1_000
-roles_check_busy_ms = 150  # while a manager joins or leaves
 join_dial_timeout_s = 5.0  # a host that joins must be reachable at its advertised address, as in Swarm
 join_timeout_s = 30.0  # for one request to join: connecting back, and the changes it needs
-join_backoff_ms_min = 200
-join_backoff_ms_max = 5_000
-status_ask_timeout_s = 1.0  # how long a manager waits for the leader when asked for the cluster status
-feature_level_check_s = 2.0  # how often the leader asks older managers whether they have been upgraded
-leadership_check_ms = 1_500  # a leader whose writes fail learns within this time whether it still leads
 leader_lost_ms = 5_000  # after this, a manager asks the others for the current members
-leader_check_ms = 500  # how often a manager records when it last heard from the leader
 forward_wait_s = 10.0  # how long a request waits for a leader: several elections
-forward_silence_ms = 300  # nothing is sent to a leader that has been silent for longer: it may be dead
-forward_answer_ms = 500  # how long to wait for a leader's response once another manager leads
-forward_pause_ms = 50  # before a request is sent again to a leader that did not accept it
-epoch_ask_timeout_s = 1.0
-epoch_check_s = 5.0  # how often a leader asks unreachable members whether the cluster continued without it
 backup_frame_bytes_max = 8 * 1024 * 1024
-backup_read_bytes = 1024 * 1024
 passphrase_scrypt_cost = 17  # N = 2**17: each guess of a backup's passphrase takes 128 MiB and about 0.4 s
 passphrase_scrypt_cost_max = 20  # of backups that are read
 
-# --- the control API -------------------------------------------------------------------------------
-server_stop_grace_s = 2.0
+# --- the control API ---------------------------------------------------------------------------------
 page_items_max = 500
-log_order_wait_ms = 2_000  # how long a log reader waits for a node that may have earlier lines than others
-log_order_live_wait_ms = 300  # the same once a node sends lines as they are written; agents look every 200 ms
-log_order_check_s = 0.1
-log_source_check_s = 2.0  # how long a log reader waits in silence before it checks which nodes are gone
-watch_batch_ms = 50
-watch_rest_factor = 10  # pause after each update to a watcher, as a multiple of the time it took to send
 
 # --- calls to nodes ----------------------------------------------------------------------------------
 node_calls_max = 1_000  # in progress on one node: commands, copies, forwarded connections
@@ -189,10 +102,8 @@ node_call_data_bytes = 64 * 1024  # in one message; small enough for two termina
 node_call_requests_waiting = 8  # messages between a connection and who reads them
 node_call_answer_s = 2.0  # for an agent to dial the manager that holds a call; then it is asked again
 node_call_attempts = 5  # until the caller is told that the node does not answer
-node_call_first_s = 10.0  # for the first message of a connection that was made
-node_call_check_s = 1.0  # how soon a silent call ends after its node went down
 
-# --- images on nodes (agent/images) ------------------------------------------------------------------
+# --- images on nodes ---------------------------------------------------------------------------------
 image_disk_high_percent = 85  # above this, unused images are removed; this and the next two as in Kubernetes
 image_disk_low_percent = 80
 image_age_min_ns = 120_000_000_000  # an image that was in use a moment ago may be needed again
@@ -200,43 +111,29 @@ image_collection_period_s = 300.0
 registry_logins_max = 100
 registry_password_bytes_max = 16 * 1024  # identity tokens can have some thousands
 ca_file_bytes_max = 1024 * 1024
-image_configurations_kept = 1_000  # in memory, for lists
-nodes_asked_at_once = 16  # by one command
-image_pull_progress_s = 2.0  # how often somebody who pulls an image hears that this goes on
 disk_usage_timeout_s = 300.0  # for measuring containers and volumes, which may have many files
-image_queries_at_once = 4  # programs that read images for one list
-# --- containers of a node in Docker's API ---------------------------------------------------------------
-containers_per_message = 50
+
+# --- containers of a node in Docker's API ------------------------------------------------------------
 health_results_kept = 5  # of the checks of each container; same as Docker
 node_events_kept = 256  # for `docker events --since`; same as Docker
 node_events_waiting = 1_024  # for one reader; a slower one is cut off
-container_end_notice_s = (
-    10.0  # for the agent to note and save the end of a container that was stopped by hand
-)
-container_removal_check_s = 0.5  # how often `docker wait` looks whether a container is gone
+
 # --- files, usage and ports of tasks -----------------------------------------------------------------
-archive_read_bytes = 512 * 1024  # read from a file, or collected from small ones, before it is sent
 archive_message_bytes = 512 * 1024  # more than for terminals, as each message has its price
 archive_header_bytes_max = 1024 * 1024  # for the name and the attributes of one file in an archive
 archive_depth_max = 500  # folders within folders: each that is being copied is open
 usage_period_ms_min = 200  # between two readings of what tasks use
 usage_period_ms = 1_000  # of `covey stats` and Docker's API
-usage_tasks_period_s = 5.0  # how soon `covey stats` shows new tasks
-usage_first_s = 3.0  # how long it waits for all nodes before it shows the first figures
 port_connect_s = 5.0  # for a program in a task to accept a forwarded connection
 archive_pieces_max = 100_000  # of a sparse file; above that, it is copied whole
 
-# --- orchestration ---------------------------------------------------------------------------------
+# --- orchestration -----------------------------------------------------------------------------------
 restart_delay_ns = 5_000_000_000
 restart_old_task_wait_ms = 60_000  # minimum; longer for a task that may take longer to stop
-stop_margin_ms = 10_000  # on top of drain time and grace period, for the node to report the stop of a task
 update_monitor_ns = 5_000_000_000
 update_start_deadline_ns = 300_000_000_000  # a task that is not running by then has failed; Swarm waits on
 missing_dependency_ms = (
     10_000  # how long tasks wait for a service that does not exist: it may be created next
-)
-expected_node_check_ms = (
-    250  # how often a new leader looks who has registered, while services wait for others
 )
 drain_ns = 5_000_000_000  # how long the connections of a task that will stop may continue
 drain_deadline_ns = 60_000_000_000  # how long the tasks of a drained node may wait for replacements
@@ -244,40 +141,21 @@ restart_backoff_failures = 3  # quick failures in a row before the restart delay
 restart_backoff_ms_min = 1_000  # starting point for doubling if the restart delay is shorter
 restart_backoff_ms_max = 300_000
 restart_stable_ms = 10_000  # a task that ran for longer did not fail quickly
-scheduler_capacities_kept = 16  # kinds of tasks for which it is known how many more each node can take
 scheduler_failures_max = 5  # of one revision on one node within the window; then other nodes are preferred
 scheduler_failure_window_ms = 300_000
 stop_grace_ns = 10_000_000_000
 task_history_per_slot = 5
 task_history_max = 1_000  # the largest value that can be set; -1 keeps all tasks, as in Swarm
 job_history_slots_max = 1_000  # a larger job keeps one completed task per slot
-planner_debounce_ms = 5
-garbage_search_ms = (
-    10  # processor time; what survives a longer garbage collection is excluded from later ones
-)
-yield_after_ms = 20  # work that takes longer lets other work run in between
-planner_pass_objects_max = 2_000  # objects written by one planning pass: one transaction, and a short stall
-planner_pass_objects_min = 1_000
-planner_new_tasks_per_object = 4  # that need no address or port; they take a seventh of the time of others
-planner_quick_ms = 2  # a planner that takes longer lets other work run before the next
-planner_turn_ms = 200  # duration of one planner's share of a pass; it writes fewer objects if it takes longer
-planner_thread_tasks = 5_000  # above this many tasks, planners run in a separate thread
-planner_read_objects = 1_000  # objects that a new leader reads before it lets other work run
-nodes_asked_per_object = 500  # choosing among this many nodes takes as long as writing one object
-nodes_tried_per_task = 16  # for a task that is placed alone; then all nodes are asked
-planner_retry_ms = 100  # after a transaction failed for another reason than a conflict; then doubled
-planner_retry_ms_max = 5_000
 revisions_kept_per_service = 10
 update_monitor_margin_ms = 1_000  # a monitor period is longer than the delay between two slots by this much
 orphan_after_ms = 24 * 3_600 * 1_000
-dryrun_passes_max = 20_000  # planning passes for one `--plan`
 plan_steps_max = 5_000  # steps listed in one plan
 store_copy_work_s = 20.0  # for a plan or an explanation, which then stops where it is; below `rpc_timeout_s`
 store_copy_wait_s = 5.0  # for another plan or explanation to finish
 explained_tasks_max = 200  # tasks with problems come first
-explanation_refresh_ms = 2_000  # how often the reason of a pending task is updated at most
 
-# --- networks --------------------------------------------------------------------------------------
+# --- networks ----------------------------------------------------------------------------------------
 vni_first = 4096
 vni_last = (1 << 24) - 1
 address_pool_default = "10.0.0.0/8"
@@ -299,17 +177,9 @@ wireguard_overhead_bytes = 80  # on an IPv6 underlay; 60 on IPv4
 tunnel_port = 4793  # and the next one, because two generations of keys are in use during a rotation
 tunnel_rotation_s = 12 * 3600
 tunnel_rotation_s_min = 30  # two overlaps
-tunnel_rotation_check_s = 5.0
 tunnel_overlap_s = 15.0  # old keys are kept until they have been unused for this long
-tunnel_check_s = 1.0  # how often a node checks its tunnels
-tunnel_retry_s_max = 8.0  # longest pause after repeated failures; it starts at `tunnel_check_s` and doubles
-tunnel_start_s = 5.0  # for wireguard-go to respond
-tunnel_receive_buffer_bytes = 2 << 20  # for sockets of wireguard-go; a packet counts at least twice its size
 tunnel_probe_s = 12.0  # for a test packet to arrive; WireGuard retries after 5 s, so this allows two retries
-tunnel_clock_back_s = 60.0  # if a clock is set back by less, it catches up before a WireGuard session ends
 tunnel_unreachable_s = 10.0  # a peer that has not responded for this long is reported
-tunnel_handshake_check_s = 0.05  # how often a node checks its tunnels while some peers have not responded yet
-tunnel_keepalive_s = 1  # until a peer has responded with its newest key
 network_mtu_bytes_min = 576  # every host must accept this (RFC 791)
 network_mtu_bytes_max = 65_535 - vxlan_overhead_bytes
 ipv6_mtu_bytes_min = 1_280  # every link with IPv6 must accept this (RFC 8200, 5)
@@ -317,14 +187,6 @@ gateway_subnet_prefix_length_max = 24  # the smallest subnet of the bridge over 
 gateway_route_prefix_length_min = 8  # a wider route, such as the default route, does not reserve a subnet
 vxlan_unknown_senders_max = 16  # senders of forged VXLAN packets that are listed by address
 dropped_sources_kept_s = 3_600.0  # how long the sources of dropped packets are listed after the last packet
-table_changes_kept = 64  # per table, for agents that reconnect
-encoded_table_kept_ms = 10_000  # how long an encoded table is cached after it was last sent
-table_journal_rows_min = 500  # changed rows stored next to a table on disk before all of it is written again
-table_rest_factor = 4  # pause after each table, as a multiple of the time it took to put it into force
-table_rest_ms_max = 100
-netlink_timeout_s = 10.0
-link_retry_ms = 20  # the kernel removes the links of a deleted namespace a moment later
-link_retries_max = 50
 log_repeat_s = 60.0  # how soon an error that keeps coming back is logged again
 recent_log_bytes = 512 * 1024  # of each process, that its node keeps for `covey system report`
 report_bytes_max = 32 * 1024 * 1024  # of the logs and settings of all nodes in one report, before compression
@@ -336,31 +198,22 @@ audit_settle_ms = 1_500  # a problem counts only if it still exists after this t
 audit_node_s = 40.0  # for the whole audit of a node, including repairs
 audit_wait_s = 45.0  # for a node to respond with its audit
 audit_answer_bytes_max = 2 * 1024 * 1024
-resolv_conf_check_s = 5.0  # how often a node looks whether its own name servers have changed
-dns_audit_s = 10.0  # for the DNS server to report what it serves
 audit_findings_max = 500  # listed in one report; all of them are counted
 audit_finding_chars_max = 300  # per problem
 audit_remarks_max = 20
 audit_tasks_max = 5_000  # per node, in its report
 neighbours_max = 65_536  # entries in the kernel's neighbour table, for all namespaces; its default is 1,024
-network_remarks_s = 5.0  # how soon managers learn of network problems on a host
-health_port_retry_s = 5.0  # while another program on the host uses the port
 health_requests_max = 64  # open at once on the health ports of a node; further connections are closed
 health_request_bytes_max = 4 * 1024
 health_request_timeout_s = 5.0
 node_interfaces_max = 64  # that a node reports
 node_remarks_max = 10  # that a node reports about its networks
 node_remark_chars_max = 300
-firewall_check_s = 2.0  # how often a node checks that its firewall tables exist, and that forwarding is on
-checksum_errors_min = 10  # packets with wrong checksums that tasks of a node receive before it reports them
 restored_setting_shown_s = 3600.0  # how long a node reports that another program had changed a kernel setting
 firewall_rules_max = 500  # read of a host's own firewall to see what it drops; one with more is not checked
 network_check_s = 30.0  # how often a host is checked for anything that would break its networks
-connections_check_ms_min = 10  # between two checks of the connections of a stopping task; longer each time
-connections_check_ms_max = 100
-blocked_network_retry_ms = 5_000  # trying a VNI that is in use delays the other networks for a second
 
-# --- identity --------------------------------------------------------------------------------------
+# --- identity ----------------------------------------------------------------------------------------
 node_certificate_days = 90
 node_certificate_backdate_hours = 1
 root_certificate_days = 20 * 365
@@ -372,8 +225,6 @@ server_certificate_days = (
     30  # of the port for Docker's clients; renewed in time, and when the host's addresses change
 )
 server_names_max = 100
-server_certificate_check_s = 60.0
-server_certificate_retry_s = 2.0  # while there is no manager on this host, or it does not answer
 signing_request_bytes_max = 16 * 1024
 hostname_length_chars_max = 255
 user_chars_max = 64  # of the user name that a client sends
@@ -381,21 +232,16 @@ bootstrap_host_burst = 20  # a join takes two requests
 bootstrap_host_requests_per_s = 2
 bootstrap_burst = 400
 bootstrap_requests_per_s = 100
-bootstrap_hosts_remembered = 4096
 bootstrap_request_bytes_max = 64 * 1024
 bootstrap_streams_max = 8  # per connection
 bootstrap_idle_ms = 10_000
 bootstrap_connection_ms = 60_000
 certificate_renewal_from_part = 0.5  # of the lifetime; at random, so that nodes do not renew all at once
 certificate_renewal_to_part = 0.8
-certificate_renewal_check_s = 30
-certificate_renewal_retry_ms_min = 5_000
-certificate_renewal_retry_ms_max = 3_600_000
 
-# --- coveyd ----------------------------------------------------------------------------------------
+# --- coveyd ------------------------------------------------------------------------------------------
 child_backoff_ms_min = 100
 child_backoff_ms_max = 10_000
-child_stable_ms = 30_000
 child_stop_ms = 10_000
 manager_ready_ms = 20_000
 manager_starting_ms = 600_000  # on a slow host, while the first process of a new cluster's manager lives
@@ -405,87 +251,56 @@ events_reconnect_s = 60.0  # how long `covey events` waits for a manager to come
 status_timeout_s = 5.0  # a manager answers from memory, and asks the leader at most once
 stop_tasks_timeout_s = 600  # tasks choose their own grace periods
 
-# --- the gateway -----------------------------------------------------------------------------------
+# --- the gateway -------------------------------------------------------------------------------------
 gateway_read_timeout_s = 8.0  # above `failover_timeout_s`, so that Docker's clients outlive an election, too
 gateway_query_bytes_max = 256 * 1024  # clients put the ids of all services that they ask for into one line
 gateway_body_bytes_max = 4 * 1024 * 1024  # the data of a config is a third larger in JSON
 gateway_body_timeout_s = 30.0
-gateway_managers_s = 1.0  # how old the status of each manager may be; the leader is asked for it
-gateway_manager_check_s = 0.5  # how often the gateway looks whether this host has become a manager
 gateway_network_removal_s = 60.0  # how long a new network waits for the end of one with its name
-gateway_retry_s = 0.2  # between attempts
-gateway_registry_requests = 4  # that run at the same time; each one starts a program
-gateway_stop_s = 1.0  # for the answers that are being sent
 
-# --- metrics ---------------------------------------------------------------------------------------
+# --- metrics -----------------------------------------------------------------------------------------
 metrics_port = 9323  # as in Docker
 metrics_process_timeout_s = 1.0  # a process that has not answered by then counts as down in this scrape
 metrics_process_bytes_max = 64 * 1024 * 1024  # of the metrics of one process
-metrics_read_bytes = 256 * 1024
 metrics_request_bytes_max = 16 * 1024  # sent by a scraper
 metrics_send_s = 10.0  # how long a scraper may take, from its request until it has read the page
 metrics_scrapes_max = 16  # connections at the same time; further ones are closed
-metrics_listen_retry_s = 5.0  # while another program uses the port, or the certificate cannot be read
-metrics_certificate_check_s = 60.0  # how soon a renewed certificate is used
 metrics_services_max = 1_000  # that have metrics of their own; the oldest ones
-metrics_cgroups_cached = 5_000  # of the containers of a node
-event_loop_lag_period_s = 0.25  # how often it is measured, from the first scrape on
 
-# --- containers ------------------------------------------------------------------------------------
+# --- containers --------------------------------------------------------------------------------------
 container_log_bytes_max = 10 * 1024 * 1024  # per file
 container_log_files = 3  # Docker keeps one log of unlimited size, which can fill the disk
 container_log_bytes_min = 64 * 1024  # smaller files would be replaced faster than the agent can keep them
 container_log_files_max = 100
-container_log_check_ms = 2_000
 container_create_timeout_s = 60.0
 seccomp_profile_chars_max = 64 * 1024  # Docker's own has 12,000
 volume_mount_timeout_s = 30.0  # how long a file server may take to answer
 volume_unmount_timeout_s = 10.0  # the agent waits no longer; the kernel goes on
-container_starts_at_once = 4  # more would wait for each other, because of the kernel's mount and cgroup locks
-container_exit_record_ms = 5_000  # how long conmon may take to write the exit code of a process
 container_log_overrun = 4  # how many times its size limit a log may reach while no agent rotates it
 image_pull_timeout_s = 1800.0
 image_query_timeout_s = 30.0
 image_platforms_max = 64  # an image with more platforms is treated as suitable for all
 image_resolve_timeout_s = 10.0  # part of a request, which ends after `rpc_timeout_s`
-image_digest_timeout_s = 2.0  # for a registry's short answer; then skopeo asks
-registry_connection_idle_s = 15.0  # connections for such questions are kept; firewalls forget older ones
-image_lookup_joined_s = 0.1  # how long a lookup waits for one of the same image; more requests share it then
-image_lookup_gap_s = 0.02  # likewise for the next request, if the last lookup answered several
-image_platforms_known_max = (
-    1_000  # images of which a manager remembers the platforms, and what their tags stood for
-)
 image_pulls_at_once = 3
 exec_output_bytes_max = 4096  # of the output of a command in a container; same as Docker for health checks
-exec_starts_at_once = 2  # each start takes about 30 ms of CPU time; starting containers has priority
 
 # --- commands that people run in containers ----------------------------------------------------------
-exec_error_bytes_max = 64 * 1024  # of what an OCI runtime says when it cannot start a command
-exec_input_waiting = 16  # messages of input that a command has not read; signals overtake them
 ps_timeout_s = 10.0
-exec_signal_s = 1.0  # for a signal to be sent; else the session ends
 exec_unstarted_max = 1_000  # that Docker's clients have created on a node, and not started
 exec_unstarted_s = 300.0  # after which they are forgotten
-exec_hang_up_check_s = 1.0  # how soon a silent command ends after its client of Docker's API has gone
 exec_ended_s = 300.0  # how long clients may ask how a command has ended
-# --- volumes ---------------------------------------------------------------------------------------
+
+# --- volumes -----------------------------------------------------------------------------------------
 volume_stall_s = 120.0  # how long the files of a volume may give or take nothing during a backup or restore
-volume_piece_bytes = (
-    256 * 1024
-)  # of an archive in one message; with 64 KiB, a backup takes more than twice as long
 volume_work_timeout_s = 3600.0  # to write a restored volume to the disk, or to delete the files of one
 volume_size_timeout_s = 60.0  # to measure volumes; those that take longer have no size
-volume_node_answer_s = 15.0  # for one of them to answer; the others do not wait for it
+volume_node_answer_s = 15.0  # for one node to answer; the others do not wait for it
 
-# --- tasks (agent/tasks) ----------------------------------------------------------------------------
+# --- tasks -------------------------------------------------------------------------------------------
 task_retry_delay_ms = 1_000  # after a temporary error, as in Swarm's agent
 task_attempts_max = 10
-task_table_wait_ms = 2_000  # how long the start of a container waits for the first tables of its networks
-task_network_actions_at_once = 8  # those that wait are built together; more would delay the first of them
-task_runtime_actions_at_once = 8  # some of them wait for the disk, not for the CPU
 task_action_timeout_s = 120.0
 file_fetch_timeout_s = 10.0  # for a secret or config from one manager; then the next one is asked
-file_fetches_at_once = 8  # tasks of one node that get their secrets and configs at the same time
 task_error_chars_max = 1_024
 health_interval_ns = 30_000_000_000
 health_timeout_ns = 30_000_000_000
@@ -493,20 +308,14 @@ health_start_interval_ns = 5_000_000_000
 health_retries = 3
 health_pause_ms_min = 200  # between two checks of a container; each takes about 30 ms of CPU time
 health_duration_ms_max = 7 * 24 * 3_600 * 1_000  # limit for the values that an image sets
-health_probes_at_once = 32  # most of them wait for a response; `exec_starts_at_once` limits their CPU time
-agent_write_batch_ms = 5
-agent_events_per_turn = 256
 container_log_record_bytes_max = 1024 * 1024  # a longer line is sent in parts
-container_log_read_bytes = 64 * 1024
-container_log_batch_records = 256
 container_log_batch_bytes = 1024 * 1024  # of text in one message
-container_log_follow_ms = 200
 
-# --- other programs --------------------------------------------------------------------------------
+# --- other programs ----------------------------------------------------------------------------------
 program_output_bytes_max = 16 * 1024 * 1024
 program_error_chars_max = 600
 
-# --- DNS (agent/dns) -------------------------------------------------------------------------------
+# --- DNS ---------------------------------------------------------------------------------------------
 dns_address = "127.0.0.11"  # where containers send DNS queries, as in Docker
 dns_ttl_vip_s = 600  # same as Docker; a virtual IP does not change while its service exists
 dns_ttl_tasks_s = 1  # Docker has 600 here too, so its clients often use addresses of stopped tasks
@@ -515,31 +324,15 @@ dns_query_bytes_max = 4_096  # real queries are below 600 bytes; parsing a long 
 dns_query_records_max = 4  # after the question: an OPT record and a signature; nobody needs more
 dns_upstreams_max = 3
 dns_upstream_timeout_ms = 4_000
-dns_upstream_late_ms = 30_000  # how long a server that did not respond is tried after the others
 dns_forwards_max = 1_024
-dns_forwards_shared_max = 768  # the rest is reserved for containers with few queries
 dns_forwards_per_container_max = 192
-dns_forwards_per_container_min = 4  # each container may have this many waiting, whatever the others do
-dns_forwards_free_per_asked = 3  # for each query that a container has waiting, this many places must be free
 dns_tcp_connections_per_container_max = 32
 dns_tcp_connections_max = 1_024  # for all containers; each one is a file descriptor of the DNS process
 dns_tcp_idle_ms = 10_000  # for a query to arrive, and for its response to be read
-dns_accept_pause_ms = 1_000  # after a connection was not accepted, because no file descriptors were left
-dns_datagrams_per_wakeup = 32
-dns_frame_bytes_max = 64 * 1024 * 1024
-dns_requests_in_flight_max = 64
-dns_ready_ms = 5_000
-dns_reconnect_ms_max = 400  # between attempts of the agent to connect to its DNS server; tasks wait for it
-dns_table_ms = 1_000  # how long confirming a network table waits for the names; below `withdrawal_wait_ms`
-dns_orphan_check_ms = 1_000  # how often the process checks whether coveyd and the last container are gone
 dns_dropped_listed_max = 3  # containers that sent invalid queries; the others are only counted
-dns_persist_delay_ms = 200
 
-# --- the command line (covey/client, covey/cli) ----------------------------------------------------
+# --- the command line --------------------------------------------------------------------------------
 failover_timeout_s = 5.0  # how long a client retries while a new leader is elected
-failover_retry_ms = 100
-role_poll_ms = 200
-network_poll_ms = 200  # while a network is being removed
 role_change_timeout_s = 120.0  # then `covey node promote` returns, and the change continues in the background
 membership_timeout_s = 120.0  # init, join and leave wait for keys, managers and containers
 converge_stable_ms = 2_000  # how long all tasks must run before a service has converged; Docker waits 5 s
@@ -551,20 +344,15 @@ conflict_retries_max = 10  # how often a command reads, changes and writes again
 conflict_retry_ms = 50
 ssh_connect_timeout_s = 10
 ssh_login_timeout_s = 120.0  # ssh may ask for a password
-tunnel_read_bytes = 64 * 1024
 text_file_bytes_max = 1024 * 1024  # of env files and coveyd.toml
 credential_helper_timeout_s = 60.0  # some ask for a passphrase
 
-# --- stack files (covey/compose) -------------------------------------------------------------------
+# --- stack files -------------------------------------------------------------------------------------
 stack_file_bytes_max = 16 * 1024 * 1024  # 10,000 services have about 5 MB
 stack_files_max = 200  # that one stack reads: with `-c`, `include` and `extends`
 stack_depth_max = 64  # of lists and maps in each other
 stack_values_max = 1_000_000  # with aliases filled in
 stack_services_max = 10_000
 stack_variables_depth_max = 16  # of defaults in defaults: ${A:-${B:-c}}
-stack_part_bytes_max = 2 * 1024 * 1024  # of specs and data in one log entry, half of which can be new ids
-stack_image_lookups_max = (
-    64  # at the same time, so that an unreachable registry delays a deployment only once
-)
 stack_problems_shown_max = 50
 stack_problem_chars_max = 500

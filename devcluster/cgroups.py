@@ -15,7 +15,7 @@ from pathlib import Path
 
 from covey.errors import Unavailable
 
-_kill_bound_s = 15.0
+_kill_timeout_s = 15.0
 _poll_s = 0.02
 
 
@@ -103,7 +103,7 @@ def kill(group: str) -> None:
 
     This repeats until none is left, because a process may start others before it is killed.
     """
-    deadline = time.monotonic() + _kill_bound_s
+    deadline = time.monotonic() + _kill_timeout_s
     while pids := processes(group):
         for hierarchy in cgroup_trees():
             at_once = hierarchy.root / group / "cgroup.kill"
@@ -116,14 +116,14 @@ def kill(group: str) -> None:
                 continue
         if time.monotonic() > deadline:
             raise Unavailable(
-                f"processes {sorted(pids)} of cgroup {group} are still running {_kill_bound_s:g} s after they were killed"
+                f"processes {sorted(pids)} of cgroup {group} still run {_kill_timeout_s:g} s after they were killed"
             )
         time.sleep(_poll_s)
 
 
 def remove(group: str) -> None:
     """Remove `group` and its subgroups. Their processes must have ended, which the kernel may notice a moment later."""
-    deadline = time.monotonic() + _kill_bound_s
+    deadline = time.monotonic() + _kill_timeout_s
     while True:
         busy = [folder for folder in _folders(group) if not _removed(folder)]
         if not busy:

@@ -16,25 +16,27 @@ from .fabric import Fabric
 from .membership import ReportStep
 from .paths import OUTSIDE, REGISTRY, ClusterPaths, address_of
 
-_command_bound_s = 60.0
+_command_timeout_s = 60.0
 
 RunCommand = Callable[[Sequence[str], Mapping[str, str], float], subprocess.CompletedProcess[str]]
 """Runs `covey` with arguments and an environment, for so many seconds at most."""
 
 
 def run_command(
-    arguments: Sequence[str], environment: Mapping[str, str], bound_s: float
+    arguments: Sequence[str], environment: Mapping[str, str], timeout_s: float
 ) -> subprocess.CompletedProcess[str]:
     """Run `covey` as a program. Raises `TimeoutExpired`."""
     argv = [sys.executable, "-m", "covey.cli", *arguments]
-    return subprocess.run(argv, capture_output=True, text=True, timeout=bound_s, env=environment, check=False)
+    return subprocess.run(
+        argv, capture_output=True, text=True, timeout=timeout_s, env=environment, check=False
+    )
 
 
 def covey(
     paths: ClusterPaths,
     node: str,
     *arguments: str,
-    bound_s: float = _command_bound_s,
+    timeout_s: float = _command_timeout_s,
     run: RunCommand = run_command,
 ) -> str:
     """Run `covey` on `node` and return its output.
@@ -43,9 +45,11 @@ def covey(
     """
     environment = os.environ | {"COVEY_HOST": f"unix://{paths.socket(node)}", "NO_COLOR": "1"}
     try:
-        done = run(arguments, environment, bound_s)
+        done = run(arguments, environment, timeout_s)
     except subprocess.TimeoutExpired as error:
-        raise Unavailable(f"covey {' '.join(arguments)} on {node}: timed out after {bound_s:g} s") from error
+        raise Unavailable(
+            f"covey {' '.join(arguments)} on {node}: timed out after {timeout_s:g} s"
+        ) from error
     if done.returncode != 0:
         words = (done.stderr or done.stdout).strip()
         raise Unavailable(f"covey {' '.join(arguments)} on {node}: exit code {done.returncode}: {words}")

@@ -28,7 +28,7 @@ from .paths import OUTSIDE, ClusterPaths, address_of
 NETWORK, WEB, CLIENT, PORT = "shop", "web", "client", 8080
 STACK, STACK_FILE, ROWS_PORT = "shop", "deploy/stacks/shop.yml", 8091
 _ANSWER = re.compile(r"version=(\S+) task=(\S+) node=(\S+) client=(\S+)")
-_bound_s = 90.0
+_timeout_s = 90.0
 _poll_s = 0.3
 
 
@@ -58,7 +58,7 @@ class Demo:
     def run_quietly(self, *arguments: str) -> str:
         """Run a `covey` command on the first manager that accepts connections, and return its output."""
         node = next(iter(queries.managing(self.paths)), "m1")
-        return cluster.covey(self.paths, node, *arguments, bound_s=_bound_s)
+        return cluster.covey(self.paths, node, *arguments, timeout_s=_timeout_s)
 
     def show(self, text: str, lines_max: int) -> None:
         """Print the first lines of a command's output."""
@@ -77,10 +77,10 @@ class Demo:
 
     def wait_for(self, what: str, look: Callable[[], bool]) -> None:
         """Wait until `look` returns True. Raises Unavailable with `what` this waited for."""
-        deadline = time.monotonic() + _bound_s
+        deadline = time.monotonic() + _timeout_s
         while not look():
             if time.monotonic() > deadline:
-                raise Unavailable(f"{what}: still not there after {_bound_s:g} s")
+                raise Unavailable(f"{what}: still not there after {_timeout_s:g} s")
             time.sleep(_poll_s)
 
     def spread(self, service: str) -> str:
@@ -192,7 +192,7 @@ def count_requests(demo: Demo, node: str) -> Iterator[None]:
         yield
     finally:
         os.killpg(asker.pid, signal.SIGTERM)
-        counts = collections.Counter(asker.communicate(timeout=_bound_s)[0].split())
+        counts = collections.Counter(asker.communicate(timeout=_timeout_s)[0].split())
     demo.result(
         f"during this time, {counts['answered']} requests from outside succeeded and {counts['lost']} failed"
     )

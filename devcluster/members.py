@@ -77,16 +77,16 @@ def log_tail(paths: ClusterPaths, member: str, lines: int = 15) -> str:
 
 
 def wait_until(
-    ready: Callable[[], bool], what: str, bound_s: float, alive: Callable[[], bool] = lambda: True
+    ready: Callable[[], bool], what: str, timeout_s: float, alive: Callable[[], bool] = lambda: True
 ) -> None:
-    """Wait until `ready` returns True, for at most `bound_s`, and only while `alive` returns True.
+    """Wait until `ready` returns True, for at most `timeout_s`, and only while `alive` returns True.
 
     Raises Unavailable with `what` this waited for.
     """
-    deadline = time.monotonic() + bound_s
+    deadline = time.monotonic() + timeout_s
     while not ready():
         if not alive():
             raise Unavailable(f"{what}: the process ended")
         if time.monotonic() > deadline:
-            raise Unavailable(f"{what}: timed out after {bound_s:g} s")
+            raise Unavailable(f"{what}: timed out after {timeout_s:g} s")
         time.sleep(_poll_s)

@@ -19,9 +19,9 @@ from .paths import ClusterPaths, address_of
 ReportStep = Callable[[str], None]
 T = TypeVar("T")
 
-_ready_bound_s = 600.0  # on an emulated host it takes minutes
+_ready_timeout_s = 600.0  # on an emulated host it takes minutes
 _ready_notice_s = 60.0
-_manager_bound_s = 30.0
+_manager_timeout_s = 30.0
 _poll_s = 0.1
 
 
@@ -37,8 +37,8 @@ def wait_until_ready(paths: ClusterPaths, wanted: Iterable[str], say: ReportStep
     begun = said = time.monotonic()
     while late := set(wanted) - queries.ready(paths):
         now, names = time.monotonic(), ", ".join(sorted(late))
-        if now > begun + _ready_bound_s:
-            raise Unavailable(f"{names}: not ready after {_ready_bound_s:g} s")
+        if now > begun + _ready_timeout_s:
+            raise Unavailable(f"{names}: not ready after {_ready_timeout_s:g} s")
         if now > said + _ready_notice_s:
             said = now
             say(f"{names}: not ready yet")
@@ -87,11 +87,11 @@ async def _tokens(paths: ClusterPaths, manager: str, roles: Iterable[NodeRole]) 
 
 async def _retried(ask: Callable[[], Coroutine[Any, Any, T]], what: str) -> T:
     """Repeat a request until it succeeds, because a manager needs a moment to start."""
-    deadline = time.monotonic() + _manager_bound_s
+    deadline = time.monotonic() + _manager_timeout_s
     while True:
         try:
             return await ask()
         except (Unavailable, FailedPrecondition) as error:
             if time.monotonic() > deadline:
-                raise Unavailable(f"{what}: timed out after {_manager_bound_s:g} s: {error}") from error
+                raise Unavailable(f"{what}: timed out after {_manager_timeout_s:g} s: {error}") from error
             await asyncio.sleep(_poll_s)

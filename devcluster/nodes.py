@@ -17,8 +17,8 @@ from . import cluster_config, members
 from .fabric import Fabric
 from .paths import REGISTRY, ClusterPaths, address_of
 
-_boot_bound_s = 60.0
-_killed_bound_s = 5.0
+_boot_timeout_s = 60.0
+_killed_timeout_s = 5.0
 modules = {"agent": "agent", "dns": "agent.dns", "gateway": "gateway", "manager": "manager"}
 
 
@@ -78,7 +78,7 @@ def wait_for_answer(paths: ClusterPaths, node: str) -> None:
         members.wait_until(
             lambda: _answers(paths.socket(node)),
             f"{node}'s coveyd on {paths.socket(node)}",
-            _boot_bound_s,
+            _boot_timeout_s,
             lambda: coveyd_runs(paths, node),
         )
     except Unavailable as error:
@@ -118,7 +118,7 @@ def kill_process(paths: ClusterPaths, node: str, role: str) -> None:
     members.wait_until(
         lambda: not set(pids) & set(members.processes_of_module(paths, node, modules[role])),
         f"the end of {node}'s {role}",
-        _killed_bound_s,
+        _killed_timeout_s,
     )
 
 

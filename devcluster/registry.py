@@ -14,7 +14,7 @@ from .images import samples
 from .paths import REGISTRY, ClusterPaths, address_of, image_cache, registry_port
 
 PROGRAM = "docker-registry"
-_ready_bound_s = 20.0
+_ready_timeout_s = 20.0
 
 
 def start(paths: ClusterPaths) -> None:
@@ -30,7 +30,7 @@ def start(paths: ClusterPaths) -> None:
         members.wait_until(
             lambda: catalogue(paths) is not None,
             "the registry",
-            _ready_bound_s,
+            _ready_timeout_s,
             lambda: members.is_running(paths, REGISTRY),
         )
     except Unavailable as error:

@@ -20,7 +20,12 @@ from covey.model.states import FileKind, NodeRole
 
 from .read_model import ReadModel, StateTables
 
+GATEWAY_MANAGERS_S = 1.0  # how old the status of each manager may be; the leader is asked for it
+GATEWAY_MANAGER_CHECK_S = 0.5  # how often the gateway looks whether this host has become a manager
+
 log = logging.getLogger(__name__)
+
+_RETRY_MS = 100  # after the feed has ended
 
 
 class Follower:
@@ -63,12 +68,12 @@ class Follower:
                 if str(error) != problem:
                     problem = str(error)
                     log.warning("cannot follow the manager on this host: %s", error)
-            await asyncio.sleep(limits.failover_retry_ms / 1000)
+            await asyncio.sleep(_RETRY_MS / 1000)
 
     async def _until_manager(self) -> None:
         """Wait until this host becomes a manager."""
         while True:
-            await asyncio.sleep(limits.gateway_manager_check_s)
+            await asyncio.sleep(GATEWAY_MANAGER_CHECK_S)
             if self._host.manager_socket.exists():
                 return
 
@@ -133,7 +138,7 @@ class Follower:
         if local:
             return replace(self._status, applied_index=status.applied_index, epoch=status.epoch)
         self._status = replace(status, has_quorum=True)
-        self._status_until_s = now_s + limits.gateway_managers_s
+        self._status_until_s = now_s + GATEWAY_MANAGERS_S
         return self._status
 
     async def _reached(self, cluster_id: str, version: ClusterVersion) -> None:

@@ -29,6 +29,9 @@ from covey.model.node_config import NodeConfig
 
 from .docker_api.server import DockerServer
 
+SERVER_CERTIFICATE_CHECK_S = 60.0
+SERVER_CERTIFICATE_RETRY_S = 2.0  # while there is no manager on this host, or it does not answer
+
 log = logging.getLogger(__name__)
 
 _LOCAL = ("localhost", "127.0.0.1", "::1")
@@ -53,12 +56,12 @@ class TlsPort:
         """Listen once there is a certificate, and renew it in time, and when the host's names or its cluster change."""
         problem = ""
         while True:
-            pause_s = limits.server_certificate_check_s
+            pause_s = SERVER_CERTIFICATE_CHECK_S
             try:
                 await self._update()
                 problem = ""
             except CoveyError as error:
-                pause_s = limits.server_certificate_retry_s
+                pause_s = SERVER_CERTIFICATE_RETRY_S
                 if str(error) != problem:
                     problem = str(error)
                     log.warning("cannot serve Docker's clients on %s: %s", self._config.docker_address, error)

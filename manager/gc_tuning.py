@@ -16,7 +16,8 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from covey import limits
+# Processor time; what survives a longer garbage collection is excluded from later ones.
+GARBAGE_SEARCH_MS = 10
 
 
 def freeze_survivors() -> Callable[[], None]:
@@ -27,7 +28,7 @@ def freeze_survivors() -> Callable[[], None]:
         nonlocal began
         if phase == "start":
             began = time.thread_time()
-        elif (time.thread_time() - began) * 1000 > limits.garbage_search_ms:
+        elif (time.thread_time() - began) * 1000 > GARBAGE_SEARCH_MS:
             gc.freeze()
 
     gc.freeze()

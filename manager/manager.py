@@ -68,6 +68,8 @@ from manager.store.draft import Draft
 from manager.store.log.log import LeaderStatus
 from manager.store.store import Store
 
+SERVER_STOP_GRACE_S = 2.0
+
 log = logging.getLogger(__name__)
 
 
@@ -317,4 +319,4 @@ class _Manager:
 
 
 async def _stop(servers: Iterable[wire.Server]) -> None:
-    await asyncio.gather(*(server.stop(limits.server_stop_grace_s) for server in servers))
+    await asyncio.gather(*(server.stop(SERVER_STOP_GRACE_S) for server in servers))

@@ -29,6 +29,10 @@ from .membership import HostMembership
 from .processes import Processes
 from .settings import DaemonSettings
 
+CERTIFICATE_RENEWAL_CHECK_S = 30
+CERTIFICATE_RENEWAL_RETRY_MS_MIN = 5_000
+CERTIFICATE_RENEWAL_RETRY_MS_MAX = 3_600_000
+
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
@@ -320,9 +324,9 @@ class Daemon:
     async def keep_renewing(self) -> None:
         """Renew the certificate before it expires, until cancelled. See `renewal_due`."""
         from_part, to_part = limits.certificate_renewal_from_part, limits.certificate_renewal_to_part
-        part, retry_ms = self._rng.uniform(from_part, to_part), limits.certificate_renewal_retry_ms_min
+        part, retry_ms = self._rng.uniform(from_part, to_part), CERTIFICATE_RENEWAL_RETRY_MS_MIN
         while True:
-            await asyncio.sleep(limits.certificate_renewal_check_s)
+            await asyncio.sleep(CERTIFICATE_RENEWAL_CHECK_S)
             if (
                 self.member is None
                 or self._under_way
@@ -332,11 +336,11 @@ class Daemon:
             try:
                 await self.exclusively("the certificate renewal", self.renew)
                 part = self._rng.uniform(from_part, to_part)
-                retry_ms = limits.certificate_renewal_retry_ms_min
+                retry_ms = CERTIFICATE_RENEWAL_RETRY_MS_MIN
             except (CoveyError, OSError) as error:  # no manager responds, or the disk is full
                 log.warning("cannot renew the certificate: %s", error)
                 await asyncio.sleep(retry_ms / 1000)
-                retry_ms = min(2 * retry_ms, limits.certificate_renewal_retry_ms_max)
+                retry_ms = min(2 * retry_ms, CERTIFICATE_RENEWAL_RETRY_MS_MAX)
 
     async def renew(self) -> None:
         """Renew the certificate now. The processes read it for every new connection."""

@@ -15,6 +15,8 @@ from enum import Enum
 from covey import limits
 from covey.statemachine import StateMachine, Tick
 
+CHILD_STABLE_MS = 30_000
+
 
 @dataclass(frozen=True, slots=True)
 class WantedChanged:
@@ -189,7 +191,7 @@ class Supervisor:
             return [self._start(child)]
         child.last_error = how
         child.restarts += 1
-        if self.now_ms - child.since_ms >= limits.child_stable_ms:
+        if self.now_ms - child.since_ms >= CHILD_STABLE_MS:
             child.delay_ms = limits.child_backoff_ms_min
         child.state, child.due_ms = ChildState.WAITING, self.now_ms + child.delay_ms
         child.delay_ms = min(2 * child.delay_ms, limits.child_backoff_ms_max)

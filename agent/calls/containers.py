@@ -24,6 +24,11 @@ from .container_details import ContainerDescriber
 from .node_parts import NodeParts
 from .received_call import Operations, ReceivedCall
 
+CONTAINERS_PER_MESSAGE = 50
+# For the agent to note and save the end of a container that was stopped by hand.
+CONTAINER_END_NOTICE_S = 10.0
+CONTAINER_REMOVAL_CHECK_S = 0.5  # how often `docker wait` looks whether a container is gone
+
 _KILL = signal_number("KILL")
 _SIGNAL_MAX = 64
 
@@ -59,7 +64,7 @@ class ContainerOperations:
         ]
         if call.task_id and not wanted:
             raise NotFound(f"task {call.task_id} has no container on this node")
-        sizes, most = call.request.list_containers.sizes, limits.containers_per_message
+        sizes, most = call.request.list_containers.sizes, CONTAINERS_PER_MESSAGE
         for start in range(0, len(wanted), most):
             part = wanted[start : start + most]
             facts = await runtime.describe([each.id for each in part], sizes=sizes)
@@ -131,7 +136,7 @@ class ContainerOperations:
         while call.request.wait_container.removed:
             if container.id not in (each.id for each in await self._node.runtime.list()):
                 break
-            await asyncio.sleep(limits.container_removal_check_s)
+            await asyncio.sleep(CONTAINER_REMOVAL_CHECK_S)
         yield _exited(exit)
 
     async def remove(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
@@ -158,7 +163,7 @@ class ContainerOperations:
 
     async def _noticed(self, container_id: str) -> None:
         """Wait until the agent has noted the end of a container. It may have much to do."""
-        given_up_s = time.monotonic() + limits.container_end_notice_s
+        given_up_s = time.monotonic() + CONTAINER_END_NOTICE_S
         while not self._node.tasks.has_ended(container_id):
             if time.monotonic() > given_up_s:
                 raise Unavailable(

@@ -6,9 +6,9 @@ import asyncio
 from collections.abc import AsyncGenerator
 
 from agent.logs.log_files import LogFiles
+from agent.logs.log_reader import CONTAINER_LOG_FOLLOW_MS
 from agent.runtime.runtime import Command, CommandNotStarted, CommandSession, ExecResult
 from agent.session.messages import LogSelection
-from covey import limits
 from covey.errors import FailedPrecondition, NotFound
 from covey.v1.exec_pb2 import Exec, ExecStarted, Exited
 from covey.v1.node_calls_pb2 import NodeCallResponse
@@ -16,6 +16,8 @@ from covey.v1.node_calls_pb2 import NodeCallResponse
 from .node_parts import NodeParts
 from .process_list import list_processes
 from .received_call import Operations, ReceivedCall
+
+EXEC_INPUT_WAITING = 16  # messages of input that a command has not read; signals overtake them
 
 
 class ExecOperations:
@@ -92,7 +94,7 @@ class ExecOperations:
                 if idle and over:
                     break
                 if idle:
-                    await asyncio.wait([ending], timeout=limits.container_log_follow_ms / 1000)
+                    await asyncio.wait([ending], timeout=CONTAINER_LOG_FOLLOW_MS / 1000)
             ended = ending.result()
             yield NodeCallResponse(exited=Exited(code=ended.code, reason=ended.reason))
         finally:
@@ -119,7 +121,7 @@ def _exited(ended: ExecResult) -> Exited:
 
 async def _feed(session: CommandSession, call: ReceivedCall) -> None:
     """Pass on input. Signals and sizes overtake a limited amount of data that the command has not read yet."""
-    waiting: asyncio.Queue[bytes | None] = asyncio.Queue(limits.exec_input_waiting)
+    waiting: asyncio.Queue[bytes | None] = asyncio.Queue(EXEC_INPUT_WAITING)
     writing = asyncio.create_task(_write(session, waiting))
     try:
         async for request in call.requests:

@@ -14,7 +14,6 @@ from agent.audit.known_tasks import images_of
 from agent.images.collection import all_layers, used_images
 from agent.images.images import ImageLayer, LocalImage, PresentImage, StoreContents
 from agent.images.selection import FoundImage, all_names, find_image, has_labels, is_tagged, other_names
-from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, NotFound
 from covey.model.names import listed
 from covey.model.specs import RegistryAuth
@@ -26,6 +25,10 @@ from covey.wire.codec import from_message
 from .disk_usage import measure
 from .node_parts import NodeParts
 from .received_call import Operations, ReceivedCall
+
+IMAGE_CONFIGURATIONS_KEPT = 1_000  # in memory, for lists
+IMAGE_PULL_PROGRESS_S = 2.0  # how often somebody who pulls an image hears that this goes on
+IMAGE_QUERIES_AT_ONCE = 4  # programs that read images for one list
 
 NO_OWNERS: Mapping[ImageLayer, int] = {}
 log = logging.getLogger(__name__)
@@ -53,7 +56,7 @@ class ImageOperations:
     def __init__(self, node: NodeParts) -> None:
         self._node = node
         self._configurations = dict[str, bytes]()  # by image id; they never change
-        self._queries = asyncio.Semaphore(limits.image_queries_at_once)
+        self._queries = asyncio.Semaphore(IMAGE_QUERIES_AT_ONCE)
 
     def operations(self) -> Operations:
         """List the operations."""
@@ -81,7 +84,7 @@ class ImageOperations:
         pull.add_done_callback(_read_error)  # the caller may be gone by then
         while not pull.done():
             yield NodeCallResponse(pull_progress=PullProgress(seconds=int(time.monotonic() - begun_s)))
-            await asyncio.wait([pull], timeout=limits.image_pull_progress_s)
+            await asyncio.wait([pull], timeout=IMAGE_PULL_PROGRESS_S)
         image_id = pull.result().id
         contents = await self._node.collector.look()
         found = [await self._details(image) for image in contents.images if image.id == image_id]
@@ -176,7 +179,7 @@ class ImageOperations:
             if image_id not in self._configurations:
                 async with self._queries:
                     text = await self._node.images.configuration(image_id)
-                if len(self._configurations) >= limits.image_configurations_kept:
+                if len(self._configurations) >= IMAGE_CONFIGURATIONS_KEPT:
                     self._configurations.clear()
                 self._configurations[image_id] = text
             return msgspec.json.decode(self._configurations[image_id], type=_ShownConfiguration)

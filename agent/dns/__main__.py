@@ -11,12 +11,13 @@ from contextlib import suppress
 from pathlib import Path
 from random import SystemRandom
 
-from covey import limits
 from covey.io import logs
 from covey.metrics.page_server import serving_metrics
 from covey.model.node_config import NodeConfig
 
 from .dns_server import DnsServer
+
+DNS_ORPHAN_CHECK_MS = 1_000  # how often the process checks whether coveyd and the last container are gone
 
 
 def main() -> None:
@@ -42,7 +43,7 @@ async def _serve(config: NodeConfig) -> None:
         async with serving_metrics(config.metrics_socket("dns"), server.read_metrics):
             while not (_alone(parent) and not server.is_needed()):
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(limits.dns_orphan_check_ms / 1000):
+                    async with asyncio.timeout(DNS_ORPHAN_CHECK_MS / 1000):
                         await ending.wait()
                         break
     finally:

@@ -14,7 +14,6 @@ from ipaddress import ip_address
 from pathlib import Path
 from random import Random
 
-from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, PeerFault
 from covey.io import netns
 from covey.metrics.family import MetricFamily
@@ -44,6 +43,8 @@ from .io.name_server import ContainerNameServer, DnsTraffic
 from .io.upstream_client import UpstreamClient
 from .view import DnsView
 from .zone import Zone
+
+DNS_PERSIST_DELAY_MS = 200
 
 log = logging.getLogger(__name__)
 
@@ -277,7 +278,7 @@ class DnsServer:
 
     async def _write(self) -> None:
         # What changes while a batch is being written is written in the next round.
-        await asyncio.sleep(limits.dns_persist_delay_ms / 1000)
+        await asyncio.sleep(DNS_PERSIST_DELAY_MS / 1000)
         while changes := self._persistence.take_changes():
             try:
                 await asyncio.to_thread(persistence.write, changes)

@@ -11,9 +11,10 @@ from typing import Generic, TypeVar
 
 import msgspec
 
-from covey import limits
 from covey.errors import PeerFault
 from covey.model.tables import NetworkTable, NetworkTableDelta
+
+DNS_FRAME_BYTES_MAX = 64 * 1024 * 1024
 
 LENGTH_BYTES = 4
 
@@ -155,8 +156,8 @@ FeedFrame = TypeVar("FeedFrame", FeedRequest, FeedReply)
 def encode_frame(message: FeedRequest | FeedReply) -> bytes:
     """Encode `message` with its length. Raises ValueError if it is too long."""
     body = msgspec.msgpack.encode(message)
-    if len(body) > limits.dns_frame_bytes_max:
-        raise ValueError(f"a message has {len(body)} bytes; at most {limits.dns_frame_bytes_max} are allowed")
+    if len(body) > DNS_FRAME_BYTES_MAX:
+        raise ValueError(f"a message has {len(body)} bytes; at most {DNS_FRAME_BYTES_MAX} are allowed")
     return len(body).to_bytes(LENGTH_BYTES, "big") + body
 
 
@@ -172,9 +173,9 @@ class FrameDecoder(Generic[FeedFrame]):
         self._buffer += data
         while len(self._buffer) >= LENGTH_BYTES:
             length = int.from_bytes(self._buffer[:LENGTH_BYTES], "big")
-            if length > limits.dns_frame_bytes_max:
+            if length > DNS_FRAME_BYTES_MAX:
                 raise PeerFault(
-                    f"received a message of {length} bytes on the DNS feed; at most {limits.dns_frame_bytes_max} "
+                    f"received a message of {length} bytes on the DNS feed; at most {DNS_FRAME_BYTES_MAX} "
                     "are allowed: agent and DNS server must have the same version, restart coveyd"
                 )
             end = LENGTH_BYTES + length

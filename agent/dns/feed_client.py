@@ -23,6 +23,12 @@ from .feed import FeedReply, FrameDecoder, Resolver, encode_frame
 from .feed_outbox import FeedOutbox
 from .names import Names
 
+DNS_AUDIT_S = 10.0  # for the DNS server to report what it serves
+DNS_READY_MS = 5_000
+DNS_RECONNECT_MS_MAX = 400  # between attempts of the agent to connect to its DNS server; tasks wait for it
+# How long confirming a network table waits for the names; below `limits.withdrawal_wait_ms`.
+DNS_TABLE_MS = 1_000
+
 R = TypeVar("R")
 log = logging.getLogger(__name__)
 
@@ -89,7 +95,7 @@ class DnsFeed:
 
     async def wait_resolver(self, task_id: str, timeout_ms: int | None = None) -> None:
         """See `Names.wait_resolver`."""
-        wait_ms = limits.dns_ready_ms if timeout_ms is None else timeout_ms
+        wait_ms = DNS_READY_MS if timeout_ms is None else timeout_ms
         failure = f"did not open a resolver for task {task_id} within {wait_ms} ms"
         error = await self._wait_for(lambda: self._resolver_result(task_id), wait_ms / 1000, failure)
         if error:
@@ -97,7 +103,7 @@ class DnsFeed:
 
     async def wait_table(self, network_id: str, timeout_ms: int | None = None) -> None:
         """See `Names.wait_table`."""
-        wait_ms = limits.dns_table_ms if timeout_ms is None else timeout_ms
+        wait_ms = DNS_TABLE_MS if timeout_ms is None else timeout_ms
         failure = f"did not load the newest table of network {network_id} within {wait_ms} ms"
         error = await self._wait_for(lambda: self._outbox.table_result(network_id), wait_ms / 1000, failure)
         if error:
@@ -108,10 +114,8 @@ class DnsFeed:
         async with self._audit_lock:
             self._outbox.request_serving(anew=repair)
             self._has_work.set()
-            failure = f"did not say within {limits.dns_audit_s:g} s what it serves"
-            published, serving = await self._wait_for(
-                lambda: self._outbox.serving, limits.dns_audit_s, failure
-            )
+            failure = f"did not say within {DNS_AUDIT_S:g} s what it serves"
+            published, serving = await self._wait_for(lambda: self._outbox.serving, DNS_AUDIT_S, failure)
         digests = await asyncio.to_thread(
             lambda: {id: expected_digest(table) for id, table in published.tables.items()}
         )
@@ -174,7 +178,7 @@ class DnsFeed:
                 pause_ms = limits.reconnect_backoff_ms_min
                 await self._serve_connection(reader, writer)
             await asyncio.sleep(pause_ms * self._rng.uniform(0.5, 1.0) / 1000)
-            pause_ms = min(2 * pause_ms, limits.dns_reconnect_ms_max)
+            pause_ms = min(2 * pause_ms, DNS_RECONNECT_MS_MAX)
 
     async def _serve_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._outbox.connected()

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable
 
-from covey import limits
 from covey.errors import PeerFault
 from covey.model.changes import table_delta
 from covey.model.tables import NetworkTable
@@ -23,6 +22,8 @@ from .feed import (
     SetResolver,
     SetTable,
 )
+
+DNS_REQUESTS_IN_FLIGHT_MAX = 64
 
 _RETAIN = ("retain", "")
 _ASK = ("ask", "")
@@ -121,7 +122,7 @@ class FeedOutbox:
 
     def next_request(self) -> FeedRequest | None:
         """The next message to send; None if there is none, or too many wait for their reply."""
-        if not self._connected or len(self._in_flight) >= limits.dns_requests_in_flight_max:
+        if not self._connected or len(self._in_flight) >= DNS_REQUESTS_IN_FLIGHT_MAX:
             return None
         key = next(iter(self._waiting), None)
         if key is None:

@@ -24,6 +24,11 @@ from .codec import Question
 from .feed import Upstream
 from .message import refusal
 
+DNS_UPSTREAM_LATE_MS = 30_000  # how long a server that did not respond is tried after the others
+DNS_FORWARDS_SHARED_MAX = 768  # the rest is reserved for containers with few queries
+DNS_FORWARDS_PER_CONTAINER_MIN = 4  # each container may have this many waiting, whatever the others do
+DNS_FORWARDS_FREE_PER_ASKED = 3  # for each query that a container has waiting, this many places must be free
+
 
 class QueryReceived(Struct, frozen=True):
     """A container asked for a name that is not ours. `client` identifies who waits for the answer."""
@@ -160,9 +165,9 @@ class Forwarder:
         """
         if self._waiting >= limits.dns_forwards_max:
             return 0
-        free = limits.dns_forwards_shared_max - self._waiting
-        share = min(limits.dns_forwards_per_container_max, free // limits.dns_forwards_free_per_asked)
-        return max(share, limits.dns_forwards_per_container_min)
+        free = DNS_FORWARDS_SHARED_MAX - self._waiting
+        share = min(limits.dns_forwards_per_container_max, free // DNS_FORWARDS_FREE_PER_ASKED)
+        return max(share, DNS_FORWARDS_PER_CONTAINER_MIN)
 
     def _fast_first(self, task_id: str, upstreams: tuple[Upstream, ...]) -> tuple[Upstream, ...]:
         """The servers in the order in which to ask them: slow ones last."""
@@ -239,7 +244,7 @@ class Forwarder:
 
     def _mark_slow(self, place: tuple[str, Upstream]) -> None:
         self._slow_until_ms.pop(place, None)
-        self._slow_until_ms[place] = self.now_ms + limits.dns_upstream_late_ms
+        self._slow_until_ms[place] = self.now_ms + DNS_UPSTREAM_LATE_MS
         oldest = next(iter(self._slow_until_ms))
         if self._slow_until_ms[oldest] <= self.now_ms or len(self._slow_until_ms) > limits.dns_forwards_max:
             del self._slow_until_ms[oldest]

@@ -6,11 +6,12 @@ from dataclasses import dataclass, field
 from zlib import crc32
 
 from agent.runtime.runtime import ExecResult
-from covey import limits
 from covey.model.states import HealthState
 
 from .check import Check
 from .monitor import HealthMonitor
+
+HEALTH_PROBES_AT_ONCE = 32  # most of them wait for a response; `EXEC_STARTS_AT_ONCE` limits their CPU time
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +65,7 @@ class HealthChecks:
         while self._due and self._due[0][0] <= now_ms:
             self._queue.append(heapq.heappop(self._due)[1])
         out = []
-        while self._queue and len(self.running) < limits.health_probes_at_once:
+        while self._queue and len(self.running) < HEALTH_PROBES_AT_ONCE:
             task_id = self._queue.popleft()
             monitor = self.monitors.get(task_id)
             if monitor is not None:

@@ -14,13 +14,15 @@ from covey.io.http_reply import http_reply
 
 from .active_tasks import TaskCounts
 
+HEALTH_PORT_RETRY_S = 5.0  # while another program on the host uses the port
+
 log = logging.getLogger(__name__)
 
 
 class HealthPortServer:
     """Listens on the health ports of this node's network namespace, on every address."""
 
-    def __init__(self, retry_s: float = limits.health_port_retry_s) -> None:
+    def __init__(self, retry_s: float = HEALTH_PORT_RETRY_S) -> None:
         self._retry_s = retry_s
         self._answers: Mapping[int, TaskCounts] = {}
         self._listening: dict[int, asyncio.Server] = {}

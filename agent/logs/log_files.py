@@ -8,9 +8,10 @@ from itertools import chain
 from pathlib import Path
 
 from agent.session.messages import LogSelection
-from covey import limits
 
 from .lines import LineJoiner, OutputLine, is_selected, parse
+
+CONTAINER_LOG_READ_BYTES = 64 * 1024
 
 
 class LogFiles:
@@ -55,7 +56,7 @@ class LogFiles:
     def _tail(self, ranges: list[tuple[int, int]], tail: int) -> Iterator[OutputLine]:
         """The last `tail` lines. Reads more and more of the end until there are enough."""
         total = sum(size for _, size in ranges)
-        window = limits.container_log_read_bytes
+        window = CONTAINER_LOG_READ_BYTES
         while True:
             skipped = max(0, total - window)
             # One more than needed: the first may be half a line.
@@ -71,7 +72,7 @@ class LogFiles:
             offset = min(skip, size)
             skip -= offset
             while offset < size:
-                block = os.pread(fd, min(limits.container_log_read_bytes, size - offset), offset)
+                block = os.pread(fd, min(CONTAINER_LOG_READ_BYTES, size - offset), offset)
                 if not block:
                     break
                 offset += len(block)
@@ -110,7 +111,7 @@ class LogFiles:
                 if self._current < 0:
                     return b""
             rotated = not _is_at(self._path, self._current)
-            block = os.pread(self._current, limits.container_log_read_bytes, self._offset)
+            block = os.pread(self._current, CONTAINER_LOG_READ_BYTES, self._offset)
             self._offset += len(block)
             if block or not rotated:  # checked in this order, no line from before the rotation is missed
                 return block

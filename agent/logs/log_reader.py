@@ -17,6 +17,9 @@ from covey.v1.logs_pb2 import LogRecord, LogStream
 from .lines import OutputLine
 from .log_files import LogFiles
 
+CONTAINER_LOG_BATCH_RECORDS = 256
+CONTAINER_LOG_FOLLOW_MS = 200
+
 TaggedLine = tuple[OutputLine, str]
 """A line, and the id of its task."""
 
@@ -50,7 +53,7 @@ async def read_logs(
                 continue
             for task_id in over:  # it had ended before its file was read to the end
                 files.pop(task_id).close()
-            await asyncio.sleep(limits.container_log_follow_ms / 1000)
+            await asyncio.sleep(CONTAINER_LOG_FOLLOW_MS / 1000)
             waited = True
 
 
@@ -114,7 +117,7 @@ def _batch(records: Iterator[TaggedLine]) -> list[TaggedLine]:
     """The next records: a limited number of them, and of bytes."""
     batch: list[TaggedLine] = []
     size = 0
-    for each in islice(records, limits.container_log_batch_records):
+    for each in islice(records, CONTAINER_LOG_BATCH_RECORDS):
         batch.append(each)
         size += len(each[0].data)
         if size >= limits.container_log_batch_bytes:

@@ -10,7 +10,8 @@ from functools import lru_cache
 from pathlib import Path
 
 from agent.runtime.oci.cgroups import CgroupHierarchy
-from covey import limits
+
+METRICS_CGROUPS_CACHED = 5_000  # of the containers of a node
 
 _READ_BYTES = 16 * 1024
 _NO_CGROUP = "/no/such/cgroup"
@@ -22,7 +23,7 @@ class UsageReader:
 
     def __init__(self, trees: Sequence[CgroupHierarchy], proc: Path = Path("/proc")) -> None:
         self._proc = proc
-        self._find_cgroup = lru_cache(limits.metrics_cgroups_cached)(self._read_cgroup)
+        self._find_cgroup = lru_cache(METRICS_CGROUPS_CACHED)(self._read_cgroup)
         self._readers = [(tree.mount, _read_v2) for tree in trees if tree.v2]
         self._detail_readers = [(tree.mount, _read_details_v2) for tree in trees if tree.v2]
         self._pids_mounts = [tree.mount for tree in trees if tree.v2 or "pids" in tree.controllers]

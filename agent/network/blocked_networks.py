@@ -7,10 +7,11 @@ can: it is blocked with its tasks, and tried again now and then.
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from covey import limits
 from covey.model.objects import Network
 
 from .networks import NetworkFault, Sandbox
+
+BLOCKED_NETWORK_RETRY_MS = 5_000  # trying a VNI that is in use delays the other networks for a second
 
 
 @dataclass(slots=True)
@@ -23,7 +24,7 @@ class BlockedNetworks:
     def add(self, network_id: str, reason: str, now_ms: int) -> None:
         """Block a network."""
         self.reasons[network_id] = reason
-        self.retry_at_ms[network_id] = now_ms + limits.blocked_network_retry_ms
+        self.retry_at_ms[network_id] = now_ms + BLOCKED_NETWORK_RETRY_MS
 
     def forget(self, network_id: str) -> None:
         """Unblock a network: it is gone, or is to be tried again."""

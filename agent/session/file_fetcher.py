@@ -17,6 +17,8 @@ from covey.wire.services import DispatcherService
 
 from .manager_session import ManagerSession, SessionPhase
 
+FILE_FETCHES_AT_ONCE = 8  # tasks of one node that get their secrets and configs at the same time
+
 
 class FileFetcher:
     """Asks the manager of the session first, then the others. `connect` opens a channel to the one at an address."""
@@ -25,7 +27,7 @@ class FileFetcher:
         self._connect = connect
         self._session = session
         self._rng = rng
-        self._slots = asyncio.Semaphore(limits.file_fetches_at_once)
+        self._slots = asyncio.Semaphore(FILE_FETCHES_AT_ONCE)
 
     async def fetch(self, task_id: str, files: Sequence[WantedFile]) -> tuple[FetchedFile, ...]:
         """Fetch the data of `files` for a task of this node.

@@ -6,6 +6,14 @@ from random import Random
 
 from covey import limits
 
+MANAGER_SUSPECT_MS = 3_000  # how long an agent avoids a manager that failed; longer each time
+MANAGER_SUSPECT_MS_MAX = 6_000  # short enough to find the manager again if it becomes the leader
+LEADERLESS_PAUSE_MS_MIN = 50  # between two managers that know no leader; an election takes a second
+LEADERLESS_PAUSE_MS_MAX = 200
+# Then they grow, up to `limits.search_pause_ms_max`, since there may be no quorum.
+LEADERLESS_PAUSES_SHORT = 12
+REDIRECTS_IN_A_ROW_MAX = 3
+
 
 @dataclass(slots=True)
 class ManagerSelector:
@@ -41,7 +49,7 @@ class ManagerSelector:
     def failed(self, address: str, now_ms: int) -> None:
         """The manager did not answer, or sent something invalid."""
         failures = self.failures[address] = self.failures.get(address, 0) + 1
-        avoid_ms = min(limits.manager_suspect_ms << min(failures - 1, 16), limits.manager_suspect_ms_max)
+        avoid_ms = min(MANAGER_SUSPECT_MS << min(failures - 1, 16), MANAGER_SUSPECT_MS_MAX)
         self.avoid_until_ms[address] = now_ms + avoid_ms
 
     def answered(self, address: str) -> None:
@@ -62,7 +70,7 @@ class ManagerSelector:
         self.redirects += 1
         self.answered(by)
         named = leader not in ("", by) and not self.is_avoided(leader, now_ms)
-        if named and self.redirects <= limits.redirects_in_a_row_max:
+        if named and self.redirects <= REDIRECTS_IN_A_ROW_MAX:
             return True
         self.redirects = 0
         self.leaderless += 1
@@ -73,6 +81,6 @@ class ManagerSelector:
 
         It is random, so that agents ask at different times.
         """
-        grown = max(0, self.leaderless - limits.leaderless_pauses_short)
-        longest_ms = min(limits.leaderless_pause_ms_max << min(grown, 16), limits.search_pause_ms_max)
-        return round(self.rng.uniform(max(limits.leaderless_pause_ms_min, longest_ms // 4), longest_ms))
+        grown = max(0, self.leaderless - LEADERLESS_PAUSES_SHORT)
+        longest_ms = min(LEADERLESS_PAUSE_MS_MAX << min(grown, 16), limits.search_pause_ms_max)
+        return round(self.rng.uniform(max(LEADERLESS_PAUSE_MS_MIN, longest_ms // 4), longest_ms))

@@ -66,6 +66,9 @@ from .messages import (
 from .status_outbox import StatusOutbox
 from .tables import apply_delta
 
+MANAGER_GRACE_PERIODS = 2  # then an agent looks for another manager, which costs little if it was not needed
+REGISTER_TIMEOUT_MS = 5_000
+
 NEVER = ClusterVersion()
 NOTHING_KNOWN = NodeMembership()
 
@@ -198,18 +201,16 @@ class ManagerSession:
                 return self._fail(f"{self.address} did not answer within {self._answer_timeout_ms} ms")
             case SessionPhase.OPEN:
                 if self.manager_timeout_at_ms is not None and self.now_ms >= self.manager_timeout_at_ms:
-                    return self._fail(
-                        f"{self.address} has not answered {limits.manager_grace_periods} heartbeats"
-                    )
+                    return self._fail(f"{self.address} has not answered {MANAGER_GRACE_PERIODS} heartbeats")
                 return self._send_due()
 
     @property
     def _answer_timeout_ms(self) -> int:
         """How long to wait for a manager's answer: short while there are others to try, longer after each round."""
         if len(self.managers) < 2:
-            return limits.register_timeout_ms
+            return REGISTER_TIMEOUT_MS
         rounds = self.failures // len(self.managers)
-        return min(limits.manager_answer_ms << min(rounds // 2, 16), limits.register_timeout_ms)
+        return min(limits.manager_answer_ms << min(rounds // 2, 16), REGISTER_TIMEOUT_MS)
 
     def _dial(self, address: str = "") -> Sequence[Effect]:
         self.address = address or self.selector.choose(self.managers, self.address, self.now_ms)
@@ -303,7 +304,7 @@ class ManagerSession:
                 return ()
 
     def _reset_manager_timeout(self) -> None:
-        self.manager_timeout_at_ms = self.now_ms + limits.manager_grace_periods * self.period_ms
+        self.manager_timeout_at_ms = self.now_ms + MANAGER_GRACE_PERIODS * self.period_ms
 
     def _started(self, message: SessionStarted) -> Sequence[Effect]:
         if self.phase is not SessionPhase.REGISTERING:

@@ -3,10 +3,11 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from covey import limits
-
 from .events import ApplyMembership
 from .messages import NodeMembership
+
+FOLLOW_RETRY_MS_MIN = 200  # between two requests of an agent to its coveyd to apply a change of roles
+FOLLOW_RETRY_MS_MAX = 5_000
 
 
 @dataclass(slots=True)
@@ -21,12 +22,12 @@ class MembershipSync:
     wanted: NodeMembership | None = None
     under_way: NodeMembership | None = None
     due_ms: int | None = None
-    pause_ms: int = limits.follow_retry_ms_min
+    pause_ms: int = FOLLOW_RETRY_MS_MIN
 
     def update(self, membership: NodeMembership) -> Sequence[ApplyMembership]:
         """A manager has sent the node's membership."""
         self.wanted = _sorted(membership)
-        self.pause_ms = limits.follow_retry_ms_min
+        self.pause_ms = FOLLOW_RETRY_MS_MIN
         return self._go()
 
     def finished(self, ok: bool, now_ms: int) -> Sequence[ApplyMembership]:
@@ -36,7 +37,7 @@ class MembershipSync:
             self.applied = asked
             return self._go()
         self.due_ms = now_ms + self.pause_ms
-        self.pause_ms = min(2 * self.pause_ms, limits.follow_retry_ms_max)
+        self.pause_ms = min(2 * self.pause_ms, FOLLOW_RETRY_MS_MAX)
         return ()
 
     def tick(self, now_ms: int) -> Sequence[ApplyMembership]:

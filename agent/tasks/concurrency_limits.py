@@ -3,9 +3,10 @@
 from collections import deque
 from dataclasses import dataclass, field
 
-from covey import limits
-
 from .lifecycle import ActionKind
+
+TASK_NETWORK_ACTIONS_AT_ONCE = 8  # those that wait are built together; more would delay the first of them
+TASK_RUNTIME_ACTIONS_AT_ONCE = 8  # some of them wait for the disk, not for the CPU
 
 # In order of priority: a container that only needs to be started goes before one that needs everything.
 _RUNTIME = (ActionKind.START, ActionKind.REMOVE, ActionKind.CREATE)
@@ -22,8 +23,8 @@ class ConcurrencyLimits:
 
     free: dict[tuple[ActionKind, ...], int] = field(
         default_factory=lambda: {
-            _RUNTIME: limits.task_runtime_actions_at_once,
-            _NETWORK: limits.task_network_actions_at_once,
+            _RUNTIME: TASK_RUNTIME_ACTIONS_AT_ONCE,
+            _NETWORK: TASK_NETWORK_ACTIONS_AT_ONCE,
         }
     )
     queues: dict[ActionKind, deque[str]] = field(

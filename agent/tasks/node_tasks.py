@@ -64,7 +64,9 @@ from .lifecycle import (
     next_step,
 )
 from .restore import grace_period_ms, recover_records
-from .task_record import TaskRecord, printable
+from .task_record import TASK_TABLE_WAIT_MS, TaskRecord, printable
+
+TASK_PROGRESS_REPORT_MS = 1_000  # after which an agent reports a step of a task that has led to no new state
 
 S = TaskState
 _STAGES_OF_ACTIONS = {
@@ -198,7 +200,7 @@ class NodeTasks:
         """The network of a task that has one from before the restart. A task that is to stop gets no published ports."""
         sandbox = self._builder.sandbox(record, complete=False)
         record.awaited_networks = frozenset(attachment.network.id for attachment in sandbox.attachments)
-        record.start_deadline_ms = self.now_ms + limits.task_table_wait_ms
+        record.start_deadline_ms = self.now_ms + TASK_TABLE_WAIT_MS
         drains = record.goal >= Goal.STOP and record.drain.drain_time_ms
         return Sandbox(sandbox.task_id, sandbox.attachments, (), sandbox.loopback_only) if drains else sandbox
 
@@ -338,7 +340,7 @@ class NodeTasks:
     def _reach(self, record: TaskRecord, stage: Stage) -> None:
         """Note what an action has reached. If no new state is reported soon, this is, so that people see the step."""
         record.reach(stage, self.now_ns)
-        self._wake_at(record, self.now_ms + limits.task_progress_report_ms)
+        self._wake_at(record, self.now_ms + TASK_PROGRESS_REPORT_MS)
 
     def _begin(self, record: TaskRecord, kind: ActionKind) -> None:
         """Begin an action, or queue it if too many are under way. If it cannot be built, it fails at once."""

@@ -16,6 +16,9 @@ from covey.model.states import EndpointState
 from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.statemachine import StateMachine, Tick
 
+TABLE_REST_FACTOR = 4  # pause after each table, as a multiple of the time it took to put it into force
+TABLE_REST_MS_MAX = 100
+
 
 class NetworkUpdate(Struct, frozen=True):
     """What to change for one network. If `removed`, forget the network first; then apply what else is given.
@@ -140,7 +143,7 @@ class TableQueue:
         if not error:
             if update.table is None:
                 return self._next(network_id)
-            pause_ms = min(limits.table_rest_factor * (self.now_ms - begun_ms), limits.table_rest_ms_max)
+            pause_ms = min(TABLE_REST_FACTOR * (self.now_ms - begun_ms), TABLE_REST_MS_MAX)
             self.paused_until_ms[network_id] = self.now_ms + pause_ms
             return (KernelTableApplied(network_id, update.table.version), *self._next(network_id))
         newer = self.waiting.get(network_id)

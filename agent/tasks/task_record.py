@@ -16,6 +16,8 @@ from .events import ActionFailure, ActionFinished, AttachedNetwork, FailureKind,
 from .lifecycle import ActionKind, ContainerPhase, Goal, Situation, StopPhase
 from .task_files import FetchedFile
 
+TASK_TABLE_WAIT_MS = 2_000  # how long the start of a container waits for the first tables of its networks
+
 S = TaskState
 
 _MESSAGES = {
@@ -133,7 +135,7 @@ class TaskRecord:
             case ActionKind.CREATE, int(pid):
                 self.files = None
                 self.container, self.pid = ContainerPhase.CREATED, pid
-                self.start_deadline_ms = now_ms + limits.task_table_wait_ms
+                self.start_deadline_ms = now_ms + TASK_TABLE_WAIT_MS
             case ActionKind.START, int(pid):
                 self.container, self.pid = ContainerPhase.RUNNING, pid
             case (ActionKind.CLOSE_PORTS | ActionKind.DRAIN) as kind, _:

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterable, Iterator
 
-from covey import limits
 from covey.model.audit import Finding
 
 from . import names, plan
+from .desired import TUNNEL_KEEPALIVE_S
 from .plan import TunnelStep
 from .state import TunnelState
 
@@ -29,7 +29,7 @@ def _has_just_answered(step: plan.SetPeer, have: TunnelState) -> bool:
         return False
     device = have.devices.get(step.name)
     peer = device.peers.get(step.public_key) if device is not None else None
-    return peer is not None and peer.answered and peer.keepalive_s == limits.tunnel_keepalive_s
+    return peer is not None and peer.answered and peer.keepalive_s == TUNNEL_KEEPALIVE_S
 
 
 def _finding(step: TunnelStep, have: TunnelState) -> Finding:

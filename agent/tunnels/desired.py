@@ -13,6 +13,8 @@ from .guard import digest
 from .key_rotation import KeyPair
 from .state import NO_TUNNELS, Guard, TunnelState, WireGuardDevice, WireGuardPeer
 
+TUNNEL_KEEPALIVE_S = 1  # until a peer has responded with its newest key
+
 ShouldCall = Callable[[str, str, str], bool]
 
 
@@ -80,7 +82,7 @@ def _device(
         peers[theirs.public_key] = WireGuardPeer(
             join_host_port(row.data_address, theirs.port),
             row.tunnel_address,
-            keepalive_s=limits.tunnel_keepalive_s if called else 0,
+            keepalive_s=TUNNEL_KEEPALIVE_S if called else 0,
         )
     size = own.mtu - limits.wireguard_overhead_bytes
     return WireGuardDevice(key.public_key, key.port, size, addresses=frozenset({own.address}), peers=peers)

@@ -15,7 +15,9 @@ from covey.model.tables import PeerRow
 from . import names
 from .state import TunnelState
 
-_CLOCK_BACK_MS = int(limits.tunnel_clock_back_s * 1000)
+TUNNEL_CLOCK_BACK_S = 60.0  # if a clock is set back by less, it catches up before a WireGuard session ends
+
+_CLOCK_BACK_MS = int(TUNNEL_CLOCK_BACK_S * 1000)
 
 
 @dataclass(frozen=True, slots=True)

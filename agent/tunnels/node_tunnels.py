@@ -38,6 +38,10 @@ from .state import NO_TUNNELS, TunnelState
 from .tunnels import EncryptedNetwork, Tunnels
 from .unreachable_peers import UnreachablePeers
 
+TUNNEL_CHECK_S = 1.0  # how often a node checks its tunnels
+TUNNEL_RETRY_S_MAX = 8.0  # longest pause after repeated failures; it starts at `TUNNEL_CHECK_S` and doubles
+TUNNEL_HANDSHAKE_CHECK_S = 0.05  # how often a node checks its tunnels while some peers have not responded yet
+
 R = TypeVar("R")
 _log = logging.getLogger(__name__)
 
@@ -51,7 +55,7 @@ class TunnelSettings:
     data_address: str
     keys: Path
     vxlan_port: int = limits.vxlan_port
-    period_s: float = limits.tunnel_check_s
+    period_s: float = TUNNEL_CHECK_S
 
 
 class NodeTunnels:
@@ -184,9 +188,9 @@ class NodeTunnels:
     def _pause_s(self) -> float:
         if self._failures:
             doubled = 1 << min(self._failures - 1, 16)
-            return min(self._settings.period_s * doubled, limits.tunnel_retry_s_max)
+            return min(self._settings.period_s * doubled, TUNNEL_RETRY_S_MAX)
         if self._handshakes.is_pending(now_ms()):
-            return limits.tunnel_handshake_check_s
+            return TUNNEL_HANDSHAKE_CHECK_S
         return self._settings.period_s
 
     def _converge(self) -> None:

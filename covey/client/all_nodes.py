@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
-from covey import limits
 from covey.errors import CoveyError, Unavailable
 from covey.model.names import node_name
 from covey.model.objects import Node
@@ -12,6 +11,8 @@ from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.wire.channel import Channel
 
 from .node_calls import call_node
+
+_NODES_ASKED_AT_ONCE = 16  # by one command
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +41,7 @@ async def ask_nodes(
     `done` is called with each answer as it comes. The errors of nodes are part of their answers, and so is that a node
     has not answered within `most_s`.
     """
-    slots = asyncio.Semaphore(limits.nodes_asked_at_once)
+    slots = asyncio.Semaphore(_NODES_ASKED_AT_ONCE)
 
     async def ask(node: Node) -> NodeAnswer:
         addressed = NodeCallRequest()

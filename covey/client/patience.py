@@ -9,6 +9,8 @@ from covey.errors import AlreadyExists, Conflict, NotLeader, Unavailable, Unreac
 from covey.model.names import unused_name
 from covey.wire import event_loop
 
+_FAILOVER_RETRY_MS = 100
+
 Result = TypeVar("Result")
 
 
@@ -38,7 +40,7 @@ async def patiently(
                         "nothing was changed; check `covey cluster status`, then try again"
                     ) from error
                 raise
-        await _sleep(limits.failover_retry_ms)
+        await _sleep(_FAILOVER_RETRY_MS)
 
 
 async def retry_on_conflict(act: Callable[[], Awaitable[Result]]) -> Result:

@@ -18,6 +18,8 @@ from covey.errors import FailedPrecondition, Unavailable
 
 from .remote_address import RemoteAddress
 
+_TUNNEL_READ_BYTES = 64 * 1024
+
 READY = b"covey: connected\n"
 """What `dial-stdio` writes first. Login scripts may have written something before."""
 
@@ -98,7 +100,7 @@ async def _wait_ready(
 async def _keep_end(ssh: Process, words: bytearray) -> None:
     """Read the error output, so that ssh never waits, and keep its end."""
     assert ssh.stderr is not None
-    while piece := await ssh.stderr.read(limits.tunnel_read_bytes):
+    while piece := await ssh.stderr.read(_TUNNEL_READ_BYTES):
         words += piece
         del words[: -limits.program_error_chars_max]
 
@@ -118,6 +120,6 @@ async def join_streams(one: Stream, other: Stream) -> None:
 
 async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     with suppress(ConnectionError):
-        while piece := await reader.read(limits.tunnel_read_bytes):
+        while piece := await reader.read(_TUNNEL_READ_BYTES):
             writer.write(piece)
             await writer.drain()

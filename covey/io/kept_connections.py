@@ -8,7 +8,7 @@ from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnec
 from urllib.parse import urlsplit
 from urllib.request import BaseHandler, Request
 
-from covey import limits
+REGISTRY_CONNECTION_IDLE_S = 15.0  # connections for such questions are kept; firewalls forget older ones
 
 
 class KeptConnections(BaseHandler):
@@ -47,7 +47,7 @@ class KeptConnections(BaseHandler):
         with suppress(IndexError):  # there is none, or another thread was faster
             while True:
                 since_s, connection = self._idle.pop()
-                if time.monotonic() - since_s < limits.registry_connection_idle_s:
+                if time.monotonic() - since_s < REGISTRY_CONNECTION_IDLE_S:
                     return connection
                 connection.close()
         return None

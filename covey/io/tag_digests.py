@@ -19,13 +19,16 @@ from urllib.request import HTTPRedirectHandler, HTTPSHandler, OpenerDirector, Re
 
 import msgspec
 
-from covey import limits
 from covey.model.reference import DOCKER_HUB, Reference
 from covey.model.registries import RegistrySettings
 from covey.model.specs import OAUTH_USER, RegistryAuth
 
 from .kept_connections import KeptConnections
 from .registry import is_insecure
+
+IMAGE_DIGEST_TIMEOUT_S = 2.0  # for a registry's short answer; then skopeo asks
+# Images of which a manager remembers the platforms, and what their tags stood for.
+IMAGE_PLATFORMS_KNOWN_MAX = 1_000
 
 _HUB_HOST = "registry-1.docker.io"
 _MANIFESTS = ", ".join(
@@ -78,7 +81,7 @@ class TagDigests:
         if image.digest or has_identity_token or self._registries.mirrors_of(image):
             return ""
         try:
-            async with asyncio.timeout(limits.image_digest_timeout_s):
+            async with asyncio.timeout(IMAGE_DIGEST_TIMEOUT_S):
                 return await asyncio.to_thread(self._ask, image, login)
         except (OSError, ValueError, HTTPException, msgspec.MsgspecError):  # skopeo finds out what is wrong
             if (connections := self._connections.pop(image.registry, None)) is not None:
@@ -107,7 +110,7 @@ class TagDigests:
             digest = _head(opener, url, token)
         if token:
             self._tokens[key] = token, valid_until_s
-            while len(self._tokens) > limits.image_platforms_known_max:
+            while len(self._tokens) > IMAGE_PLATFORMS_KNOWN_MAX:
                 del self._tokens[next(iter(self._tokens))]
         return digest
 
@@ -123,7 +126,7 @@ class TagDigests:
 def _head(opener: OpenerDirector, url: str, authorization: str) -> str:
     headers = {"Accept": _MANIFESTS} | ({"Authorization": authorization} if authorization else {})
     request = Request(url, headers=headers, method="HEAD")  # noqa: S310  it is http or https
-    with opener.open(request, timeout=limits.image_digest_timeout_s) as answer:
+    with opener.open(request, timeout=IMAGE_DIGEST_TIMEOUT_S) as answer:
         return str(answer.headers.get("Docker-Content-Digest", ""))
 
 
@@ -145,6 +148,6 @@ def _log_in(
     query = urlencode({name: asked[name] for name in ("service", "scope") if name in asked})
     headers = {"Authorization": basic} if basic else {}
     request = Request(f"{realm}?{query}", headers=headers)  # noqa: S310  it was checked above
-    with opener.open(request, timeout=limits.image_digest_timeout_s) as answer:
+    with opener.open(request, timeout=IMAGE_DIGEST_TIMEOUT_S) as answer:
         given = msgspec.json.decode(answer.read(_ANSWER_BYTES_MAX), type=_TokenAnswer)
     return f"Bearer {given.token or given.access_token}", given.expires_in

@@ -8,10 +8,10 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-from covey import limits
-
 from .family import MetricFamily, histogram
 from .timings import Timings
+
+EVENT_LOOP_LAG_PERIOD_S = 0.25  # how often it is measured, from the first scrape on
 
 _BOUNDS_S = (0.005, 0.025, 0.1, 0.5, 2.5)
 
@@ -30,8 +30,8 @@ class RuntimeMeter:
         try:
             loop = asyncio.get_running_loop()
             while True:
-                due_s = loop.time() + limits.event_loop_lag_period_s
-                await asyncio.sleep(limits.event_loop_lag_period_s)
+                due_s = loop.time() + EVENT_LOOP_LAG_PERIOD_S
+                await asyncio.sleep(EVENT_LOOP_LAG_PERIOD_S)
                 self._lag.add(max(loop.time() - due_s, 0.0))
         finally:
             gc.callbacks.remove(self._collecting)

@@ -15,7 +15,6 @@ from functools import lru_cache
 from typing import Any
 from urllib.parse import unquote
 
-from covey import limits
 from covey.errors import PermissionDenied, Unauthenticated
 from covey.identity import PeerCertificate, read_certificate
 from covey.identity.remote_certificates import read_operator
@@ -24,6 +23,8 @@ from covey.model.states import NodeRole
 
 from .metadata import CALLER_HOST, CALLER_NODE, CALLER_ROLE, CALLER_SERIAL, READ, STALE, read_user
 from .method import Caller, Method, Role
+
+PEER_CERTIFICATES_CACHED = 4096
 
 LookUpRole = Callable[[str, Method[Any, Any]], NodeRole | None]
 """What the cluster knows of a node that calls a method; None: it is no member."""
@@ -37,10 +38,10 @@ def no_operators(serial: str) -> ClientCertificate:
     raise Unauthenticated("client certificates are not accepted here")
 
 
-_operator = lru_cache(maxsize=limits.peer_certificates_cached)(read_operator)
+_operator = lru_cache(maxsize=PEER_CERTIFICATES_CACHED)(read_operator)
 
 
-@lru_cache(maxsize=limits.peer_certificates_cached)
+@lru_cache(maxsize=PEER_CERTIFICATES_CACHED)
 def _peer(certificate_pem: bytes) -> PeerCertificate:
     return read_certificate(certificate_pem)
 

@@ -22,6 +22,8 @@ from .status import RAISED_KEY, StatusCode, from_status
 if TYPE_CHECKING:
     from .channel import Channel
 
+TUNNEL_READ_BYTES = 64 * 1024
+
 
 class DirectChannel:
     """A connection to a process on this host, which questions can do without gRPC.
@@ -119,7 +121,7 @@ def _exchange(path: Path, request: bytes, timeout_s: float) -> http2.Answer:
         try:
             connection.connect(str(path))
             connection.sendall(request)
-            received = connection.recv(limits.tunnel_read_bytes)
+            received = connection.recv(TUNNEL_READ_BYTES)
         except TimeoutError:
             raise Unreachable(
                 f"cannot connect to {path}: it accepts connections, but does not respond"
@@ -130,4 +132,4 @@ def _exchange(path: Path, request: bytes, timeout_s: float) -> http2.Answer:
             if answer.trailers is not None:
                 return answer
             connection.sendall(reply)
-            received = connection.recv(limits.tunnel_read_bytes)
+            received = connection.recv(TUNNEL_READ_BYTES)

@@ -14,6 +14,8 @@ from covey import limits
 if TYPE_CHECKING:
     from covey.identity import NodeIdentity
 
+METADATA_BYTES_MAX = 32 * 1024  # enough for such a message in any script
+
 LoadIdentity = Callable[[], "NodeIdentity"]
 
 
@@ -91,7 +93,7 @@ def server_options() -> list[tuple[str, int]]:
         ("grpc.so_reuseport", 0),
         ("grpc.max_receive_message_length", limits.request_bytes_max),
         ("grpc.max_send_message_length", limits.message_bytes_max),
-        ("grpc.max_metadata_size", limits.metadata_bytes_max),
+        ("grpc.max_metadata_size", METADATA_BYTES_MAX),
         ("grpc.server_handshake_timeout_ms", limits.handshake_timeout_ms),
         ("grpc.keepalive_time_ms", limits.keepalive_period_ms),
         ("grpc.keepalive_timeout_ms", limits.keepalive_timeout_ms),
@@ -118,7 +120,7 @@ def channel_options(*, verified: bool) -> list[tuple[str, int | str]]:
     options: list[tuple[str, int | str]] = [
         ("grpc.max_receive_message_length", limits.message_bytes_max),
         ("grpc.max_send_message_length", limits.request_bytes_max),
-        ("grpc.max_metadata_size", limits.metadata_bytes_max),
+        ("grpc.max_metadata_size", METADATA_BYTES_MAX),
         ("grpc.keepalive_time_ms", limits.keepalive_period_ms),
         ("grpc.keepalive_timeout_ms", limits.keepalive_timeout_ms),
         ("grpc.keepalive_permit_without_calls", 1),

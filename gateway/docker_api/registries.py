@@ -17,13 +17,15 @@ from covey.io import registry
 from covey.model import reference
 from covey.model.registries import RegistrySettings
 
+GATEWAY_REGISTRY_REQUESTS = 4  # that run at the same time; each one starts a program
+
 
 class Registries:
     """Asks registries, a few at a time. `settings` say how this host reaches them."""
 
     def __init__(self, settings: RegistrySettings) -> None:
         self._settings = settings
-        self._free = asyncio.Semaphore(limits.gateway_registry_requests)
+        self._free = asyncio.Semaphore(GATEWAY_REGISTRY_REQUESTS)
 
     async def inspect(self, image: str, auth_header: str) -> object:
         """Return what a reference stands for now. The `docker` command pins the images of services with it."""

@@ -35,6 +35,8 @@ from .registries import Registries
 from .streams import events, log_lines
 from .versions import split_version
 
+GATEWAY_STOP_S = 1.0  # for the answers that are being sent
+
 log = logging.getLogger(__name__)
 
 
@@ -61,7 +63,7 @@ class DockerServer:
             max_field_size=longest,  # credentials for registries can be long
         )
         served.tls = tls
-        runner = web.ServerRunner(served, shutdown_timeout=limits.gateway_stop_s)
+        runner = web.ServerRunner(served, shutdown_timeout=GATEWAY_STOP_S)
         self._runners.append(runner)
         await runner.setup()
         await web.SockSite(runner, listening).start()

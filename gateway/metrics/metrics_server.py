@@ -19,6 +19,10 @@ from covey.model.node_config import NodeConfig
 from ..socket_file import listen
 from .page import join_pages
 
+METRICS_READ_BYTES = 256 * 1024
+METRICS_LISTEN_RETRY_S = 5.0  # while another program uses the port, or the certificate cannot be read
+METRICS_CERTIFICATE_CHECK_S = 60.0  # how soon a renewed certificate is used
+
 log = logging.getLogger(__name__)
 
 _TEXT = "text/plain; version=0.0.4; charset=utf-8"
@@ -57,7 +61,7 @@ class MetricsServer:
                         self._config.metrics_address,
                         error,
                     )
-                await asyncio.sleep(limits.metrics_listen_retry_s)
+                await asyncio.sleep(METRICS_LISTEN_RETRY_S)
 
     async def _serve(self) -> None:
         """Listen until cancelled. A renewed certificate is used for new connections."""
@@ -71,7 +75,7 @@ class MetricsServer:
         async with server:
             log.info("serving metrics on %s", self._config.metrics_address)
             while True:
-                await asyncio.sleep(limits.metrics_certificate_check_s)
+                await asyncio.sleep(METRICS_CERTIFICATE_CHECK_S)
                 if tls is not None:
                     _renew(tls, certificate)
 
@@ -143,7 +147,7 @@ def _renew(tls: ssl.SSLContext, certificate: str) -> None:
 
 async def _read_all(reader: asyncio.StreamReader) -> bytes:
     received = bytearray()
-    while piece := await reader.read(limits.metrics_read_bytes):
+    while piece := await reader.read(METRICS_READ_BYTES):
         received += piece
         if len(received) > limits.metrics_process_bytes_max:
             raise OSError(f"more than {limits.metrics_process_bytes_max} bytes")

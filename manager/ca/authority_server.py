@@ -21,6 +21,8 @@ from manager.store.view import View
 from .admission import admit, get_cluster, next_identity
 from .rate_limit import RateLimit
 
+BOOTSTRAP_HOSTS_REMEMBERED = 4096
+
 log = logging.getLogger(__name__)
 R = TypeVar("R")
 
@@ -56,7 +58,7 @@ class AuthorityServer:
             host_per_s=limits.bootstrap_host_requests_per_s,
             total_burst=limits.bootstrap_burst,
             total_per_s=limits.bootstrap_requests_per_s,
-            hosts_max=limits.bootstrap_hosts_remembered,
+            hosts_max=BOOTSTRAP_HOSTS_REMEMBERED,
         )
 
     def bootstrap_bindings(self) -> list[Binding]:

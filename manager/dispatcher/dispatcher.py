@@ -11,7 +11,6 @@ import logging
 import time
 from collections.abc import Callable, Sequence
 
-from covey import limits
 from covey.errors import Conflict, ResourceExhausted
 from covey.io.clock import now_ms
 from covey.statemachine import Tick
@@ -51,6 +50,12 @@ from manager.store.store import Store
 from manager.store.watch_queue import Lagged
 from manager.timeline import AssignmentTimes
 
+SESSION_QUEUE_MESSAGES_MAX = 10_000
+DISPATCHER_EVENTS_MAX = 20_000  # waiting to be handled; above this, managers stop reading from agents
+YIELD_AFTER_MS = 20  # work that takes longer lets other work run in between
+PLANNER_RETRY_MS = 100  # after a transaction failed for another reason than a conflict; then doubled
+PLANNER_RETRY_MS_MAX = 5_000
+
 log = logging.getLogger(__name__)
 
 
@@ -66,11 +71,9 @@ class SendQueue:
         """Queue a message. Ends the stream if the agent is too far behind."""
         if self._ended:
             return
-        if self._queue.qsize() >= limits.session_queue_messages_max:
+        if self._queue.qsize() >= SESSION_QUEUE_MESSAGES_MAX:
             self._queue = asyncio.Queue()  # its reader is busy sending, or it would not be full
-            self.end(
-                f"the agent is {limits.session_queue_messages_max} messages behind; it must register again"
-            )
+            self.end(f"the agent is {SESSION_QUEUE_MESSAGES_MAX} messages behind; it must register again")
         else:
             self._queue.put_nowait(message)
 
@@ -155,8 +158,8 @@ class Dispatcher:
 
     async def wait_for_room(self) -> None:
         """Wait while the event queue is full, so that agents cannot flood it."""
-        while self._events.qsize() >= limits.dispatcher_events_max:  # noqa: ASYNC110  rare, and short
-            await asyncio.sleep(limits.yield_after_ms / 1000)
+        while self._events.qsize() >= DISPATCHER_EVENTS_MAX:  # noqa: ASYNC110  rare, and short
+            await asyncio.sleep(YIELD_AFTER_MS / 1000)
 
     def send_to_node(self, node_id: str, message: ManagerMessage) -> bool:
         """Send another component's message to a node's agent; False if it has no session here."""
@@ -224,7 +227,7 @@ class Dispatcher:
             begun_s = time.monotonic()
             while not self._events.empty():
                 self._step(self._events.get_nowait())
-                if time.monotonic() - begun_s > limits.yield_after_ms / 1000:
+                if time.monotonic() - begun_s > YIELD_AFTER_MS / 1000:
                     await asyncio.sleep(0)
                     begun_s = time.monotonic()
             if (managers := self._managers()) != self.core.managers:
@@ -312,7 +315,7 @@ class Dispatcher:
                 else:
                     write_statuses(draft, item.reports, self._times, now_ns)
 
-        pause_ms = limits.planner_retry_ms
+        pause_ms = PLANNER_RETRY_MS
         while True:
             try:
                 return await self._store.update(write)
@@ -321,4 +324,4 @@ class Dispatcher:
             except ResourceExhausted as error:
                 log.warning("status updates cannot be committed now: %s; retrying in %d ms", error, pause_ms)
                 await asyncio.sleep(pause_ms / 1000)
-                pause_ms = min(2 * pause_ms, limits.planner_retry_ms_max)
+                pause_ms = min(2 * pause_ms, PLANNER_RETRY_MS_MAX)

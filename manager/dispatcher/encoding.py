@@ -6,12 +6,13 @@ Doing that for each of a hundred nodes would keep the leader from everything els
 
 from dataclasses import dataclass, field
 
-from covey import limits
 from covey.model.assignments import Assignments
 from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.v1 import assignments_pb2, tables_pb2
 from covey.v1.dispatcher_pb2 import ManagerMessage
 from covey.wire.codec import to_message
+
+ENCODED_TABLE_KEPT_MS = 10_000  # how long an encoded table is cached after it was last sent
 
 
 @dataclass(slots=True)
@@ -45,7 +46,7 @@ class Encoder:
 
     def forget(self, now_ms: int) -> None:
         """Delete the messages that were not used lately. Each takes as much memory as its table."""
-        stale_ms = now_ms - limits.encoded_table_kept_ms
+        stale_ms = now_ms - ENCODED_TABLE_KEPT_MS
         for key in [key for key, encoded in self.kept.items() if encoded.used_ms < stale_ms]:
             del self.kept[key]
 

@@ -7,7 +7,6 @@ from collections import deque
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
-from covey import limits
 from covey.errors import InvalidArgument
 from covey.model import network_options
 from covey.model.addressing import is_ipv6
@@ -19,6 +18,8 @@ from covey.model.states import EndpointMode, PublishMode
 from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, PeerRow, ServiceRow
 from covey.model.tunnels import tunnel_address
 from manager.store.view import BY_NETWORK, View
+
+TABLE_CHANGES_KEPT = 64  # per table, for agents that reconnect
 
 
 def network_table(view: View, network: Network, version: ClusterVersion) -> NetworkTable:
@@ -153,7 +154,7 @@ class DeltaHistory:
 
     def record(self, delta: NetworkTableDelta) -> None:
         """Add the newest delta of a table."""
-        known = self.deltas.setdefault(delta.network_id, deque(maxlen=limits.table_changes_kept))
+        known = self.deltas.setdefault(delta.network_id, deque(maxlen=TABLE_CHANGES_KEPT))
         known.append(delta)
 
     def forget(self, network_id: str) -> None:

@@ -13,6 +13,8 @@ from manager.dispatcher.events import WriteNode, WriteStatuses
 from manager.store.draft import Draft
 from manager.timeline import AssignmentTimes, with_report
 
+REPORTS_PER_COMMIT_MAX = 250  # small enough even if every report has the maximum length
+
 
 def write_node(draft: Draft, write: WriteNode) -> None:
     """Write a node's state. A node that was removed meanwhile stays removed."""
@@ -52,7 +54,7 @@ def _with_short_texts(status: TaskStatus) -> TaskStatus:
 
 def split_writes(batch: Sequence[WriteNode | WriteStatuses]) -> Iterator[list[WriteNode | WriteStatuses]]:
     """Split writes into parts that each fit into one log entry, in order."""
-    most = limits.reports_per_commit_max
+    most = REPORTS_PER_COMMIT_MAX
     part: list[WriteNode | WriteStatuses] = []
     size = 0
     for item in batch:

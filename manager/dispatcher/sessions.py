@@ -57,6 +57,9 @@ from manager.dispatcher.withdrawals import DrainPoint, Withdrawals
 from manager.store.transaction import Change, Commit
 from manager.store.view import BY_NETWORK, BY_NODE, View
 
+ASSIGNMENT_BATCH_MS = 20
+FLUSH_TASKS_MAX = 1_000  # tasks that the dispatcher handles in one pass when it sends changes to nodes
+
 
 @dataclass(slots=True)
 class Sessions:
@@ -103,7 +106,7 @@ class Sessions:
             return None
         if not self.flushed_all:
             return self.now_ms
-        return self.flushed_at_ms + min(limits.assignment_batch_ms, limits.status_batch_ms)
+        return self.flushed_at_ms + min(ASSIGNMENT_BATCH_MS, limits.status_batch_ms)
 
     def applied_on_nodes(self, network_id: str) -> dict[str, ClusterVersion]:
         """Return which version of a network's table each connected node has applied."""
@@ -354,7 +357,7 @@ class Sessions:
         compared_tasks = 0
         outdated = [session for session in started if session.node_id in changed.nodes]
         for session in sorted(outdated, key=lambda session: session.updated_at_ms):
-            if compared_tasks >= limits.flush_tasks_max:
+            if compared_tasks >= FLUSH_TASKS_MAX:
                 self.dirty_set.nodes.add(session.node_id)
                 continue
             session.updated_at_ms = self.now_ms

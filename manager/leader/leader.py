@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from itertools import islice
 from random import Random
 
-from covey import errors, limits
+from covey import errors
 from covey.model.objects import KINDS, Object, Service, Task
 from covey.statemachine import StateMachine, Tick
 from manager.allocator.allocator import Allocator
@@ -17,6 +17,14 @@ from manager.store.kinds import ObjectKind
 from manager.store.new_tasks import NewTasks
 from manager.store.transaction import Change, Commit, Transaction
 from manager.store.view import View
+
+PLANNER_DEBOUNCE_MS = 5
+PLANNER_PASS_OBJECTS_MAX = 2_000  # objects written by one planning pass: one transaction, and a short stall
+PLANNER_PASS_OBJECTS_MIN = 1_000
+PLANNER_TURN_MS = 200  # duration of one planner's share of a pass; it writes fewer objects if it takes longer
+PLANNER_READ_OBJECTS = 1_000  # objects that a new leader reads before it lets other work run
+PLANNER_RETRY_MS = 100  # after a transaction failed for another reason than a conflict; then doubled
+PLANNER_RETRY_MS_MAX = 5_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,14 +88,14 @@ class Leader:
         self._orchestrator = Orchestrator(view, rng, boot_id_of, self._scheduler.place_new)
         self._allocator = Allocator(rng)
         self._in_flight: Transaction | None = None
-        self._objects_max = limits.planner_pass_objects_max
+        self._objects_max = PLANNER_PASS_OBJECTS_MAX
         self._halvings = 0  # of that: one more after a plan was refused, one less after one was committed
         self._now_ms = now_ms
         self._draft: Draft | None = None  # of a pass that is under way
         self._steps: list[Callable[[Draft], None]] = []  # what is left of it
         self._plan_at_ms: int | None = now_ms
         self._hold_until_ms = now_ms  # no pass before that
-        self._pause_ms = limits.planner_retry_ms
+        self._pause_ms = PLANNER_RETRY_MS
         if not in_turns:
             for kind in KINDS:
                 self._observe([Change(kind, None, obj) for obj in view.all(kind)])
@@ -101,7 +109,7 @@ class Leader:
         """Observe all objects, in small steps. Later commits must be told afterwards, in their order."""
         for kind in KINDS:
             rest = iter(objects[kind].values())
-            while some := [Change(kind, None, obj) for obj in islice(rest, limits.planner_read_objects)]:
+            while some := [Change(kind, None, obj) for obj in islice(rest, PLANNER_READ_OBJECTS)]:
                 self._observe(some)
                 yield
 
@@ -114,7 +122,7 @@ class Leader:
             case PlanCommitted():
                 assert self._in_flight is not None, "what is committed was in flight"
                 self._in_flight = None
-                self._pause_ms = limits.planner_retry_ms
+                self._pause_ms = PLANNER_RETRY_MS
                 self._halvings = max(self._halvings - 1, 0)
             case PlanRefused(error):
                 self._undo_plan(error)
@@ -163,7 +171,7 @@ class Leader:
         """Set the next pass a few milliseconds ahead, so that changes which come together are planned together."""
         if self._orchestrator.busy or self._allocator.busy or self._scheduler.busy:
             # What a pass had no room for waits for nobody.
-            debounce_ms = 0 if self._orchestrator.has_more else limits.planner_debounce_ms
+            debounce_ms = 0 if self._orchestrator.has_more else PLANNER_DEBOUNCE_MS
             soon = max(self._now_ms + debounce_ms, self._hold_until_ms)
             self._plan_at_ms = soon if self._plan_at_ms is None else min(self._plan_at_ms, soon)
             return
@@ -222,10 +230,10 @@ class Leader:
         A part of its time goes by whatever it writes (a look at all tasks of a service), so too small a bound
         would make a large plan last for ever.
         """
-        if took_ms > limits.planner_turn_ms:
-            self._objects_max = max(self._objects_max // 2, limits.planner_pass_objects_min)
-        elif took_ms > limits.planner_turn_ms / 4 and self._objects_max < limits.planner_pass_objects_max:
-            self._objects_max = min(self._objects_max * 5 // 4, limits.planner_pass_objects_max)
+        if took_ms > PLANNER_TURN_MS:
+            self._objects_max = max(self._objects_max // 2, PLANNER_PASS_OBJECTS_MIN)
+        elif took_ms > PLANNER_TURN_MS / 4 and self._objects_max < PLANNER_PASS_OBJECTS_MAX:
+            self._objects_max = min(self._objects_max * 5 // 4, PLANNER_PASS_OBJECTS_MAX)
 
     def _undo_plan(self, error: errors.Refused) -> None:
         """Have all planners observe what the store has, since nothing of the refused draft happened."""
@@ -243,10 +251,10 @@ class Leader:
                 self._orchestrator.recheck(drafted.id)
         self._halvings = min(self._halvings + 1, self._objects_max.bit_length())
         if isinstance(error, errors.Conflict):
-            pause_ms = limits.planner_debounce_ms
+            pause_ms = PLANNER_DEBOUNCE_MS
         else:  # a full disk is not emptied by asking more often
             pause_ms = self._pause_ms
-            self._pause_ms = min(2 * self._pause_ms, limits.planner_retry_ms_max)
+            self._pause_ms = min(2 * self._pause_ms, PLANNER_RETRY_MS_MAX)
         self._plan_at_ms = None
         self._hold_until_ms = self._now_ms + pause_ms
 

@@ -8,17 +8,19 @@ import time
 from collections.abc import Callable, Sequence
 from random import Random
 
-from covey import errors, limits
+from covey import errors
 from covey.io.clock import now_ms
 from covey.model.objects import Task
 from covey.statemachine import Tick
 from manager.orchestrator.outage import BootIdOf
-from manager.store.store import Store, Watch
+from manager.store.store import PLANNER_THREAD_TASKS, Store, Watch
 from manager.store.watch_queue import Lagged
 
 from .decisions import describe_decisions
 from .leader import Changed, CommitPlan, Leader, PassTimed, PlanCommitted, PlanRefused
 from .planning_stats import PlanningStats
+
+PLANNER_QUICK_MS = 2  # a planner that takes longer lets other work run before the next
 
 _log = logging.getLogger(__name__)
 _decisions_log = logging.getLogger(describe_decisions.__module__)
@@ -82,7 +84,7 @@ async def _plan(store: Store, watch: Watch, leader: Leader, stats: PlanningStats
 async def _turn(store: Store, leader: Leader, stats: PlanningStats) -> Sequence[CommitPlan]:
     """Run the next planner; in another thread if that may take long. As long as little time has passed, run the next."""
     took_s = 0.0
-    may_take_long = store.count(Task) >= limits.planner_thread_tasks
+    may_take_long = store.count(Task) >= PLANNER_THREAD_TASKS
 
     def plan() -> Sequence[CommitPlan]:
         nonlocal took_s
@@ -91,7 +93,7 @@ async def _turn(store: Store, leader: Leader, stats: PlanningStats) -> Sequence[
             effects = leader.step(Tick(now_ms()))
             stats.turns.add(turn_s := time.monotonic() - begun)
             took_s += turn_s
-            if may_take_long or not leader.in_pass or took_s * 1000 > limits.planner_quick_ms:
+            if may_take_long or not leader.in_pass or took_s * 1000 > PLANNER_QUICK_MS:
                 return effects
 
     effects = await store.read(plan)

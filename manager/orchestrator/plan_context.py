@@ -9,7 +9,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from covey import limits
 from covey.ids import new_id
 from covey.model.objects import Node, Revision, Task, TaskStatus
 from covey.model.states import Availability, NodeState, TaskState
@@ -18,6 +17,8 @@ from manager.store.draft import Draft
 from manager.timeline import with_stage, with_stop
 
 from .outage import OutageDetector
+
+PLANNER_NEW_TASKS_PER_OBJECT = 4  # that need no address or port; they take a seventh of the time of others
 
 
 class OpenedSlots(NamedTuple):
@@ -139,7 +140,7 @@ class PlanContext:
         """Open the next slots, as many as this pass may fill, and at most `number`. Returns how many."""
         objects: float = _objects_of(revision)  # for each
         if self.can_write_columns and not (revision.spec.task.networks or revision.spec.endpoint.ports):
-            objects = 1 / limits.planner_new_tasks_per_object
+            objects = 1 / PLANNER_NEW_TASKS_PER_OBJECT
         number = min(number, ceil(self.objects_left / objects))
         self.opened.append(OpenedSlots(revision, list(islice(slots, number)), desired))
         self.objects_left -= ceil(number * objects)

@@ -13,6 +13,8 @@ from .plan_context import PlanContext
 from .slots import Slot, SlotKey, age_key, slot_key
 from .trackers import ServiceTracker
 
+STOP_MARGIN_MS = 10_000  # on top of drain time and grace period, for the node to report the stop of a task
+
 
 @dataclass(slots=True)
 class ServiceContext:
@@ -119,7 +121,7 @@ class ServiceContext:
         own, current = self.plan.revision(task.revision_id).spec, self.revision.spec
         drain_ns = max(own.endpoint.drain_ns, current.endpoint.drain_ns)
         grace_ns = own.task.container.stop_grace_ns
-        stop_ms = limits.withdrawal_wait_ms + (drain_ns + grace_ns) // 1_000_000 + limits.stop_margin_ms
+        stop_ms = limits.withdrawal_wait_ms + (drain_ns + grace_ns) // 1_000_000 + STOP_MARGIN_MS
         return max(limits.restart_old_task_wait_ms, stop_ms)
 
     def create(

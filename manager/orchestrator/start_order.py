@@ -32,6 +32,9 @@ from .plan_context import PlanContext
 from .service_context import ServiceContext, fits
 from .slots import is_live, slot_key
 
+# How often a new leader looks who has registered, while services wait for others.
+EXPECTED_NODE_CHECK_MS = 250
+
 
 def update_awaited(ctx: ServiceContext) -> None:
     """Find out for which dependencies the tasks of a service still wait. They start in this pass if there is none."""
@@ -45,7 +48,7 @@ def update_awaited(ctx: ServiceContext) -> None:
     if service.awaited or not awaited:
         tracker.starts_anew = False
     if awaited and plan.outages.expects_nodes:
-        plan.wake_at(plan.now_ms + limits.expected_node_check_ms)  # nothing is written when one registers
+        plan.wake_at(plan.now_ms + EXPECTED_NODE_CHECK_MS)  # nothing is written when one registers
     if awaited != service.awaited:
         ctx.service = replace(service, awaited=awaited)
         plan.draft.put(ctx.service)

@@ -18,6 +18,9 @@ from .replication import Leadership
 from .roles import Roles
 from .validation import check_message
 
+RAFT_WRITE_TICKS_MAX = 60  # a leader whose disk takes longer to write hands leadership over to another member
+RAFT_COMMITTED_ENTRIES_MAX = 4096  # passed on to be applied at once
+
 
 class Raft:
     """One member. Its caller passes in time, messages and requests, and carries out what `ready` returns."""
@@ -48,7 +51,7 @@ class Raft:
         """Note that `limits.raft_tick_ms` have passed."""
         self._roles.tick()
         self._write_ticks = self._write_ticks + 1 if self._unfinished is not None else 0
-        if self.leadership is not None and self._write_ticks >= limits.raft_write_ticks_max:
+        if self.leadership is not None and self._write_ticks >= RAFT_WRITE_TICKS_MAX:
             self.leadership.transfer_to_best()  # a leader that cannot write cannot apply either, so others should lead
 
     def step(self, message: AnyMessage) -> None:
@@ -201,7 +204,7 @@ class Raft:
             hard_state=hard_state,
             entries=entries,
             replies=state.outbox.take_replies(),
-            committed=log.take_committed(limits.raft_committed_entries_max),
+            committed=log.take_committed(RAFT_COMMITTED_ENTRIES_MAX),
             reads=state.outbox.take_reads(),
             soft_state=soft_state,
         )

@@ -17,6 +17,8 @@ from .membership import majority
 from .messages import RequestVote, VoteReply
 from .ready import RaftRole
 
+RAFT_RETRY_TICKS_MAX = 6  # pause before the next attempt after a lost election or a broken connection
+
 
 class Election:
     """The election timer, and the votes of the current election."""
@@ -43,7 +45,7 @@ class Election:
     def retry_soon(self) -> None:
         """Restart the timer with a short timeout. Pre-vote makes sure that this disturbs nobody."""
         self._elapsed = 0
-        self._timeout = 1 + self._state.rng.randrange(limits.raft_retry_ticks_max)
+        self._timeout = 1 + self._state.rng.randrange(RAFT_RETRY_TICKS_MAX)
 
     def leader_lost(self) -> None:
         """Assume no longer that the leader is alive: the connection to it broke."""

@@ -24,6 +24,13 @@ from .interfaces import Inbox, SavedSnapshot
 from .messages import AnyMessage
 from .peer_stream import PeerStream
 
+RAFT_HELLO_TIMEOUT_MS = 3_000
+RAFT_LINGER_MS = 200  # for the last messages to be sent when a member stops
+RAFT_RECONNECT_MS_MIN = 100
+RAFT_RECONNECT_MS_MAX = 2_000
+RAFT_KEEPALIVE_MS = 1_000  # how often members send something if there is nothing to say
+RAFT_SILENCE_TIMEOUT_MS = 3_500  # without a message for this long, the connection is made anew
+
 _log = logging.getLogger(__name__)
 _mark = msgspec.msgpack.Encoder()
 
@@ -120,7 +127,7 @@ class GrpcTransport:
         for _ in range(20):
             if not any(stream.has_pending for peer in self._peers.values() for stream in peer.streams):
                 break
-            await asyncio.sleep(limits.raft_linger_ms / 20_000)
+            await asyncio.sleep(RAFT_LINGER_MS / 20_000)
         tasks = [peer.dialing for peer in self._peers.values()] + [self._keepalives]
         for peer in self._peers.values():
             self._disconnect(peer)
@@ -167,7 +174,7 @@ class GrpcTransport:
         introduction = PeerHello(hello.cluster_id, hello.sender, hello.receiver, node_id, hello.format)
         self.directory.check(introduction)
         peer = self._peers[hello.sender]
-        recently = self._loop.time() - limits.raft_keepalive_ms * 1.5 / 1000
+        recently = self._loop.time() - RAFT_KEEPALIVE_MS * 1.5 / 1000
         if any(
             stream.incarnation != hello.life and stream.last_received_s > recently for stream in peer.streams
         ):
@@ -238,7 +245,7 @@ class GrpcTransport:
 
     async def _dial(self, peer: _Peer) -> None:
         """Keep a stream open to a peer, for as long as it is a member."""
-        pause_ms = limits.raft_reconnect_ms_min
+        pause_ms = RAFT_RECONNECT_MS_MIN
         while True:
             if self._is_ours_to_dial(peer):
                 began = self._loop.time()
@@ -248,10 +255,10 @@ class GrpcTransport:
                     self._log_failure(peer, error)
                 except Exception:  # noqa: BLE001 -- whatever it is, it is tried again
                     _log.exception("the connection to member %s failed unexpectedly", peer.member.id)
-                if self._loop.time() - began > limits.raft_silence_timeout_ms / 1000:
-                    pause_ms = limits.raft_reconnect_ms_min
-            await asyncio.sleep(self._rng.uniform(limits.raft_reconnect_ms_min, pause_ms) / 1000)
-            pause_ms = min(2 * pause_ms, limits.raft_reconnect_ms_max)
+                if self._loop.time() - began > RAFT_SILENCE_TIMEOUT_MS / 1000:
+                    pause_ms = RAFT_RECONNECT_MS_MIN
+            await asyncio.sleep(self._rng.uniform(RAFT_RECONNECT_MS_MIN, pause_ms) / 1000)
+            pause_ms = min(2 * pause_ms, RAFT_RECONNECT_MS_MAX)
 
     def _is_ours_to_dial(self, peer: _Peer) -> bool:
         """The smaller id dials. After a while without a stream the other one dials, too.
@@ -262,7 +269,7 @@ class GrpcTransport:
             return False
         assert self.directory is not None, "started"
         missed_s = self._loop.time() - peer.unconnected_since
-        return self.directory.own.id < peer.member.id or missed_s > limits.raft_silence_timeout_ms / 1000
+        return self.directory.own.id < peer.member.id or missed_s > RAFT_SILENCE_TIMEOUT_MS / 1000
 
     async def _use_stream(self, peer: _Peer) -> None:
         """Open a stream, and use it until it breaks."""
@@ -276,7 +283,7 @@ class GrpcTransport:
     async def _exchange(self, channel: Channel, peer: _Peer, stream: PeerStream) -> None:
         async with aclosing(channel.exchange(services.RaftService.replicate, self.frames(stream))) as replies:
             try:
-                async with asyncio.timeout(limits.raft_hello_timeout_ms / 1000):
+                async with asyncio.timeout(RAFT_HELLO_TIMEOUT_MS / 1000):
                     first = await anext(replies, RaftFrame())
             except TimeoutError as error:
                 raise errors.Unavailable(f"{peer.address} does not answer") from error
@@ -307,14 +314,14 @@ class GrpcTransport:
         """Send keepalives, and close streams on which nothing is received."""
         while True:
             checks_per_period = 4 if self._peers else 1
-            await asyncio.sleep(limits.raft_keepalive_ms / checks_per_period / 1000)
+            await asyncio.sleep(RAFT_KEEPALIVE_MS / checks_per_period / 1000)
             now = self._loop.time()
             for peer in self._peers.values():
                 for stream in peer.streams:
-                    if now - stream.last_received_s > limits.raft_silence_timeout_ms / 1000:
+                    if now - stream.last_received_s > RAFT_SILENCE_TIMEOUT_MS / 1000:
                         _log.warning("member %s does not respond; connecting again", stream.peer)
                         stream.close()
-                    elif now - stream.last_sent_s > limits.raft_keepalive_ms * 0.7 / 1000:
+                    elif now - stream.last_sent_s > RAFT_KEEPALIVE_MS * 0.7 / 1000:
                         stream.send_keepalive()
 
 

@@ -3,8 +3,7 @@
 `check` is quick. `check_log` reads the whole log in memory.
 """
 
-from covey import limits
-
+from . import progress
 from .core import Raft
 from .entry import NOBODY
 from .progress import PeerProgress, ProgressState
@@ -43,7 +42,7 @@ def check_progress(peer: PeerProgress, last_index: int) -> None:
     """Check what a leader knows of one member."""
     assert 0 <= peer.match <= last_index, f"member {peer.id} has entries that the leader lacks"
     assert peer.match < peer.next <= last_index + 1
-    assert len(peer.inflight) <= limits.raft_inflight_messages_max
+    assert len(peer.inflight) <= progress.RAFT_INFLIGHT_MESSAGES_MAX
     assert list(peer.inflight) == sorted(peer.inflight)
     if peer.state is ProgressState.REPLICATE:
         assert not peer.paused

@@ -12,6 +12,8 @@ from covey import limits
 from .messages import AnyMessage, AppendEntries, AppendReply
 from .send_queue import RaftSendQueue
 
+RAFT_COMMIT_NOTICE_MS = 10  # how long news of commits may wait, to be sent together with further entries
+
 
 class PeerStream:
     """What is to be sent on a stream, and when something was last received. Either side may close it, once."""
@@ -45,7 +47,7 @@ class PeerStream:
     def _may_wait_ms(self, message: AnyMessage) -> int:
         """Return how long a message may wait for others."""
         if isinstance(message, AppendEntries) and not message.entries:
-            return limits.raft_commit_notice_ms
+            return RAFT_COMMIT_NOTICE_MS
         if isinstance(message, AppendReply) and not message.rejected:
             known, self._acknowledged = self._acknowledged, (message.term, message.index)
             if known == self._acknowledged:  # it can go with the answer to the next heartbeat

@@ -12,6 +12,9 @@ from covey import limits
 
 from .entry import Member
 
+RAFT_INFLIGHT_MESSAGES_MAX = 256  # sent to a member and not acknowledged yet
+RAFT_INFLIGHT_BYTES_MAX = 8 * 1024 * 1024
+
 
 class ProgressState(Enum):
     """How entries are sent to a member; see the module."""
@@ -64,8 +67,7 @@ class PeerProgress:
     def window_full(self) -> bool:
         """Whether no more entries may be sent before some are acknowledged."""
         return (
-            len(self.inflight) >= limits.raft_inflight_messages_max
-            or self.inflight_bytes >= limits.raft_inflight_bytes_max
+            len(self.inflight) >= RAFT_INFLIGHT_MESSAGES_MAX or self.inflight_bytes >= RAFT_INFLIGHT_BYTES_MAX
         )
 
     # --- what is sent ---

@@ -9,7 +9,7 @@ from typing import TypeVar
 
 import msgspec
 
-from covey import errors, limits
+from covey import errors
 from covey.v1.raft_pb2 import (
     Hello,
     JoinRaftRequest,
@@ -22,9 +22,11 @@ from covey.wire import services
 from covey.wire.method import Binding, Caller, bind
 
 from .entry import SnapshotMark
-from .grpc_transport import GrpcTransport
+from .grpc_transport import RAFT_HELLO_TIMEOUT_MS, GrpcTransport
 from .handshake import PeerHello
 from .messages import InstallSnapshot
+
+RAFT_SNAPSHOT_IDLE_S = 10.0  # without receiving data
 
 FrameType = TypeVar("FrameType", RaftFrame, SnapshotPiece)
 JoinRaft = Callable[[JoinRaftRequest, Caller], Awaitable[JoinRaftResponse]]
@@ -88,7 +90,7 @@ class RaftServer:
 
 async def _first(frames: AsyncIterator[FrameType]) -> FrameType:
     try:
-        async with asyncio.timeout(limits.raft_hello_timeout_ms / 1000):
+        async with asyncio.timeout(RAFT_HELLO_TIMEOUT_MS / 1000):
             return await anext(frames)
     except (TimeoutError, StopAsyncIteration) as error:
         raise errors.PeerFault("the stream began without a hello") from error
@@ -98,13 +100,13 @@ async def _chunks(pieces: AsyncIterator[SnapshotPiece]) -> AsyncIterator[bytes]:
     """Give the chunks of a snapshot; raises `Unavailable` if it is cut off, or stalls."""
     while True:
         try:
-            async with asyncio.timeout(limits.raft_snapshot_idle_s):
+            async with asyncio.timeout(RAFT_SNAPSHOT_IDLE_S):
                 piece = await anext(pieces)
         except StopAsyncIteration:
             raise errors.Unavailable("the snapshot was cut off half way") from None
         except TimeoutError as error:
             raise errors.Unavailable(
-                f"no piece of the snapshot came for {limits.raft_snapshot_idle_s:g} s"
+                f"no piece of the snapshot came for {RAFT_SNAPSHOT_IDLE_S:g} s"
             ) from error
         if piece.last:
             return

@@ -16,6 +16,10 @@ from .interfaces import RaftDisk, SavedSnapshot, Transport
 from .loop.raft_loop import RaftLoop
 from .ready import RaftRole, SoftState, Status
 
+LOG_READ_BYTES = 1024 * 1024
+RAFT_TRANSFER_MS = 1_500  # how long a leader that stops waits for another one to take over
+RAFT_CHANGE_TIMEOUT_S = 10.0  # for a membership change, from proposal to commit
+
 
 class Replica:
     """A running member. Make it with `start`; it must be stopped."""
@@ -193,7 +197,7 @@ class Replica:
                 after = found.mark.index
                 yield found
             elif log.base_index <= after < self.applied:
-                through = min(log.batch_end(after, limits.log_read_bytes), self.applied)
+                through = min(log.batch_end(after, LOG_READ_BYTES), self.applied)
                 entries = log.between(after, through)
                 after = through
                 yield entries
@@ -220,11 +224,11 @@ class Replica:
         self._loop.refuse_if_ended()
         index = self._loop.raft.change(membership)
         try:
-            async with asyncio.timeout(limits.raft_change_timeout_s):
+            async with asyncio.timeout(RAFT_CHANGE_TIMEOUT_S):
                 await self._loop.wait_committed(self._loop.raft.soft_state.term, range(index, index + 1))
         except TimeoutError as error:
             raise errors.Unavailable(
-                f"the change of managers was not committed within {limits.raft_change_timeout_s:g} s, but may still "
+                f"the change of managers was not committed within {RAFT_CHANGE_TIMEOUT_S:g} s, but may still "
                 "be; `covey cluster status` shows which managers are missing"
             ) from error
 
@@ -242,12 +246,12 @@ class Replica:
         self._loop.raft.transfer(to)
         self._loop.wake()
         try:
-            async with asyncio.timeout(limits.raft_transfer_ms / 1000):
+            async with asyncio.timeout(RAFT_TRANSFER_MS / 1000):
                 while self.soft_state.role is RaftRole.LEADER:
                     await self.changed()
         except TimeoutError as error:
             raise errors.Unavailable(
-                f"no other manager took the lead within {limits.raft_transfer_ms} ms"
+                f"no other manager took the lead within {RAFT_TRANSFER_MS} ms"
             ) from error
 
     # --- snapshots ---

@@ -25,6 +25,8 @@ from .reads import ReadRequester, Reads
 from .ready import PeerStatus
 from .transfer import LeadershipTransfer
 
+RAFT_APPEND_BYTES_MAX = 1024 * 1024  # of entries in one message; a larger entry is sent alone
+
 
 class Leadership:
     """A leader's volatile state (figure 2); created when a member is elected, dropped when it no longer leads."""
@@ -118,7 +120,7 @@ class Leadership:
             elif peer.state is ProgressState.PROBE and peer.probe_sent:
                 self._send_entries(peer, peer.next - 1)
             elif peer.state is ProgressState.PROBE or (peer.next <= log.last_index and not peer.window_full):
-                self._send_entries(peer, log.batch_end(peer.next - 1, limits.raft_append_bytes_max))
+                self._send_entries(peer, log.batch_end(peer.next - 1, RAFT_APPEND_BYTES_MAX))
             else:
                 break
         if peer.state is ProgressState.REPLICATE and peer.sent_commit < log.commit:

@@ -3,11 +3,12 @@
 from collections import deque
 from collections.abc import Iterable
 
-from covey import limits
-
 from . import messages
 from .log import ENTRY_OVERHEAD_BYTES
 from .messages import AnyMessage, AppendEntries
+
+RAFT_OUTBOX_BYTES_MAX = 16 * 1024 * 1024  # per peer; further messages are dropped, and sent again later
+RAFT_FRAME_BYTES_MAX = 2 * 1024 * 1024  # of messages sent together; a larger one is sent alone
 
 MESSAGE_BYTES = 64  # about what a message takes beside its entries
 
@@ -35,7 +36,7 @@ class RaftSendQueue:
         for message in new:
             entries = message.entries if isinstance(message, AppendEntries) else ()
             size = MESSAGE_BYTES + sum(len(entry.data) + ENTRY_OVERHEAD_BYTES for entry in entries)
-            if self._bytes and self._bytes + size > limits.raft_outbox_bytes_max:
+            if self._bytes and self._bytes + size > RAFT_OUTBOX_BYTES_MAX:
                 self.dropped += 1
                 continue
             self._bytes += size
@@ -50,7 +51,7 @@ class RaftSendQueue:
             return None
         taken, self._small = self._small, []
         size = MESSAGE_BYTES * len(taken)
-        while self._large and (not taken or size + self._large[0][0] <= limits.raft_frame_bytes_max):
+        while self._large and (not taken or size + self._large[0][0] <= RAFT_FRAME_BYTES_MAX):
             more, message = self._large.popleft()
             size += more
             taken.append(message)

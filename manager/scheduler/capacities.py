@@ -9,12 +9,12 @@ from typing import NamedTuple
 
 import numpy as np
 
-from covey import limits
-
 from .change_log import BEGIN
 from .filters import OF_NODE_ALONE, UNLIMITED, Filter
 from .node_set import NodeInfo, NodeSet
 from .spread import IntArray
+
+SCHEDULER_CAPACITIES_KEPT = 16  # kinds of tasks for which it is known how many more each node can take
 
 
 class PreparedFilter(NamedTuple):
@@ -98,6 +98,6 @@ class CapacityCache:
         known = self._known.pop(key, None) or Capacities(self._nodes, prepared)
         known.update(prepared)
         self._known[key] = known
-        if len(self._known) > limits.scheduler_capacities_kept:
+        if len(self._known) > SCHEDULER_CAPACITIES_KEPT:
             del self._known[next(iter(self._known))]
         return known

@@ -8,14 +8,14 @@ from typing import NamedTuple
 
 import numpy as np
 
-from covey import limits
-
 from .capacities import CapacityCache, PreparedFilter, ServiceTasks
 from .filters import FILTERS, Filter
 from .node_set import NodeInfo, NodeSet
 from .preferences import Tiers
 from .spread import Bins, IntArray, fill_order, spread_by_label
 from .task_group import TaskGroup
+
+NODES_TRIED_PER_TASK = 16  # for a task that is placed alone; then all nodes are asked
 
 RejectedNodes = Mapping[Filter, Sequence[NodeInfo]]
 """Nodes by the filter that ruled them out, in the order of the filters."""
@@ -97,7 +97,7 @@ class Placer:
 
     def _emptiest(self, places: IntArray, amount: int) -> list[tuple[int, int]]:
         """Give a heap of the nodes that come first for so many tasks, and some more, as not all of them may fit."""
-        ranks, enough = self._nodes.ranks[places], amount + limits.nodes_tried_per_task
+        ranks, enough = self._nodes.ranks[places], amount + NODES_TRIED_PER_TASK
         if enough < len(ranks):
             first = ranks.argpartition(enough)[:enough]
             ranks, places = ranks[first], places[first]

@@ -6,7 +6,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from covey import limits
 from covey.model.objects import Endpoint, Node, Revision, Service, Task, TaskStatus, Timeline
 from covey.model.reasons import with_reason
 from covey.model.states import TaskState
@@ -22,6 +21,9 @@ from .pending_reason import explain, explain_bound
 from .placement import Placer, describe_choice, reject
 from .recent_failures import RecentFailures
 from .task_group import GroupKey, TaskGroup, read_group
+
+NODES_ASKED_PER_OBJECT = 500  # choosing among this many nodes takes as long as writing one object
+EXPLANATION_REFRESH_MS = 2_000  # how often the reason of a pending task is updated at most
 
 _PENDING = TaskState.PENDING  # looked up for thousands of tasks
 _ONLY_ONE = "it had no task of this service, and the fewest in all"
@@ -230,7 +232,7 @@ class Scheduler:
         batch = tasks[: writer.left]
         nodes = self._nodes.sorted()
         chosen = self._placer.place(group, len(batch), replaced)
-        writer.left -= len(nodes) // limits.nodes_asked_per_object
+        writer.left -= len(nodes) // NODES_ASKED_PER_OBJECT
         why = describe_choice(group, chosen.feasible, len(nodes))
         writer.assign(batch, chosen.nodes, group, why)
         for task, _ in zip(batch, chosen.nodes, strict=False):
@@ -255,7 +257,7 @@ class Scheduler:
         stale = [id for id, reason in self._pending[key].items() if reason != text and id not in blocked]
         if not stale:
             return
-        fresh_at_ms = self._explained_ms.get(key, now_ms) + limits.explanation_refresh_ms
+        fresh_at_ms = self._explained_ms.get(key, now_ms) + EXPLANATION_REFRESH_MS
         if key in self._explained_ms and now_ms < fresh_at_ms:
             stale = [id for id in stale if not self._pending[key][id]]
             self._due_ms[key] = fresh_at_ms

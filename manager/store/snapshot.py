@@ -5,12 +5,14 @@ from collections.abc import Iterable, Iterator, Mapping
 import msgspec
 from msgspec import Raw
 
-from covey import errors, limits
+from covey import errors
 from covey.model.objects import Object
 
 from .entry import decode_object, encode_object
 from .kinds import ObjectKind
 from .tables import Tables
+
+SNAPSHOT_CHUNK_BYTES = 1024 * 1024
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(list[tuple[int, Raw]])
@@ -25,7 +27,7 @@ def encode(rows_by_kind: Mapping[ObjectKind, Mapping[str, Object]]) -> Iterator[
             tag, raw = encode_object(obj)
             chunk.append((tag, raw))
             size += len(memoryview(raw))
-            if size >= limits.snapshot_chunk_bytes:
+            if size >= SNAPSHOT_CHUNK_BYTES:
                 yield _encoder.encode(chunk)
                 chunk, size = [], 0
     if chunk:

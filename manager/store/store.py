@@ -23,7 +23,11 @@ from .tables import Tables
 from .timings import StoreTimings
 from .transaction import Commit, Transaction
 from .view import Index
-from .watch_queue import Lagged, WatchQueue
+from .watch_queue import WATCH_QUEUE_COMMITS_MAX, Lagged, WatchQueue
+
+COMMIT_RETRIES_MAX = 16
+COMMITS_WAITING_MAX = 16_384
+PLANNER_THREAD_TASKS = 5_000  # above this many tasks, planners run in a separate thread
 
 R = TypeVar("R")
 _log = logging.getLogger(__name__)
@@ -206,7 +210,7 @@ class Store:
         """Give the present index, and all objects by kind and id. Later commits do not change the result."""
         return self._tables.index, self._tables.objects()
 
-    def watch(self, bound: int = limits.watch_queue_commits_max) -> Watch:
+    def watch(self, bound: int = WATCH_QUEUE_COMMITS_MAX) -> Watch:
         """Watch from now on. What is read before the next await and the commits of the watch leave no gap."""
         watch = Watch(bound, self._watches.discard)
         if self._stopped.done():
@@ -227,7 +231,7 @@ class Store:
         That one shares the interpreter, but lets go of it every few milliseconds (`sys.getswitchinterval`). Nothing is
         applied meanwhile.
         """
-        if self.count(Task) < limits.planner_thread_tasks:
+        if self.count(Task) < PLANNER_THREAD_TASKS:
             return look()
         async with self.pause_applies():
             return await run_to_end(look)
@@ -249,7 +253,7 @@ class Store:
         if not transaction:
             return self.index
         self._refuse_if_stopped()
-        if len(self._waiting) >= limits.commits_waiting_max:
+        if len(self._waiting) >= COMMITS_WAITING_MAX:
             raise errors.ResourceExhausted(
                 f"{len(self._waiting)} changes wait to be committed; try again later"
             )
@@ -287,7 +291,7 @@ class Store:
             pass
         # Retries wait for each other, so that they do not conflict again and again.
         async with self._retrying:
-            for retries_left in reversed(range(limits.commit_retries_max)):
+            for retries_left in reversed(range(COMMIT_RETRIES_MAX)):
                 result, transaction = self._draft(change)
                 try:
                     await self.commit(transaction)

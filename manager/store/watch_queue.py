@@ -2,9 +2,11 @@
 
 from collections import deque
 
-from covey import errors, limits
+from covey import errors
 
 from .transaction import Commit
+
+WATCH_QUEUE_COMMITS_MAX = 4096
 
 
 class Lagged(errors.Unavailable):
@@ -14,7 +16,7 @@ class Lagged(errors.Unavailable):
 class WatchQueue:
     """The commits that a watcher has not taken yet; bounded, so that a slow watcher cannot use up the memory."""
 
-    def __init__(self, bound: int = limits.watch_queue_commits_max) -> None:
+    def __init__(self, bound: int = WATCH_QUEUE_COMMITS_MAX) -> None:
         self._bound = bound
         self._commits: deque[Commit] = deque()
         self._end: errors.CoveyError | None = None

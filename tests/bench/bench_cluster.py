@@ -33,7 +33,7 @@ from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths
 from tests.bench import costs
 
-BOUND_S = 180.0
+TIMEOUT_S = 180.0
 NETWORK = "bench"
 _POLL_S = 0.01
 
@@ -119,12 +119,12 @@ class BenchCluster:
         """Watch a service until `done`; returns what was seen then."""
         last: Progress | None = None
         with suppress(TimeoutError):
-            async with asyncio.timeout(BOUND_S), aclosing(self.client.watch_service(service_id)) as watch:
+            async with asyncio.timeout(TIMEOUT_S), aclosing(self.client.watch_service(service_id)) as watch:
                 async for last in watch:
                     if done(last):
                         return last
         errors = {task.status.err for task in (last.tasks if last else ()) if task.status.err}
-        raise AssertionError(f"waited in vain for {what} within {BOUND_S:g} s; errors: {errors or 'none'}")
+        raise AssertionError(f"waited in vain for {what} within {TIMEOUT_S:g} s; errors: {errors or 'none'}")
 
     async def change(self, service_id: str, change: Callable[[ServiceSpec], ServiceSpec]) -> None:
         """Update a service's spec."""
@@ -212,9 +212,9 @@ async def wait_for(done: Callable[[], bool], what: str) -> None:
 
 async def wait_for_answer(done: Callable[[], Awaitable[bool]], what: str) -> None:
     """Ask often until `done`."""
-    deadline = time.monotonic() + BOUND_S
+    deadline = time.monotonic() + TIMEOUT_S
     while not await done():
-        assert time.monotonic() < deadline, f"waited in vain for {what} within {BOUND_S:g} s"
+        assert time.monotonic() < deadline, f"waited in vain for {what} within {TIMEOUT_S:g} s"
         await asyncio.sleep(_POLL_S)
 
 

@@ -16,7 +16,7 @@ from tests.bench import costs
 from tests.support.unix_http import ask
 
 IMAGE = "demo/tools:1"
-BOUND_S = 180.0
+TIMEOUT_S = 180.0
 _POLL_S = 0.05
 _REST_S = 0.5
 _REST_CORES = 0.2  # daemons that wait for work, with a few containers
@@ -132,9 +132,9 @@ class SwarmApi:
     def _measure(self, begin: Callable[[], object], done: Callable[[], float | None]) -> Took:
         began, used = time.time(), self._cpu_s()
         begin()
-        deadline = time.monotonic() + BOUND_S
+        deadline = time.monotonic() + TIMEOUT_S
         while (ended := done()) is None:
-            assert time.monotonic() < deadline, f"{self.name}: not done within {BOUND_S:g} s"
+            assert time.monotonic() < deadline, f"{self.name}: not done within {TIMEOUT_S:g} s"
             time.sleep(_POLL_S)
         return Took(ended - began, self._cpu_s() - used)
 
@@ -150,9 +150,9 @@ class SwarmApi:
 
 def wait_for_rest(swarms: Sequence[SwarmApi]) -> None:
     """Wait until no swarm works on what was asked of it before: Docker does for seconds after a removal."""
-    deadline = time.monotonic() + BOUND_S
+    deadline = time.monotonic() + TIMEOUT_S
     while sum(swarm.cores_in_use() for swarm in swarms) > _REST_CORES:
-        assert time.monotonic() < deadline, f"still busy after {BOUND_S:g} s"
+        assert time.monotonic() < deadline, f"still busy after {TIMEOUT_S:g} s"
 
 
 def _seconds(timestamp: str) -> float:

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from covey.model.objects import Task
 from covey.model.specs import NetworkSpec, Placement, RestartPolicy
 from covey.model.states import TaskState
-from tests.bench.bench_cluster import BOUND_S, BenchCluster, Started, bench_on, dev_cluster
+from tests.bench.bench_cluster import TIMEOUT_S, BenchCluster, Started, bench_on, dev_cluster
 from tests.bench.deaths import Spot, Watch
 from tests.bench.figures import QUICK, Figure, console, machine, show
 from tests.bench.test_one_node import kill
@@ -57,7 +57,7 @@ async def die(bench: BenchCluster, nodes: int) -> None:
         watch.start()
         began = time.monotonic()
         kill(pid)
-        await asyncio.to_thread(watch.end, BOUND_S)
+        await asyncio.to_thread(watch.end, TIMEOUT_S)
         unled.append((max(watch.unled.values()) - began) * 1000)
         gone.append((max(watch.gone.values()) - began) * 1000)
     created = [await _create_network(bench, number) for number in range(2 * DEATHS)]

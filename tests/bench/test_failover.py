@@ -18,7 +18,7 @@ from devcluster import membership
 from devcluster import nodes as power
 from devcluster.paths import REGISTRY, ClusterPaths
 from tests.bench import costs, peers
-from tests.bench.bench_cluster import BOUND_S, BenchCluster, dev_cluster
+from tests.bench.bench_cluster import TIMEOUT_S, BenchCluster, dev_cluster
 from tests.bench.figures import QUICK, Figure, console, machine, show
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(3600)]
@@ -155,7 +155,7 @@ async def asking(paths: ClusterPaths, nodes: list[str], node: str) -> AsyncItera
 
 async def leading(paths: ClusterPaths, node: str, managers: int) -> str:
     """The name of the leader, once all managers are there and reach each other."""
-    deadline = time.monotonic() + BOUND_S
+    deadline = time.monotonic() + TIMEOUT_S
     seen: ClusterStatus | str = "no answer"
     while time.monotonic() < deadline:
         with suppress(Unavailable):
@@ -166,29 +166,29 @@ async def leading(paths: ClusterPaths, node: str, managers: int) -> str:
                 if len(well) == managers and len(leaders) == 1:
                     return leaders[0]
         await asyncio.sleep(0.1)
-    raise AssertionError(f"{managers} managers were not all there within {BOUND_S:g} s: {seen}")
+    raise AssertionError(f"{managers} managers were not all there within {TIMEOUT_S:g} s: {seen}")
 
 
 async def created(client: ClusterClient, spec: ServiceSpec) -> str:
     """Ask until the service is accepted; gives its id."""
-    deadline = time.monotonic() + BOUND_S
+    deadline = time.monotonic() + TIMEOUT_S
     while True:
         try:
             return (await client.create_service(spec))[0]
         except AlreadyExists:  # an attempt whose answer was lost
             return (await client.get_service(spec.name)).service.id
         except Unavailable:
-            assert time.monotonic() < deadline, f"no write was accepted within {BOUND_S:g} s"
+            assert time.monotonic() < deadline, f"no write was accepted within {TIMEOUT_S:g} s"
             await asyncio.sleep(_PAUSE_S)
 
 
 async def running(client: ClusterClient, service_id: str) -> None:
     """Wait until the service's one task runs."""
-    deadline = time.monotonic() + BOUND_S
+    deadline = time.monotonic() + TIMEOUT_S
     while time.monotonic() < deadline:
         with suppress(Unavailable, NotFound):
             tasks = await client.tasks(service_id)
             if any(task.status.state is TaskState.RUNNING for task in tasks):
                 return
         await asyncio.sleep(_PAUSE_S)
-    raise AssertionError(f"the task did not run within {BOUND_S:g} s")
+    raise AssertionError(f"the task did not run within {TIMEOUT_S:g} s")

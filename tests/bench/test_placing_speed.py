@@ -30,7 +30,7 @@ from manager.store.store import Store, Watch
 from tests.bench.figures import QUICK, Figure, machine, show
 from tests.fakes.fake_log import FakeLog
 
-BOUND_S = 900.0
+TIMEOUT_S = 900.0
 PER_COMMIT = 5_000
 
 
@@ -117,7 +117,7 @@ async def place(workload: Workload) -> tuple[float, float]:
     await write_many(store, [each for n in range(services) for each in service(n, workload, services)])
     leading = asyncio.create_task(lead(store, Random(1)))
     try:
-        async with asyncio.timeout(BOUND_S):
+        async with asyncio.timeout(TIMEOUT_S):
             await wait_placed(watch, workload.tasks)
         return time.perf_counter() - began, time.process_time() - cpu_began
     finally:

@@ -32,6 +32,7 @@ from manager.control.control_server import ControlServer
 from manager.control.services.service_server import ServiceServer
 from manager.dispatcher.dispatcher import Dispatcher
 from manager.dispatcher.dispatcher_server import DispatcherServer
+from manager.dispatcher.node_writes import REPORTS_PER_COMMIT_MAX
 from manager.gc_tuning import freeze_survivors
 from manager.leader.planning_loop import lead
 from manager.store.store import Store
@@ -42,7 +43,7 @@ T = TypeVar("T")
 TASKS = int(os.environ.get("COVEY_BENCH_TASKS", "100000"))
 NODES = 200
 ELECTION_MS = limits.raft_election_ticks * limits.raft_tick_ms
-BOUND_S = 900.0
+TIMEOUT_S = 900.0
 
 
 class Pulse:
@@ -202,10 +203,10 @@ async def run_all(store: Store, pulse: Pulse) -> None:
 
 
 async def report(store: Store, ids: list[str]) -> None:
-    for at in range(0, len(ids), limits.reports_per_commit_max):
+    for at in range(0, len(ids), REPORTS_PER_COMMIT_MAX):
 
         def write(draft, at=at) -> None:  # type: ignore[no-untyped-def]
-            for id in ids[at : at + limits.reports_per_commit_max]:
+            for id in ids[at : at + REPORTS_PER_COMMIT_MAX]:
                 task = draft.get(Task, id)
                 draft.put(replace(task, status=TaskStatus(state=TaskState.RUNNING, message="started")))
 
@@ -218,7 +219,7 @@ def measured(work: Callable[[Store, Pulse], Awaitable[None]]) -> Pulse:
     async def main() -> None:
         store = await Store.start(LogInThread())
         try:
-            async with asyncio.timeout(BOUND_S):
+            async with asyncio.timeout(TIMEOUT_S):
                 await work(store, pulse)
         finally:
             await store.close()

@@ -37,7 +37,9 @@ def dev(session_cluster: DevCluster) -> Iterator[DevCluster]:
         session_cluster.until("nothing of any task to be left", lambda: not session_cluster.remains())
     except pytest.fail.Exception:
         pytest.fail(
-            "\n".join(("left of tasks that are gone:", *session_cluster.remains(), session_cluster.words()))
+            "\n".join(
+                ("left of tasks that are gone:", *session_cluster.remains(), session_cluster.log_tails())
+            )
         )
 
 
@@ -47,5 +49,5 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
     report = yield
     cluster_used = getattr(item, "funcargs", {}).get("dev")
     if report.failed and isinstance(cluster_used, DevCluster):
-        report.sections.append(("the end of each node's log", cluster_used.words()))
+        report.sections.append(("the end of each node's log", cluster_used.log_tails()))
     return report

@@ -112,7 +112,7 @@ def come_right(dev: DevCluster) -> None:
     began = time.monotonic()
     while wrong := right(dev):
         if time.monotonic() > began + COMES_RIGHT_S:
-            pytest.fail(f"not right after {COMES_RIGHT_S} s: {wrong}\n{dev.words()}")
+            pytest.fail(f"not right after {COMES_RIGHT_S} s: {wrong}\n{dev.log_tails()}")
         time.sleep(0.3)
     print(f"right after {time.monotonic() - began:.1f} s")
 

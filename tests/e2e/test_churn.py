@@ -192,7 +192,7 @@ def comes_right(churn: Churn, verdict: Verdict) -> None:
     began = time.monotonic()
     while wrong := verdict.wrong():
         if time.monotonic() > began + COMES_RIGHT_S:
-            pytest.fail(f"not right after {COMES_RIGHT_S} s: {wrong}\n{verdict.dev.words()}")
+            pytest.fail(f"not right after {COMES_RIGHT_S} s: {wrong}\n{verdict.dev.log_tails()}")
         time.sleep(0.3)
     print(f"right after {time.monotonic() - began:.1f} s", flush=True)
 

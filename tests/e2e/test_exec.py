@@ -24,7 +24,7 @@ LONG = os.environ.get("COVEY_E2E_LONG") == "1"
 COVEY = (sys.executable, "-m", "covey.cli")
 BYTES = 100_000_000 if LONG else 5_000_000
 SESSIONS = 20
-BOUND_S = 120
+TIMEOUT_S = 120
 
 
 def environment(dev: DevCluster, node: str = "m1") -> Mapping[str, str]:
@@ -39,7 +39,9 @@ def run(
     dev: DevCluster, *argv: str, given: bytes = b"", node: str = "m1"
 ) -> "subprocess.CompletedProcess[bytes]":
     variables = {**os.environ, **environment(dev, node)}
-    return subprocess.run(argv, input=given, capture_output=True, timeout=BOUND_S, env=variables, check=False)
+    return subprocess.run(
+        argv, input=given, capture_output=True, timeout=TIMEOUT_S, env=variables, check=False
+    )
 
 
 def commands_in(task_id: str) -> int:
@@ -105,7 +107,7 @@ def test_commands_by_covey(dev: DevCluster) -> None:
         assert process.stdout is not None
         assert process.stdout.readline() == b"ready\n"
         process.send_signal(signal.SIGTERM)
-        assert process.communicate(timeout=BOUND_S)[0] == b"bye\n"
+        assert process.communicate(timeout=TIMEOUT_S)[0] == b"bye\n"
         assert process.returncode == 3
     assert b"httpd" in run(dev, *COVEY, "top", task.id).stdout
     run(dev, *call, task.id, "sh", "-c", "setsid sleep 3600 & exit 0")
@@ -155,7 +157,7 @@ def test_many_sessions_during_a_rollout(dev: DevCluster) -> None:
     try:
         dev.covey("service", "update", "--force", "other")
         for number, each in enumerate(sessions):
-            assert each.communicate(f"{number}".encode(), timeout=BOUND_S)[0] == f"{number}".encode()
+            assert each.communicate(f"{number}".encode(), timeout=TIMEOUT_S)[0] == f"{number}".encode()
             assert each.returncode == 0
         (task,) = dev.running("web")
         assert commands_in(task.id) == 1
@@ -199,13 +201,13 @@ def test_who_dies_in_the_middle_of_a_session() -> None:
         with session(holder) as process:
             kill(dev.leader(), "manager")
             dev.leader()
-            assert process.communicate(b"b\n", timeout=BOUND_S)[0] == b"b\n"
+            assert process.communicate(b"b\n", timeout=TIMEOUT_S)[0] == b"b\n"
         for node, module, why in ((holder, "manager", b""), (task.node, "agent", b"run the command again")):
             dev.until("the managers", lambda: len(dev.followers()) == 2)
             with session(holder) as process:
                 kill(node, module)
                 error = process.stderr.read() if process.stderr is not None else b""
-                assert process.wait(BOUND_S) == 3
+                assert process.wait(TIMEOUT_S) == 3
                 assert why in error
                 assert error.startswith(b"Error: ")
             dev.until("the command to be gone", lambda: not commands_in(task.id))

@@ -65,12 +65,12 @@ def test_people_see_who_leads_and_who_answers(dev: SeveralManagers) -> None:
 def test_a_worker_is_promoted_and_demoted_while_its_containers_run_on(dev: SeveralManagers) -> None:
     create_web(dev)
     before = dev.processes("web")
-    assert "w1 is now a manager" in dev.covey("node", "promote", "w1", bound_s=120)
+    assert "w1 is now a manager" in dev.covey("node", "promote", "w1", timeout_s=120)
     dev.until_these_vote({*MANAGERS, "w1"})
     assert queries.services(dev.paths, "w1") == {"web"}
     assert dev.covey("node", "ls", "-q", node="w1") == dev.covey("node", "ls", "-q", node="m1")
     assert "w1 is already a manager" in dev.covey("node", "promote", "w1")
-    assert "w1 is now a worker" in dev.covey("node", "demote", "w1", node="m2", bound_s=120)
+    assert "w1 is now a worker" in dev.covey("node", "demote", "w1", node="m2", timeout_s=120)
     dev.until_these_vote(set(MANAGERS))
     dev.until("the end of w1's manager", lambda: not members.processes_of_module(dev.paths, "w1", "manager"))
     dev.until("w1 to forget", lambda: not (dev.paths.state("w1") / "manager").exists())
@@ -80,10 +80,10 @@ def test_a_worker_is_promoted_and_demoted_while_its_containers_run_on(dev: Sever
 
 def test_a_leader_that_demotes_itself_hands_over(dev: SeveralManagers) -> None:
     leader = dev.leader()
-    assert f"{leader} is now a worker" in dev.covey("node", "demote", leader, node=leader, bound_s=120)
+    assert f"{leader} is now a worker" in dev.covey("node", "demote", leader, node=leader, timeout_s=120)
     assert dev.leader() != leader
     dev.until_these_vote(set(MANAGERS) - {leader})
-    dev.covey("node", "promote", leader, bound_s=120)
+    dev.covey("node", "promote", leader, timeout_s=120)
     dev.until_these_vote(set(MANAGERS))
 
 
@@ -188,7 +188,7 @@ def test_a_manager_that_lost_its_disk_comes_back_as_another_member(dev: SeveralM
 def test_a_manager_leaves_and_the_group_shrinks_first(dev: SeveralManagers) -> None:
     victim = dev.followers()[0]
     token = dev.covey("join-token", "-q", "manager").strip()
-    assert "left the cluster" in dev.covey("leave", node=victim, bound_s=120)
+    assert "left the cluster" in dev.covey("leave", node=victim, timeout_s=120)
     rest = set(MANAGERS) - {victim}
     dev.until_these_vote(rest)
     assert not (dev.paths.state(victim) / "manager").exists()
@@ -200,7 +200,7 @@ def test_a_manager_leaves_and_the_group_shrinks_first(dev: SeveralManagers) -> N
     dev.covey("node", "rm", victim)
     said = dev.covey(
         "join", "--token", token, "--advertise-addr", address_of(victim), address_of(min(rest)),
-        node=victim, bound_s=120,
+        node=victim, timeout_s=120,
     )  # fmt: skip
     assert "joined a cluster as a manager" in said
     dev.until_these_vote(set(MANAGERS))
@@ -211,7 +211,7 @@ def test_a_managers_address_is_changed(dev: SeveralManagers) -> None:
     old, new = address_of(victim), "10.77.1.99"
     dev.has_address(victim, new)
     try:
-        said = dev.covey("node", "set-address", "--advertise-addr", new, node=victim, bound_s=120)
+        said = dev.covey("node", "set-address", "--advertise-addr", new, node=victim, timeout_s=120)
         assert new in said
         dev.has_address(victim, new, old)
         dev.until("the others to know", lambda: _all_answer(dev) and _address(dev, victim) == f"{new}:2377")
@@ -222,7 +222,7 @@ def test_a_managers_address_is_changed(dev: SeveralManagers) -> None:
         dev.until("agents to know", lambda: f"{new}:2377" in dev.covey("info", node="w1"))
     finally:
         dev.has_address(victim, old)
-        dev.covey("node", "set-address", "--advertise-addr", old, node=victim, bound_s=120)
+        dev.covey("node", "set-address", "--advertise-addr", old, node=victim, timeout_s=120)
         dev.has_address(victim, old, new)
         # Connections from an address that is gone break only after a while.
         dev.until("writes through it", lambda: dev.writes(victim))

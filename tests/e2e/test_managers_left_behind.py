@@ -36,7 +36,7 @@ def test_the_old_group_ends_once_it_hears_of_the_new_cluster(dev: SeveralManager
     assert dev.status(alone)["epoch"] == 1
     for node in old:
         nodes.power_loss(dev.paths, node)
-    dev.covey("init", "--force-new-cluster", node=alone, bound_s=120)
+    dev.covey("init", "--force-new-cluster", node=alone, timeout_s=120)
     epoch = dev.status(alone)["epoch"]
     dev.until("the worker to follow", lambda: "w1" in queries.ready(dev.paths, alone))
 
@@ -61,7 +61,7 @@ def test_the_old_group_ends_once_it_hears_of_the_new_cluster(dev: SeveralManager
     folders = [dev.paths.state(node) / "manager" for node in old]
     dev.until("the old state to be removed", lambda: not any(folder.exists() for folder in folders))
 
-    dev.covey("node", "promote", *old, node=alone, bound_s=240)
+    dev.covey("node", "promote", *old, node=alone, timeout_s=240)
     dev.until_these_vote({alone, *old})
 
 
@@ -84,7 +84,7 @@ def test_going_on_alone_comes_to_its_end_whatever_is_killed(dev: SeveralManagers
     if not order.exists() and not has_quorum(dev, alone):  # it had not come so far as to be ordered
         dev.until("it to answer", lambda: answers(dev, alone))
         if not has_quorum(dev, alone):
-            dev.covey("init", "--force-new-cluster", node=alone, bound_s=120)
+            dev.covey("init", "--force-new-cluster", node=alone, timeout_s=120)
     dev.until("it to go on alone", lambda: has_quorum(dev, alone) and not order.exists())
     epoch = dev.status(alone)["epoch"]
     assert epoch != 1

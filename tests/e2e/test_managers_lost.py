@@ -47,7 +47,7 @@ def test_two_of_three_lost_and_the_third_goes_on_alone(dev: SeveralManagers) -> 
     assert "no quorum" in dev.refused("leave", node=survivor)
     assert all(process.lives for process in there.values()), "containers run on"
 
-    said = dev.covey("init", "--force-new-cluster", node=survivor, bound_s=120)
+    said = dev.covey("init", "--force-new-cluster", node=survivor, timeout_s=120)
     assert "only manager" in said
     told = dev.status(survivor)
     assert told["has_quorum"]
@@ -71,7 +71,7 @@ def test_two_of_three_lost_and_the_third_goes_on_alone(dev: SeveralManagers) -> 
     dev.until("all nodes", lambda: queries.ready(dev.paths, survivor) == set(dev.config.nodes))
     assert dev.roles()[late] is NodeRole.WORKER
     dev.until(f"{late} to have no state", lambda: not (dev.paths.state(late) / "manager").exists())
-    dev.covey("node", "promote", late, node=survivor, bound_s=240)
+    dev.covey("node", "promote", late, node=survivor, timeout_s=240)
     dev.until_these_vote(set(MANAGERS))
     assert queries.services(dev.paths, lost[0]) == {"web"}
     assert dev.writes()
@@ -121,7 +121,7 @@ def test_backup_while_writes_go_on_and_restore_on_another_machine(dev: SeveralMa
     assert "cut short or damaged" in dev.refused("cluster", "restore", str(damaged), node="m1")
     assert "cannot be read" in dev.refused("cluster", "restore", "/nowhere", node="m1")
     advertise = ("--advertise-addr", address_of("m1"))
-    said = dev.covey("cluster", "restore", *advertise, str(file), node="m1", bound_s=120)
+    said = dev.covey("cluster", "restore", *advertise, str(file), node="m1", timeout_s=120)
     assert "is restored" in said
     assert dev.status("m1")["has_quorum"]
     assert dev.status("m1")["epoch"] > 1  # type: ignore[operator]
@@ -140,7 +140,7 @@ def test_a_lonely_manager_at_a_new_address(dev: SeveralManagers) -> None:
         if node != survivor:
             nodes.power_loss(dev.paths, node)
     dev.has_address(survivor, new)
-    dev.covey("init", "--force-new-cluster", "--advertise-addr", new, node=survivor, bound_s=120)
+    dev.covey("init", "--force-new-cluster", "--advertise-addr", new, node=survivor, timeout_s=120)
     (manager,) = dev.managers().values()
     assert manager.address == f"{new}:2377"
     dev.until("the worker to follow", lambda: "w1" in queries.ready(dev.paths, survivor))

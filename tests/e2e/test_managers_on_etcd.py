@@ -131,16 +131,16 @@ def test_a_paused_leader_is_deposed_and_comes_back_as_a_follower(dev: ManagersOn
 
 
 def test_a_worker_is_promoted_and_the_leader_demoted(dev: ManagersOnEtcd) -> None:
-    assert "w1 is now a manager" in dev.covey("node", "promote", "w1", bound_s=120)
+    assert "w1 is now a manager" in dev.covey("node", "promote", "w1", timeout_s=120)
     dev.until("three managers", lambda: dev.voters() == {"m1", "m2", "w1"})
     dev.until("its store", lambda: (dev.paths.state("w1") / "manager" / "store.msgpack").exists())
     leader = dev.leader()
-    assert f"{leader} is now a worker" in dev.covey("node", "demote", leader, bound_s=120)
+    assert f"{leader} is now a worker" in dev.covey("node", "demote", leader, timeout_s=120)
     dev.until("it to forget", lambda: not (dev.paths.state(leader) / "manager").exists())
     dev.until("another leader", lambda: queries.leader(dev.paths) not in ("", leader))
     assert queries.roles(dev.paths)[leader] is NodeRole.WORKER
     scaled(dev, 2)
-    dev.covey("node", "promote", leader, bound_s=120)
+    dev.covey("node", "promote", leader, timeout_s=120)
     dev.until("it to be back", lambda: leader in dev.voters())
 
 

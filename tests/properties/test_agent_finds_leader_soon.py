@@ -13,16 +13,16 @@ from agent.session.events import (
     StreamClosed,
     StreamOpened,
 )
+from agent.session.manager_selector import LEADERLESS_PAUSE_MS_MIN, REDIRECTS_IN_A_ROW_MAX
 from agent.session.manager_session import ManagerSession, SessionPhase
 from agent.session.messages import Alive, Heartbeat, Redirect, Register, SessionStarted
-from covey import limits
 from covey.model.objects import ClusterVersion, NodeDescription
 from covey.statemachine import Tick
 
 ALL = ("m1", "m2", "m3")
 STEP_MS = 10
 # Between two pauses, the leader and as many redirects as are followed.
-DIALS_PER_S_MAX = (limits.redirects_in_a_row_max + 1) * 1000 // limits.leaderless_pause_ms_min
+DIALS_PER_S_MAX = (REDIRECTS_IN_A_ROW_MAX + 1) * 1000 // LEADERLESS_PAUSE_MS_MIN
 
 # For each stretch of time: who leads, whom each manager takes for the leader, and who is dead or silent.
 STRETCH = st.fixed_dictionaries(

@@ -5,6 +5,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from agent.runtime.runtime import ContainerState
+from agent.tasks.concurrency_limits import TASK_NETWORK_ACTIONS_AT_ONCE, TASK_RUNTIME_ACTIONS_AT_ONCE
 from agent.tasks.events import (
     AssignmentsReceived,
     DrainConnections,
@@ -160,7 +161,7 @@ class Story:
             if isinstance(action, SignalContainer):
                 self.check_signal(id)
         assert sum(not isinstance(a, PullImage) for a in self.host.pending.values()) <= (
-            limits.task_network_actions_at_once + limits.task_runtime_actions_at_once + len(IDS)
+            TASK_NETWORK_ACTIONS_AT_ONCE + TASK_RUNTIME_ACTIONS_AT_ONCE + len(IDS)
         )
 
     def check_signal(self, id: str) -> None:

@@ -20,17 +20,13 @@ from tests.support.raft_network import MemberOfNetwork, RaftNetwork, member_log
 @contextmanager
 def quick(narrow: bool) -> Iterator[None]:
     """Impatient members; and messages of one entry, few under way, so that logs differ bit by bit."""
-    bounds = {"raft_election_ticks": 6, "raft_retry_ticks_max": 3}
-    if narrow:
-        bounds |= {"raft_append_bytes_max": 40, "raft_inflight_messages_max": 3}
-    before = {name: getattr(limits, name) for name in bounds}
-    for name, value in bounds.items():
-        setattr(limits, name, value)
-    try:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(limits, "raft_election_ticks", 6)
+        patch.setattr("manager.raft.election.RAFT_RETRY_TICKS_MAX", 3)
+        if narrow:
+            patch.setattr("manager.raft.replication.RAFT_APPEND_BYTES_MAX", 40)
+            patch.setattr("manager.raft.progress.RAFT_INFLIGHT_MESSAGES_MAX", 3)
         yield
-    finally:
-        for name, value in before.items():
-            setattr(limits, name, value)
 
 
 class Schedule:

@@ -26,11 +26,11 @@ STEPS = 60
 @pytest.fixture(autouse=True)
 def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "raft_tick_ms", 5)
-    monkeypatch.setattr(limits, "raft_full_disk_pause_ms", 10)
-    monkeypatch.setattr(limits, "raft_proposal_outcome_ms", 300)
-    monkeypatch.setattr(limits, "raft_read_retry_ms", 50)
+    monkeypatch.setattr("manager.raft.loop.raft_loop.RAFT_FULL_DISK_PAUSE_MS", 10)
+    monkeypatch.setattr("manager.raft.loop.raft_loop.RAFT_PROPOSAL_OUTCOME_MS", 300)
+    monkeypatch.setattr("manager.raft.loop.raft_loop.RAFT_READ_RETRY_MS", 50)
     monkeypatch.setattr(limits, "raft_read_timeout_s", 0.5)
-    monkeypatch.setattr(limits, "raft_transfer_ms", 200)
+    monkeypatch.setattr("manager.raft.replica.RAFT_TRANSFER_MS", 200)
 
 
 def run(test: Awaitable[None]) -> None:

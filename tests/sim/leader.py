@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 import agent.session.messages as down
-from covey import errors, limits
+from covey import errors
 from covey.model.objects import Node
 from covey.statemachine import Tick
 from manager.dispatcher import events
@@ -24,6 +24,7 @@ from manager.timeline import AssignmentTimes
 if TYPE_CHECKING:
     from tests.sim.agent import Line
     from tests.sim.manager import Manager
+from manager.group.leadership.leader_term import LEADERSHIP_CHECK_MS
 
 _ROLES_MS = 200
 
@@ -109,7 +110,7 @@ class SimulatedLeader:
                 self.manager.stop_leading()
                 self.manager.work()
 
-        self.world.clock.after(limits.leadership_check_ms, begin_anew)
+        self.world.clock.after(LEADERSHIP_CHECK_MS, begin_anew)
 
     # --- agents ---
 

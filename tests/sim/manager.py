@@ -26,6 +26,7 @@ from tests.sim.leader import SimulatedLeader
 
 if TYPE_CHECKING:
     from tests.sim.world import World
+from manager.raft.loop.raft_loop import RAFT_FULL_DISK_PAUSE_MS
 
 Outcome = Callable[[Commit | Exception], None]
 UNKNOWN = errors.Unavailable("nobody knows whether it was written")
@@ -172,7 +173,7 @@ class Manager:
         life = self.lives
         if self.world.clock.now_ms < self.full_until_ms:
             self._bear_full_disk(self.core, ready)
-            pause = limits.raft_full_disk_pause_ms
+            pause = RAFT_FULL_DISK_PAUSE_MS
             self.world.clock.after(
                 pause, lambda: self._write(ready) if life == self.lives and self.core else None
             )

@@ -13,7 +13,9 @@ while cables are cut, "jobs" runs jobs while leaders fall, "secrets" gives servi
 from collections.abc import Callable
 from random import Random
 
-from covey import errors, limits
+import pytest
+
+from covey import errors
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, Network, Node, NodeDescription, NodeStatus, Revision, Service
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec
@@ -115,13 +117,11 @@ class World:
 
     def run(self) -> None:
         """Begin, suffer, calm down, and see that all is well."""
-        before = limits.raft_append_bytes_max, limits.raft_inflight_messages_max
-        if self.faults.hasty:
-            limits.raft_append_bytes_max, limits.raft_inflight_messages_max = 1, 1
-        try:
+        with pytest.MonkeyPatch.context() as patch:
+            if self.faults.hasty:
+                patch.setattr("manager.raft.replication.RAFT_APPEND_BYTES_MAX", 1)
+                patch.setattr("manager.raft.progress.RAFT_INFLIGHT_MESSAGES_MAX", 1)
             self._run()
-        finally:
-            limits.raft_append_bytes_max, limits.raft_inflight_messages_max = before
 
     def _run(self) -> None:
         self.clock.run(2_000)

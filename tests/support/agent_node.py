@@ -24,7 +24,7 @@ from tests.fakes.fake_networks import FakeNetworks
 from tests.fakes.fake_runtime import Behaviour, FakeHost, FakeRuntime
 from tests.fakes.fake_tunnels import FakeTunnels
 from tests.fakes.faulty_runtime import FaultyRuntime
-from tests.support.fake_manager import BOUND_S, FakeManager
+from tests.support.fake_manager import TIMEOUT_S, FakeManager
 from tests.support.pki import Authority
 from tests.support.task_host import NODE
 
@@ -97,7 +97,7 @@ def play(tmp_path: Path, story: Callable[[Node, FakeManager], Awaitable[None]]) 
         manager = FakeManager(AUTHORITY)
         node = Node(tmp_path, managers=(await manager.serve(),))
         try:
-            async with asyncio.timeout(2 * BOUND_S):
+            async with asyncio.timeout(2 * TIMEOUT_S):
                 await story(node, manager)
         finally:
             await manager.stop()
@@ -110,6 +110,6 @@ async def registered(manager: FakeManager, times: int = 1) -> None:
 
 
 async def holds(condition: Callable[[], bool]) -> None:
-    async with asyncio.timeout(BOUND_S):
+    async with asyncio.timeout(TIMEOUT_S):
         while not condition():
             await asyncio.sleep(0.01)

@@ -12,7 +12,7 @@ from tests.support import warm_covey
 from tests.support.fake_cluster import FakeCluster
 
 ROOT = Path(__file__).parents[2]
-BOUND_S = 60
+TIMEOUT_S = 60
 
 
 def start(fake_cluster: FakeCluster | None, *words: str, **environment: str) -> "subprocess.Popen[str]":
@@ -35,7 +35,7 @@ def _variables(fake_cluster: FakeCluster | None, environment: Mapping[str, str])
 def covey(
     fake_cluster: FakeCluster | None, *words: str, code: int = 0, **environment: str
 ) -> tuple[str, str]:
-    done = warm_covey.run(words, _variables(fake_cluster, environment), BOUND_S, ROOT)
+    done = warm_covey.run(words, _variables(fake_cluster, environment), TIMEOUT_S, ROOT)
     assert done.returncode == code, f"{words}: {done.returncode}\n{done.stdout}\n{done.stderr}"
     return done.stdout, done.stderr
 

@@ -22,7 +22,7 @@ from covey.wire.services import NodeDaemonService
 from node import orphans
 
 HERE = Path(__file__).parent
-BOUND_S = 30.0
+TIMEOUT_S = 30.0
 ADDRESS = "10.77.0.1"
 # A network of its own, so that the ports a manager needs are free.
 _OWN_NETWORK = (
@@ -85,7 +85,7 @@ class Host:
         if self.daemon is None:
             return None
         self.daemon.send_signal(number)
-        code = self.daemon.wait(BOUND_S)
+        code = self.daemon.wait(TIMEOUT_S)
         self.daemon = None
         return code
 
@@ -95,7 +95,7 @@ class Host:
     def ask(self, method: Unary[Any, Response], request: Any) -> Response:
         async def main() -> Response:
             async with connect_unix(self.run / "covey.sock") as channel:
-                return await channel.call(method, request, BOUND_S)
+                return await channel.call(method, request, TIMEOUT_S)
 
         return asyncio.run(main())
 
@@ -120,7 +120,7 @@ class Host:
         return None
 
     def until(self, holds: Callable[[], bool]) -> None:
-        deadline = time.monotonic() + BOUND_S
+        deadline = time.monotonic() + TIMEOUT_S
         while not holds():
             assert time.monotonic() < deadline, self.log()
             assert not self.died(), self.log()

@@ -6,6 +6,7 @@ It writes `change n` to stderr for each of them.
 """
 
 import asyncio
+import importlib
 import os
 import signal
 import sys
@@ -47,8 +48,10 @@ def main() -> None:
     state, run, *bounds = sys.argv[1:]
     for bound in bounds:
         name, _, value = bound.partition("=")
-        assert hasattr(limits, name), name
-        setattr(limits, name, int(value))
+        path, _, name = name.rpartition(".")
+        module = importlib.import_module(path) if path else limits
+        assert hasattr(module, name), name
+        setattr(module, name, int(value))
     process._PLACES = f"{run}:{process._PLACES}"  # a test may put a stand-in for a program there
     die_at(int(os.environ.pop("KILL_AT", "0")), state)
     logs.configure("coveyd", "info")

@@ -4,11 +4,11 @@ import json
 import os
 import re
 import subprocess
-import time
 from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from typing import TypeVar
 
 import pytest
 
@@ -19,10 +19,11 @@ from devcluster.fabric import Fabric, default_publish
 from devcluster.paths import OUTSIDE, ClusterPaths, address_of, ipv6_of
 from devcluster.queries import TaskLine
 from tests.support import traces, warm_covey
+from tests.support.waiting import TIMEOUT_S, wait_until
 
 Row = dict[str, object]
 ANSWER = re.compile(r"version=(\S+) task=(\S+) node=(\S+) client=(\S+)")
-BOUND_S = 60.0
+T = TypeVar("T")
 
 
 def boot_hosts(paths: ClusterPaths, config: DevClusterConfig) -> None:
@@ -50,10 +51,10 @@ class DevCluster:
     def tools(self) -> str:
         return f"{self.paths.registry}/demo/tools:1"
 
-    def covey(self, *arguments: str, node: str = "", bound_s: float = BOUND_S) -> str:
+    def covey(self, *arguments: str, node: str = "", timeout_s: float = TIMEOUT_S) -> str:
         """What a command prints; without a node, on the first one whose manager listens."""
         node = node or next(iter(queries.managing(self.paths)), "m1")
-        return cluster.covey(self.paths, node, *arguments, bound_s=bound_s, run=warm_covey.run)
+        return cluster.covey(self.paths, node, *arguments, timeout_s=timeout_s, run=warm_covey.run)
 
     def refused(self, *arguments: str, node: str = "") -> str:
         """The words with which a command is refused."""
@@ -88,18 +89,15 @@ class DevCluster:
     def answers(self, node: str, port: int, *, ipv6: bool = False) -> bool:
         return bool(ANSWER.search(self.curl(node, port, ipv6=ipv6)))
 
-    def until(self, what: str, seen: Callable[[], object], bound_s: float = BOUND_S) -> None:
-        deadline = time.monotonic() + bound_s
-        while not seen():
-            if time.monotonic() > deadline:
-                pytest.fail(f"waited {bound_s:g} s in vain for {what}\n{self.words()}")
-            time.sleep(0.1)
+    def until(self, what: str, check: Callable[[], T], timeout_s: float = TIMEOUT_S) -> T:
+        """`wait_until`, with the nodes' logs beside a failure."""
+        return wait_until(what, check, timeout_s, self.log_tails)
 
     def remains(self) -> list[str]:
         """All that stands on the nodes because of tasks."""
         return [f"{node}: {each}" for node in self.config.nodes for each in traces.remains(self.paths, node)]
 
-    def words(self) -> str:
+    def log_tails(self) -> str:
         """The end of each node's log."""
         return "\n".join(
             f"--- {node}\n{members.log_tail(self.paths, node, 30)}" for node in self.config.nodes

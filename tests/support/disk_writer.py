@@ -14,8 +14,9 @@ import os
 from pathlib import Path
 from types import SimpleNamespace
 
-from covey import errors, limits
-from manager.raft.io import database, files, keys, snapshots, sqlite_log
+from covey import errors
+from manager.raft.io import database, files, keys, snapshots, sqlite_disk, sqlite_log
+from manager.raft.io import sqlite_log as sqlite_log_module
 from manager.raft.io.recovery import force_single_member
 from manager.raft.io.sqlite_disk import SqliteDisk
 from tests.support.disk_script import CLUSTER, carry_out, look, place_of, script
@@ -111,8 +112,8 @@ def main() -> None:
     parser.add_argument("--plant")
     parser.add_argument("--recover", action="store_true")
     arguments = parser.parse_args()
-    limits.log_checkpoint_bytes = 40_000
-    limits.log_group_bytes_max = 100_000
+    sqlite_log_module.LOG_CHECKPOINT_BYTES = 40_000
+    sqlite_disk.LOG_GROUP_BYTES_MAX = 100_000
     if arguments.plant:
         plant(arguments.plant)
     if arguments.recover:

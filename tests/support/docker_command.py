@@ -11,7 +11,7 @@ needs_docker = pytest.mark.skipif(shutil.which("docker") is None, reason="needs 
 
 
 def docker(
-    api: Path, *arguments: str, stdin: str = "", folder: Path | None = None, bound_s: float = 60
+    api: Path, *arguments: str, stdin: str = "", folder: Path | None = None, timeout_s: float = 60
 ) -> subprocess.CompletedProcess[str]:
     """Run `docker` against a socket, and never against that of a Docker daemon on this machine."""
     environment = {
@@ -24,7 +24,7 @@ def docker(
         input=stdin,
         capture_output=True,
         text=True,
-        timeout=bound_s,
+        timeout=timeout_s,
         env=environment,
         cwd=folder,
         check=False,

@@ -155,7 +155,7 @@ class Echoes:
 
 
 def ask(
-    origin: Path, protocol: str, address: str, port: int, echoes: Echoes, bound_s: float = 15.0
+    origin: Path, protocol: str, address: str, port: int, echoes: Echoes, timeout_s: float = 15.0
 ) -> Answer:
     """Ask from the namespace at `origin`; for `icmp` the port means nothing.
 
@@ -164,8 +164,8 @@ def ask(
     family = 6 if ":" in address else 4
     try:
         if protocol == "icmp":
-            return _ping(origin, family, address, echoes, bound_s)
-        return _connect(origin, family, protocol, address, port, bound_s)
+            return _ping(origin, family, address, echoes, timeout_s)
+        return _connect(origin, family, protocol, address, port, timeout_s)
     except TimeoutError:
         return Answer(failure="silence")
     except (ConnectionRefusedError, PermissionError):  # a rule for what is sent here refuses UDP like that
@@ -176,10 +176,10 @@ def ask(
         return Answer(failure="unreachable")
 
 
-def connects(origin: Path, address: str, port: int, bound_s: float = 2.0) -> bool:
+def connects(origin: Path, address: str, port: int, timeout_s: float = 2.0) -> bool:
     """Whether somebody takes a TCP connection there."""
     with netns.socket_inside(origin, FAMILIES[6 if ":" in address else 4], socket.SOCK_STREAM) as asking:
-        asking.settimeout(bound_s)
+        asking.settimeout(timeout_s)
         try:
             asking.connect((address, port))
         except OSError:
@@ -187,20 +187,20 @@ def connects(origin: Path, address: str, port: int, bound_s: float = 2.0) -> boo
         return True
 
 
-def _connect(origin: Path, family: int, protocol: str, address: str, port: int, bound_s: float) -> Answer:
+def _connect(origin: Path, family: int, protocol: str, address: str, port: int, timeout_s: float) -> Answer:
     kind = {"tcp": socket.SOCK_STREAM, "udp": socket.SOCK_DGRAM}[protocol]
     with netns.socket_inside(origin, FAMILIES[family], kind) as asking:
-        asking.settimeout(bound_s)
+        asking.settimeout(timeout_s)
         asking.connect((address, port))  # so that an answer from another address is none
         receive = partial(asking.recv, 2000)
-        answer = _exchange(asking, b"?", receive, bound_s) if protocol == "udp" else receive()
+        answer = _exchange(asking, b"?", receive, timeout_s) if protocol == "udp" else receive()
         by, _, seen = answer.decode().partition(" ")
         return Answer(by, seen) if by else Answer(failure="closed")
 
 
-def _exchange(asking: socket.socket, question: bytes, answer: Callable[[], T], bound_s: float) -> T:
+def _exchange(asking: socket.socket, question: bytes, answer: Callable[[], T], timeout_s: float) -> T:
     """Ask until there is an answer, as whoever sends single packets must: a busy kernel drops one now and then."""
-    asking.settimeout(bound_s / _DATAGRAMS)
+    asking.settimeout(timeout_s / _DATAGRAMS)
     for _ in range(_DATAGRAMS):
         asking.send(question)
         with suppress(TimeoutError):
@@ -208,7 +208,7 @@ def _exchange(asking: socket.socket, question: bytes, answer: Callable[[], T], b
     raise TimeoutError
 
 
-def _ping(origin: Path, family: int, address: str, echoes: Echoes, bound_s: float) -> Answer:
+def _ping(origin: Path, family: int, address: str, echoes: Echoes, timeout_s: float) -> Answer:
     number = next(_echoes)
     mark = struct.pack("!II", os.getpid(), number) + b"covey paths"
     with netns.socket_inside(origin, FAMILIES[family], socket.SOCK_RAW, _ICMP[family]) as asking:
@@ -217,7 +217,7 @@ def _ping(origin: Path, family: int, address: str, echoes: Echoes, bound_s: floa
         # the kernel drops one.
         head = struct.pack("!BBHHH", _ECHO_REQUEST[family], 0, 0, number & 0xFFFF, 1)
         question = _summed(head + mark) if family == 4 else head + mark
-        return _exchange(asking, question, lambda: _reply(asking, family, mark, echoes), bound_s)
+        return _exchange(asking, question, lambda: _reply(asking, family, mark, echoes), timeout_s)
 
 
 def _reply(asking: socket.socket, family: int, mark: bytes, echoes: Echoes) -> Answer:
@@ -239,7 +239,7 @@ def _summed(message: bytes) -> bytes:
     return message[:2] + struct.pack("!H", ~total & 0xFFFF) + message[4:]
 
 
-def resolved(container: Path, name: str, family: int = 4, bound_s: float = 2.0) -> set[str]:
+def resolved(container: Path, name: str, family: int = 4, timeout_s: float = 2.0) -> set[str]:
     """The addresses that a name has in the container whose namespace is at `container`; none if it has no such name.
 
     Raises OSError if nobody answers there.
@@ -248,7 +248,7 @@ def resolved(container: Path, name: str, family: int = 4, bound_s: float = 2.0) 
     number = next(_echoes) & 0xFFFF
     question = labels + b"\0" + struct.pack("!HH", _RECORD_TYPES[family], 1)
     with netns.socket_inside(container, socket.AF_INET, socket.SOCK_DGRAM) as asking:
-        asking.settimeout(bound_s)
+        asking.settimeout(timeout_s)
         asking.connect(_RESOLVER)
         asking.send(struct.pack("!HHHHHH", number, 0x0100, 1, 0, 0, 0) + question)
         told = asking.recv(65_535)

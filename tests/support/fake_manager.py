@@ -39,7 +39,7 @@ from covey.wire.server import Server, serve_control
 from covey.wire.services import DispatcherService, LogBrokerService
 from tests.support.pki import Authority
 
-BOUND_S = 30.0
+TIMEOUT_S = 30.0
 _NAMES = {struct: name for name, struct in INCOMING_KINDS.items()}
 
 
@@ -121,7 +121,7 @@ class FakeManager:
 
     async def until(self, condition: Callable[[], bool]) -> None:
         """Wait until `condition` holds; it is looked at whenever the agent has said something."""
-        async with asyncio.timeout(BOUND_S):
+        async with asyncio.timeout(TIMEOUT_S):
             while not condition():
                 self.news.clear()
                 await self.news.wait()

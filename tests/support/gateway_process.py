@@ -14,7 +14,7 @@ from tests.support.fake_cluster import FakeCluster
 from tests.support.unix_http import ask
 
 ROOT = Path(__file__).parents[2]
-BOUND_S = 60.0
+TIMEOUT_S = 60.0
 
 
 @contextmanager
@@ -28,7 +28,7 @@ def gateway(cluster: FakeCluster) -> Iterator[tuple[Path, int]]:
     path.write_bytes(msgspec.json.encode(config))
     process = subprocess.Popen([sys.executable, "-m", "gateway", "--config", str(path)], cwd=ROOT)
     try:
-        deadline = time.monotonic() + BOUND_S
+        deadline = time.monotonic() + TIMEOUT_S
         while not _answers(api):
             assert process.poll() is None, "the gateway has ended"
             assert time.monotonic() < deadline, "the gateway does not answer"
@@ -36,7 +36,7 @@ def gateway(cluster: FakeCluster) -> Iterator[tuple[Path, int]]:
         yield api, process.pid
     finally:
         process.terminate()
-        process.wait(BOUND_S)
+        process.wait(TIMEOUT_S)
 
 
 def _answers(api: Path) -> bool:

@@ -28,7 +28,7 @@ from tests.support.linearizability import NEVER, Operation, check
 NOTHING_YET = "at first"
 _PER_MANAGER = 2
 _PAUSE_S = 0.03
-_OPERATION_BOUND_S = 8.0
+_OPERATION_TIMEOUT_S = 8.0
 _READS = 0.5  # the part of operations that only read; a change begins with a read, too
 _NOT_DONE = (Refused, NotLeader, Unreachable)
 
@@ -81,7 +81,7 @@ class Client:
     async def read(self, register: str) -> str | None:
         """Read a register; None if no answer came."""
         with suppress(FailedPrecondition, Unavailable, TimeoutError):
-            async with asyncio.timeout(_OPERATION_BOUND_S), connect(self.host) as cluster:
+            async with asyncio.timeout(_OPERATION_TIMEOUT_S), connect(self.host) as cluster:
                 return (await self._read(cluster, register))[0]
         return None
 
@@ -89,7 +89,7 @@ class Client:
         """Write a value nobody else writes; whether it was acknowledged."""
         found, began = "", NEVER
         try:
-            async with asyncio.timeout(_OPERATION_BOUND_S), connect(self.host) as cluster:
+            async with asyncio.timeout(_OPERATION_TIMEOUT_S), connect(self.host) as cluster:
                 found, id, version, spec = await self._read(cluster, register)
                 began = self.history.now()
                 await cluster.update_service(id, version, replace(spec, labels={"value": value}))
@@ -148,7 +148,7 @@ class Crowd:
     def __exit__(self, *_: object) -> None:
         self._stopping.set()
         try:
-            self._working.result(4 * _OPERATION_BOUND_S)
+            self._working.result(4 * _OPERATION_TIMEOUT_S)
         finally:
             self._pool.shutdown()
 

@@ -11,7 +11,7 @@ import signal
 import socket
 import time
 
-BOUND_S = 2.0
+TIMEOUT_S = 2.0
 
 
 class Client:
@@ -57,7 +57,7 @@ class Server:
 
     def end(self) -> None:
         if not self.end_by:
-            self.end_by = time.monotonic() + BOUND_S
+            self.end_by = time.monotonic() + TIMEOUT_S
             self.selector.unregister(self.wake)
             self.selector.unregister(self.listener)
             self.listener.close()

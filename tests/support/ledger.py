@@ -22,7 +22,7 @@ from covey.model.specs import ContainerSpec, ServiceMode, ServiceSpec, TaskSpec
 
 GONE = -1
 _PAUSE_S = 0.05
-_REQUEST_BOUND_S = 60.0
+_REQUEST_TIMEOUT_S = 60.0
 _REMOVED = 0.4  # the part of changes that are removals
 
 
@@ -65,7 +65,7 @@ class Writer:
 
     def __exit__(self, *_: object) -> None:
         self._stopping.set()
-        self._writing.result(_REQUEST_BOUND_S)
+        self._writing.result(_REQUEST_TIMEOUT_S)
         self._pool.shutdown()
 
     @contextmanager
@@ -82,7 +82,7 @@ class Writer:
 
     async def _request(self) -> None:
         try:
-            async with asyncio.timeout(_REQUEST_BOUND_S), connect(self._host) as cluster:
+            async with asyncio.timeout(_REQUEST_TIMEOUT_S), connect(self._host) as cluster:
                 await self._change(cluster, self._rng.choice(self._names))
         except FailedPrecondition:
             pass  # nobody listens at the moment

@@ -110,7 +110,7 @@ class SeveralManagers(DevCluster):
         wanted = set(self.config.manager_nodes)
         for node, role in self.roles().items():
             if (role is NodeRole.MANAGER) != (node in wanted):
-                self.covey("node", "promote" if node in wanted else "demote", node, bound_s=120)
+                self.covey("node", "promote" if node in wanted else "demote", node, timeout_s=120)
         self.until("all managers to vote", lambda: self.voters() == wanted)
         self.sweep()
 

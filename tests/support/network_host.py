@@ -13,11 +13,11 @@ from pathlib import Path
 import msgspec
 
 from agent.network.host_problems import find_problems
+from agent.network.io import host_monitor
 from agent.network.io.survey import survey_host
 from agent.network.netlink_networks import NetlinkNetworks
 from agent.network.networks import Networks, Sandbox
 from agent.network.settings import NetworkSettings
-from covey import limits
 from covey.io import netns
 from covey.model.objects import Network
 from covey.model.tables import NetworkTable
@@ -93,7 +93,7 @@ async def serve(carry_out: Callable[[bytes], Awaitable[str]]) -> None:
 async def main() -> None:
     directory, node_id, address, keeps, restores = sys.argv[1:]
     if restores != "restores":
-        limits.firewall_check_s = 3600.0  # tests take tables away and look what comes of it
+        host_monitor.FIREWALL_CHECK_S = 3600.0  # tests take tables away and look what comes of it
     logging.basicConfig(level=logging.INFO, format=f"{node_id} %(message)s")
     can = keeps == "keeps"
     driver = NetlinkNetworks(NetworkSettings(Path(directory), node_id, address, keeps_client_address=can))

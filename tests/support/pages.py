@@ -19,7 +19,7 @@ BLOCK = re.compile(
     r"^```(?P<info>(?:sh|bash|console|shell)\b[^\n]*)\n(?P<text>.*?)^```$", re.MULTILINE | re.DOTALL
 )
 CLUSTER_NAME = re.compile(r"--name first\b")
-PAGE_BOUND_S = 240
+PAGE_TIMEOUT_S = 240
 
 
 def blocks(page: Path) -> tuple[list[str], list[str]]:
@@ -58,7 +58,7 @@ def typed(page: Path, paths: ClusterPaths) -> str:
         env=os.environ | {"PATH": f"{ROOT}/.venv/bin:{os.environ['PATH']}"},
         capture_output=True,
         text=True,
-        timeout=PAGE_BOUND_S,
+        timeout=PAGE_TIMEOUT_S,
         check=False,
     )
     assert done.returncode == 0, f"{script}\n---\n{done.stdout}\n---\n{done.stderr}"

@@ -11,7 +11,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from covey import errors, limits
+from covey import errors
 from covey.feature_level import FEATURE_LEVEL
 from covey.ids import new_id
 from covey.model.objects import (
@@ -30,7 +30,7 @@ from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec, NodeSpec, Pl
 from covey.model.states import Availability, NodeState, TaskState
 from covey.statemachine import Tick
 from manager.leader.invariants import validate
-from manager.leader.leader import Changed, Leader, PlanCommitted, PlanRefused
+from manager.leader.leader import PLANNER_DEBOUNCE_MS, Changed, Leader, PlanCommitted, PlanRefused
 from manager.orchestrator import revisions
 from manager.orchestrator.outage import BootIdOf
 from manager.store.draft import Draft
@@ -236,7 +236,7 @@ class PlannerCluster:
                 self.commits += 1
                 self.leader.step(PlanCommitted())
                 wake_at_ms = self.leader.wake_at_ms
-                more = wake_at_ms is not None and wake_at_ms <= self.now_ms + limits.planner_debounce_ms
+                more = wake_at_ms is not None and wake_at_ms <= self.now_ms + PLANNER_DEBOUNCE_MS
                 # after a refusal a pass has room for fewer objects, and may have left some
                 small = self.narrow or self.refusals > 0
                 self.check(at_rest=self.interfere is None and not (more and small))

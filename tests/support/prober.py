@@ -12,13 +12,13 @@ from typing import Self
 from tests.support.dev_cluster import ANSWER, DevCluster
 from tests.support.traces import Process
 
-_BOUND_S = 60.0
+_TIMEOUT_S = 60.0
 
 
 def inside(process: Process, *program: str) -> str:
     """What a program of the container's own image prints in it; its complaint if it fails."""
     enter = ["nsenter", "-t", str(process.pid), "-m", "-n", "-u", "-r", "-w", "--"]
-    done = subprocess.run([*enter, *program], capture_output=True, text=True, timeout=_BOUND_S, check=False)
+    done = subprocess.run([*enter, *program], capture_output=True, text=True, timeout=_TIMEOUT_S, check=False)
     return (
         done.stdout.strip() if done.returncode == 0 else f"exit code {done.returncode}: {done.stderr.strip()}"
     )
@@ -72,7 +72,7 @@ class Prober:
 
     def __exit__(self, *_: object) -> None:
         self._stopping.set()
-        self._asking.result(2 * _BOUND_S)
+        self._asking.result(2 * _TIMEOUT_S)
         self._pool.shutdown()
 
     def _ask(self) -> None:

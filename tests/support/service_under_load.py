@@ -17,7 +17,7 @@ from tests.support.load_generator import Settings
 
 PORT = 8088
 DRAINED = "w2"  # so nobody asks from a container there: it would have to go
-_BOUND_S = 240.0
+_TIMEOUT_S = 240.0
 _CHANCES = 3
 _HEALTH = (
     "--health-cmd", "wget -q -O /dev/null http://127.0.0.1/", "--health-interval", "2s",
@@ -90,7 +90,7 @@ class ServiceUnderLoad:
         self.dev.until(
             "all tasks to be new ones, and no others",
             lambda: len(self.news(old)) == self.replicas and self.standing() == self.news(old),
-            _BOUND_S,
+            _TIMEOUT_S,
         )
 
     def news(self, old: Set[str]) -> set[str]:
@@ -98,7 +98,7 @@ class ServiceUnderLoad:
         return {id for id in self.ids(lambda task: task.runs) if id not in old}
 
     def covey(self, *arguments: str) -> str:
-        return self.dev.covey(*arguments, bound_s=_BOUND_S)
+        return self.dev.covey(*arguments, timeout_s=_TIMEOUT_S)
 
     def load(self, pause_ms: int, connections: int = 50) -> Load:
         """Half from outside, by the port of every node; half from containers, by the name and its tasks' names."""
@@ -147,7 +147,7 @@ class ServiceUnderLoad:
         dev.until(
             "other nodes to take over",
             lambda: len(dev.running("web")) == self.replicas and not self.standing(DRAINED),
-            _BOUND_S,
+            _TIMEOUT_S,
         )
         self.covey("node", "update", "--availability", "active", DRAINED)
 

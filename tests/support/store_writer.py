@@ -15,6 +15,7 @@ from pathlib import Path
 
 from covey import errors, limits
 from covey.model.objects import Endpoint, Task
+from manager.raft.io import sqlite_log
 from tests.support.disk_writer import plant
 from tests.support.store_alone import open_alone
 
@@ -61,7 +62,7 @@ def main() -> None:
     arguments = parser.parse_args()
     limits.log_entries_between_snapshots = 25
     limits.log_entries_kept_for_followers = 5
-    limits.log_checkpoint_bytes = 40_000
+    sqlite_log.LOG_CHECKPOINT_BYTES = 40_000
     if arguments.plant:
         plant(arguments.plant)
     asyncio.run(write(arguments.state, arguments.count, arguments.at_once, arguments.die_after))

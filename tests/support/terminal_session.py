@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
-BOUND_S = 60.0
+TIMEOUT_S = 60.0
 
 
 class TerminalSession:
@@ -44,7 +44,7 @@ class TerminalSession:
 
     def expect(self, text: str) -> None:
         """Wait until the program has written this since the last time, and forget what came before."""
-        deadline = time.monotonic() + BOUND_S
+        deadline = time.monotonic() + TIMEOUT_S
         while text not in self.screen:
             assert time.monotonic() < deadline, f"no {text!r} in {self.screen!r}"
             if select.select([self._fd], [], [], 0.2)[0]:
@@ -53,7 +53,7 @@ class TerminalSession:
 
     def end(self) -> int:
         """Wait for the program's end; returns its exit code. The terminal is as it was before."""
-        code = self.process.wait(BOUND_S)
+        code = self.process.wait(TIMEOUT_S)
         assert termios.tcgetattr(self._inner) == self._settings
         return code
 
@@ -61,7 +61,7 @@ class TerminalSession:
         """End the program, and close the terminal."""
         if self.process.poll() is None:
             self.process.kill()
-            self.process.wait(BOUND_S)
+            self.process.wait(TIMEOUT_S)
         os.close(self._fd)
         os.close(self._inner)
 

@@ -7,17 +7,17 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-BOUND_S = 30.0
+TIMEOUT_S = 30.0
 
 
 class UnixConnection(HTTPConnection):
     def __init__(self, path: Path) -> None:
-        super().__init__("docker", timeout=BOUND_S)
+        super().__init__("docker", timeout=TIMEOUT_S)
         self._path = path
 
     def connect(self) -> None:
         self.sock = socket.socket(socket.AF_UNIX)
-        self.sock.settimeout(BOUND_S)
+        self.sock.settimeout(TIMEOUT_S)
         self.sock.connect(str(self._path))
 
 

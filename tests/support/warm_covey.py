@@ -25,7 +25,7 @@ _BYTES_MAX = 1 << 20
 
 
 def run(
-    arguments: Sequence[str], variables: Mapping[str, str], bound_s: float, folder: Path | None = None
+    arguments: Sequence[str], variables: Mapping[str, str], timeout_s: float, folder: Path | None = None
 ) -> subprocess.CompletedProcess[str]:
     """Run `covey` in a folder, or where this process is. Raises `TimeoutExpired`, as `subprocess.run` does."""
     with (
@@ -39,12 +39,12 @@ def run(
         )
         socket.send_fds(connection, [request.encode()], [output.fileno(), errors.fileno()])
         pid = int(connection.recv(_BYTES_MAX))
-        connection.settimeout(bound_s)
+        connection.settimeout(timeout_s)
         try:
             code = int(connection.recv(_BYTES_MAX) or 1)
         except TimeoutError:
             os.kill(pid, signal.SIGKILL)
-            raise subprocess.TimeoutExpired(["covey", *arguments], bound_s) from None
+            raise subprocess.TimeoutExpired(["covey", *arguments], timeout_s) from None
         output.seek(0)
         errors.seek(0)
         return subprocess.CompletedProcess(["covey", *arguments], code, output.read(), errors.read())

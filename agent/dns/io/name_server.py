@@ -17,6 +17,9 @@ from ..codec import Question
 from ..view import DnsView
 from .sockets import ListeningSockets
 
+DNS_ACCEPT_PAUSE_MS = 1_000  # after a connection was not accepted, because no file descriptors were left
+DNS_DATAGRAMS_PER_WAKEUP = 32
+
 log = logging.getLogger(__name__)
 
 AnswerCallback = Callable[[bytes], None]
@@ -78,7 +81,7 @@ class ContainerNameServer:
     def _read_datagrams(self) -> None:
         # Several datagrams for each wakeup: the event loop's own work takes ten times as long as a quick answer.
         sock, view = self.listening.udp, self.view
-        for _ in range(limits.dns_datagrams_per_wakeup):
+        for _ in range(DNS_DATAGRAMS_PER_WAKEUP):
             try:
                 query, client = sock.recvfrom(limits.dns_query_bytes_max + 1)
             except BlockingIOError:
@@ -126,7 +129,7 @@ class ContainerNameServer:
             if error.errno in (errno.EMFILE, errno.ENFILE):
                 # The connection stays in the queue, so the event loop would spin: stop listening for a moment.
                 self._loop.remove_reader(self.listening.tcp.fileno())
-                self._pause = self._loop.call_later(limits.dns_accept_pause_ms / 1000, self._accept_again)
+                self._pause = self._loop.call_later(DNS_ACCEPT_PAUSE_MS / 1000, self._accept_again)
             return
         free = limits.dns_tcp_connections_max - self._traffic.connections
         if len(self._streams) >= min(limits.dns_tcp_connections_per_container_max, free // 2):

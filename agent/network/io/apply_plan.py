@@ -26,6 +26,9 @@ from .netns_channels import NetnsChannels
 from .nftables.transactions import commit
 from .port_reservations import port_owner
 
+LINK_RETRY_MS = 20  # the kernel removes the links of a deleted namespace a moment later
+LINK_RETRIES_MAX = 50
+
 _log = logging.getLogger(__name__)
 _ALREADY_GONE = {
     ops.RemoveLink: {errno.ENODEV},
@@ -114,13 +117,13 @@ def _shorten_retries(path: Path) -> None:
 
 def _create_link(channels: NetnsChannels, name: str, link: Link, other: Link | None) -> None:
     """Create a link. If its name or VNI is taken, retry: the kernel may be about to remove what has it."""
-    for tries in range(limits.link_retries_max + 1):
+    for tries in range(LINK_RETRIES_MAX + 1):
         channels.forget_link(name, link.name)
         failures = _try_link(channels, name, link, other)
         if not failures:
             return
         failure = failures[0]
-        if failure.number not in (errno.EEXIST, errno.EBUSY) or tries == limits.link_retries_max:
+        if failure.number not in (errno.EEXIST, errno.EBUSY) or tries == LINK_RETRIES_MAX:
             detail, vni = str(failure), 0
             if failure.number == errno.EEXIST and link.vxlan is not None:
                 vni = link.vxlan.vni
@@ -136,7 +139,7 @@ def _create_link(channels: NetnsChannels, name: str, link: Link, other: Link | N
                 )
             raise _fault(ops.CreateLink(name, link, other), detail, vni)
         channels.rtnetlink(name).batch([rt.remove_link(link.name)])
-        time.sleep(limits.link_retry_ms / 1000)
+        time.sleep(LINK_RETRY_MS / 1000)
 
 
 def _port_taken(port: int) -> str:

@@ -46,6 +46,9 @@ from .observe import bridge_filtered_families, macvlan_parents
 from .survey import survey_host
 from .underlay import ChecksumErrors, narrowest_path
 
+FIREWALL_CHECK_S = 2.0  # how often a node checks that its firewall tables exist, and that forwarding is on
+CHECKSUM_ERRORS_MIN = 10  # packets with wrong checksums that tasks of a node receive before it reports them
+
 _log = logging.getLogger(__name__)
 
 
@@ -123,7 +126,7 @@ class HostMonitor:
         loop, due_s = asyncio.get_running_loop(), 0.0
         while True:
             with suppress(TimeoutError):
-                async with asyncio.timeout(limits.firewall_check_s):
+                async with asyncio.timeout(FIREWALL_CHECK_S):
                     await self._soon.wait()
             if self._soon.is_set() or loop.time() >= due_s:
                 self._soon.clear()
@@ -226,7 +229,7 @@ class HostMonitor:
         now_s = time.monotonic()
         self._bad_checksums.add(self._checksum_errors.read(paths), now_s)
         total = self._bad_checksums.total
-        if total < limits.checksum_errors_min or not self._bad_checksums.grew_recently(now_s):
+        if total < CHECKSUM_ERRORS_MIN or not self._bad_checksums.grew_recently(now_s):
             return []
         return [wrong_checksums(rounded(total))]
 

@@ -12,10 +12,11 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 
-from covey import limits
-
 from ..networks import NetworkFault
 from .netlink import NetlinkChannel, NetlinkMessage
+
+CONNECTIONS_CHECK_MS_MIN = 10  # between two checks of the connections of a stopping task; longer each time
+CONNECTIONS_CHECK_MS_MAX = 100
 
 _NETLINK_SOCK_DIAG = 4
 _SOCK_DIAG_BY_FAMILY = 20
@@ -48,11 +49,11 @@ async def wait_drained(pid: int) -> None:
     once a server has listened on it, even if it no longer does.
     """
     ports: set[int] = set()
-    pause_ms = limits.connections_check_ms_min
+    pause_ms = CONNECTIONS_CHECK_MS_MIN
     try:
         while await asyncio.to_thread(inbound_connections, pid, ports):
             await asyncio.sleep(pause_ms / 1000)
-            pause_ms = min(2 * pause_ms, limits.connections_check_ms_max)
+            pause_ms = min(2 * pause_ms, CONNECTIONS_CHECK_MS_MAX)
     except (FileNotFoundError, ProcessLookupError):
         pass  # the process has ended, and its connections with it
     except OSError as error:

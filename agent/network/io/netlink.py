@@ -13,8 +13,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple, Self
 
-from covey import limits
 from covey.io import netns
+
+NETLINK_TIMEOUT_S = 10.0
 
 NETLINK_NETFILTER = 12
 
@@ -160,7 +161,7 @@ class NetlinkChannel:
         opened.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _BUFFER_BYTES)
         opened.setsockopt(_SOL_NETLINK, _NETLINK_CAP_ACK, 1)
         opened.setsockopt(_SOL_NETLINK, _NETLINK_EXT_ACK, 1)
-        opened.settimeout(limits.netlink_timeout_s)
+        opened.settimeout(NETLINK_TIMEOUT_S)
         opened.bind((0, 0))
 
     def __enter__(self) -> Self:

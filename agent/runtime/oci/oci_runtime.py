@@ -58,6 +58,8 @@ from .stored_volumes import StoredVolumes
 from .volume_records import VolumeRecords, volumes_of
 from .volumes import Volumes
 
+CONTAINER_STARTS_AT_ONCE = 4  # more would wait for each other, because of the kernel's mount and cgroup locks
+
 _R = TypeVar("_R")
 _log = logging.getLogger(__name__)
 _CLEAN_UP_TRIES = 50
@@ -109,7 +111,7 @@ class OciRuntime:
             gateway or GatewaySockets(),
         )
         self._handles: dict[str, ContainerHandle] = {}
-        self._slots = asyncio.Semaphore(limits.container_starts_at_once)
+        self._slots = asyncio.Semaphore(CONTAINER_STARTS_AT_ONCE)
         self._log_keeper: asyncio.Task[None] | None = None
         self._conmon_moves = False
         self._under_way: set[asyncio.Task[Any]] = set()

@@ -25,6 +25,8 @@ from covey.model.tables import NetworkTable, NetworkTableDelta
 
 from .table_journal import CHANGE, TABLE, TableJournal, replay
 
+AGENT_WRITE_BATCH_MS = 5
+
 log = logging.getLogger(__name__)
 
 FORMAT = "1"
@@ -153,7 +155,7 @@ class Database:
         """Write rows until cancelled. Call `close` then."""
         while True:
             await self._has_changes.wait()
-            await asyncio.sleep(limits.agent_write_batch_ms / 1000)
+            await asyncio.sleep(AGENT_WRITE_BATCH_MS / 1000)
             self._has_changes.clear()
             if not await self._flush():
                 await asyncio.sleep(limits.task_retry_delay_ms / 1000)

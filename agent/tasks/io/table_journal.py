@@ -13,9 +13,10 @@ from typing import Protocol
 import msgspec
 
 from agent.session.tables import apply_delta
-from covey import limits
 from covey.errors import PeerFault
 from covey.model.tables import NetworkTable, NetworkTableDelta
+
+TABLE_JOURNAL_ROWS_MIN = 500  # changed rows stored next to a table on disk before all of it is written again
 
 log = logging.getLogger(__name__)
 
@@ -50,14 +51,14 @@ class TableJournal:
         for id in sorted(changes):
             kept = self._changes.setdefault(id.partition(" ")[0], _SavedChanges())
             kept.ids.append(id)
-            kept.rows = limits.table_journal_rows_min  # not counted: the next table is written complete
+            kept.rows = TABLE_JOURNAL_ROWS_MIN  # not counted: the next table is written complete
         # Networks whose table this object has written, so that deltas can follow it.
         self._complete: set[str] = set()
 
     def use(self, table: NetworkTable, change: NetworkTableDelta | None) -> None:
         """Save `table`. `change` is the delta that led to it; None if it came complete."""
         kept = self._changes.setdefault(table.network_id, _SavedChanges())
-        most = max(limits.table_journal_rows_min, len(table.endpoints) // 4)
+        most = max(TABLE_JOURNAL_ROWS_MIN, len(table.endpoints) // 4)
         kept.rows += _size(change) if change is not None else 0
         if change is None or table.network_id not in self._complete or kept.rows >= most:
             self._forget_changes(table.network_id)

@@ -14,8 +14,14 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
-from agent.network.io.netlink import NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, attribute_list, attributes
-from covey import limits
+from agent.network.io.netlink import (
+    NETLINK_TIMEOUT_S,
+    NLM_F_ACK,
+    NLM_F_DUMP,
+    NLM_F_REQUEST,
+    attribute_list,
+    attributes,
+)
 from covey.io.partial_import import without_init
 
 from ..plan import RemovePeer, SetPeer
@@ -107,7 +113,7 @@ def _ask(command: int, flags: int, name: str, *settings: tuple[str, Any]) -> lis
 
 
 async def _exchange(asked: Any, flags: int) -> list[Any]:
-    async with asyncio.timeout(limits.netlink_timeout_s), AsyncGenericNetlinkSocket(ext_ack=True) as channel:
+    async with asyncio.timeout(NETLINK_TIMEOUT_S), AsyncGenericNetlinkSocket(ext_ack=True) as channel:
         channel.module_err_level = "debug"  # of what it logs if this kernel has no WireGuard
         await channel.bind(wg.WG_GENL_NAME, DeviceListing)
         answers = await channel.nlm_request(asked, msg_type=channel.prid, msg_flags=flags)

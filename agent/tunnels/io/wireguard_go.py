@@ -22,7 +22,6 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from covey import limits
 from covey.io.process import find_program, open_pidfd, sockets_of
 from covey.io.syscalls import pidfd_send_signal
 
@@ -30,6 +29,9 @@ from ..plan import RemovePeer, SetPeer
 from ..state import WireGuardPeer
 from .keys import public_of
 from .wireguard import DeviceConfig, TunnelFault
+
+TUNNEL_START_S = 5.0  # for wireguard-go to respond
+TUNNEL_RECEIVE_BUFFER_BYTES = 2 << 20  # for sockets of wireguard-go; a packet counts at least twice its size
 
 PROGRAM, PACKAGE = "wireguard-go", "wireguard-go"
 _log = logging.getLogger(__name__)
@@ -67,7 +69,7 @@ class WireGuardGo:
             env=_environment(),
         )
         self._children[name] = child
-        until = time.monotonic() + limits.tunnel_start_s
+        until = time.monotonic() + TUNNEL_START_S
         while time.monotonic() < until and child.poll() is None:
             if self.read(name) is not None:
                 return
@@ -87,7 +89,7 @@ class WireGuardGo:
             assert each is not None
             _end(each)
         if child is not None:
-            child.wait(limits.tunnel_start_s)
+            child.wait(TUNNEL_START_S)
         _socket_of(name).unlink(missing_ok=True)
 
     def read(self, name: str) -> DeviceConfig | None:
@@ -166,7 +168,7 @@ def _end(pid: int) -> None:
     try:
         with suppress(ProcessLookupError):
             pidfd_send_signal(pidfd, signal.SIGKILL)  # it has nothing to clean up
-        select.select([pidfd], [], [], limits.tunnel_start_s)
+        select.select([pidfd], [], [], TUNNEL_START_S)
     finally:
         os.close(pidfd)
 
@@ -178,7 +180,7 @@ def _socket_of(name: str) -> Path:
 def _connected(name: str) -> socket.socket:
     channel = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_CLOEXEC)
     try:
-        channel.settimeout(limits.tunnel_start_s)
+        channel.settimeout(TUNNEL_START_S)
         channel.connect(str(_socket_of(name)))
     except BaseException:
         channel.close()
@@ -279,4 +281,4 @@ def _enlarge(process: int, number: int) -> None:
         raise OSError(error, os.strerror(error))
     with socket.socket(fileno=taken) as opened:
         if opened.type == socket.SOCK_DGRAM and opened.family in (socket.AF_INET, socket.AF_INET6):
-            opened.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, limits.tunnel_receive_buffer_bytes)
+            opened.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, TUNNEL_RECEIVE_BUFFER_BYTES)

@@ -21,6 +21,8 @@ from ..app import for_each, run
 from ..options import enum_text
 from .find_node import find_node
 
+ROLE_POLL_MS = 200
+
 
 def change_roles(host: Host, names: Sequence[str], role: NodeRole, detach: bool) -> None:
     """Request a role for each node, one after another so that the managers keep their quorum, and wait for it."""
@@ -67,7 +69,7 @@ async def _wait(host: Host, node: Node, role: NodeRole) -> None:
                 f"{name} is not a {enum_text(role)} yet after {limits.role_change_timeout_s:g} s ({stage}); "
                 "the change continues in the background; check `covey cluster status`"
             )
-        await asyncio.sleep(limits.role_poll_ms / 1000)
+        await asyncio.sleep(ROLE_POLL_MS / 1000)
 
 
 async def _stage(host: Host, node_id: str, role: NodeRole) -> str:

@@ -9,7 +9,6 @@ from typing import Any
 
 import click
 
-from covey import limits
 from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
@@ -25,6 +24,8 @@ from ..app import INTERRUPTED, print_error, print_notes, run
 from ..find_task import find_task
 from ..options import ParsedType, example
 from ..show.text import table
+
+EXEC_SIGNAL_S = 1.0  # for a signal to be sent; else the session ends
 
 _PASSED_ON = ("SIGINT", "SIGTERM", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2")
 _VARIABLE = ParsedType("variable", lambda text: environment.variable(text, os.environ) or ())
@@ -106,12 +107,12 @@ async def _converse(call: NodeCall, wanted: Exec) -> int:
 
     async def pass_on(number: int) -> None:
         try:
-            async with asyncio.timeout(limits.exec_signal_s):
+            async with asyncio.timeout(EXEC_SIGNAL_S):
                 await call.signal(number)
         except TimeoutError:  # the command reads nothing, and the signal waits behind its input
             talking.cancel()
         if number == signal.SIGHUP:  # our terminal is gone
-            await asyncio.sleep(limits.exec_signal_s)
+            await asyncio.sleep(EXEC_SIGNAL_S)
             talking.cancel()
 
     async def resize() -> None:

@@ -10,7 +10,6 @@ from functools import partial
 
 import click
 
-from covey import limits
 from covey.client.archives import send_archive
 from covey.client.cluster import ClusterClient
 from covey.client.host import Host
@@ -18,7 +17,7 @@ from covey.client.manager_connection import open_manager
 from covey.client.node_calls import call_node
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.io.archives.faults import naming
-from covey.io.archives.packing import Packing, batches
+from covey.io.archives.packing import ARCHIVE_READ_BYTES, Packing, batches
 from covey.io.archives.unpacking import Unpacking, UnpackRules
 from covey.io.own_thread import OwnThread
 from covey.v1.archives_pb2 import PathStatus, ReadArchive, ReadPathStatus, WriteArchive
@@ -242,6 +241,6 @@ async def _standard_input() -> AsyncGenerator[bytes, None]:
         finally:
             loop.remove_reader(file)
             ready.clear()
-        if not (data := os.read(file, limits.archive_read_bytes)):
+        if not (data := os.read(file, ARCHIVE_READ_BYTES)):
             return
         yield data

@@ -16,6 +16,8 @@ from ..app import for_each, print_notes
 from ..options import enum_text
 from .wait_for import stop_target
 
+NETWORK_POLL_MS = 200  # while a network is being removed
+
 
 async def remove_stack(cluster: ClusterClient, name: str, *, wait: bool) -> bool:
     """Remove everything that belongs to a stack, and print it. Returns whether there was anything.
@@ -54,13 +56,13 @@ async def _wait_removed(cluster: ClusterClient, name: str, services: Sequence[Se
                 async for _ in moments:
                     pass
 
-    bound_s = max((stop_target(item).timeout_s for item in services), default=0)
+    timeout_s = max((stop_target(item).timeout_s for item in services), default=0)
     try:
-        async with asyncio.timeout(bound_s):
+        async with asyncio.timeout(timeout_s):
             await asyncio.gather(*(watch(item.service.id) for item in services))
     except TimeoutError:
         raise FailedPrecondition(
-            f"tasks of {name} have not ended after {bound_s:.0f} s; they end in the background, and `covey node ps` "
+            f"tasks of {name} have not ended after {timeout_s:.0f} s; they end in the background, and `covey node ps` "
             "shows where they are"
         ) from None
 
@@ -85,4 +87,4 @@ async def wait_for_networks(cluster: ClusterClient, names: set[str]) -> None:
                 f"network {left[0]} is still being removed after {limits.converge_stop_margin_s:.0f} s; "
                 f"`covey network inspect {left[0]}` says what it waits for"
             )
-        await asyncio.sleep(limits.network_poll_ms / 1000)
+        await asyncio.sleep(NETWORK_POLL_MS / 1000)

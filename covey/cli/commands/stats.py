@@ -31,6 +31,9 @@ from ..show.screen import LiveScreen
 from ..show.templates import ListTemplate
 from ..show.usage import FIELD_HEADERS, TaskUsage, task_usage, usage_fields, usage_table
 
+USAGE_TASKS_PERIOD_S = 5.0  # how soon `covey stats` shows new tasks
+USAGE_FIRST_S = 3.0  # how long it waits for all nodes before it shows the first figures
+
 
 @click.command(epilog=example("covey stats web", "covey stats --no-stream --format json"))
 @click.argument("targets", nargs=-1, metavar="[SERVICE|TASK]...")
@@ -113,7 +116,7 @@ class UsageWatch:
         """Find the tasks, and wait until each node has sent two samples or failed, but not for long."""
         await self._list()
         with suppress(TimeoutError):
-            async with asyncio.timeout(limits.usage_first_s):
+            async with asyncio.timeout(USAGE_FIRST_S):
                 while any(
                     node not in self._problems and len(self._samples.get(node, [])) < 2 for node in self.tasks
                 ):
@@ -123,7 +126,7 @@ class UsageWatch:
     async def next(self) -> None:
         """Wait for the next figures. Now and then, look for new tasks."""
         await asyncio.sleep(limits.usage_period_ms / 1000)
-        if time.monotonic() > self._listed_s + limits.usage_tasks_period_s:
+        if time.monotonic() > self._listed_s + USAGE_TASKS_PERIOD_S:
             await self._list()
 
     async def stop(self) -> None:
@@ -155,7 +158,7 @@ class UsageWatch:
     def _problem(self, node: str) -> str:
         """Return why there are no figures of a node, if so."""
         silent_s = time.monotonic() - self._heard_s.get(node, 0)
-        late = f"it has sent none for {limits.usage_first_s:g} s" if silent_s > limits.usage_first_s else ""
+        late = f"it has sent none for {USAGE_FIRST_S:g} s" if silent_s > USAGE_FIRST_S else ""
         return self._problems.get(node, late)
 
     async def _list(self) -> None:
@@ -206,4 +209,4 @@ class UsageWatch:
             except CoveyError as error:
                 self._problems[node] = str(error)
                 self._news.set()
-            await asyncio.sleep(limits.usage_tasks_period_s)
+            await asyncio.sleep(USAGE_TASKS_PERIOD_S)

@@ -30,8 +30,8 @@ def stop_target(detail: ServiceDetail) -> WaitTarget:
     """Wait for a service to stop, a little longer than its grace period and drain time."""
     spec = detail.revision.spec
     own_s = (spec.task.container.stop_grace_ns + spec.endpoint.drain_ns) / 1e9
-    bound_s = own_s + limits.converge_stop_margin_s
-    return WaitTarget(detail.service.id, detail.service.name, timeout_s=bound_s)
+    timeout_s = own_s + limits.converge_stop_margin_s
+    return WaitTarget(detail.service.id, detail.service.name, timeout_s=timeout_s)
 
 
 def wait_for(host: Host, services: Sequence[WaitTarget], quiet: bool) -> None:

@@ -15,6 +15,8 @@ from .entry import ArchivedKind, ArchiveEntry, padding, shown
 from .faults import GONE, naming
 from .tar_headers import END, header
 
+ARCHIVE_READ_BYTES = 512 * 1024  # read from a file, or collected from small ones, before it is sent
+
 _KINDS = {
     stat.S_IFREG: ArchivedKind.FILE,
     stat.S_IFLNK: ArchivedKind.SYMBOLIC_LINK,
@@ -53,7 +55,7 @@ class Packing:
     _shrunk: bytes = b""
 
     def pieces(self) -> Generator[bytes, None, None]:
-        """Yield the archive in pieces of at most `limits.archive_read_bytes`, but for headers.
+        """Yield the archive in pieces of at most `ARCHIVE_READ_BYTES`, but for headers.
 
         Raises an error that names the file if one cannot be read. One that shrinks meanwhile is filled with zeros, and
         reported at the end.
@@ -141,10 +143,10 @@ class Packing:
                 written += length
                 while length > 0:
                     with naming("read", entry.name):
-                        data = os.pread(file, min(length, limits.archive_read_bytes), offset)
+                        data = os.pread(file, min(length, ARCHIVE_READ_BYTES), offset)
                     if not data:
                         self._shrunk = self._shrunk or entry.name
-                        data = bytes(min(length, limits.archive_read_bytes))
+                        data = bytes(min(length, ARCHIVE_READ_BYTES))
                     yield data
                     offset, length = offset + len(data), length - len(data)
             if padding(written):
@@ -158,7 +160,7 @@ def batches(pieces: Generator[bytes, None, None]) -> Generator[bytes, None, None
     joined = list[bytes]()
     size = 0
     for piece in pieces:
-        if size + len(piece) > limits.archive_read_bytes and joined:
+        if size + len(piece) > ARCHIVE_READ_BYTES and joined:
             yield b"".join(joined)
             joined, size = [], 0
         joined.append(piece)

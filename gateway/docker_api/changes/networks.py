@@ -19,6 +19,8 @@ from ..docker_request import DockerRequest
 from ..filters import labelled
 from .request import ChangeRequest, DockerAnswer, Routes
 
+GATEWAY_RETRY_S = 0.2  # between attempts
+
 
 async def _create(request: ChangeRequest, _: str) -> DockerAnswer:
     spec = network_spec(request.decode(DockerNetworkCreate))
@@ -43,7 +45,7 @@ async def _create_after_removal(cluster: ClusterClient, spec: NetworkSpec) -> st
             )
             if stands or time.monotonic() > deadline_s:
                 raise
-        await asyncio.sleep(limits.gateway_retry_s)
+        await asyncio.sleep(GATEWAY_RETRY_S)
 
 
 async def _remove(request: ChangeRequest, wanted: str) -> DockerAnswer:

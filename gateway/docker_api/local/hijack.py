@@ -16,6 +16,8 @@ from covey import limits
 from ..connection import DockerConnection
 from ..http_answers import HEADERS
 
+EXEC_HANG_UP_CHECK_S = 1.0  # how soon a silent command ends after its client of Docker's API has gone
+
 RAW, FRAMES = "application/vnd.docker.raw-stream", "application/vnd.docker.multiplexed-stream"
 
 
@@ -60,7 +62,7 @@ class HijackedStream(asyncio.Protocol):
             if poll.poll(0):
                 self._transport.abort()
                 return
-            await asyncio.sleep(limits.exec_hang_up_check_s)
+            await asyncio.sleep(EXEC_HANG_UP_CHECK_S)
 
     def data_received(self, data: bytes) -> None:
         """Keep the data, and let the client wait if nobody reads it."""

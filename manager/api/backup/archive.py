@@ -16,6 +16,8 @@ from covey.io import encrypted_file
 from covey.model.objects import Cluster, Object
 from manager.store import snapshot
 
+BACKUP_READ_BYTES = 1024 * 1024
+
 FORMAT = 1
 _MAGIC = b"COVEY-BACKUP "
 _FIRST_LINE = _MAGIC + b"%d\n" % FORMAT
@@ -144,7 +146,7 @@ def _check_digest(file: BinaryIO, path: Path) -> None:
     digest = sha256()
     file.seek(0)
     while left:
-        data = file.read(min(left, limits.backup_read_bytes))
+        data = file.read(min(left, BACKUP_READ_BYTES))
         if not data:
             raise Corrupt(f"{path}: the backup became shorter while it was read; {_OTHER}")
         digest.update(data)

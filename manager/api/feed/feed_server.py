@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import AsyncIterator, Iterator
 from itertools import tee
 
-from covey import limits
 from covey.errors import Unavailable
 from covey.model.objects import Cluster, ClusterVersion, FileContent
 from covey.v1 import control_pb2 as pb
@@ -21,6 +20,11 @@ from manager.store.transaction import Change, Commit
 from manager.store.watch_queue import Lagged
 
 from .history import CommitHistory, merged
+
+FEED_REST_MS = 10  # between responses to readers who keep a copy; what changes meanwhile comes as one
+FEED_IDLE_REST_MS = 250  # the same, while nobody reads from this manager
+FEED_HURRY_S = 1.0  # how long after a read `FEED_REST_MS` counts
+FEED_PROGRESS_S = 10.0  # how often readers are told that nothing has changed
 
 
 class FeedServer:
@@ -63,15 +67,15 @@ class FeedServer:
 
     def hurry(self) -> None:
         """Send changes soon for a while: somebody reads, and a gateway may answer from its copy."""
-        self._hurry_until_s = asyncio.get_running_loop().time() + limits.feed_hurry_s
+        self._hurry_until_s = asyncio.get_running_loop().time() + FEED_HURRY_S
         self._hurried.set()
 
     async def _rest(self) -> None:
         """Let changes come together before the next response, which costs far more than what is in it."""
-        await asyncio.sleep(limits.feed_rest_ms / 1000)
+        await asyncio.sleep(FEED_REST_MS / 1000)
         if self._hurry_until_s < asyncio.get_running_loop().time() and not self._ended:
             self._hurried.clear()
-            await _within(self._hurried, limits.feed_idle_rest_ms / 1000)
+            await _within(self._hurried, FEED_IDLE_REST_MS / 1000)
 
     def _wake(self) -> None:
         grown, self._grown = self._grown, asyncio.Event()
@@ -109,7 +113,7 @@ class FeedServer:
                     await asyncio.sleep(0)  # as above
             if request.objects and commits:  # whoever keeps a copy needs no history
                 await self._rest()
-            if not commits and (not told_all or not await _within(grown, limits.feed_progress_s)):
+            if not commits and (not told_all or not await _within(grown, FEED_PROGRESS_S)):
                 yield pb.WatchChangesResponse(version=self._version(max(position, self._history.index)))
                 told_all = True
             missed = True

@@ -15,7 +15,7 @@ from covey.wire.metadata import AGE_MS, INDEX
 from covey.wire.method import Binding, Caller, ClientStream, ServedBy, ServerStream, Unary
 from manager.store.store import Store
 
-from .leader_connection import LeaderConnection
+from .leader_connection import FORWARD_PAUSE_MS, LeaderConnection
 from .wait_deadline import WaitDeadline
 
 LimitRate = Callable[[Caller], None]
@@ -183,7 +183,7 @@ async def _wait_for_next_leader(deadline: WaitDeadline, caller: Caller, error: U
     if caller.via:
         raise error
     deadline.reason = str(error)
-    await asyncio.sleep(min(limits.forward_pause_ms / 1000, deadline.left_s(time.monotonic())))
+    await asyncio.sleep(min(FORWARD_PAUSE_MS / 1000, deadline.left_s(time.monotonic())))
 
 
 def _outcome_unknown(error: Interrupted) -> Unavailable:

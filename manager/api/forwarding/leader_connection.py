@@ -8,7 +8,6 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
-from covey import limits
 from covey.errors import Interrupted, NotLeader
 from covey.identity import NodeIdentity
 from covey.wire.channel import Channel, connect_control
@@ -18,6 +17,10 @@ from manager.store.log.log import LeaderStatus
 from manager.store.store import Store
 
 from .wait_deadline import WaitDeadline
+
+FORWARD_SILENCE_MS = 300  # nothing is sent to a leader that has been silent for longer: it may be dead
+FORWARD_ANSWER_MS = 500  # how long to wait for a leader's response once another manager leads
+FORWARD_PAUSE_MS = 50  # before a request is sent again to a leader that did not accept it
 
 R = TypeVar("R")
 OpenChannel = Callable[[str, NodeIdentity], Channel]
@@ -62,13 +65,13 @@ class LeaderConnection:
                 raise NotLeader(
                     f"this manager does not lead; {f'node {status.leader} does' if status.leader else 'nobody does'}"
                 )
-            silent = self._silent_ms() > limits.forward_silence_ms
+            silent = self._silent_ms() > FORWARD_SILENCE_MS
             if status.address and not status.leads and not silent:
                 return self._channel(status.address).with_metadata(Metadata(on_behalf_of(caller)))
             wait_s = deadline.left_s(time.monotonic())
             if status.leads or silent:
                 # Nothing tells when this manager starts to serve, or when the leader is heard again: look again soon.
-                wait_s = min(wait_s, limits.forward_pause_ms / 1000)
+                wait_s = min(wait_s, FORWARD_PAUSE_MS / 1000)
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(wait_s):
                     await self._store.leader_status_after(status)
@@ -83,7 +86,7 @@ class LeaderConnection:
         try:
             await asyncio.wait({answer, replaced}, return_when=asyncio.FIRST_COMPLETED)
             if not answer.done():
-                await asyncio.wait({answer}, timeout=limits.forward_answer_ms / 1000)
+                await asyncio.wait({answer}, timeout=FORWARD_ANSWER_MS / 1000)
             if not answer.done():
                 raise Interrupted(f"{leader.address}: it did not answer, and another manager leads now")
             return answer.result()

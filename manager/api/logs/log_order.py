@@ -12,6 +12,9 @@ from heapq import merge
 from covey import limits
 from covey.v1.logs_pb2 import LogRecord
 
+LOG_ORDER_WAIT_MS = 2_000  # how long a log reader waits for a node that may have earlier lines than others
+LOG_ORDER_LIVE_WAIT_MS = 300  # the same once a node sends lines as they are written; agents look every 200 ms
+
 
 @dataclass(slots=True)
 class WaitingLines:
@@ -33,7 +36,7 @@ def take_in_order(sources: Collection[WaitingLines], now_ms: int) -> list[LogRec
         return []
     waited_ms = now_ms - min(each.arrived_ms for each in filled)
     for silent in (each for each in sources if not each.records and not each.finished):
-        if waited_ms < (limits.log_order_live_wait_ms if silent.is_live else limits.log_order_wait_ms):
+        if waited_ms < (LOG_ORDER_LIVE_WAIT_MS if silent.is_live else LOG_ORDER_WAIT_MS):
             return []
         silent.is_live = True  # or it is slow, and shall not hold up the others time and again
     newest_ns = [each.records[-1].at_ns for each in filled]

@@ -8,7 +8,6 @@ from collections.abc import AsyncIterable, AsyncIterator, Iterable
 from dataclasses import dataclass, field
 from random import Random
 
-from covey import limits
 from covey.errors import InvalidArgument, NotFound, PeerFault, Unavailable
 from covey.ids import new_id
 from covey.io.clock import now_ms
@@ -25,6 +24,9 @@ from manager.store.view import BY_SERVICE
 from manager.store.watch_queue import Lagged
 
 from .log_order import WaitingLines, in_messages, take_in_order
+
+LOG_ORDER_CHECK_S = 0.1
+LOG_SOURCE_CHECK_S = 2.0  # how long a log reader waits in silence before it checks which nodes are gone
 
 _NOT_KEPT = (
     "the log driver of tasks is none, so their output is not kept; to change that for new tasks, use covey service "
@@ -103,7 +105,7 @@ class LogReader:
         """Wait for news, or until lines have waited long enough for earlier ones; tell whether there was any."""
         lines_wait = any(source.lines.records for source in self.publishing.values())
         try:
-            async with asyncio.timeout(limits.log_order_check_s if lines_wait else limits.log_source_check_s):
+            async with asyncio.timeout(LOG_ORDER_CHECK_S if lines_wait else LOG_SOURCE_CHECK_S):
                 await self.news.wait()
         except TimeoutError:
             return False

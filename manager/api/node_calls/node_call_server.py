@@ -36,6 +36,9 @@ from manager.dispatcher.agent_session import SendToNode
 from manager.store.lookup import find_node, name_of_node
 from manager.store.store import Store
 
+NODE_CALL_FIRST_S = 10.0  # for the first message of a connection that was made
+NODE_CALL_CHECK_S = 1.0  # how soon a silent call ends after its node went down
+
 log = logging.getLogger(__name__)
 
 T = TypeVar("T")
@@ -98,7 +101,7 @@ class NodeCallServer:
                 f"this manager holds {len(self._held)} calls to nodes, which is the limit; ask another one"
             )
         source = aiter(requests)
-        first = await _within(anext(source, None), limits.node_call_first_s)
+        first = await _within(anext(source, None), NODE_CALL_FIRST_S)
         if first is None or first.WhichOneof("kind") is None:
             raise InvalidArgument("the call does not say what to do; the caller may run a newer release")
         await self._store.barrier()
@@ -190,7 +193,7 @@ class NodeCallServer:
         upcoming = asyncio.ensure_future(anext(responses, None))
         try:
             while not upcoming.done():
-                await asyncio.wait([upcoming], timeout=limits.node_call_check_s)
+                await asyncio.wait([upcoming], timeout=NODE_CALL_CHECK_S)
                 if not upcoming.done():
                     self._check_node(call.node_id)
             with suppress(CoveyError):
@@ -229,7 +232,7 @@ class NodeCallServer:
     ) -> AsyncGenerator[NodeCallRequest, None]:
         """Take an agent's responses to the call that its first response names; yield the call's requests."""
         source = aiter(responses)
-        first = await _within(anext(source, None), limits.node_call_first_s)
+        first = await _within(anext(source, None), NODE_CALL_FIRST_S)
         call = self._held.get(first.call_id) if first is not None else None
         if call is None or call.answered.done():
             raise NotFound("the caller has hung up, or is answered already")

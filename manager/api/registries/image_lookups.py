@@ -8,10 +8,14 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from covey import limits
 from covey.io.registry import PlatformsByDigest, ResolvedImage
 from covey.model.reference import Reference
 from covey.model.specs import RegistryAuth
+
+IMAGE_LOOKUP_JOINED_S = 0.1  # how long a lookup waits for one of the same image; more requests share it then
+IMAGE_LOOKUP_GAP_S = 0.02  # likewise for the next request, if the last lookup answered several
+# Images of which a manager remembers the platforms, and what their tags stood for.
+IMAGE_PLATFORMS_KNOWN_MAX = 1_000
 
 AskRegistry = Callable[[Reference, RegistryAuth | None, PlatformsByDigest], Awaitable[ResolvedImage]]
 """Look up an image. The platforms of images that were looked up before are known, and new ones are added."""
@@ -42,11 +46,11 @@ class _Lookup:
         """Wait until as many requests are there as are expected, or no more come."""
         seen = 0
         with suppress(TimeoutError):
-            async with asyncio.timeout(limits.image_lookup_joined_s):
+            async with asyncio.timeout(IMAGE_LOOKUP_JOINED_S):
                 while seen < self.requests and not self._complete.is_set():
                     seen = self.requests
                     with suppress(TimeoutError):
-                        async with asyncio.timeout(limits.image_lookup_gap_s):
+                        async with asyncio.timeout(IMAGE_LOOKUP_GAP_S):
                             await self._complete.wait()
 
 
@@ -83,7 +87,7 @@ class ImageLookups:
 
     async def _look_up(self, question: _Question, lookup: _Lookup) -> ResolvedImage:
         if (before := self._running.get(question)) is not None:
-            await asyncio.wait([before.task], timeout=limits.image_lookup_joined_s)
+            await asyncio.wait([before.task], timeout=IMAGE_LOOKUP_JOINED_S)
         await lookup.gather()
         self._running[question] = self._next.pop(question)
         if lookup.requests > 1:
@@ -107,5 +111,5 @@ class ImageLookups:
 
 
 def _drop_oldest(known: dict[Any, Any]) -> None:
-    while len(known) > limits.image_platforms_known_max:
+    while len(known) > IMAGE_PLATFORMS_KNOWN_MAX:
         del known[next(iter(known))]

@@ -9,7 +9,6 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from covey import limits
 from covey.errors import CoveyError, FailedPrecondition
 from covey.feature_level import FEATURE_LEVEL, new_in_level_2
 from covey.model.objects import Cluster
@@ -22,6 +21,8 @@ from manager.store.store import Store
 
 from .cluster_facts import ManagerInfo
 from .status_server import AskStatus
+
+FEATURE_LEVEL_CHECK_S = 2.0  # how often the leader asks older managers whether they have been upgraded
 
 log = logging.getLogger(__name__)
 
@@ -67,7 +68,7 @@ class FeatureLevels:
                 await self._store.update(partial(_raise_level, level=lowest))
                 log.info("the cluster's feature level is %d now", lowest)
             if lowest < FEATURE_LEVEL:
-                await asyncio.sleep(limits.feature_level_check_s)
+                await asyncio.sleep(FEATURE_LEVEL_CHECK_S)
 
     async def _find_lowest(self) -> int:
         """Ask all managers for their levels, and remember which ones are outdated."""

@@ -5,7 +5,6 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 
-from covey import limits
 from covey.client.views import Reachability
 from covey.errors import CoveyError, Unavailable
 from covey.feature_level import FEATURE_LEVEL
@@ -22,6 +21,8 @@ from manager.store.store import Store
 
 from .advice import advise
 from .cluster_facts import ClusterFacts, ManagerInfo, describe_managers, with_answers
+
+STATUS_ASK_TIMEOUT_S = 1.0  # how long a manager waits for the leader when asked for the cluster status
 
 AskStatus = Callable[[str, bool], Awaitable[pb.GetClusterStatusResponse]]
 """Ask the manager at an address; with True, for what it knows itself. Raises the errors of the wire."""
@@ -118,7 +119,7 @@ def status_client(identity: Callable[[], NodeIdentity]) -> AskStatus:
     async def ask(address: str, local: bool) -> pb.GetClusterStatusResponse:
         request = pb.GetClusterStatusRequest(local=local)
         async with connect_control(address, identity()) as channel:
-            return await channel.call(ControlService.get_cluster_status, request, limits.status_ask_timeout_s)
+            return await channel.call(ControlService.get_cluster_status, request, STATUS_ASK_TIMEOUT_S)
 
     return ask
 

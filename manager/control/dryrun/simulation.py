@@ -5,15 +5,17 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey import errors, limits
+from covey import errors
 from covey.model.objects import Node, Revision, Service, Task, TaskStatus
 from covey.model.states import NodeState, TaskState
 from covey.statemachine import Tick
-from manager.leader.leader import Changed, Leader, PlanCommitted, PlanRefused
+from manager.leader.leader import PLANNER_DEBOUNCE_MS, Changed, Leader, PlanCommitted, PlanRefused
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Change, Commit, Transaction
 from manager.store.view import BY_SERVICE
+
+DRYRUN_PASSES_MAX = 20_000  # planning passes for one `--plan`
 
 
 class Simulation:
@@ -47,19 +49,17 @@ class Simulation:
         ended when the leader sees the change.
         """
         due_ms = self._leader.wake_at_ms
-        if due_ms is not None and due_ms <= limits.planner_debounce_ms:
+        if due_ms is not None and due_ms <= PLANNER_DEBOUNCE_MS:
             self._now_ms = due_ms
             self._plan()
-        for _ in range(limits.dryrun_passes_max):
+        for _ in range(DRYRUN_PASSES_MAX):
             if is_cancelled():
                 return False
             self._run_agents(service_ids)
             wake_at_ms = self._leader.wake_at_ms
             if wake_at_ms is None:
                 return True
-            if wake_at_ms > self._now_ms + limits.planner_debounce_ms and all(
-                map(self._is_at_rest, service_ids)
-            ):
+            if wake_at_ms > self._now_ms + PLANNER_DEBOUNCE_MS and all(map(self._is_at_rest, service_ids)):
                 return True
             self._now_ms = max(self._now_ms, wake_at_ms)
             self._plan()

@@ -31,6 +31,9 @@ from . import changes, details
 from .port_warnings import port_warnings
 from .spec_checker import RequireFeature, ResolveImage, SpecChecker
 
+WATCH_BATCH_MS = 50
+WATCH_REST_FACTOR = 10  # pause after each update to a watcher, as a multiple of the time it took to send
+
 log = logging.getLogger(__name__)
 
 
@@ -213,7 +216,7 @@ class ServiceServer:
             raise NotFound(f"there is no service {request.service_id!r}; `covey service ls` lists them")
         watch = self._store.watch()
         try:
-            touched, pause_s, lost = True, limits.watch_batch_ms / 1000, 0
+            touched, pause_s, lost = True, WATCH_BATCH_MS / 1000, 0
             while (service := self._store.get(Service, request.service_id)) is not None:
                 if touched:
                     begun_s = time.monotonic()
@@ -221,7 +224,7 @@ class ServiceServer:
                     # Changes that belong together are collected meanwhile. Each response for a service with thousands
                     # of tasks has megabytes, so the manager must also rest in between.
                     spent_s = time.monotonic() - begun_s
-                    pause_s = max(limits.watch_batch_ms / 1000, spent_s * limits.watch_rest_factor)
+                    pause_s = max(WATCH_BATCH_MS / 1000, spent_s * WATCH_REST_FACTOR)
                 try:
                     async with asyncio.timeout(limits.leader_lost_ms / 2000):
                         commits = await watch.batch()

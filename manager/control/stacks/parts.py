@@ -6,14 +6,14 @@ from typing import TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from covey import limits
-
 from .deploy import WantedStack
+
+STACK_PART_BYTES_MAX = 2 * 1024 * 1024  # of specs and data in one log entry, half of which can be new ids
 
 T = TypeVar("T")
 
 
-def parts_of(stack: WantedStack, bytes_max: int = limits.stack_part_bytes_max) -> list[WantedStack]:
+def parts_of(stack: WantedStack, bytes_max: int = STACK_PART_BYTES_MAX) -> list[WantedStack]:
     """Return the stack as it is if it fits. Otherwise its networks and files come first, and then its services."""
     if _size(stack) <= bytes_max:
         return [stack]

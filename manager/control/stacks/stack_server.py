@@ -34,6 +34,9 @@ from manager.store.store import Store
 from .deploy import DeployedPart, Deployment, WantedStack, deploy_stack, services_of
 from .parts import parts_of
 
+# At the same time, so that an unreachable registry delays a deployment only once.
+STACK_IMAGE_LOOKUPS_MAX = 64
+
 log = logging.getLogger(__name__)
 
 
@@ -92,7 +95,7 @@ class StackServer:
     ) -> tuple[WantedStack, list[str]]:
         """Look up the images of the services."""
         present = services_of(self._store, stack.name)
-        places, specs = asyncio.Semaphore(limits.stack_image_lookups_max), self._specs.asking_once()
+        places, specs = asyncio.Semaphore(STACK_IMAGE_LOOKUPS_MAX), self._specs.asking_once()
 
         async def look_up(spec: ServiceSpec) -> tuple[ServiceSpec, list[str]]:
             known, resolve = None, when != pb.RESOLVE_IMAGES_NEVER

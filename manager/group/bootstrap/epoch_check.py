@@ -9,7 +9,6 @@ empty log. Otherwise a node that is promoted before its coveyd heard of the new 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 
-from covey import limits
 from covey.errors import CoveyError
 from covey.model.objects import Cluster
 from covey.v1.control_pb2 import GetClusterStatusRequest, GetClusterStatusResponse
@@ -23,6 +22,9 @@ from manager.raft.interfaces import Removed
 from manager.store.store import Store
 
 from .epoch import outdated_reason
+
+EPOCH_ASK_TIMEOUT_S = 1.0
+EPOCH_CHECK_S = 5.0  # how often a leader asks unreachable members whether the cluster continued without it
 
 FetchStatus = Callable[[str], Awaitable[GetClusterStatusResponse]]
 """Ask the manager at an address how the cluster is, as it knows it itself."""
@@ -45,7 +47,7 @@ async def watch_epoch(group: RaftGroup, epoch: Callable[[], int], fetch: FetchSt
     Until cancelled; raises `Removed` once one says so.
     """
     while True:
-        await asyncio.sleep(limits.epoch_check_s)
+        await asyncio.sleep(EPOCH_CHECK_S)
         status = group.status()
         heard = quorum.reachable(status)
         silent = [member for member in group.membership.members if member.id not in heard]
@@ -81,6 +83,6 @@ def status_fetcher(identity: LoadIdentity) -> FetchStatus:
     async def fetch(address: str) -> GetClusterStatusResponse:
         async with connect_control(address, identity()) as channel:
             request = GetClusterStatusRequest(local=True)
-            return await channel.call(ControlService.get_cluster_status, request, limits.epoch_ask_timeout_s)
+            return await channel.call(ControlService.get_cluster_status, request, EPOCH_ASK_TIMEOUT_S)
 
     return fetch

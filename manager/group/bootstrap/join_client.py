@@ -21,6 +21,9 @@ from manager.group.roles.raft_group import RaftGroup
 from manager.raft.entry import NOBODY, RaftMembership
 from manager.raft.interfaces import Removed
 
+JOIN_BACKOFF_MS_MIN = 200
+JOIN_BACKOFF_MS_MAX = 5_000
+
 R = TypeVar("R")
 log = logging.getLogger(__name__)
 
@@ -44,7 +47,7 @@ async def join(
     This manager must be serving: the leader dials back. Why it may not join is logged whenever that changes, and given to
     `set_reason`; a manager that is refused today may join tomorrow. Raises `Removed` if it never can, under its Raft id.
     """
-    backoff_ms, told = limits.join_backoff_ms_min, ""
+    backoff_ms, told = JOIN_BACKOFF_MS_MIN, ""
     while True:
         membership, reason = await _ask_in_turn(
             managers(), lambda address: ask_to_join(address, identity(), own)
@@ -57,7 +60,7 @@ async def join(
             log.warning("cannot join the other managers yet: %s", reason)
             set_reason(reason)
         await asyncio.sleep(backoff_ms / 1000)
-        backoff_ms = min(2 * backoff_ms, limits.join_backoff_ms_max)
+        backoff_ms = min(2 * backoff_ms, JOIN_BACKOFF_MS_MAX)
 
 
 async def announce_address(
@@ -74,7 +77,7 @@ async def announce_address(
     do not dial it any more. Raises `Removed`.
     """
     await asyncio.sleep(limits.member_silent_ms_max / 1000 if _is_known(group, own) else 0)
-    backoff_ms, told = limits.join_backoff_ms_min, ""
+    backoff_ms, told = JOIN_BACKOFF_MS_MIN, ""
     while not (_is_known(group, own) and group.status().soft_state.leader != NOBODY):
         members = [member.address for member in group.membership.members if member.id != own.raft_id]
         _, reason = await _ask_in_turn(dict.fromkeys((own.address, *members, *managers())), ask)
@@ -82,7 +85,7 @@ async def announce_address(
             told = reason
             log.info("announced the address %s to the other managers: %s", own.address, told or "accepted")
         await asyncio.sleep(backoff_ms / 1000)
-        backoff_ms = min(2 * backoff_ms, limits.join_backoff_ms_max)
+        backoff_ms = min(2 * backoff_ms, JOIN_BACKOFF_MS_MAX)
 
 
 def _is_known(group: RaftGroup, own: JoiningManager) -> bool:

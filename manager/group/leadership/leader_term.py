@@ -6,10 +6,11 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 
-from covey import limits
 from covey.errors import LogFailed, NotLeader, Unavailable
 from manager.store.log.log import LeaderStatus
 from manager.store.store import Store
+
+LEADERSHIP_CHECK_MS = 1_500  # a leader whose writes fail learns within this time whether it still leads
 
 log = logging.getLogger(__name__)
 
@@ -43,7 +44,7 @@ async def _one_term(store: Store, serve: Serve, status: LeaderStatus) -> None:
         await asyncio.wait((serving, losing), return_when=asyncio.FIRST_COMPLETED)
         if not losing.done() and _may_mean_loss(serving):
             # The log refused a write, and will probably say in a moment that another manager leads.
-            await asyncio.wait((losing,), timeout=limits.leadership_check_ms / 1000)
+            await asyncio.wait((losing,), timeout=LEADERSHIP_CHECK_MS / 1000)
         if not losing.done() and not _was_refused(serving):
             serving.result()
             await losing  # the store is closing

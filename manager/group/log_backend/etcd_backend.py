@@ -20,6 +20,7 @@ from covey.model.states import NodeRole
 from covey.model.store_access import StoreAccess
 from covey.wire.method import Binding
 from manager.group.bootstrap import ForceNewCluster, StartMode, StartNewCluster, start_mode
+from manager.group.roles.role_manager import ROLES_CHECK_MS
 from manager.store.log.etcd import EtcdLog, open_etcd
 from manager.store.log.log import Log
 from manager.store.store import Store
@@ -51,7 +52,7 @@ class EtcdBackend:
         while True:
             # A node the store does not know yet is a new cluster's first: somebody has to write that it exists.
             self._elector.set_eligible(self._role_of(self._node_id) in (None, NodeRole.MANAGER))
-            await asyncio.sleep(limits.roles_check_ms / 1000)
+            await asyncio.sleep(ROLES_CHECK_MS / 1000)
 
     def _role_of(self, node_id: str) -> NodeRole | None:
         """What the store says a node is; None if it does not know the node."""

@@ -30,6 +30,8 @@ from manager.store.log.log import Log
 from manager.store.log.replicated_log import ReplicatedLog, open_replicated
 from manager.store.store import Store
 
+LEADER_CHECK_MS = 500  # how often a manager records when it last heard from the leader
+
 log = logging.getLogger(__name__)
 
 
@@ -138,12 +140,12 @@ class RaftBackend:
         """Look at the leader's connection now and then: what it tells is gone when it breaks."""
         while True:
             self.staleness_ms()
-            await asyncio.sleep(limits.leader_check_ms / 1000)
+            await asyncio.sleep(LEADER_CHECK_MS / 1000)
 
     async def _wait_while_leader_heard(self) -> None:
         """Return once no leader has been heard for a while: one may not know this manager's address."""
         while 0 <= self.staleness_ms() < limits.leader_lost_ms:  # noqa: ASYNC110  silence is no event
-            await asyncio.sleep(limits.leader_check_ms / 1000)
+            await asyncio.sleep(LEADER_CHECK_MS / 1000)
 
     # --- the other managers ---
 

@@ -23,6 +23,8 @@ from . import quorum
 from .admission import check_address, check_caller, check_id, check_unused, next_step
 from .raft_group import RaftGroup
 
+MEMBERSHIP_CHANGE_RETRY_MS = 100  # changes are made one at a time; the next one waits
+
 log = logging.getLogger(__name__)
 
 DialBack = Callable[[str, str], Awaitable[None]]
@@ -82,7 +84,7 @@ class JoinServer:
             except FailedPrecondition:
                 if time.monotonic() >= deadline_s:
                     raise
-            await asyncio.sleep(limits.membership_change_retry_ms / 1000)
+            await asyncio.sleep(MEMBERSHIP_CHANGE_RETRY_MS / 1000)
 
 
 def dial_back(identity: Callable[[], NodeIdentity]) -> DialBack:

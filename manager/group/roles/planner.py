@@ -8,7 +8,6 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from covey import limits
 from covey.model.objects import Node
 from covey.model.states import NodeRole
 from manager.raft.entry import Member
@@ -17,6 +16,8 @@ from manager.store.view import View
 
 from . import quorum
 from .raft_group import GroupState
+
+RAFT_CAUGHT_UP_ENTRIES = 1_000  # a learner that is at most this far behind may become a voter
 
 
 class SetRole(Struct, frozen=True):
@@ -153,7 +154,7 @@ def _promotions(view: View, group: GroupState) -> Iterator[MembershipChange | st
 
 
 def _is_close(peer: PeerStatus, group: GroupState) -> bool:
-    near = peer.match + limits.raft_caught_up_entries >= group.status.commit
+    near = peer.match + RAFT_CAUGHT_UP_ENTRIES >= group.status.commit
     return near and not peer.snapshotting and peer.match > 0 and peer.silent_ticks <= quorum.SILENT_TICKS_MAX
 
 

@@ -28,6 +28,9 @@ from .planner import (
 )
 from .raft_group import RaftGroup, group_state
 
+ROLES_CHECK_MS = 1_000
+ROLES_CHECK_BUSY_MS = 150  # while a manager joins or leaves
+
 log = logging.getLogger(__name__)
 
 
@@ -56,7 +59,7 @@ async def _run(store: Store, group: RaftGroup | None, watch: Watch) -> None:
             for sentence in logged:
                 log.info("%s", sentence)
         await execute_plan(store, group, role_plan)
-        pause_ms = limits.roles_check_ms if role_plan.settled else limits.roles_check_busy_ms
+        pause_ms = ROLES_CHECK_MS if role_plan.settled else ROLES_CHECK_BUSY_MS
         if not await _until_nodes_change(watch, pause_ms / 1000):
             return
 

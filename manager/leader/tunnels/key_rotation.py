@@ -6,13 +6,14 @@ import asyncio
 import logging
 import time
 
-from covey import limits
 from covey.errors import NotLeader, Refused, Unavailable
 from covey.model.objects import Cluster
 from manager.store.draft import Draft
 from manager.store.store import Store
 
 from .key_generation import next_generation
+
+TUNNEL_ROTATION_CHECK_S = 5.0
 
 log = logging.getLogger(__name__)
 
@@ -31,9 +32,9 @@ async def rotate_keys(store: Store) -> None:
             log.warning(
                 "cannot rotate tunnel keys now: %s; trying again in %g s",
                 error,
-                limits.tunnel_rotation_check_s,
+                TUNNEL_ROTATION_CHECK_S,
             )
-        await asyncio.sleep(limits.tunnel_rotation_check_s)
+        await asyncio.sleep(TUNNEL_ROTATION_CHECK_S)
 
 
 def _write(draft: Draft) -> int:

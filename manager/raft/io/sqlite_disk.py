@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 from msgspec import Struct
 
-from covey import errors, limits
+from covey import errors
 from covey.errors import LogFailed
 
 from ..entry import HardState, PersistentState, RaftEntry, SnapshotMark
@@ -22,6 +22,9 @@ from .keys import DataKey
 from .member_files import MemberFiles, open_files, read_state
 from .snapshots import SnapshotFiles
 from .sqlite_log import LogWrite, SqliteLog
+
+LOG_GROUP_BYTES_MAX = 8 * 1024 * 1024  # written with one fsync
+LOG_WRITES_QUEUED_MAX = 256  # further writers wait for the disk
 
 R = TypeVar("R")
 Job = Callable[[], None]
@@ -50,7 +53,7 @@ class SqliteDisk:
         self._lock: DirectoryLock = files.lock
         self._loop = asyncio.get_running_loop()
         self._jobs: queue.SimpleQueue[_Waiting | Job | None] = queue.SimpleQueue()  # None: finish
-        self._room = asyncio.Semaphore(limits.log_writes_queued_max)
+        self._room = asyncio.Semaphore(LOG_WRITES_QUEUED_MAX)
         self._failure: errors.CoveyError | None = None
         # Why a write was refused: the next entries may continue it, and there would be a gap before them.
         self._refused: errors.ResourceExhausted | None = None
@@ -279,7 +282,7 @@ def _take_group(waiting: "deque[_Waiting | Job | None]") -> list[_Waiting]:
     group: list[_Waiting] = []
     size = 0
     while waiting and isinstance(next_one := waiting[0], _Waiting):
-        if group and size + next_one.size > limits.log_group_bytes_max:
+        if group and size + next_one.size > LOG_GROUP_BYTES_MAX:
             break
         size += next_one.size
         group.append(next_one)

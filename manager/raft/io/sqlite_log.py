@@ -17,13 +17,15 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from covey import errors, limits
+from covey import errors
 from covey.errors import LogFailed
 
 from ..entry import EntryKind, HardState, RaftEntry, SnapshotMark
 from .database import FORMAT, SQLITE_ERRORS, connect, format_of, refused_write, unopened
 from .files import rejoin
 from .keys import SALT_BYTES, CounterCipher, DataKey, DecryptionFailed
+
+LOG_CHECKPOINT_BYTES = 4 * 1024 * 1024  # size at which sqlite's write-ahead log is copied into the database
 
 _SCHEMA = """
 CREATE TABLE meta (key TEXT PRIMARY KEY, value) WITHOUT ROWID;
@@ -286,7 +288,7 @@ class SqliteLog:
 
     def checkpoint_if_due(self) -> None:
         """Copy sqlite's write-ahead file into the database once it is large."""
-        if self._unchecked_bytes >= limits.log_checkpoint_bytes:
+        if self._unchecked_bytes >= LOG_CHECKPOINT_BYTES:
             self._checkpoint_if_room()
 
     def _checkpoint_if_room(self) -> None:

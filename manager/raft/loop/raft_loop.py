@@ -19,6 +19,14 @@ from ..ready import RaftRole, Ready, SoftState
 from .pending_reads import PendingReads
 from .proposals import ProposalOutcome, Proposals
 
+RAFT_ALONE_TICKS = 5  # pass as one for a manager without others; another that joins hears from it in time
+RAFT_READ_RETRY_MS = 500  # the request to the leader may be lost, or the leader itself
+RAFT_PROPOSAL_OUTCOME_MS = 3_000  # how long a change waits for its outcome after the leader has changed
+RAFT_STOP_S = 5.0  # for a write in progress to end
+RAFT_FULL_DISK_PAUSE_MS = 200
+RAFT_STALL_LOG_MS = 250  # a longer stall of the event loop is logged
+RAFT_STALL_SETTLE_MS = 10  # after a stall, received messages are handled before time continues
+
 ProposalFuture = asyncio.Future[None]
 _log = logging.getLogger(__name__)
 _UNKNOWN_OUTCOME = "it is not known whether the change was made; check before trying again"
@@ -70,7 +78,7 @@ class RaftLoop:
         self.wake()
         if self._tasks:
             # Wait for a write in progress: it ends or fails by itself.
-            await asyncio.wait([self._running], timeout=limits.raft_stop_s)
+            await asyncio.wait([self._running], timeout=RAFT_STOP_S)
         self.end(None)
         for task in (left := list(self._tasks)):
             task.cancel()
@@ -104,7 +112,7 @@ class RaftLoop:
             self.raft.read(key)
             self.wake()
         try:
-            async with asyncio.timeout(limits.raft_read_retry_ms / 1000):
+            async with asyncio.timeout(RAFT_READ_RETRY_MS / 1000):
                 return await asyncio.shield(answer)
         except TimeoutError:
             return None
@@ -262,11 +270,11 @@ class RaftLoop:
                     self.disk_full = error
                     self._apply()  # a majority has it on disk, even if this member does not
                     self._started.set()
-                    self._proposals.set_deadline(self._now_ms() + limits.raft_proposal_outcome_ms)
+                    self._proposals.set_deadline(self._now_ms() + RAFT_PROPOSAL_OUTCOME_MS)
                 self._step_down()
             if self._stopping:
                 raise LogFailed("the log is closed: the manager is stopping, with a full disk")
-            await asyncio.sleep(limits.raft_full_disk_pause_ms / 1000)
+            await asyncio.sleep(RAFT_FULL_DISK_PAUSE_MS / 1000)
         if self.disk_full is not None:
             _log.info("the disk can be written again; changes are accepted")
             self.disk_full = None
@@ -314,7 +322,7 @@ class RaftLoop:
         led, leads = self.soft_state.role is RaftRole.LEADER, soft_state.role is RaftRole.LEADER
         leader_before, self.soft_state = self.soft_state.leader, soft_state
         if led and not leads:
-            self._proposals.set_deadline(self._now_ms() + limits.raft_proposal_outcome_ms)
+            self._proposals.set_deadline(self._now_ms() + RAFT_PROPOSAL_OUTCOME_MS)
         elif leads and self.disk_full is None:
             self._proposals.clear_deadline()
         if leads or led:
@@ -372,18 +380,18 @@ class RaftLoop:
     def _time_has_come(self, due_s: float) -> None:
         loop = asyncio.get_running_loop()
         late_ms = int((loop.time() - due_s) * 1000)
-        if late_ms >= limits.raft_stall_log_ms:
+        if late_ms >= RAFT_STALL_LOG_MS:
             _log.warning("this manager was blocked for %s ms; its host may be overloaded", late_ms)
         if late_ms >= limits.raft_tick_ms:
             # However late, it counts as one tick; and messages that came meanwhile are handled first.
-            self._clock = loop.call_later(limits.raft_stall_settle_ms / 1000, self._tick, due_s)
+            self._clock = loop.call_later(RAFT_STALL_SETTLE_MS / 1000, self._tick, due_s)
         else:
             self._tick(due_s)
 
     def _tick(self, due_s: float) -> None:
         leadership = self.raft.leadership
         alone = leadership is not None and not leadership.peers  # so there is nobody to hear or to tell
-        period_s = limits.raft_tick_ms * (limits.raft_alone_ticks if alone else 1) / 1000
+        period_s = limits.raft_tick_ms * (RAFT_ALONE_TICKS if alone else 1) / 1000
         self._set_clock(max(due_s + period_s, asyncio.get_running_loop().time() + period_s / 2))
         try:
             self.raft.tick()

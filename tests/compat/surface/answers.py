@@ -34,7 +34,7 @@ ANY = "any"  # every text in every answer, so that ids fit each other
 MISSING = "missing"  # what the server has not got
 SLOW = "slow"  # what it gets an interrupt for
 GROUP = "covey.commands"
-BOUND_S = 30.0
+TIMEOUT_S = 30.0
 
 
 def items() -> Iterator[str]:
@@ -137,7 +137,7 @@ class _Everything(grpc.GenericRpcHandler):
                 given_up = threading.Event()
                 context.add_callback(given_up.set)
                 os.kill(os.getpid(), signal.SIGINT)
-                given_up.wait(BOUND_S)
+                given_up.wait(TIMEOUT_S)
             return answer
 
         def stream(request: Message, context: grpc.ServicerContext) -> Iterator[Message]:

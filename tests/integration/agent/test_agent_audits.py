@@ -16,7 +16,7 @@ from covey.wire.channel import connect_unix
 from covey.wire.codec import from_message
 from covey.wire.services import NodeAgentService
 from tests.support.agent_node import Node, holds
-from tests.support.fake_manager import BOUND_S
+from tests.support.fake_manager import TIMEOUT_S
 
 WRONG = Finding("FDB", "net-1", "02:42 is missing on vx0")
 
@@ -26,7 +26,7 @@ def alone(tmp_path: Path, story: Callable[[Node, Path], Awaitable[None]]) -> Non
 
     async def main() -> None:
         node, path = Node(tmp_path, managers=("127.0.0.1:1",)), tmp_path / "agent.sock"
-        async with asyncio.timeout(2 * BOUND_S), node.local.serving(path):
+        async with asyncio.timeout(2 * TIMEOUT_S), node.local.serving(path):
             await story(node, path)
 
     asyncio.run(main())
@@ -35,7 +35,7 @@ def alone(tmp_path: Path, story: Callable[[Node, Path], Awaitable[None]]) -> Non
 async def ask(path: Path, *, repair: bool = False) -> AuditAnswer:
     async with connect_unix(path) as channel:
         told = await channel.call(
-            NodeAgentService.audit, dispatcher_pb2.AuditQuestion(repair=repair), BOUND_S
+            NodeAgentService.audit, dispatcher_pb2.AuditQuestion(repair=repair), TIMEOUT_S
         )
     return from_message(told, AuditAnswer)
 

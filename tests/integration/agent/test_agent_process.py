@@ -15,7 +15,6 @@ from agent.network.networks import NO_PROCESSES, Sandbox
 from agent.session.messages import LogSelection, LogSubscription, NodeMembership, Redirect, SessionStarted
 from agent.tasks.io.database import Database
 from agent.tasks.io.stop import stop_everything
-from covey import limits
 from covey.errors import Unavailable
 from covey.io.netns import PinnedProcess
 from covey.model.assignments import Assignments
@@ -28,7 +27,7 @@ from tests.fakes.fake_names import FakeNames
 from tests.fakes.fake_networks import FakeNetworks
 from tests.fakes.fake_runtime import FakeRuntime
 from tests.support.agent_node import AUTHORITY, Node, holds, play, registered
-from tests.support.fake_manager import BOUND_S, FakeManager
+from tests.support.fake_manager import TIMEOUT_S, FakeManager
 from tests.support.task_host import full, revision, task
 
 S = TaskState
@@ -56,7 +55,7 @@ def test_a_network_that_fails_at_the_start_is_tried_again(tmp_path: Path) -> Non
 
 
 def test_tasks_follow_the_nodes_name_servers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "resolv_conf_check_s", 0.05)
+    monkeypatch.setattr("agent.agent.RESOLV_CONF_CHECK_S", 0.05)
 
     async def story(node: Node, manager: FakeManager) -> None:
         async with node.agent():
@@ -371,7 +370,7 @@ def test_the_agent_follows_redirects_and_tells_coveyd_of_roles(tmp_path: Path) -
         follower = FakeManager(AUTHORITY, redirect=Redirect(there, (there,)))
         node = Node(tmp_path, managers=(await follower.serve(),), refusals=2)
         try:
-            async with asyncio.timeout(2 * BOUND_S), node.agent():
+            async with asyncio.timeout(2 * TIMEOUT_S), node.agent():
                 await registered(leader)
                 assert len(follower.registers) == 1
                 promoted = NodeMembership(NodeRole.MANAGER, (there,))

@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.support.cli_command import BOUND_S, covey, listed, start
+from tests.support.cli_command import TIMEOUT_S, covey, listed, start
 from tests.support.fake_cluster import TOKEN, FakeCluster
 from tests.support.leftovers import prefix
 
@@ -220,7 +220,7 @@ def test_an_interrupt_does_not_change_the_service(fake_cluster: FakeCluster) -> 
     shown = [process.stdout.readline() for _ in range(3)]
     assert shown[1:] == ["overall progress: 0 out of 1 tasks\n", "task 1: it is broken\n"]
     process.send_signal(signal.SIGINT)
-    _, err = process.communicate(timeout=BOUND_S)
+    _, err = process.communicate(timeout=TIMEOUT_S)
     assert process.returncode == 130
     assert "`covey service ps broken` shows the progress" in err
     assert listed(fake_cluster, "service", "ps", "broken")[-1]["task"]["status"]["err"] == "it is broken"
@@ -231,7 +231,7 @@ def test_a_closed_pipe_is_not_an_error(fake_cluster: FakeCluster) -> None:
     process = start(fake_cluster, "node", "ls", "--format", "json", PYTHONUNBUFFERED="1")
     assert process.stdout is not None
     process.stdout.close()
-    deadline = time.monotonic() + BOUND_S
+    deadline = time.monotonic() + TIMEOUT_S
     while process.poll() is None:
         assert time.monotonic() < deadline
         time.sleep(0.05)
@@ -248,7 +248,7 @@ def test_concurrent_updates_are_all_applied(fake_cluster: FakeCluster) -> None:
     ]
     running.append(start(fake_cluster, "service", "scale", "-d", "busy=3"))
     for process in running:
-        _, err = process.communicate(timeout=BOUND_S)
+        _, err = process.communicate(timeout=TIMEOUT_S)
         assert process.returncode == 0, err
     (shown,) = json.loads(covey(fake_cluster, "service", "inspect", "busy")[0])
     assert set(shown["revision"]["spec"]["labels"]) == set(keys)
@@ -268,12 +268,12 @@ def test_create_continues_to_wait_when_the_service_is_changed(fake_cluster: Fake
         "node.labels.late==1",
         "img:1",
     )
-    deadline = time.monotonic() + BOUND_S
+    deadline = time.monotonic() + TIMEOUT_S
     while "late" not in covey(fake_cluster, "service", "ls", "--format", "{{.Name}}")[0]:
         assert time.monotonic() < deadline
     covey(fake_cluster, "service", "update", "-d", "--label-add", "x=y", "late")
     covey(fake_cluster, "node", "update", "--label-add", "late=1", "w1")
-    _, err = creating.communicate(timeout=BOUND_S)
+    _, err = creating.communicate(timeout=TIMEOUT_S)
     assert creating.returncode == 0, err
     covey(fake_cluster, "service", "rm", "late")
 

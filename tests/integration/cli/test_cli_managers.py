@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from covey.v1 import control_pb2 as pb
-from tests.support.cli_command import BOUND_S, covey
+from tests.support.cli_command import TIMEOUT_S, covey
 from tests.support.fake_cluster import FakeCluster, managers_line
 from tests.support.leftovers import prefix
 
@@ -132,7 +132,7 @@ def test_a_terminal_asks_for_the_passphrase(fake_cluster: FakeCluster, tmp_path:
         os.write(terminal, b"correct horse\n")
         asked += shown_until(terminal, "is restored")
         assert "horse" not in asked
-        assert process.wait(BOUND_S) == 0
+        assert process.wait(TIMEOUT_S) == 0
     finally:
         os.close(terminal)
 
@@ -140,7 +140,7 @@ def test_a_terminal_asks_for_the_passphrase(fake_cluster: FakeCluster, tmp_path:
 def shown_until(terminal: int, words: str) -> str:
     shown = ""
     while words not in shown:
-        ready, _, _ = select.select([terminal], [], [], BOUND_S)
+        ready, _, _ = select.select([terminal], [], [], TIMEOUT_S)
         assert ready, shown
         shown += os.read(terminal, 4096).decode()
     return shown

@@ -41,7 +41,7 @@ from covey.wire.services import ControlService
 from tests.support.fake_cluster import TOKEN, FakeCluster
 from tests.support.leftovers import prefix
 
-BOUND_S = 60
+TIMEOUT_S = 60
 
 
 @pytest.fixture(scope="module")
@@ -52,7 +52,7 @@ def fake_cluster() -> Iterator[FakeCluster]:
 
 def on(fake_cluster: FakeCluster, story: Callable[[ClusterClient], Awaitable[None]]) -> None:
     async def run() -> None:
-        async with asyncio.timeout(BOUND_S), connect(Host.parse(fake_cluster.host)) as cluster:
+        async with asyncio.timeout(TIMEOUT_S), connect(Host.parse(fake_cluster.host)) as cluster:
             await story(cluster)
 
     asyncio.run(run())

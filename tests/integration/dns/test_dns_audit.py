@@ -18,7 +18,6 @@ from agent.dns.dns_server import DnsServer
 from agent.dns.feed import FeedRequest, Resolver, ResolverNetwork, SetTable, encode_frame
 from agent.dns.feed_client import DnsFeed
 from agent.dns.zone import Zone
-from covey import limits
 from covey.errors import Unavailable
 from covey.io import netns
 from covey.model.objects import ClusterVersion
@@ -144,7 +143,7 @@ def test_a_missing_redirect_of_port_53_is_repaired(run: Path, command: str) -> N
 
 
 def test_a_server_that_does_not_answer_is_reported(run: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "dns_audit_s", 0.05)
+    monkeypatch.setattr("agent.dns.feed_client.DNS_AUDIT_S", 0.05)
 
     async def work() -> None:
         async with DnsFeed(run / "nobody.sock", Random(1)) as names:

@@ -18,6 +18,7 @@ from covey.wire.method import Caller, Role, bind
 from covey.wire.server import Server, serve_control
 from covey.wire.services import ControlService, LogsService, NodeCaService
 from manager.api.forwarding import Forwarding, LeaderConnection
+from manager.api.forwarding.leader_connection import FORWARD_PAUSE_MS, FORWARD_SILENCE_MS
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.support.pki import Authority
@@ -308,9 +309,9 @@ def test_a_call_gives_up_on_a_dead_leader_once_another_one_leads() -> None:
 def test_nothing_is_sent_to_a_silent_leader() -> None:
     async def scenario(here: Managers) -> None:
         first, second, asked = here.managers
-        asked.leader_silent_ms = limits.forward_silence_ms + 1
+        asked.leader_silent_ms = FORWARD_SILENCE_MS + 1
         call = asyncio.create_task(here.dial(asked).call(NodeCaService.renew_certificate, REQUEST))
-        await asyncio.sleep(4 * limits.forward_pause_ms / 1000)
+        await asyncio.sleep(4 * FORWARD_PAUSE_MS / 1000)
         assert not first.served
         second.log.lead()
         asked.log.follow(second.node_id, second.address)

@@ -11,7 +11,7 @@ import pytest
 from tests.support.fake_cluster import FakeCluster
 from tests.support.gateway_process import gateway
 from tests.support.leftovers import prefix
-from tests.support.unix_http import BOUND_S
+from tests.support.unix_http import TIMEOUT_S
 
 WEB = {"Name": "web", "TaskTemplate": {"ContainerSpec": {"Image": "nginx:1"}}}
 
@@ -30,7 +30,7 @@ def api() -> Iterator[Path]:
 def send(api: Path, data: bytes, *, end_input: bool = False) -> tuple[int, str]:
     """The status and the body, from a client that sends exactly this."""
     with socket.socket(socket.AF_UNIX) as connection:
-        connection.settimeout(BOUND_S)
+        connection.settimeout(TIMEOUT_S)
         connection.connect(str(api))
         connection.sendall(data)
         if end_input:

@@ -8,11 +8,10 @@ from threading import Barrier, Lock
 
 import pytest
 
-from covey import limits
 from covey.errors import PermissionDenied, Unauthenticated, Unavailable
 from covey.model.registries import DEFAULTS
 from devcluster.images.oci_layout import Image, text
-from gateway.docker_api.registries import Registries
+from gateway.docker_api.registries import GATEWAY_REGISTRY_REQUESTS, Registries
 from tests.support.ports import free_port
 from tests.support.registry import registry
 from tests.support.scripted_registry import INDEX, Answer, scripted_registry
@@ -49,7 +48,7 @@ def test_a_registry_that_does_not_answer_is_no_wrong_password() -> None:
 
 def test_few_requests_run_at_the_same_time() -> None:
     """All that may run do; the others wait for them."""
-    most, active, seen = limits.gateway_registry_requests, 0, 0
+    most, active, seen = GATEWAY_REGISTRY_REQUESTS, 0, 0
     together, lock = Barrier(most, timeout=30), Lock()
 
     async def ask(address: str) -> None:

@@ -29,7 +29,7 @@ from node import new_cluster
 
 pytestmark = pytest.mark.root
 
-BOUND_S = 30.0
+TIMEOUT_S = 30.0
 ROOT = Path(__file__).parents[3]
 # A network of its own, so that the ports a manager needs are free.
 _OWN_NETWORK = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh")
@@ -74,7 +74,7 @@ class Manager:
     def kill(self) -> None:
         if self.process is not None and self.process.poll() is None:
             self.process.send_signal(signal.SIGKILL)
-            self.process.wait(BOUND_S)
+            self.process.wait(TIMEOUT_S)
 
     @property
     def log(self) -> str:
@@ -82,7 +82,7 @@ class Manager:
 
     def cluster(self) -> Cluster:
         """Ask until it answers."""
-        deadline = time.monotonic() + BOUND_S
+        deadline = time.monotonic() + TIMEOUT_S
         while True:
             try:
                 return asyncio.run(self._cluster())
@@ -137,18 +137,18 @@ def test_acknowledged_changes_survive_a_kill(manager: Manager) -> None:
     assert manager.services() == ["web"]
     assert not manager.bootstrap.exists()
     process.send_signal(signal.SIGTERM)
-    assert process.wait(BOUND_S) == 0, manager.log
+    assert process.wait(TIMEOUT_S) == 0, manager.log
 
 
 def test_a_manager_that_lost_its_state_says_so(manager: Manager) -> None:
     manager.bootstrap.unlink()
-    assert manager.start().wait(BOUND_S) == 1
+    assert manager.start().wait(TIMEOUT_S) == 1
     assert f"has no state of cluster {manager.cluster_id}, and this node knows no other" in manager.log
     assert "Traceback" not in manager.log
 
 
 def test_a_damaged_bootstrap_file_is_named(manager: Manager) -> None:
     manager.bootstrap.write_bytes(manager.first[:100])
-    assert manager.start().wait(BOUND_S) == 1
+    assert manager.start().wait(TIMEOUT_S) == 1
     assert f"{manager.bootstrap}: cannot read the initial cluster state" in manager.log
     assert "Traceback" not in manager.log

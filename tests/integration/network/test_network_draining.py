@@ -30,7 +30,7 @@ from tests.support.network_traffic import ask_tcp, ask_udp, connect, eventually,
 pytestmark = pytest.mark.root
 
 ACTIVE, DRAINING = EndpointState.ACTIVE, EndpointState.DRAINING
-BOUND_S = 30.0
+TIMEOUT_S = 30.0
 
 
 def test_open_connections_survive_the_removal_of_their_rules(bed: Bed) -> None:
@@ -89,11 +89,11 @@ def process_in(path: Path) -> Iterator[int]:
         yield idle.pid
     finally:
         idle.send_signal(signal.SIGKILL)
-        idle.wait(BOUND_S)
+        idle.wait(TIMEOUT_S)
 
 
 def eventually_there(pid: int, path: Path) -> None:
-    deadline = time.monotonic() + BOUND_S
+    deadline = time.monotonic() + TIMEOUT_S
     while Path(f"/proc/{pid}/ns/net").stat().st_ino != path.stat().st_ino:
         assert time.monotonic() < deadline
         time.sleep(0.005)
@@ -125,18 +125,18 @@ def test_a_task_is_drained_once_no_client_outside_waits(bed: Bed) -> None:
     bed.push()
     path, client = second.task_path("t3"), first.task_path("t1")
     with process_in(path) as pid, listening(path) as server:
-        assert is_quiet(pid, BOUND_S)
+        assert is_quiet(pid, TIMEOUT_S)
         with connect(client, "10.7.0.3"):
             assert not is_quiet(pid), "connected, and accepted by nobody yet"
             accepted, _ = server.accept()
             assert not is_quiet(pid)
         assert not is_quiet(pid), "the client has said all it had to say, and waits for the answer"
         accepted.close()
-        assert is_quiet(pid, BOUND_S)
+        assert is_quiet(pid, TIMEOUT_S)
         _the_server_that_closes_first(server, pid, client)
         _its_own_business(server, pid, path, first.task_path("t1"), bed)
         server.close()
-    assert is_quiet(pid, BOUND_S), "the process has ended"
+    assert is_quiet(pid, TIMEOUT_S), "the process has ended"
 
 
 def _the_server_that_closes_first(server: socket.socket, pid: int, client: Path) -> None:
@@ -150,16 +150,16 @@ def _the_server_that_closes_first(server: socket.socket, pid: int, client: Path)
         assert not is_quiet(pid)
         while opened.recv(1 << 20):
             pass
-        assert is_quiet(pid, BOUND_S), "the client has it all, though it has not closed"
+        assert is_quiet(pid, TIMEOUT_S), "the client has it all, though it has not closed"
 
 
 def _its_own_business(server: socket.socket, pid: int, path: Path, elsewhere: Path, bed: Bed) -> None:
     """Connections that the task opens itself do not count, whatever their address."""
     with listening(elsewhere, 81), connect(path, "10.7.0.1", 81):
-        assert is_quiet(pid, BOUND_S)
+        assert is_quiet(pid, TIMEOUT_S)
     for own in ("127.0.0.1", "10.7.0.3"):
         with connect(path, own):
-            assert is_quiet(pid, BOUND_S)
+            assert is_quiet(pid, TIMEOUT_S)
             server.accept()[0].close()
 
 
@@ -177,14 +177,14 @@ def test_ports_of_both_families_count_and_one_closed_meanwhile(bed: Bed) -> None
         with connect(first.task_path("t1"), "10.7.0.3"):
             accepted, _ = server.accept()
             assert not is_quiet(pid)
-            waiting = threading.Thread(target=_in_time, args=(lambda: is_quiet(pid, BOUND_S),))
+            waiting = threading.Thread(target=_in_time, args=(lambda: is_quiet(pid, TIMEOUT_S),))
             waiting.start()
             time.sleep(0.2)
             server.close()  # the server takes nothing new by itself: what it has still counts
             waiting.join(0.2)
             assert waiting.is_alive()
         accepted.close()
-        waiting.join(BOUND_S)
+        waiting.join(TIMEOUT_S)
         assert not waiting.is_alive()
 
 

@@ -144,7 +144,7 @@ def test_a_join_continues_when_the_client_disconnects() -> None:
 
 def test_a_certificate_is_renewed_in_time_despite_a_crash() -> None:
     due_at_once = (
-        "certificate_renewal_check_s=1",
+        "node.daemon.CERTIFICATE_RENEWAL_CHECK_S=1",
         "certificate_renewal_from_part=0",
         "certificate_renewal_to_part=0",
     )

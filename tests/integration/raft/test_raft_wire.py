@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from covey import errors, limits
+from covey import errors
 from covey.model.states import NodeRole
 from covey.v1.raft_pb2 import Hello, RaftFrame
 from covey.wire import services
@@ -16,6 +16,7 @@ from manager.raft.entry import Member
 from manager.raft.handshake import FORMAT
 from manager.raft.interfaces import Removed
 from manager.raft.ready import RaftRole
+from manager.store.snapshot import SNAPSHOT_CHUNK_BYTES
 from tests.fakes.fake_disk import FakeDisk, MemoryDisk
 from tests.support.freezing_proxy import FreezingProxy
 from tests.support.pki import Authority
@@ -145,7 +146,7 @@ def test_a_large_snapshot_travels_beside_the_heartbeats() -> None:
             first = await made.form(1, 2)
             leader = first.replica
             assert leader is not None
-            chunk = b"s" * limits.snapshot_chunk_bytes
+            chunk = b"s" * SNAPSHOT_CHUNK_BYTES
             for _ in range(2):
                 for n in range(20):
                     await leader.propose([b"%d" % n])
@@ -159,7 +160,7 @@ def test_a_large_snapshot_travels_beside_the_heartbeats() -> None:
             await until(lambda: replica.applied == leader.applied)
             found = await replica.newest_snapshot()
             assert found is not None
-            assert sum(map(len, found.chunks)) == 24 * limits.snapshot_chunk_bytes
+            assert sum(map(len, found.chunks)) == 24 * SNAPSHOT_CHUNK_BYTES
             assert leader.soft_state.term == term
 
     run(test())
@@ -256,8 +257,8 @@ def test_a_worker_cannot_take_part() -> None:
 
 
 def test_a_cut_cable_is_noticed_and_mended_connections_are_made_anew(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "raft_keepalive_ms", 200)
-    monkeypatch.setattr(limits, "raft_silence_timeout_ms", 700)
+    monkeypatch.setattr("manager.raft.grpc_transport.RAFT_KEEPALIVE_MS", 200)
+    monkeypatch.setattr("manager.raft.grpc_transport.RAFT_SILENCE_TIMEOUT_MS", 700)
 
     async def test() -> None:
         async with ring() as made:

@@ -15,7 +15,6 @@ import pytest
 from agent.runtime.oci.mounts import LAYERS_MAX
 from agent.runtime.oci.open_in_root import read_in_root
 from agent.runtime.runtime import Exit
-from covey import limits
 from covey.errors import InvalidArgument, Unavailable
 from covey.model.log_limits import LogLimits
 from covey.model.specs import Mount, Resources, TmpfsOptions, Ulimit
@@ -321,7 +320,7 @@ def test_as_many_layers_as_the_kernel_allows(bed: ContainerBed) -> None:
 
 def test_the_log_is_rotated_and_no_line_is_lost(bed: ContainerBed, monkeypatch: pytest.MonkeyPatch) -> None:
     """Nine times the size limit: if a rotation did not reset conmon's own limit, conmon would begin a new file itself."""
-    monkeypatch.setattr(limits, "container_log_check_ms", 20)
+    monkeypatch.setattr("agent.runtime.oci.io.log_rotation.CONTAINER_LOG_CHECK_MS", 20)
     line = "x" * 100
     script = f"""
         i=0
@@ -361,7 +360,7 @@ def test_the_log_is_rotated_and_no_line_is_lost(bed: ContainerBed, monkeypatch: 
 def test_one_log_that_cannot_be_rotated_stops_no_other(
     bed: ContainerBed, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "container_log_check_ms", 20)
+    monkeypatch.setattr("agent.runtime.oci.io.log_rotation.CONTAINER_LOG_CHECK_MS", 20)
     script = "while :; do echo a line of some length; sleep 0.001; done"
 
     async def main() -> None:

@@ -38,7 +38,7 @@ def test_last_words_and_long_lines_are_read_as_they_were_written(bed: ContainerB
 
 
 def test_a_service_decides_how_much_is_kept(bed: ContainerBed, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "container_log_check_ms", 20)
+    monkeypatch.setattr("agent.runtime.oci.io.log_rotation.CONTAINER_LOG_CHECK_MS", 20)
     script = f"i=0; while [ $i -lt 5000 ]; do echo $i {'x' * 100}; i=$((i+1)); [ $((i % 100)) != 0 ] || sleep 0.02; done"
     options = {"max-size": "64k", "max-file": "2"}
 
@@ -68,7 +68,7 @@ def test_conmon_begins_a_new_log_on_a_full_disk(
     bed: ContainerBed, monkeypatch: pytest.MonkeyPatch, agent_runs: bool
 ) -> None:
     """When it is told to, and at its own limit. If it could not create the file, it would exit."""
-    monkeypatch.setattr(limits, "container_log_check_ms", 20)
+    monkeypatch.setattr("agent.runtime.oci.io.log_rotation.CONTAINER_LOG_CHECK_MS", 20)
     state = bed.directory / "state"
     state.mkdir()
     assert os.system(f"mount -t tmpfs -o size=4m,nr_inodes=200 tmpfs {state}") == 0

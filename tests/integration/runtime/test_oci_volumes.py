@@ -10,6 +10,7 @@ import pytest
 
 from agent.runtime.oci import mounts
 from agent.runtime.oci.io import mount_volume
+from agent.runtime.oci.oci_runtime import CONTAINER_STARTS_AT_ONCE
 from covey import limits
 from covey.errors import InvalidArgument, Unavailable
 from covey.model.specs import Mount
@@ -163,7 +164,7 @@ def test_a_bound_directory_that_does_not_answer_takes_no_place(
         await bed.runtime.open()
         try:
             bound = (Mount(MountKind.BIND, str(source / "sub"), "/data"),)
-            for number in range(limits.container_starts_at_once + 1):
+            for number in range(CONTAINER_STARTS_AT_ONCE + 1):
                 with pytest.raises(Unavailable, match=f"{source}/sub of /data has not answered within 0.1 s"):
                     await bed.runtime.create(bed.container(f"a{number}", "true", mounts=bound))
             assert [each.name for each in threading.enumerate()].count("bind-source") == 1

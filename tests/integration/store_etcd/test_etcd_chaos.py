@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from covey import errors, limits
+from covey import errors
 from covey.errors import CoveyError, Interrupted, Unavailable
 from covey.model.store_access import StoreAccess
 from manager.store.log.etcd import EtcdLog
 from manager.store.log.etcd.io.etcd_client import EtcdClient
-from manager.store.log.etcd.layout import EtcdKeys, LogHead, ManagerAddress
+from manager.store.log.etcd.layout import ETCD_VALUE_BYTES_MAX, EtcdKeys, LogHead, ManagerAddress
 from manager.store.log.etcd.value_cipher import ValueCipher
 from manager.store.log.log import CommittedRecord
 from tests.support.etcd_server import KEY, Server
@@ -75,7 +75,7 @@ class Manager:
         while not is_enough():
             data = b"%s %d" % (self.name.encode(), next(numbers))
             if self._rng.random() < 0.05:
-                data += b"x" * (2 * limits.etcd_value_bytes_max)
+                data += b"x" * (2 * ETCD_VALUE_BYTES_MAX)
             try:
                 await self.log.append([data])
                 self.acknowledged.append(data)

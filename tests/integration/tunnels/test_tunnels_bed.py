@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.tunnels.io.wireguard_go import WireGuardGo
+from agent.tunnels.io.wireguard_go import TUNNEL_RECEIVE_BUFFER_BYTES, WireGuardGo
 from covey import limits
 from covey.io import netns
 from tests.support.kernel_view import links
@@ -93,7 +93,7 @@ def room(host: TunnelHost) -> set[int]:
 
 
 def test_the_sockets_of_wireguard_go_have_large_buffers(tunnels: TunnelBed) -> None:
-    wanted = {2 * limits.tunnel_receive_buffer_bytes}
+    wanted = {2 * TUNNEL_RECEIVE_BUFFER_BYTES}
     for host in tunnels.members:
         eventually(lambda host=host: room(host) == wanted, "room")
     first, _ = tunnels.members

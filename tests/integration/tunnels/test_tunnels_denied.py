@@ -34,7 +34,7 @@ pytestmark = pytest.mark.root
 
 _FOREVER_S = 3600.0
 _OFTEN_S = 0.05
-_BOUND_S = 15.0
+_TIMEOUT_S = 15.0
 
 
 class RefusingWireGuard(WireGuardGo):
@@ -76,7 +76,7 @@ class LoopbackHost:
                 day_ms=lambda: time.time_ns() // 1_000_000 - self.back_ms,
             )
             try:
-                async with asyncio.timeout(2 * _BOUND_S):
+                async with asyncio.timeout(2 * _TIMEOUT_S):
                     await story(tunnels)
             finally:
                 await tunnels.close()
@@ -114,7 +114,7 @@ def host(tmp_path: Path) -> Iterator[LoopbackHost]:
 
 
 async def becomes(condition: Callable[[], bool]) -> None:
-    async with asyncio.timeout(_BOUND_S):
+    async with asyncio.timeout(_TIMEOUT_S):
         while not condition():
             await asyncio.sleep(0.02)
 
@@ -236,7 +236,7 @@ def test_keys_are_reported_though_their_caller_was_cancelled(host: LoopbackHost)
         with suppress(asyncio.CancelledError):
             await starting
         host.keys.write_bytes(b"")
-        assert [each.generation for each in await asyncio.wait_for(hearing, _BOUND_S)] == [0]
+        assert [each.generation for each in await asyncio.wait_for(hearing, _TIMEOUT_S)] == [0]
 
     host.play(story, _OFTEN_S)
 

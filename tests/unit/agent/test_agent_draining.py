@@ -12,6 +12,7 @@ from agent.tasks.events import (
     SignalContainer,
     TasksWithdrawn,
 )
+from agent.tasks.node_tasks import TASK_PROGRESS_REPORT_MS
 from covey import limits
 from covey.model.objects import Revision
 from covey.model.specs import EndpointSpec, PortConfig, ServiceSpec, TaskSpec
@@ -67,9 +68,9 @@ def test_a_drain_waits_for_the_withdrawal_and_then_for_open_connections() -> Non
 def test_the_withdrawal_is_waited_for_a_limited_time() -> None:
     host = running("t1")
     stop(host, "t1")
-    host.tick(limits.task_progress_report_ms)
+    host.tick(TASK_PROGRESS_REPORT_MS)
     assert host.tasks.wake_ms == limits.withdrawal_wait_ms
-    host.tick(limits.withdrawal_wait_ms - limits.task_progress_report_ms - 1)
+    host.tick(limits.withdrawal_wait_ms - TASK_PROGRESS_REPORT_MS - 1)
     assert host.pending == {}
     host.tick(1)
     assert isinstance(under_way(host, "t1"), DrainConnections)

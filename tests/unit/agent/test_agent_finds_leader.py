@@ -16,7 +16,20 @@ from agent.session.events import (
     StreamClosed,
     StreamOpened,
 )
-from agent.session.manager_session import NEVER, ManagerSession, SessionPhase
+from agent.session.manager_selector import (
+    LEADERLESS_PAUSE_MS_MAX,
+    LEADERLESS_PAUSE_MS_MIN,
+    LEADERLESS_PAUSES_SHORT,
+    REDIRECTS_IN_A_ROW_MAX,
+)
+from agent.session.manager_session import (
+    MANAGER_GRACE_PERIODS,
+    NEVER,
+    REGISTER_TIMEOUT_MS,
+    ManagerSession,
+    SessionPhase,
+)
+from agent.session.membership_sync import FOLLOW_RETRY_MS_MAX, FOLLOW_RETRY_MS_MIN
 from agent.session.messages import (
     Alive,
     IncomingMessage,
@@ -79,14 +92,14 @@ def test_a_redirect_to_the_leader_is_followed_at_once(seed: int) -> None:
 def test_managers_that_redirect_to_each_other_are_asked_with_pauses() -> None:
     session = new()
     at = next_dial(session)
-    for _ in range(limits.redirects_in_a_row_max):
+    for _ in range(REDIRECTS_IN_A_ROW_MAX):
         other = B if at != B else C
         assert dialled(hear(session, Redirect(other, ALL))) == [other]
         session.step(StreamOpened(session.number))
         at = other
     assert dialled(hear(session, Redirect(A if at != A else B, ALL))) == []
     pause_ms = session.dial_at_ms - session.now_ms
-    assert limits.leaderless_pause_ms_min <= pause_ms <= limits.leaderless_pause_ms_max
+    assert LEADERLESS_PAUSE_MS_MIN <= pause_ms <= LEADERLESS_PAUSE_MS_MAX
 
 
 @pytest.mark.parametrize("seed", range(10))
@@ -106,7 +119,7 @@ def test_a_leader_that_just_failed_is_avoided_though_others_name_it(seed: int) -
     assert leader != dead
     opened(session)
     assert session.phase is SessionPhase.OPEN
-    assert session.now_ms - began_ms <= 1000 + 2 * limits.leaderless_pause_ms_max
+    assert session.now_ms - began_ms <= 1000 + 2 * LEADERLESS_PAUSE_MS_MAX
 
 
 def test_pauses_grow_while_there_is_no_leader() -> None:
@@ -115,7 +128,7 @@ def test_pauses_grow_while_there_is_no_leader() -> None:
         next_dial(session)
         hear(session, Redirect("", ALL))
         pauses.append(session.dial_at_ms - session.now_ms)
-    assert max(pauses[: limits.leaderless_pauses_short]) <= limits.leaderless_pause_ms_max
+    assert max(pauses[:LEADERLESS_PAUSES_SHORT]) <= LEADERLESS_PAUSE_MS_MAX
     assert limits.search_pause_ms_max / 4 <= min(pauses[-10:])
     assert max(pauses) <= limits.search_pause_ms_max
     assert len(set(pauses)) > 40, "many agents do not come at once"
@@ -128,7 +141,7 @@ def test_a_successful_session_resets_the_pauses() -> None:
         hear(session, Redirect("", ALL))
     opened(session)
     hear(session, Redirect("", ALL))
-    assert session.dial_at_ms - session.now_ms <= limits.leaderless_pause_ms_max
+    assert session.dial_at_ms - session.now_ms <= LEADERLESS_PAUSE_MS_MAX
 
 
 def test_managers_named_in_a_redirect_are_saved() -> None:
@@ -178,7 +191,7 @@ def test_a_manager_that_stops_answering_is_replaced() -> None:
     heard_ms = session.now_ms
     while session.phase is SessionPhase.OPEN:
         beat(session)
-    assert session.now_ms - heard_ms == limits.manager_grace_periods * PERIOD_MS
+    assert session.now_ms - heard_ms == MANAGER_GRACE_PERIODS * PERIOD_MS
     assert next_dial(session) != silent
 
 
@@ -187,7 +200,7 @@ def test_a_manager_that_never_answers_heartbeats_is_replaced_too() -> None:
     while session.phase is SessionPhase.OPEN:
         beat(session)
         assert session.now_ms < 10_000
-    assert session.now_ms == limits.manager_grace_periods * PERIOD_MS
+    assert session.now_ms == MANAGER_GRACE_PERIODS * PERIOD_MS
 
 
 def test_a_delay_of_this_agent_is_not_counted_against_the_manager() -> None:
@@ -210,7 +223,7 @@ def test_the_answer_timeout_is_shorter_with_several_managers() -> None:
         waited.append(session.deadline_ms - session.now_ms)
         session.step(Tick(session.deadline_ms))
     assert waited[:3] == [limits.manager_answer_ms] * 3
-    assert waited[-1] == limits.register_timeout_ms, "all may be busy: more time, in the end"
+    assert waited[-1] == REGISTER_TIMEOUT_MS, "all may be busy: more time, in the end"
 
 
 def test_all_managers_are_tried_before_the_pause_grows() -> None:
@@ -289,8 +302,8 @@ def test_coveyd_is_asked_again_until_it_has_applied_the_change() -> None:
             hear(session, Alive())
         assert told == [ApplyMembership(promoted)]
         assert session.now_ms == due_ms
-    assert pauses[0] == limits.follow_retry_ms_min
-    assert pauses[-1] == limits.follow_retry_ms_max
+    assert pauses[0] == FOLLOW_RETRY_MS_MIN
+    assert pauses[-1] == FOLLOW_RETRY_MS_MAX
 
 
 def test_coveyd_is_asked_also_without_a_session() -> None:

@@ -22,7 +22,7 @@ from agent.session.events import (
     TasksDropped,
     UpdateLogSubscription,
 )
-from agent.session.manager_session import NEVER, ManagerSession
+from agent.session.manager_session import NEVER, REGISTER_TIMEOUT_MS, ManagerSession
 from agent.session.messages import (
     Alive,
     Heartbeat,
@@ -127,7 +127,7 @@ def test_a_manager_that_does_not_answer_is_given_up() -> None:
     session = new()
     session.step(Tick(0))
     session.step(StreamOpened(1))
-    (effect,) = session.step(Tick(limits.register_timeout_ms))
+    (effect,) = session.step(Tick(REGISTER_TIMEOUT_MS))
     assert isinstance(effect, CloseStream)
 
 

@@ -9,8 +9,7 @@ from msgspec.structs import replace
 
 from agent.session.tables import apply_delta
 from agent.tasks.io.database import Database
-from agent.tasks.io.table_journal import CHANGE, TABLE, TableJournal, replay
-from covey import limits
+from agent.tasks.io.table_journal import CHANGE, TABLE, TABLE_JOURNAL_ROWS_MIN, TableJournal, replay
 from covey.model.changes import table_delta
 from covey.model.objects import ClusterVersion
 from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta
@@ -66,7 +65,7 @@ def test_the_last_tables_are_restored_whenever_the_agent_ends() -> None:
         journal.use(now, delta)
         if turn % 50 == 0:
             assert disk.found() == {"net": now}
-            assert len(disk.of(CHANGE)) <= max(limits.table_journal_rows_min, ROWS // 4)
+            assert len(disk.of(CHANGE)) <= max(TABLE_JOURNAL_ROWS_MIN, ROWS // 4)
         if rng.random() < 0.01:
             journal = TableJournal(disk, disk.of(CHANGE))  # another agent
     journal.drop("net")

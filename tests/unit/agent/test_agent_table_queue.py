@@ -1,6 +1,8 @@
 import pytest
 
 from agent.tasks.table_queue import (
+    TABLE_REST_FACTOR,
+    TABLE_REST_MS_MAX,
     ApplyUpdate,
     KernelTableApplied,
     NetworkUpdate,
@@ -77,14 +79,14 @@ def test_after_a_table_those_wait_that_only_add_endpoints() -> None:
     queue.step(UpdateRequested("net", NetworkUpdate(table=table(1))))
     queue.step(Tick(10))
     queue.step(UpdateApplied("net"))
-    pause_over_ms = 10 + 10 * limits.table_rest_factor
+    pause_over_ms = 10 + 10 * TABLE_REST_FACTOR
     assert queue.step(UpdateRequested("net", added)) == ()
     assert queue.wake_ms == pause_over_ms
     assert queue.step(Tick(pause_over_ms)) == [ApplyUpdate("net", added)]
     queue.step(Tick(pause_over_ms + 1000))
     queue.step(UpdateApplied("net"))
     assert queue.step(UpdateRequested("net", added)) == ()
-    assert queue.wake_ms == pause_over_ms + 1000 + limits.table_rest_ms_max
+    assert queue.wake_ms == pause_over_ms + 1000 + TABLE_REST_MS_MAX
     without = NetworkUpdate(table=table(3))
     assert queue.step(UpdateRequested("net", without)) == (ApplyUpdate("net", without),)
     assert queue.wake_ms is None

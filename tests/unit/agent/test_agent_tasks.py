@@ -2,6 +2,7 @@ import pytest
 
 from agent.network.networks import Attachment
 from agent.tasks.assignment_cache import REDACTED
+from agent.tasks.concurrency_limits import TASK_NETWORK_ACTIONS_AT_ONCE, TASK_RUNTIME_ACTIONS_AT_ONCE
 from agent.tasks.events import (
     ActionFailure,
     AssignmentsReceived,
@@ -15,6 +16,7 @@ from agent.tasks.events import (
     SaveRow,
     SignalContainer,
 )
+from agent.tasks.task_record import TASK_TABLE_WAIT_MS
 from covey import limits
 from covey.model.assignments import Assignments, AssignmentSet
 from covey.model.objects import ClusterVersion
@@ -87,7 +89,7 @@ def test_the_start_waits_for_the_first_table_but_not_for_ever() -> None:
     late = TaskHost()
     late.step(AssignmentsReceived(full(task("t1"))))
     late.run()
-    late.tick(limits.task_table_wait_ms)
+    late.tick(TASK_TABLE_WAIT_MS)
     late.run()
     assert late.state("t1") is S.RUNNING
 
@@ -392,8 +394,8 @@ def test_parallel_actions_are_limited_and_starts_go_first() -> None:
     assert len(host.pending) == 50  # pulls: the image store bounds them
     for n in range(50):
         host.finish(f"t{n}")
-    assert [type(a) for a in host.pending.values()] == [AttachNetwork] * limits.task_network_actions_at_once
-    bound = limits.task_network_actions_at_once + limits.task_runtime_actions_at_once
+    assert [type(a) for a in host.pending.values()] == [AttachNetwork] * TASK_NETWORK_ACTIONS_AT_ONCE
+    bound = TASK_NETWORK_ACTIONS_AT_ONCE + TASK_RUNTIME_ACTIONS_AT_ONCE
     while host.pending:
         assert len(host.pending) <= bound
         host.finish(next(iter(host.pending)))
@@ -474,7 +476,7 @@ def test_after_a_restart_a_container_waits_for_its_networks() -> None:
     host = host.restart()
     host.run()
     assert (host.state("t1"), host.starts) == (S.READY, [])
-    assert host.tasks.wake_ms == limits.task_table_wait_ms
+    assert host.tasks.wake_ms == TASK_TABLE_WAIT_MS
     host.settle()
     host.run()
     assert (host.state("t1"), host.starts) == (S.RUNNING, ["t1"])
@@ -485,6 +487,6 @@ def test_after_a_restart_a_container_waits_for_networks_a_limited_time() -> None
     host.step(AssignmentsReceived(full(task("t1"))))
     host.run()
     host = host.restart()
-    host.tick(limits.task_table_wait_ms)
+    host.tick(TASK_TABLE_WAIT_MS)
     host.run()
     assert (host.state("t1"), host.starts) == (S.RUNNING, ["t1"])

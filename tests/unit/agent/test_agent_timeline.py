@@ -2,7 +2,7 @@
 
 from agent.runtime.runtime import Exit
 from agent.tasks.events import AssignmentsReceived, ContainerExited, WallClock
-from covey import limits
+from agent.tasks.node_tasks import TASK_PROGRESS_REPORT_MS
 from covey.model.objects import Timeline
 from covey.model.states import TaskState
 from tests.support.task_host import TaskHost, full, task
@@ -48,9 +48,9 @@ def test_a_long_step_is_told_apart_from_the_one_before() -> None:
     host = _received()
     _finish_at(host, 100)  # the pull; now the network takes long
     reports = len(host.reports)
-    _at(host, 100 + limits.task_progress_report_ms)
+    _at(host, 100 + TASK_PROGRESS_REPORT_MS)
     assert [report.timeline.reached_ms for report in host.reports[reports:]] == [{"image": 100}]
-    _at(host, 100 + 5 * limits.task_progress_report_ms)
+    _at(host, 100 + 5 * TASK_PROGRESS_REPORT_MS)
     assert len(host.reports) == reports + 1, "it is reported once"
 
 

@@ -1,10 +1,9 @@
 """Docker's rules for health checks, for one container and for many."""
 
 from agent.health.check import Check
-from agent.health.health_checks import HealthChecks, Probe, ProbeFinished
+from agent.health.health_checks import HEALTH_PROBES_AT_ONCE, HealthChecks, Probe, ProbeFinished
 from agent.health.monitor import HealthMonitor
 from agent.runtime.runtime import ExecResult
-from covey import limits
 from covey.model.states import HealthState
 
 H = HealthState
@@ -117,7 +116,7 @@ def test_the_number_of_parallel_checks_is_limited() -> None:
     asked: list[str] = []
     under_way = [probe.task_id for probe in checks.due_probes(1_000)]
     while under_way:
-        assert len(under_way) <= limits.health_probes_at_once
+        assert len(under_way) <= HEALTH_PROBES_AT_ONCE
         asked += under_way
         for task_id in under_way:
             checks.handle_result(ProbeFinished(task_id, WELL), 1_000)

@@ -3,7 +3,6 @@
 import pytest
 from msgspec.structs import replace
 
-from covey import limits
 from covey.model.objects import ClusterVersion, Endpoint, Network, Node, Task
 from covey.model.specs import (
     EndpointSpec,
@@ -15,6 +14,7 @@ from covey.model.specs import (
 )
 from covey.model.states import EndpointMode, EndpointState, PublishMode, TaskState
 from manager.dispatcher.network_table import network_table
+from manager.leader import leader
 from manager.scheduler.demand import demand_of
 from manager.store.transaction import Commit, Transaction
 from manager.store.view import BY_NODE, BY_SERVICE, BY_TASK
@@ -174,7 +174,7 @@ def test_a_removed_services_port_is_free_while_its_tasks_still_stop() -> None:
 def test_very_many_tasks_that_waited_for_one_port_are_freed_in_bounded_passes(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(limits, "planner_pass_objects_max", 50)
+    monkeypatch.setattr("manager.leader.leader.PLANNER_PASS_OBJECTS_MAX", 50)
     cluster = cluster_with()
     cluster.narrow = True
     port = EndpointSpec(ports=(PortConfig(target_port=80, published_port=8080),))
@@ -195,7 +195,7 @@ def test_very_many_tasks_that_waited_for_one_port_are_freed_in_bounded_passes(
     cluster.remove(first)
     cluster.run(2)
     assert len(cluster.running(second)) == 200
-    assert max(sizes) <= limits.planner_pass_objects_max
+    assert max(sizes) <= leader.PLANNER_PASS_OBJECTS_MAX
 
 
 class Watched(PlannerCluster):
@@ -211,7 +211,7 @@ class Watched(PlannerCluster):
 def test_who_is_to_stop_gets_no_traffic_from_that_very_commit_on_however_small_a_pass_is(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(limits, "planner_pass_objects_max", 3)
+    monkeypatch.setattr("manager.leader.leader.PLANNER_PASS_OBJECTS_MAX", 3)
     cluster = Watched(ingress=True)
     cluster.network("a")
     cluster.node("n1")

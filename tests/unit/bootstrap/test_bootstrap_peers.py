@@ -77,7 +77,7 @@ def test_who_finds_nobody_or_its_own_group_starts() -> None:
 
 
 def test_a_leader_asks_those_it_does_not_hear(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "epoch_check_s", 0.01)
+    monkeypatch.setattr("manager.group.bootstrap.epoch_check.EPOCH_CHECK_S", 0.01)
     group = FakeGroup(MEMBERS[0], MEMBERS[1:])
     others = Others({})
 
@@ -138,8 +138,9 @@ def keep(group: FakeGroup, ask: Askable, managers: tuple[str, ...] = ()) -> None
 
 @pytest.fixture
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in ("join_backoff_ms_min", "join_backoff_ms_max", "member_silent_ms_max"):
-        monkeypatch.setattr(limits, name, 10)
+    monkeypatch.setattr("manager.group.bootstrap.join_client.JOIN_BACKOFF_MS_MIN", 10)
+    monkeypatch.setattr("manager.group.bootstrap.join_client.JOIN_BACKOFF_MS_MAX", 10)
+    monkeypatch.setattr(limits, "member_silent_ms_max", 10)
 
 
 @pytest.mark.usefixtures("quick")

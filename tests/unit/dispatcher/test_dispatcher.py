@@ -28,9 +28,10 @@ from covey.wire.method import Caller, Role
 from manager.dispatcher.dispatcher import Dispatcher, PendingWrites, SendQueue
 from manager.dispatcher.dispatcher_server import DispatcherServer
 from manager.dispatcher.events import HeartbeatReceived, WriteNode, WriteStatuses
-from manager.dispatcher.node_writes import split_writes, write_statuses
+from manager.dispatcher.node_writes import REPORTS_PER_COMMIT_MAX, split_writes, write_statuses
 from manager.store.draft import Draft
 from manager.store.store import Store
+from manager.store.watch_queue import WATCH_QUEUE_COMMITS_MAX
 from manager.timeline import AssignmentTimes
 from tests.fakes.fake_log import FakeLog
 from tests.fakes.faulty_log import FaultyLog
@@ -133,7 +134,7 @@ def test_status_updates_wait_while_the_disk_is_full() -> None:
 
 def test_a_dispatcher_that_fell_behind_has_every_agent_register_again() -> None:
     async def before(harness: DispatcherHarness) -> None:
-        for n in range(limits.watch_queue_commits_max + 1):
+        for n in range(WATCH_QUEUE_COMMITS_MAX + 1):
             node = harness.store.get(Node, "n2")
             assert node is not None
             await harness.store.update(
@@ -159,7 +160,7 @@ def test_a_dispatcher_that_fell_behind_has_every_agent_register_again() -> None:
 
 
 def test_an_agent_that_is_too_far_behind_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "session_queue_messages_max", 2)
+    monkeypatch.setattr("manager.dispatcher.dispatcher.SESSION_QUEUE_MESSAGES_MAX", 2)
 
     async def run() -> None:
         queue = SendQueue()
@@ -204,7 +205,7 @@ def test_invalid_node_descriptions_are_refused(description: NodeDescription, rul
 
 
 def test_writes_are_split_to_fit_into_log_entries() -> None:
-    most = limits.reports_per_commit_max
+    most = REPORTS_PER_COMMIT_MAX
     reports = tuple(("n1", TaskReport(f"t{n}")) for n in range(2 * most + 1))
     down = WriteNode("n2", NodeState.DOWN, "")
     cut = list(
@@ -314,7 +315,7 @@ def test_a_report_with_too_many_tasks_is_refused(monkeypatch: pytest.MonkeyPatch
 
 
 def test_streams_are_not_read_while_the_event_queue_is_full(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "dispatcher_events_max", 3)
+    monkeypatch.setattr("manager.dispatcher.dispatcher.DISPATCHER_EVENTS_MAX", 3)
 
     async def run() -> None:
         store = await Store.start(FakeLog())

@@ -2,12 +2,11 @@
 
 from msgspec.structs import replace
 
-from covey import limits
 from covey.model.assignments import Assignments
 from covey.model.objects import ClusterVersion
 from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta
 from covey.wire.codec import from_message
-from manager.dispatcher.encoding import Encoder
+from manager.dispatcher.encoding import ENCODED_TABLE_KEPT_MS, Encoder
 
 TABLE = NetworkTable("net", ClusterVersion(1, 2), (EndpointRow("e1"), EndpointRow("e2")))
 DELTA = NetworkTableDelta("net", ClusterVersion(1, 2), ClusterVersion(1, 3), (EndpointRow("e3"),))
@@ -37,7 +36,7 @@ def test_unused_messages_are_deleted() -> None:
     encoder = Encoder()
     encoder.encode(TABLE, 1)
     encoder.encode(replace(TABLE, network_id="other"), 5_000)
-    encoder.forget(limits.encoded_table_kept_ms + 2)
+    encoder.forget(ENCODED_TABLE_KEPT_MS + 2)
     assert [network_id for network_id, _ in encoder.kept] == ["other"]
 
 

@@ -3,7 +3,6 @@
 import pytest
 from msgspec.structs import replace
 
-from covey import limits
 from covey.model.assignments import Assignments, TaskReport
 from covey.model.objects import (
     Cluster,
@@ -281,7 +280,7 @@ def test_agents_learn_allocated_port_numbers() -> None:
 
 
 def test_updates_of_many_nodes_are_spread_over_several_flushes(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "flush_tasks_max", 1)
+    monkeypatch.setattr("manager.dispatcher.sessions.FLUSH_TASKS_MAX", 1)
     tables = two_nodes_one_service()
     sessions = Sessions(tables)
     register(sessions, "s1", "n1")

@@ -18,10 +18,9 @@ from agent.dns.feed import (
     encode_frame,
 )
 from agent.dns.feed_client import DnsFeed
-from agent.dns.feed_outbox import FeedOutbox
+from agent.dns.feed_outbox import DNS_REQUESTS_IN_FLIGHT_MAX, FeedOutbox
 from agent.dns.names import Names
 from agent.dns.resolv_conf import ndots_of, options_of, resolv_conf, search_of, upstreams_of
-from covey import limits
 from covey.errors import FailedPrecondition, PeerFault, Unavailable
 from covey.model.changes import table_delta
 from covey.model.objects import ClusterVersion
@@ -149,9 +148,9 @@ def test_a_reply_about_an_older_resolver_does_not_count() -> None:
 def test_unanswered_requests_are_limited() -> None:
     outbox = FeedOutbox()
     outbox.connected()
-    for n in range(limits.dns_requests_in_flight_max + 1):
+    for n in range(DNS_REQUESTS_IN_FLIGHT_MAX + 1):
         outbox.set_table(NetworkTable(network_id=f"n{n}"))
-    assert len(drain(outbox, answer=False)) == limits.dns_requests_in_flight_max
+    assert len(drain(outbox, answer=False)) == DNS_REQUESTS_IN_FLIGHT_MAX
     outbox.handle_reply(FeedReply(1))
     assert outbox.next_request() is not None
     with pytest.raises(PeerFault):

@@ -7,6 +7,7 @@ from agent.dns import codec
 from agent.dns.codec import read_question
 from agent.dns.feed import Upstream
 from agent.dns.forwarder import (
+    DNS_UPSTREAM_LATE_MS,
     CloseExchange,
     ContainerGone,
     Forwarder,
@@ -180,7 +181,7 @@ def test_a_slow_server_is_asked_last_for_a_while() -> None:
     assert sent(machine.step(asked(3, "t2", own))).upstream == own[0]
     machine.step(ReplyReceived(send.exchange, reply(send)))
     machine.step(ContainerGone("t2"))
-    machine.step(Tick(limits.dns_upstream_timeout_ms + limits.dns_upstream_late_ms))
+    machine.step(Tick(limits.dns_upstream_timeout_ms + DNS_UPSTREAM_LATE_MS))
     assert sent(machine.step(asked(4))).upstream == UPSTREAMS[0]
 
 

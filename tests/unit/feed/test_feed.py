@@ -6,7 +6,6 @@ from contextlib import aclosing
 
 import pytest
 
-from covey import limits
 from covey.client.views import StateChange
 from covey.errors import Conflict
 from covey.model.objects import (
@@ -139,7 +138,7 @@ def test_objects_come_first_and_then_what_changes() -> None:
 
 
 def test_copies_may_be_old_until_somebody_reads(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "feed_idle_rest_ms", 3_600_000)
+    monkeypatch.setattr("manager.api.feed.feed_server.FEED_IDLE_REST_MS", 3_600_000)
 
     async def story(store: Store, feed: Feed) -> None:
         copy = feed(objects=True)
@@ -178,7 +177,7 @@ def test_a_version_of_another_epoch_is_worth_nothing() -> None:
 
 
 def test_readers_hear_when_nothing_changes(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "feed_progress_s", 0.01)
+    monkeypatch.setattr("manager.api.feed.feed_server.FEED_PROGRESS_S", 0.01)
 
     async def story(store: Store, feed: Feed) -> None:
         change = await anext(feed())

@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from covey import errors, limits
+from covey import errors
 from covey.model.objects import Endpoint, Network, Task
 from covey.model.specs import (
     EndpointSpec,
@@ -14,7 +14,16 @@ from covey.model.specs import (
 )
 from covey.model.states import EndpointState, TaskState
 from covey.statemachine import Tick
-from manager.leader.leader import Changed, Leader, PassTimed, PlanCommitted, PlanRefused
+from manager.leader.leader import (
+    PLANNER_PASS_OBJECTS_MAX,
+    PLANNER_PASS_OBJECTS_MIN,
+    PLANNER_TURN_MS,
+    Changed,
+    Leader,
+    PassTimed,
+    PlanCommitted,
+    PlanRefused,
+)
 from manager.store.transaction import Key
 from tests.support.planner_cluster import PlannerCluster
 
@@ -51,9 +60,9 @@ def test_a_large_service_comes_in_pieces_that_are_each_whole() -> None:
     cluster = cluster_of(3)
     cluster.checked = False
     before = cluster.commits
-    service_id = cluster.create(spec(limits.planner_pass_objects_max))
+    service_id = cluster.create(spec(PLANNER_PASS_OBJECTS_MAX))
     cluster.plan()
-    assert len(cluster.live(service_id)) == limits.planner_pass_objects_max
+    assert len(cluster.live(service_id)) == PLANNER_PASS_OBJECTS_MAX
     assert 1 < cluster.commits - before < 10
     assert all(task.node_id for task in cluster.tasks(service_id))
     cluster.scale(service_id, 0)
@@ -208,10 +217,10 @@ def test_a_pass_that_takes_long_writes_less_the_next_time() -> None:
     leader = cluster.leader
     most = leader._objects_max
     for _ in range(20):
-        leader.step(PassTimed(limits.planner_turn_ms * 2))
-    assert leader._objects_max == limits.planner_pass_objects_min
+        leader.step(PassTimed(PLANNER_TURN_MS * 2))
+    assert leader._objects_max == PLANNER_PASS_OBJECTS_MIN
     for _ in range(20):
-        leader.step(PassTimed(limits.planner_turn_ms / 2))
+        leader.step(PassTimed(PLANNER_TURN_MS / 2))
     assert leader._objects_max == most
     leader.step(PassTimed(0.1))
     assert leader._objects_max == most

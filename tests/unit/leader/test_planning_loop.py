@@ -7,7 +7,6 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from covey import limits
 from covey.model.objects import Cluster, Node, NodeStatus, Service, Task
 from covey.model.specs import ServiceMode, ServiceSpec
 from covey.model.states import NodeState, TaskState
@@ -92,7 +91,8 @@ def test_leading_ends_with_the_store() -> None:
 
 
 def test_planners_in_another_thread_plan_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "planner_thread_tasks", 0)
+    monkeypatch.setattr("manager.store.store.PLANNER_THREAD_TASKS", 0)
+    monkeypatch.setattr("manager.leader.planning_loop.PLANNER_THREAD_TASKS", 0)
     test_a_service_is_planned_and_removed()
 
 

@@ -134,7 +134,7 @@ def test_what_fails_otherwise_ends_the_manager(failure: Exception) -> None:
 
 
 def test_a_lead_that_nobody_took_over_goes_on(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("covey.limits.leadership_check_ms", 10)
+    monkeypatch.setattr("manager.group.leadership.leader_term.LEADERSHIP_CHECK_MS", 10)
 
     async def steps(work: LeaderWork, running: "asyncio.Task[None]") -> None:
         work.failure = NotLeader("leadership is being handed over")
@@ -146,7 +146,7 @@ def test_a_lead_that_nobody_took_over_goes_on(monkeypatch: pytest.MonkeyPatch) -
 
 
 def test_a_part_that_finds_nobody_though_this_manager_leads_ends_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("covey.limits.leadership_check_ms", 10)
+    monkeypatch.setattr("manager.group.leadership.leader_term.LEADERSHIP_CHECK_MS", 10)
 
     async def steps(work: LeaderWork, running: "asyncio.Task[None]") -> None:
         work.failure = Unavailable("the registry sleeps")

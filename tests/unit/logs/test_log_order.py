@@ -2,7 +2,13 @@
 
 from covey import limits
 from covey.v1.logs_pb2 import LogRecord
-from manager.api.logs.log_order import WaitingLines, in_messages, take_in_order
+from manager.api.logs.log_order import (
+    LOG_ORDER_LIVE_WAIT_MS,
+    LOG_ORDER_WAIT_MS,
+    WaitingLines,
+    in_messages,
+    take_in_order,
+)
 
 
 def lines(*times: int, **state: bool) -> WaitingLines:
@@ -25,15 +31,15 @@ def test_a_line_waits_for_earlier_ones_of_other_nodes() -> None:
 
 def test_a_silent_node_is_waited_for_once_and_not_for_long() -> None:
     one, silent = lines(1), lines()
-    assert taken(one, silent, now_ms=limits.log_order_wait_ms - 1) == []
-    assert taken(one, silent, now_ms=limits.log_order_wait_ms) == [1]
+    assert taken(one, silent, now_ms=LOG_ORDER_WAIT_MS - 1) == []
+    assert taken(one, silent, now_ms=LOG_ORDER_WAIT_MS) == [1]
     one.records = [LogRecord(at_ns=2)]
-    assert taken(one, silent, now_ms=limits.log_order_live_wait_ms) == [2]
+    assert taken(one, silent, now_ms=LOG_ORDER_LIVE_WAIT_MS) == [2]
 
 
 def test_a_node_that_follows_its_containers_holds_up_nobody() -> None:
     one = lines(1)
-    assert taken(one, lines(is_live=True), now_ms=limits.log_order_live_wait_ms) == [1]
+    assert taken(one, lines(is_live=True), now_ms=LOG_ORDER_LIVE_WAIT_MS) == [1]
     assert taken(lines(1), lines(finished=True)) == [1]
 
 

@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from covey import limits
 from covey.errors import InvalidArgument, NotFound, PeerFault
 from covey.model.objects import Node, Revision, Service
 from covey.model.specs import ContainerSpec, LogConfig, ServiceSpec, TaskSpec
@@ -227,7 +226,7 @@ def test_logs_of_another_nodes_tasks_are_refused() -> None:
 
 
 def test_an_agent_that_disconnects_is_not_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "log_source_check_s", 0.05)
+    monkeypatch.setattr("manager.api.logs.logs_server.LOG_SOURCE_CHECK_S", 0.05)
 
     async def scenario(harness: LogsHarness) -> None:
         reading = asyncio.create_task(drain(harness.read()))

@@ -4,13 +4,12 @@ import gc
 
 import pytest
 
-from covey import limits
 from manager.gc_tuning import freeze_survivors
 
 
 def test_survivors_of_a_long_collection_are_frozen(monkeypatch: pytest.MonkeyPatch) -> None:
     gc.collect()
-    monkeypatch.setattr(limits, "garbage_search_ms", 10_000)
+    monkeypatch.setattr("manager.gc_tuning.GARBAGE_SEARCH_MS", 10_000)
     undo = freeze_survivors()
     before = gc.get_freeze_count()
     assert before > 10_000, "all modules"
@@ -18,7 +17,7 @@ def test_survivors_of_a_long_collection_are_frozen(monkeypatch: pytest.MonkeyPat
     try:
         gc.collect()
         assert gc.get_freeze_count() == before
-        monkeypatch.setattr(limits, "garbage_search_ms", 0)
+        monkeypatch.setattr("manager.gc_tuning.GARBAGE_SEARCH_MS", 0)
         gc.collect()
         assert gc.get_freeze_count() >= before + len(kept)
     finally:

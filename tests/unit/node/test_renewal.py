@@ -8,7 +8,6 @@ from random import Random
 
 import pytest
 
-from covey import limits
 from node.daemon import Daemon
 from node.membership import HostMembership
 from node.processes import Processes
@@ -27,8 +26,8 @@ class OnFullDisk(Daemon):
 
 
 def test_a_full_disk_does_not_end_coveyd(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "certificate_renewal_check_s", 0.001)
-    monkeypatch.setattr(limits, "certificate_renewal_retry_ms_min", 1)
+    monkeypatch.setattr("node.daemon.CERTIFICATE_RENEWAL_CHECK_S", 0.001)
+    monkeypatch.setattr("node.daemon.CERTIFICATE_RENEWAL_RETRY_MS_MIN", 1)
 
     async def main() -> None:
         settings = DaemonSettings(state_dir=str(tmp_path / "state"), run_dir=str(tmp_path / "run"))

@@ -4,6 +4,7 @@ from hypothesis import strategies as st
 from covey import limits
 from covey.statemachine import Tick
 from node.supervisor import (
+    CHILD_STABLE_MS,
     ChildState,
     ConfigChanged,
     Effect,
@@ -54,9 +55,9 @@ def test_a_process_that_exits_is_restarted_after_a_delay_that_doubles() -> None:
 def test_the_restart_delay_is_reset_after_a_long_run() -> None:
     supervisor = running()
     supervisor.children["agent"].delay_ms = 8_000
-    supervisor.step(Tick(limits.child_stable_ms))
+    supervisor.step(Tick(CHILD_STABLE_MS))
     supervisor.step(ProcessEnded("agent", 10, "was killed by SIGKILL"))
-    assert supervisor.next_due_ms() == limits.child_stable_ms + limits.child_backoff_ms_min
+    assert supervisor.next_due_ms() == CHILD_STABLE_MS + limits.child_backoff_ms_min
 
 
 def test_a_process_that_cannot_be_started_is_tried_again() -> None:

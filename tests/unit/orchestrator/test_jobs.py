@@ -255,7 +255,7 @@ def test_a_large_job_keeps_one_task_of_each_place_that_is_done(monkeypatch: pyte
 
 
 def test_a_job_with_very_many_slots_is_begun_in_bounded_passes(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "planner_pass_objects_max", 60)
+    monkeypatch.setattr("manager.leader.leader.PLANNER_PASS_OBJECTS_MAX", 60)
     cluster, service_id = begun(job(total=200))
     cluster.run(5)
     assert completed(cluster, service_id) == list(range(200))

@@ -3,10 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from covey import limits
 from covey.model.objects import Node
 from covey.model.specs import Placement, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import Availability, NodeState, TaskState
+from manager.leader import leader
 from manager.store.transaction import Commit, Transaction
 from tests.support.planner_cluster import PlannerCluster
 
@@ -90,7 +90,7 @@ def test_a_task_that_fits_nowhere_any_more_waits_and_says_why() -> None:
 def test_a_node_lost_with_very_many_tasks_is_dealt_with_in_bounded_passes(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(limits, "planner_pass_objects_max", 60)
+    monkeypatch.setattr("manager.leader.leader.PLANNER_PASS_OBJECTS_MAX", 60)
     cluster = PlannerCluster()
     cluster.node("n0")
     service_id = cluster.create(web(200))
@@ -108,7 +108,7 @@ def test_a_node_lost_with_very_many_tasks_is_dealt_with_in_bounded_passes(
     cluster.set_node("n0", NodeState.DOWN)
     monkeypatch.setattr(cluster.tables, "commit", counted)
     cluster.plan()
-    assert max(sizes) <= 2 * limits.planner_pass_objects_max
+    assert max(sizes) <= 2 * leader.PLANNER_PASS_OBJECTS_MAX
     cluster.run(2)
     assert cluster.spread(service_id) == {"n1": 200}
 

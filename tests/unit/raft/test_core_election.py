@@ -6,7 +6,8 @@ from random import Random
 import pytest
 
 from covey import errors, limits
-from manager.raft.core import Raft
+from manager.raft.core import RAFT_WRITE_TICKS_MAX, Raft
+from manager.raft.election import RAFT_RETRY_TICKS_MAX
 from manager.raft.entry import NOBODY, HardState, PersistentState, RaftEntry
 from manager.raft.messages import (
     AppendEntries,
@@ -187,7 +188,7 @@ def test_a_candidate_without_hope_tries_again_after_a_short_pause() -> None:
     assert raft.soft_state.role is RaftRole.CANDIDATE
     raft.step(VoteReply(sender=3, to=1, term=1, granted=False))
     assert raft.soft_state.role is RaftRole.FOLLOWER
-    for _ in range(limits.raft_retry_ticks_max):
+    for _ in range(RAFT_RETRY_TICKS_MAX):
         raft.tick()
     assert raft.soft_state.role is RaftRole.PRE_CANDIDATE
 
@@ -311,7 +312,7 @@ def test_a_broken_connection_to_the_leader_shortens_the_wait() -> None:
     network.crash(1)
     for id in (2, 3):
         network[id].core.connection_lost(1)
-    network.tick(3 * limits.raft_retry_ticks_max)
+    network.tick(3 * RAFT_RETRY_TICKS_MAX)
     assert network.leader.id in (2, 3)
 
 
@@ -329,7 +330,7 @@ def test_a_broken_connection_to_somebody_else_means_nothing() -> None:
     network = RaftNetwork(3)
     network.elect(1)
     network[2].core.connection_lost(3)
-    network.tick(limits.raft_retry_ticks_max, 2)
+    network.tick(RAFT_RETRY_TICKS_MAX, 2)
     assert network[2].core.soft_state.leader == 1
 
 
@@ -397,7 +398,7 @@ def test_a_leader_whose_disk_hangs_has_another_lead() -> None:
     network.elect(1)
     network[1].slow_disk = True
     network.propose(1, b"a")
-    network.tick(limits.raft_write_ticks_max - 1)
+    network.tick(RAFT_WRITE_TICKS_MAX - 1)
     assert network.leader.id == 1
     network.tick(2)
     assert network.leader.id in (2, 3)
@@ -412,7 +413,7 @@ def test_it_goes_on_if_nobody_else_can() -> None:
     network.settle()
     network[1].slow_disk = True
     network[1].core.propose([b"a"])
-    network.tick(2 * limits.raft_write_ticks_max)
+    network.tick(2 * RAFT_WRITE_TICKS_MAX)
     network[1].disk_done()
     network.tick(3)
     assert network[2].applied == [b"a"]

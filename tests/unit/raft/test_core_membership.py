@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from covey import errors, limits
 from manager.raft.core import Raft
+from manager.raft.election import RAFT_RETRY_TICKS_MAX
 from manager.raft.entry import (
     EntryKind,
     HardState,
@@ -272,7 +273,7 @@ def test_it_does_so_under_writes_too() -> None:
     network.post(raft.take_messages())
     raft.propose([b"after"])  # not sent yet when the removal is committed
     network.settle()
-    network.tick(limits.raft_retry_ticks_max, 2, 3)
+    network.tick(RAFT_RETRY_TICKS_MAX, 2, 3)
     network.propose(network.leader.id, b"x")
     assert network[2].applied == network[3].applied
 

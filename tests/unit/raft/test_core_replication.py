@@ -13,8 +13,9 @@ from manager.raft.messages import (
     RaftHeartbeat,
     VoteReply,
 )
-from manager.raft.progress import ProgressState
+from manager.raft.progress import RAFT_INFLIGHT_BYTES_MAX, RAFT_INFLIGHT_MESSAGES_MAX, ProgressState
 from manager.raft.ready import RaftRole
+from manager.raft.replication import RAFT_APPEND_BYTES_MAX
 from tests.support.raft_network import RaftNetwork, drain, member
 
 
@@ -352,8 +353,8 @@ def test_a_message_holds_so_many_bytes_or_one_entry() -> None:
     network = RaftNetwork(3)
     network.elect(1)
     network.sent.clear()
-    part = limits.raft_append_bytes_max // 4
-    network[1].core.propose([bytes(part)] * 8 + [bytes(3 * limits.raft_append_bytes_max)] + [b"small"])
+    part = RAFT_APPEND_BYTES_MAX // 4
+    network[1].core.propose([bytes(part)] * 8 + [bytes(3 * RAFT_APPEND_BYTES_MAX)] + [b"small"])
     network.settle()
     counts = [len(message.entries) for message in network.appends(2) if message.entries]
     assert counts == [3, 3, 2, 1, 1]
@@ -363,14 +364,14 @@ def test_no_more_is_under_way_than_the_window_holds() -> None:
     network = RaftNetwork(3)
     network.elect(1)
     network.isolate(2)
-    part = limits.raft_append_bytes_max // 2
+    part = RAFT_APPEND_BYTES_MAX // 2
     for _ in range(40):
         network[1].core.propose([bytes(part)])
         network.settle()
     leadership = network[1].core.leadership
     assert leadership is not None
     assert leadership.peers[2].window_full
-    assert leadership.peers[2].inflight_bytes <= limits.raft_inflight_bytes_max + limits.raft_append_bytes_max
+    assert leadership.peers[2].inflight_bytes <= RAFT_INFLIGHT_BYTES_MAX + RAFT_APPEND_BYTES_MAX
     assert len(network[3].applied) == 40
     network.heal()
     network.tick(8)
@@ -381,12 +382,12 @@ def test_small_messages_are_counted_too() -> None:
     network = RaftNetwork(3)
     network.elect(1)
     network.isolate(2)
-    for _ in range(limits.raft_inflight_messages_max + 20):
+    for _ in range(RAFT_INFLIGHT_MESSAGES_MAX + 20):
         network[1].core.propose([b"x"])
         network.settle()
     leadership = network[1].core.leadership
     assert leadership is not None
-    assert len(leadership.peers[2].inflight) == limits.raft_inflight_messages_max
+    assert len(leadership.peers[2].inflight) == RAFT_INFLIGHT_MESSAGES_MAX
 
 
 def test_a_silent_member_is_sent_nothing_but_heartbeats() -> None:

@@ -8,7 +8,7 @@ from covey import errors, limits
 from manager.raft.core import Raft
 from manager.raft.entry import HardState, PersistentState, RaftEntry, SnapshotMark
 from manager.raft.messages import AppendEntries, AppendReply, InstallSnapshot, RaftHeartbeat
-from manager.raft.progress import ProgressState
+from manager.raft.progress import RAFT_INFLIGHT_MESSAGES_MAX, ProgressState
 from tests.support.raft_network import RaftNetwork, check, drain, member, members
 
 
@@ -270,7 +270,7 @@ def test_what_was_lost_on_the_way_may_be_compacted_before_that_is_noticed() -> N
     network = RaftNetwork(3)
     network.elect(1)
     network.drop = lambda message: isinstance(message, AppendEntries) and message.to == 3
-    for _ in range(limits.raft_inflight_messages_max + 2):  # so that what comes next is compacted, too
+    for _ in range(RAFT_INFLIGHT_MESSAGES_MAX + 2):  # so that what comes next is compacted, too
         network.propose(1, b"a")
     network.drop = lambda message: False
     network[1].snapshot()

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from covey import errors, limits
+from covey import errors
 from covey.errors import LogFailed
 from manager.raft.entry import (
     EntryKind,
@@ -18,7 +18,7 @@ from manager.raft.entry import (
     SnapshotMark,
 )
 from manager.raft.io.snapshots import SnapshotFiles
-from manager.raft.io.sqlite_disk import SqliteDisk
+from manager.raft.io.sqlite_disk import LOG_GROUP_BYTES_MAX, SqliteDisk
 from tests.support.raft_files import entries, load, run
 
 
@@ -80,7 +80,7 @@ def test_what_continues_a_refused_write_is_refused_like_it(tmp_path: Path) -> No
         await disk.write(HardState(1), entries(1, 3))
         pages = disk._sqlite_log.database.execute("PRAGMA page_count").fetchone()[0]
         disk._sqlite_log.database.execute(f"PRAGMA max_page_count = {pages}")
-        large = limits.log_group_bytes_max  # so that the writes share no transaction
+        large = LOG_GROUP_BYTES_MAX  # so that the writes share no transaction
         outcomes = await asyncio.gather(
             disk.write(HardState(2), [RaftEntry(4, 2, data=bytes(large))]),
             disk.write(None, [RaftEntry(5, 2, data=b"x")]),

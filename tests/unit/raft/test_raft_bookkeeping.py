@@ -6,14 +6,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from covey import errors, limits
+from covey import errors
 from manager.raft import messages
 from manager.raft.entry import Member, RaftEntry
 from manager.raft.handshake import FORMAT, PeerDirectory, PeerHello
 from manager.raft.loop.proposals import ProposalOutcome, Proposals
 from manager.raft.messages import AnyMessage, AppendEntries, AppendReply, RaftHeartbeat, encode
 from manager.raft.peer_stream import PeerStream
-from manager.raft.send_queue import RaftSendQueue
+from manager.raft.send_queue import RAFT_FRAME_BYTES_MAX, RAFT_OUTBOX_BYTES_MAX, RaftSendQueue
 
 # --- proposals ---
 
@@ -119,13 +119,13 @@ def append(size: int) -> AppendEntries:
 def test_a_heartbeat_overtakes_what_is_large() -> None:
     sending = RaftSendQueue()
     assert sending.take() is None
-    sending.put([append(limits.raft_frame_bytes_max), append(10), beat()])
+    sending.put([append(RAFT_FRAME_BYTES_MAX), append(10), beat()])
     first = sending.take()
     assert first is not None
     assert messages.decode(first) == [beat()]
     second = sending.take()
     assert second is not None
-    assert messages.decode(second) == [append(limits.raft_frame_bytes_max)]
+    assert messages.decode(second) == [append(RAFT_FRAME_BYTES_MAX)]
     third = sending.take()
     assert third is not None
     assert messages.decode(third) == [append(10)]
@@ -135,10 +135,10 @@ def test_a_heartbeat_overtakes_what_is_large() -> None:
 
 def test_what_is_too_much_is_dropped_and_room_comes_back() -> None:
     sending = RaftSendQueue()
-    sending.put([append(limits.raft_outbox_bytes_max)] * 2)
+    sending.put([append(RAFT_OUTBOX_BYTES_MAX)] * 2)
     assert sending.dropped == 1
     assert sending.take() is not None
-    sending.put([append(limits.raft_outbox_bytes_max)])
+    sending.put([append(RAFT_OUTBOX_BYTES_MAX)])
     assert sending.dropped == 1
 
 
@@ -151,7 +151,7 @@ def test_all_that_is_taken_arrives_once_in_frames_that_fit(
     arrived: list[messages.AnyMessage] = []
     while (data := sending.take()) is not None:
         several = messages.decode(data)
-        assert len(data) <= limits.raft_frame_bytes_max or len(several) == 1
+        assert len(data) <= RAFT_FRAME_BYTES_MAX or len(several) == 1
         arrived += several
     assert len(arrived) == len(batch) - sending.dropped
     for kind in (AppendEntries, RaftHeartbeat):  # each kind in its order

@@ -11,6 +11,7 @@ from covey.errors import LogFailed, NotLeader
 from covey.model.objects import Task
 from manager.raft.entry import RaftMembership
 from manager.raft.interfaces import Removed, SavedSnapshot
+from manager.raft.loop.raft_loop import RAFT_STOP_S
 from manager.raft.ready import RaftRole
 from manager.store.log.replicated_log import ReplicatedLog
 from manager.store.store import Store
@@ -23,7 +24,7 @@ EMPTY = b"\x90"  # a chunk of the store without objects
 @pytest.fixture(autouse=True)
 def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "raft_tick_ms", 10)
-    monkeypatch.setattr(limits, "raft_full_disk_pause_ms", 20)
+    monkeypatch.setattr("manager.raft.loop.raft_loop.RAFT_FULL_DISK_PAUSE_MS", 20)
 
 
 def run(test: Awaitable[None]) -> None:
@@ -82,7 +83,7 @@ def test_a_killed_leader_is_replaced_and_comes_back() -> None:
 
 
 def test_a_leader_that_is_cut_off_decides_and_answers_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "raft_proposal_outcome_ms", 2_000)
+    monkeypatch.setattr("manager.raft.loop.raft_loop.RAFT_PROPOSAL_OUTCOME_MS", 2_000)
     monkeypatch.setattr(limits, "raft_read_timeout_s", 1.0)
 
     async def test() -> None:
@@ -106,7 +107,7 @@ def test_a_leader_that_is_cut_off_decides_and_answers_nothing(monkeypatch: pytes
 
 
 def test_who_stays_in_doubt_for_too_long_is_told_so(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "raft_proposal_outcome_ms", 100)
+    monkeypatch.setattr("manager.raft.loop.raft_loop.RAFT_PROPOSAL_OUTCOME_MS", 100)
 
     async def test() -> None:
         group = Group()
@@ -225,7 +226,7 @@ def test_stopping_waits_for_nobody_who_keeps_talking() -> None:
         await asyncio.sleep(0.05)
         before = asyncio.get_running_loop().time()
         await group.kill(3)
-        assert asyncio.get_running_loop().time() - before < limits.raft_stop_s / 2
+        assert asyncio.get_running_loop().time() - before < RAFT_STOP_S / 2
         busy = False
         await asyncio.gather(*chatting)
         await group.stop()

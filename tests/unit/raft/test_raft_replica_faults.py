@@ -16,8 +16,8 @@ from tests.support.raft_group import Group, applied, until
 @pytest.fixture(autouse=True)
 def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "raft_tick_ms", 10)
-    monkeypatch.setattr(limits, "raft_full_disk_pause_ms", 20)
-    monkeypatch.setattr(limits, "raft_proposal_outcome_ms", 200)
+    monkeypatch.setattr("manager.raft.loop.raft_loop.RAFT_FULL_DISK_PAUSE_MS", 20)
+    monkeypatch.setattr("manager.raft.loop.raft_loop.RAFT_PROPOSAL_OUTCOME_MS", 200)
 
 
 def run(test: Awaitable[None]) -> None:

@@ -4,7 +4,6 @@ import asyncio
 
 import pytest
 
-from covey import limits
 from covey.errors import Unavailable
 from covey.io.registry import PlatformsByDigest, ResolvedImage
 from covey.model.reference import Reference, parse
@@ -74,16 +73,16 @@ def test_a_lookup_waits_for_those_that_shared_the_last_one(monkeypatch: pytest.M
             return asyncio.gather(*(lookups.resolve(WEB, None) for _ in range(requests)))
 
         await ask(3)
-        monkeypatch.setattr(limits, "image_lookup_gap_s", 60.0)
-        monkeypatch.setattr(limits, "image_lookup_joined_s", 60.0)
+        monkeypatch.setattr("manager.api.registries.image_lookups.IMAGE_LOOKUP_GAP_S", 60.0)
+        monkeypatch.setattr("manager.api.registries.image_lookups.IMAGE_LOOKUP_JOINED_S", 60.0)
         first = ask(1)
         await settle()
         assert registry.asked == 1, "two more are expected"
         await asyncio.gather(first, ask(2))
         assert registry.asked == 2
-        monkeypatch.setattr(limits, "image_lookup_gap_s", 0.0)
+        monkeypatch.setattr("manager.api.registries.image_lookups.IMAGE_LOOKUP_GAP_S", 0.0)
         await ask(1)  # no more come
-        monkeypatch.setattr(limits, "image_lookup_gap_s", 60.0)
+        monkeypatch.setattr("manager.api.registries.image_lookups.IMAGE_LOOKUP_GAP_S", 60.0)
         await ask(1)  # one alone is not made to wait again
         assert registry.asked == 4
 

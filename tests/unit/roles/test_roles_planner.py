@@ -3,12 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
-from covey import limits
 from covey.model.objects import Node, NodeDescription
 from covey.model.specs import NodeSpec
 from covey.model.states import NodeRole
 from manager.group.roles import quorum
 from manager.group.roles.planner import (
+    RAFT_CAUGHT_UP_ENTRIES,
     PromoteLearner,
     RemoveMember,
     RolePlan,
@@ -143,9 +143,9 @@ def test_a_learner_votes_once_it_has_caught_up_and_answers() -> None:
     new.commit = 10_000
     new.peers[2].match = 10_000
     for match, silent, expected in (
-        (10_000 - limits.raft_caught_up_entries - 1, 0, None),
-        (10_000 - limits.raft_caught_up_entries, SILENT, None),
-        (10_000 - limits.raft_caught_up_entries, 0, PromoteLearner(3, "it has caught up")),
+        (10_000 - RAFT_CAUGHT_UP_ENTRIES - 1, 0, None),
+        (10_000 - RAFT_CAUGHT_UP_ENTRIES, SILENT, None),
+        (10_000 - RAFT_CAUGHT_UP_ENTRIES, 0, PromoteLearner(3, "it has caught up")),
     ):
         new.peers[3].match, new.peers[3].silent_ticks = match, silent
         found = plan(tables, group_state(new))

@@ -34,9 +34,9 @@ M, W = NodeRole.MANAGER, NodeRole.WORKER
 @pytest.fixture(autouse=True)
 def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "raft_tick_ms", 10)
-    monkeypatch.setattr(limits, "roles_check_busy_ms", 10)
-    monkeypatch.setattr(limits, "roles_check_ms", 50)
-    monkeypatch.setattr(limits, "membership_change_retry_ms", 10)
+    monkeypatch.setattr("manager.group.roles.role_manager.ROLES_CHECK_BUSY_MS", 10)
+    monkeypatch.setattr("manager.group.roles.role_manager.ROLES_CHECK_MS", 50)
+    monkeypatch.setattr("manager.group.roles.join_server.MEMBERSHIP_CHANGE_RETRY_MS", 10)
 
 
 class Manager:

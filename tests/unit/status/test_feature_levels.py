@@ -5,7 +5,6 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster
@@ -57,7 +56,7 @@ def level_of(store: Store) -> int:
 
 
 def test_the_level_rises_once_the_last_manager_is_upgraded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "feature_level_check_s", 0.01)
+    monkeypatch.setattr("manager.api.status.feature_levels.FEATURE_LEVEL_CHECK_S", 0.01)
 
     async def story() -> None:
         managers = Managers(m2=FEATURE_LEVEL, m3=0)  # 0: its release does not know the field

@@ -5,10 +5,16 @@ from dataclasses import replace
 from agent.network.firewall import Count, DestAddress, Drop, Family, Nfproto
 from agent.tunnels import names
 from agent.tunnels.audit_findings import audit_findings
-from agent.tunnels.desired import LocalNode, desired, guard
+from agent.tunnels.desired import TUNNEL_KEEPALIVE_S, LocalNode, desired, guard
 from agent.tunnels.guard import digest, guard_nft_table
 from agent.tunnels.handshake_retry import HandshakeRetry
-from agent.tunnels.key_rotation import ClockSteps, KeyPair, KeyRotation, current_generation
+from agent.tunnels.key_rotation import (
+    TUNNEL_CLOCK_BACK_S,
+    ClockSteps,
+    KeyPair,
+    KeyRotation,
+    current_generation,
+)
 from agent.tunnels.plan import (
     CreateDevice,
     RemoveDevice,
@@ -41,7 +47,7 @@ ROWS = {"n1": row(1, "own0"), "n2": row(2, "k2"), "n3": row(3)}
 def test_peers_are_the_other_nodes_with_keys() -> None:
     want = desired(OWN, (KEY,), ROWS, (5,), NO_TUNNELS)
     (device,) = want.devices.values()
-    assert device.peers == {"k2": WireGuardPeer("192.0.2.2:4793", "fd00::2", limits.tunnel_keepalive_s)}
+    assert device.peers == {"k2": WireGuardPeer("192.0.2.2:4793", "fd00::2", TUNNEL_KEEPALIVE_S)}
     assert device.mtu == 1500 - limits.wireguard_overhead_bytes
     assert want.routes == {"fd00::2": names.device("n1", 0)}
 
@@ -100,9 +106,9 @@ def test_a_peer_that_has_just_answered_is_no_finding() -> None:
         steps = plan(now, desired(OWN, (KEY,), ROWS, (5,), now), told)
         return [each.words for each in audit_findings(steps, now)]
 
-    assert found(limits.tunnel_keepalive_s, answered=True) == []
+    assert found(TUNNEL_KEEPALIVE_S, answered=True) == []
     assert found(0, answered=True) == []
-    assert found(limits.tunnel_keepalive_s, answered=False) == []
+    assert found(TUNNEL_KEEPALIVE_S, answered=False) == []
     assert found(25, answered=True) == ["k2 is set up wrongly"], "somebody else's doing"
     assert found(0, answered=False) == ["k2 is set up wrongly"]
 
@@ -271,13 +277,13 @@ def test_to_repeat_a_handshake_a_peer_is_added_again() -> None:
     existing = state_after(NO_TUNNELS, plan(NO_TUNNELS, want, {}), want)
     name = names.device("n1", 0)
     steps = plan(existing, want, {(name, "k2"): "192.0.2.2:4793"}, {(name, "k2")})
-    made = SetPeer(name, "k2", "192.0.2.2:4793", "fd00::2", limits.tunnel_keepalive_s, new=True)
+    made = SetPeer(name, "k2", "192.0.2.2:4793", "fd00::2", TUNNEL_KEEPALIVE_S, new=True)
     assert steps == [RemovePeer(name, "k2"), made]
     assert state_after(existing, steps, want) == existing
 
 
 def test_a_clock_is_set_back_if_sessions_do_not_last_that_long() -> None:
-    clock, most_ms = ClockSteps(), int(limits.tunnel_clock_back_s * 1000)
+    clock, most_ms = ClockSteps(), int(TUNNEL_CLOCK_BACK_S * 1000)
     assert not clock.was_set_back(1_000_000, 0)
     assert not clock.was_set_back(1_000_000 - most_ms, 0)
     assert clock.was_set_back(1_000_000 - most_ms - 1, 0), "little by little"

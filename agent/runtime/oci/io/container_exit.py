@@ -11,8 +11,9 @@ from agent.runtime.oci.bundle import Bundle, ContainerRecord, RecordedPhase
 from agent.runtime.oci.cgroups import location, oom_kills
 from agent.runtime.oci.host_info import HostInfo, process_start
 from agent.runtime.runtime import Exit
-from covey import limits
 from covey.io.process import open_pidfd, wait_readable
+
+CONTAINER_EXIT_RECORD_MS = 5_000  # how long conmon may take to write the exit code of a process
 
 _POLL_S = 0.002
 _POLL_S_MAX = 0.05
@@ -54,7 +55,7 @@ async def container_exit(bundle: Bundle, record: ContainerRecord, pidfd: int, ho
 async def _exit_code(bundle: Bundle, record: ContainerRecord, same_boot: bool) -> int | None:
     """The exit code in conmon's file. Waits for it only while conmon is running."""
     clock = asyncio.get_running_loop()
-    deadline = clock.time() + limits.container_exit_record_ms / 1000
+    deadline = clock.time() + CONTAINER_EXIT_RECORD_MS / 1000
     pause = _POLL_S
     while True:
         # Checked before the file is read: conmon writes it before it ends.

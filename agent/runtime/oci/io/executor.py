@@ -39,6 +39,9 @@ from .command_streams import CommandStreams
 from .process_tree import kill_process_tree
 from .programs import OciPrograms
 
+EXEC_STARTS_AT_ONCE = 2  # each start takes about 30 ms of CPU time; starting containers has priority
+EXEC_ERROR_BYTES_MAX = 64 * 1024  # of what an OCI runtime says when it cannot start a command
+
 _PREFIX = "covey-exec-"
 _DETACHED_PREFIX = "covey-detached-"
 _KILL_TRIES = 400
@@ -69,7 +72,7 @@ class Executor:
         self._run_to_completion = run_to_completion
         self._place = place
         self._tree = cgroups.exec_hierarchy(host.trees)
-        self._slots = asyncio.Semaphore(limits.exec_starts_at_once)
+        self._slots = asyncio.Semaphore(EXEC_STARTS_AT_ONCE)
         self._numbers = count(1)
         self._active: set[str] = set()
         self._detached: set[asyncio.Task[ExecResult]] = set()
@@ -319,7 +322,7 @@ async def _beginning(streams: CommandStreams) -> str:
         async with asyncio.timeout(limits.container_create_timeout_s):
             async for data, _ in streams.output():
                 text += data
-                if len(text) > limits.exec_error_bytes_max:
+                if len(text) > EXEC_ERROR_BYTES_MAX:
                     break
     return text.decode(errors="replace")
 

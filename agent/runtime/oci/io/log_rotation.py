@@ -16,9 +16,10 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 
 from agent.runtime.oci.bundle import Bundle, ContainerRecord
-from covey import limits
 
 from .conmon import reopen_log
+
+CONTAINER_LOG_CHECK_MS = 2_000
 
 _log = logging.getLogger(__name__)
 _REOPEN_TRIES = 50
@@ -28,7 +29,7 @@ _REOPEN_PAUSE_S = 0.002
 async def rotate_logs(running: Callable[[], Iterable[tuple[Bundle, ContainerRecord]]]) -> None:
     """Check the logs of the running containers again and again, until cancelled."""
     while True:
-        await asyncio.sleep(limits.container_log_check_ms / 1000)
+        await asyncio.sleep(CONTAINER_LOG_CHECK_MS / 1000)
         for bundle, record in list(running()):
             try:
                 if keep_current(bundle, record):

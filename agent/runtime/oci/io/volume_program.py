@@ -17,6 +17,9 @@ from covey.io.syscalls import memfd_create
 
 from . import volume_files
 
+# Of an archive in one message; with 64 KiB, a backup takes more than twice as long.
+VOLUME_PIECE_BYTES = 256 * 1024
+
 T = TypeVar("T")
 
 
@@ -77,12 +80,12 @@ class _Program:
         assert pipe is not None
         self._pipe = pipe
         os.set_blocking(pipe.fileno(), False)
-        fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, limits.volume_piece_bytes)
+        fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, VOLUME_PIECE_BYTES)
 
     async def read(self) -> bytes:
         """Return what it writes next; nothing at the end."""
         await _within(limits.volume_stall_s, wait_readable(self._pipe.fileno()))
-        return os.read(self._pipe.fileno(), limits.volume_piece_bytes)
+        return os.read(self._pipe.fileno(), VOLUME_PIECE_BYTES)
 
     async def write(self, data: bytes) -> None:
         """Pass data to it. Raises BrokenPipeError if it reads no more."""

@@ -5,10 +5,11 @@ from collections.abc import Iterator, Sequence
 import msgspec
 from msgspec import Struct
 
-from covey import limits
 from covey.errors import Corrupt
 
 from ..log import CommittedRecord
+
+ETCD_VALUE_BYTES_MAX = 1024 * 1024 - 4096  # per key; a longer entry is stored in several keys
 
 FORMAT = 1
 BEGINS, ENDS = 1, 2  # the flags of a part; a part with both is a whole entry
@@ -131,7 +132,7 @@ def damaged(where: bytes, error: object) -> Corrupt:
 
 def parts(data: bytes, bytes_max: int | None = None) -> Iterator[EntryPart]:
     """Cut an entry into parts that fit one key each."""
-    most = bytes_max or limits.etcd_value_bytes_max
+    most = bytes_max or ETCD_VALUE_BYTES_MAX
     last = max(0, (len(data) - 1) // most)
     for number in range(last + 1):
         flags = (BEGINS if number == 0 else 0) | (ENDS if number == last else 0)

@@ -27,6 +27,9 @@ from covey.errors import (
 )
 from covey.model.store_access import StoreAccess
 
+ETCD_RETRY_MS_MIN = 50
+ETCD_RETRY_MS_MAX = 1_000
+
 log = logging.getLogger(__name__)
 
 _OPTIONS = [

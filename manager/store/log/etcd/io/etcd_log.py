@@ -15,11 +15,13 @@ from ...log import CommittedRecord, LeaderStatus, Snapshot
 from .. import layout
 from ..layout import FORMAT, EtcdFormat, EtcdKeys, LogHead, ManagerAddress
 from ..value_cipher import ValueCipher
-from .etcd_client import EtcdClient
+from .etcd_client import ETCD_RETRY_MS_MAX, EtcdClient
 from .etcd_snapshots import EtcdSnapshots
 from .leader_elector import LeaderElector, WonTerm
 from .log_reader import EtcdLogReader
 from .term_writer import TermWriter
+
+ETCD_CLOSE_TIMEOUT_S = 5.0  # for requests in progress to end
 
 log = logging.getLogger(__name__)
 
@@ -76,7 +78,7 @@ async def _read_head(etcd: EtcdClient, keys: EtcdKeys, cipher: ValueCipher, boot
                     return layout.head(await etcd.value(keys.head), keys.head)
                 except Interrupted as error:
                     said = str(error)
-                    await asyncio.sleep(limits.etcd_retry_ms_max / 1000)
+                    await asyncio.sleep(ETCD_RETRY_MS_MAX / 1000)
     except TimeoutError:
         raise Unavailable(said) from None
 
@@ -262,12 +264,12 @@ class EtcdLog:
         if self._closing.is_set():
             return
         with contextlib.suppress(TimeoutError, CoveyError):
-            async with asyncio.timeout(limits.etcd_close_timeout_s):
+            async with asyncio.timeout(ETCD_CLOSE_TIMEOUT_S):
                 if self._writer is not None:
                     await self._writer.drained()
         self._closing.set()
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(limits.etcd_close_timeout_s):
+            async with asyncio.timeout(ETCD_CLOSE_TIMEOUT_S):
                 for finished in list(self._reading):
                     await finished.wait()
         for writing in self._writer_tasks:

@@ -16,6 +16,8 @@ from ..layout import ENDS, EntryPart, EtcdKeys, SnapshotMarker
 from ..value_cipher import ValueCipher
 from .etcd_client import EtcdClient
 
+ETCD_DELETE_KEYS = 1_000  # deleted at once, because etcd is blocked in the meantime
+
 log = logging.getLogger(__name__)
 
 
@@ -66,8 +68,8 @@ class EtcdSnapshots:
             rpc.RangeRequest(key=keys.entries, range_end=layout.after(keys.entries), limit=1, keys_only=True)
         )
         oldest = layout.index_of(found.kvs[0].key) if found.kvs else through + 1
-        for begin in range(oldest, through + 1, limits.etcd_delete_keys):
-            end = min(begin + limits.etcd_delete_keys, through + 1)
+        for begin in range(oldest, through + 1, ETCD_DELETE_KEYS):
+            end = min(begin + ETCD_DELETE_KEYS, through + 1)
             await self._as_leader(term, self._etcd.delete(keys.entry(begin), keys.entry(end)))
 
     async def _as_leader(self, term: int, act: Any) -> None:

@@ -18,7 +18,18 @@ from covey.errors import CoveyError
 
 from .. import layout
 from ..layout import EtcdKeys, LogHead, ManagerAddress
-from .etcd_client import Compacted, EtcdClient, EtcdStream, first, watch_range
+from .etcd_client import (
+    ETCD_RETRY_MS_MAX,
+    ETCD_RETRY_MS_MIN,
+    Compacted,
+    EtcdClient,
+    EtcdStream,
+    first,
+    watch_range,
+)
+
+ETCD_LEASE_MARGIN_MS = 500  # the holder stops leading this long before etcd could end its lease
+ETCD_KEEPALIVE_MS = 200  # below `FORWARD_SILENCE_MS`, after which a follower forwards no requests
 
 log = logging.getLogger(__name__)
 
@@ -202,12 +213,12 @@ class LeaderElector:
                     if stream is not None:
                         stream.cancel()
                     stream = None
-                    await asyncio.sleep(limits.etcd_retry_ms_min / 1000)
+                    await asyncio.sleep(ETCD_RETRY_MS_MIN / 1000)
                     continue
                 if answer.TTL <= 0 or not self.lease_valid:  # ended while the answer was on its way
                     return
                 self._extend_lease(sent_s, answer.TTL)
-                await asyncio.sleep(limits.etcd_keepalive_ms / 1000)
+                await asyncio.sleep(ETCD_KEEPALIVE_MS / 1000)
         finally:
             if stream is not None:
                 stream.cancel()
@@ -218,7 +229,7 @@ class LeaderElector:
             return
         self._answered_at_s = sent_s
         was = self.lease_valid
-        self._lease_until_s = sent_s + ttl_s - limits.etcd_lease_margin_ms / 1000
+        self._lease_until_s = sent_s + ttl_s - ETCD_LEASE_MARGIN_MS / 1000
         self._logged.pop("lease", None)
         if not was:
             self._listener.on_change()
@@ -344,7 +355,7 @@ async def _run_forever(
     what: str, run: Callable[[], Any], log_once: Callable[[str, CoveyError], None]
 ) -> None:
     """Run a task forever, and start it again after errors."""
-    pause_ms = limits.etcd_retry_ms_min
+    pause_ms = ETCD_RETRY_MS_MIN
     while True:
         began_s = time.monotonic()
         try:
@@ -354,6 +365,6 @@ async def _run_forever(
         except Exception:  # without this task the manager would go on, but never lead again
             log.exception("the task %r of the log in etcd failed unexpectedly; starting it again", what)
         if time.monotonic() - began_s > limits.etcd_lease_ttl_s:
-            pause_ms = limits.etcd_retry_ms_min
+            pause_ms = ETCD_RETRY_MS_MIN
         await asyncio.sleep(pause_ms / 1000)
-        pause_ms = min(2 * pause_ms, limits.etcd_retry_ms_max)
+        pause_ms = min(2 * pause_ms, ETCD_RETRY_MS_MAX)

@@ -13,7 +13,9 @@ from ...log import CommittedRecord, Snapshot
 from .. import layout
 from ..layout import EntryAssembler, EntryPart, EtcdKeys, LogHead
 from ..value_cipher import ValueCipher
-from .etcd_client import Compacted, EtcdClient, first, watch_range
+from .etcd_client import ETCD_RETRY_MS_MAX, ETCD_RETRY_MS_MIN, Compacted, EtcdClient, first, watch_range
+
+ETCD_PAGE_KEYS = 256
 
 log = logging.getLogger(__name__)
 
@@ -53,11 +55,11 @@ class EtcdLogReader:
     async def records(self, after: int) -> AsyncGenerator[News, None]:
         """Give every record after an index, as `Log.records`."""
         self._key = self._record = after
-        begun, pause_ms = False, limits.etcd_retry_ms_min
+        begun, pause_ms = False, ETCD_RETRY_MS_MIN
         while not self._is_done():
             try:
                 async for records in self._pages():
-                    begun, pause_ms = True, limits.etcd_retry_ms_min
+                    begun, pause_ms = True, ETCD_RETRY_MS_MIN
                     if records:
                         yield records
                 begun = True
@@ -75,7 +77,7 @@ class EtcdLogReader:
             except Unavailable as error:
                 log.info("reading the log again from index %s in a moment: %s", self._record, error)
                 await self._pause(pause_ms)
-                pause_ms = min(2 * pause_ms, limits.etcd_retry_ms_max)
+                pause_ms = min(2 * pause_ms, ETCD_RETRY_MS_MAX)
 
     def _is_done(self) -> bool:
         return self._closing.is_set() and self._record >= self._due()
@@ -102,7 +104,7 @@ class EtcdLogReader:
             request = etcd.rpc.RangeRequest(
                 key=keys.entry(self._key + 1),
                 range_end=end,
-                limit=limits.etcd_page_keys,
+                limit=ETCD_PAGE_KEYS,
                 revision=self._revision,
             )
             found = await etcd.range(request)

@@ -19,8 +19,11 @@ from covey.errors import CoveyError, Interrupted, NotLeader, ResourceExhausted, 
 from .. import layout
 from ..layout import EntryPart, EtcdKeys, LogHead
 from ..value_cipher import ValueCipher
-from .etcd_client import EtcdClient, first
+from .etcd_client import ETCD_RETRY_MS_MAX, ETCD_RETRY_MS_MIN, EtcdClient, first
 from .leader_elector import WonTerm
+
+ETCD_REQUEST_BYTES_MAX = 1024 * 1024  # of values in one transaction; etcd refuses requests above 1.5 MiB
+ETCD_REQUEST_PUTS_MAX = 100  # etcd refuses more than 128 operations in one transaction
 
 log = logging.getLogger(__name__)
 
@@ -132,9 +135,9 @@ class TermWriter:
         """Take the next parts that fit one transaction."""
         taken: list[_PendingPart] = []
         size = 0
-        while self._waiting and len(taken) < limits.etcd_request_puts_max:
+        while self._waiting and len(taken) < ETCD_REQUEST_PUTS_MAX:
             more = len(self._waiting[0].part.data)
-            if taken and size + more > limits.etcd_request_bytes_max:
+            if taken and size + more > ETCD_REQUEST_BYTES_MAX:
                 break
             taken.append(self._waiting.popleft())
             size += more
@@ -186,7 +189,7 @@ class TermWriter:
         compares = [etcd.created_at(keys.leader, self.won.term), etcd.holds(keys.head, before)]
         then = [*(etcd.put(key, value) for key, value in puts), etcd.put(keys.head, layout.encode(head))]
         otherwise = [etcd.get(keys.leader), etcd.get(keys.head), etcd.get(puts[0][0])]
-        in_doubt, pause_ms = False, limits.etcd_retry_ms_min
+        in_doubt, pause_ms = False, ETCD_RETRY_MS_MIN
         while True:
             try:
                 answer = await etcd.txn(compares, then, otherwise)
@@ -204,7 +207,7 @@ class TermWriter:
             if not self._alive() or self._ended_by is not None:
                 return _Outcome.UNKNOWN
             await asyncio.sleep(pause_ms / 1000)
-            pause_ms = min(2 * pause_ms, limits.etcd_retry_ms_max)
+            pause_ms = min(2 * pause_ms, ETCD_RETRY_MS_MAX)
 
     def _read_back(self, found: Sequence[Any], own: bytes, wanted: LogHead, in_doubt: bool) -> _Outcome:
         """Find out from what is stored why the transaction's conditions were not met."""
