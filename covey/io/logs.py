@@ -7,7 +7,6 @@ there they survive the process, and a node can hand them out wherever its stderr
 
 import json
 import logging
-import re
 import signal
 import sys
 import time
@@ -22,11 +21,10 @@ from covey.errors import CoveyError, InvalidArgument
 from covey.model import node_config
 from covey.model.node_config import NodeConfig
 
+from .log_parts import PACKAGES, find_loggers
+
 FORMATS = ("text", "json")
 _LEVELS = ("debug", "info", "warning", "error")
-_PACKAGES = ("agent", "covey", "gateway", "manager", "node")
-_PART = re.compile(r"[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)*")
-_ROOT = Path(__file__).parents[2]
 _LINE = "covey_line"  # where a record keeps its line as text
 
 
@@ -94,7 +92,8 @@ class RepeatFilter:
 def parse_levels(text: str) -> Mapping[str, str]:
     """Parse `warning` or `info,manager.raft=debug`: a level for all, and others for parts. Raises `InvalidArgument`.
 
-    Parts are Covey's Python modules, as in the lines of the log. The result has the level for all under "".
+    Parts are Covey's Python modules, as in the lines of the log. The result has the level of each logger, and that
+    for all under "".
     """
     levels = {"": "info"}
     for index, each in enumerate(text.split(",")):
@@ -104,26 +103,20 @@ def parse_levels(text: str) -> Mapping[str, str]:
                 f"{each!r} is not one of {', '.join(_LEVELS)}; for a part of Covey, add PART=LEVEL, as in "
                 "info,manager.raft=debug"
             )
-        if separator and not _is_module(part):
+        loggers = find_loggers(part) if separator else [""]
+        if not loggers:
             raise InvalidArgument(
                 f"{part!r} is not a part of Covey; use a name from the log, such as manager.raft, or the start of one"
             )
-        levels[part] = level
+        levels = dict.fromkeys(loggers[1:], level) | levels | {loggers[0]: level}  # a part's own level wins
     return levels
-
-
-def _is_module(name: str) -> bool:
-    if not _PART.fullmatch(name) or name.partition(".")[0] not in _PACKAGES:
-        return False
-    path = _ROOT.joinpath(*name.split("."))
-    return path.is_dir() or path.with_suffix(".py").is_file()
 
 
 def _apply(process: str, level: str, form: str) -> None:
     """Set the levels, and the format on stderr."""
     levels = parse_levels(level)
     for name in [*logging.Logger.manager.loggerDict]:
-        if name.partition(".")[0] in _PACKAGES and name not in levels:
+        if name.partition(".")[0] in PACKAGES and name not in levels:
             logging.getLogger(name).setLevel(logging.NOTSET)
     for part, each in levels.items():
         logging.getLogger(part).setLevel(each.upper())
@@ -132,7 +125,7 @@ def _apply(process: str, level: str, form: str) -> None:
 
 
 class _TextFormatter(logging.Formatter):
-    """`2026-01-31T12:00:00.000Z manager INFO    manager.raft.io.node: message`, the time in UTC."""
+    """`2026-01-31T12:00:00.000Z manager INFO    manager.raft.loop.raft_loop: message`, the time in UTC."""
 
     def __init__(self, process: str) -> None:
         super().__init__(

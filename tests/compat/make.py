@@ -4,6 +4,8 @@
     in that worktree, set `log_entries_between_snapshots = 60` in covey/limits.py, so that there is a snapshot
     .venv/bin/python -m tests.compat.make FOLDER       as root
 
+Add the modules of that release to `log_parts.txt` as well.
+
 The cluster is one of `covey dev`. What it is asked for is as various as what is stored: change it freely for a later
 release, and leave the files of earlier ones as they are. They hold keys and certificates of that cluster alone.
 """

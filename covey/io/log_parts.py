@@ -1,0 +1,66 @@
+"""The parts of Covey that `log-level` can name: its Python modules, also by the names they had in earlier releases.
+
+A setting that coveyd refuses keeps it from starting. So when a module is moved or deleted, its old name goes into
+`_MOVED` or `_DELETED`; `tests/unit/io/test_log_parts.py` fails until it has.
+"""
+
+import re
+from pathlib import Path
+
+PACKAGES = ("agent", "covey", "gateway", "manager", "node")
+_NAME = re.compile(r"[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)*")
+_ROOT = Path(__file__).parents[2]
+
+_MOVED = {
+    "manager.audit": "manager.api.audit",
+    "manager.backup": "manager.api.backup",
+    "manager.bootstrap": "manager.group.bootstrap",
+    "manager.ca.client_certificates": "manager.api.remote_access.client_certificates",
+    "manager.ca.remote_access_server": "manager.api.remote_access.remote_access_server",
+    "manager.control.lookup": "manager.store.lookup",
+    "manager.diagnostics": "manager.control.diagnostics",
+    "manager.dryrun": "manager.control.dryrun",
+    "manager.feed": "manager.api.feed",
+    "manager.feed.visible": "manager.control.visible",
+    "manager.forwarding": "manager.api.forwarding",
+    "manager.leadership": "manager.group.leadership",
+    "manager.log_backend": "manager.group.log_backend",
+    "manager.logs": "manager.api.logs",
+    "manager.node_calls": "manager.api.node_calls",
+    "manager.registries": "manager.api.registries",
+    "manager.roles": "manager.group.roles",
+    "manager.status": "manager.api.status",
+    "manager.tracing": "manager.metrics.tracing",
+    "manager.tunnels": "manager.leader.tunnels",
+}
+_DELETED = frozenset(
+    """
+    agent.dns.fake_names agent.images.fake_images agent.network.fake_networks agent.runtime.fake_runtime
+    agent.runtime.fake_volumes agent.runtime.faulty_runtime agent.tunnels.fake_tunnels manager.raft.fake_disk
+    manager.raft.faulty_disk manager.raft.io.loopback manager.roles.fake_group manager.store.log.fake_log
+    manager.store.log.faulty_log
+    """.split()
+)
+
+
+def find_loggers(part: str) -> list[str]:
+    """Return the loggers whose level a part sets, with what has moved out of it; none if there is no such part."""
+    if part in _DELETED:
+        return [part]
+    old = max((each for each in _MOVED if _is_within(part, each)), key=len, default="")
+    name = _MOVED[old] + part.removeprefix(old) if old else part
+    if not _is_module(name):
+        return []
+    moved_out = (new for each, new in _MOVED.items() if _is_within(each, part) and not _is_within(new, name))
+    return [name, *moved_out]
+
+
+def _is_within(name: str, package: str) -> bool:
+    return f"{name}.".startswith(f"{package}.")
+
+
+def _is_module(name: str) -> bool:
+    if not _NAME.fullmatch(name) or name.partition(".")[0] not in PACKAGES:
+        return False
+    path = _ROOT.joinpath(*name.split("."))
+    return (path / "__init__.py").is_file() or path.with_suffix(".py").is_file()
