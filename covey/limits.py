@@ -187,6 +187,18 @@ gateway_subnet_prefix_length_max = 24  # the smallest subnet of the bridge over 
 gateway_route_prefix_length_min = 8  # a wider route, such as the default route, does not reserve a subnet
 vxlan_unknown_senders_max = 16  # senders of forged VXLAN packets that are listed by address
 dropped_sources_kept_s = 3_600.0  # how long the sources of dropped packets are listed after the last packet
+neighbours_max = 65_536  # entries in the kernel's neighbour table, for all namespaces; its default is 1,024
+health_requests_max = 64  # open at once on the health ports of a node; further connections are closed
+health_request_bytes_max = 4 * 1024
+health_request_timeout_s = 5.0
+node_interfaces_max = 64  # that a node reports
+node_remarks_max = 10  # that a node reports about its networks
+node_remark_chars_max = 300
+restored_setting_shown_s = 3600.0  # how long a node reports that another program had changed a kernel setting
+firewall_rules_max = 500  # read of a host's own firewall to see what it drops; one with more is not checked
+network_check_s = 30.0  # how often a host is checked for anything that would break its networks
+
+# --- audits, reports and logs ------------------------------------------------------------------------
 log_repeat_s = 60.0  # how soon an error that keeps coming back is logged again
 recent_log_bytes = 512 * 1024  # of each process, that its node keeps for `covey system report`
 report_bytes_max = 32 * 1024 * 1024  # of the logs and settings of all nodes in one report, before compression
@@ -202,16 +214,6 @@ audit_findings_max = 500  # listed in one report; all of them are counted
 audit_finding_chars_max = 300  # per problem
 audit_remarks_max = 20
 audit_tasks_max = 5_000  # per node, in its report
-neighbours_max = 65_536  # entries in the kernel's neighbour table, for all namespaces; its default is 1,024
-health_requests_max = 64  # open at once on the health ports of a node; further connections are closed
-health_request_bytes_max = 4 * 1024
-health_request_timeout_s = 5.0
-node_interfaces_max = 64  # that a node reports
-node_remarks_max = 10  # that a node reports about its networks
-node_remark_chars_max = 300
-restored_setting_shown_s = 3600.0  # how long a node reports that another program had changed a kernel setting
-firewall_rules_max = 500  # read of a host's own firewall to see what it drops; one with more is not checked
-network_check_s = 30.0  # how often a host is checked for anything that would break its networks
 
 # --- identity ----------------------------------------------------------------------------------------
 node_certificate_days = 90

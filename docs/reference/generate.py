@@ -33,7 +33,9 @@ def limits_page() -> str:
             continue
         for line in sorted(line for line in headings if line < node.lineno):
             title = headings.pop(line)
-            lines += ["", f"## {title[:1].upper()}{title[1:]}", "", "| Name | Value | Why |", "|---|---|---|"]
+            if title not in ("gRPC", "coveyd"):
+                title = title[:1].upper() + title[1:]
+            lines += ["", f"## {title}", "", "| Name | Value | Why |", "|---|---|---|"]
         name = node.targets[0].id
         # The formatter may put a long comment inside brackets.
         note = " ".join(
