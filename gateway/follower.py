@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
-from covey.client.patience import patiently
+from covey.client.retry import retry_unavailable
 from covey.client.views import ClusterStatus
 from covey.docker_json import DockerJoinTokens
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
@@ -134,7 +134,7 @@ class Follower:
         """
         now_s = asyncio.get_running_loop().time()
         local = now_s < self._status_until_s
-        status = await patiently(lambda: cluster.status(local=local))
+        status = await retry_unavailable(lambda: cluster.status(local=local))
         if local:
             return replace(self._status, applied_index=status.applied_index, epoch=status.epoch)
         self._status = replace(status, has_quorum=True)

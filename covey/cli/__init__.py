@@ -10,11 +10,9 @@ A command has four steps, each in its own package:
 `app` has the command tree, the exit codes, and the one place where errors become messages. Other packages add
 commands (such as `covey dev`) by entry points of the group `covey.commands`; nothing of them is imported here.
 
-Most of a command's time would go into imports, so a command loads only what it needs. Groups import a command when it
-runs, and know the others by a summary (`late_group`). What only some calls need, such as certificates, Docker's JSON or
-a progress display, is imported by the function that uses it. What only libraries import is loaded late
-(`late_modules`). `tests/shape/test_command_imports.py` lists what plain commands must not load. A command that only asks
-uses `run_directly`, and then needs neither gRPC's library nor an event loop.
+Most of a command's time goes into imports. So groups import a command only when it runs (`lazy_group`), and large
+packages that few commands need, such as certificates, Docker's JSON or the progress display, are imported by the function
+that uses them. `tests/shape/test_command_imports.py` lists what plain commands must not load.
 
 Rules: flags are called as in Docker, and mean the same. An error is one sentence on stderr, with the value and
 the remedy. stdout is for results: tables, a JSON array with `--format json`, ids with `-q`. A command that takes

@@ -1,11 +1,10 @@
 """The `covey` command: its command tree, its exit codes, and how a command calls the API."""
 
-import gc
 import os
 import sys
-from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 import click
 
@@ -13,7 +12,7 @@ from covey.client.host import DEFAULT_HOST, Host
 from covey.errors import CoveyError, InvalidArgument, Unavailable
 
 from .docker_compat import with_own_names
-from .late_group import Late, LateGroup, imported, summaries
+from .lazy_group import LazyCommand, LazyGroup, imported, summaries
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
@@ -23,42 +22,46 @@ T = TypeVar("T")
 OK, REFUSED, USAGE, UNREACHABLE, INTERRUPTED = 0, 1, 2, 3, 130
 
 _COMMANDS = {
-    "init": Late("membership", "Create a cluster, with this host as its first manager."),
-    "join": Late("membership", "Join this host to a cluster."),
-    "leave": Late("membership", "Remove this host from its cluster, and stop its tasks."),
-    "info": Late("membership", "Show the state of this node and, on a manager, an overview of the cluster."),
-    "version": Late("membership", "Show the versions of this command and of coveyd."),
-    "join-token": Late("membership", "Show the token that lets a host join as a worker or as a manager."),
-    "cluster": Late(
+    "init": LazyCommand("membership", "Create a cluster, with this host as its first manager."),
+    "join": LazyCommand("membership", "Join this host to a cluster."),
+    "leave": LazyCommand("membership", "Remove this host from its cluster, and stop its tasks."),
+    "info": LazyCommand(
+        "membership", "Show the state of this node and, on a manager, an overview of the cluster."
+    ),
+    "version": LazyCommand("membership", "Show the versions of this command and of coveyd."),
+    "join-token": LazyCommand(
+        "membership", "Show the token that lets a host join as a worker or as a manager."
+    ),
+    "cluster": LazyCommand(
         "cluster", "Manage the cluster: status, settings, client certificates, backup and restore."
     ),
-    "node": Late("node", "Manage the nodes of the cluster."),
-    "service": Late("service", "Manage services."),
-    "network": Late("network", "Manage networks."),
-    "secret": Late("secrets_and_configs", "Manage secrets, which services see as files."),
-    "config": Late("secrets_and_configs", "Manage configs, which services see as files."),
-    "volume": Late("volume", "Manage volumes."),
-    "stack": Late("stack", "Manage stacks, which are made from stack files (Compose)."),
-    "exec": Late("containers", "Run a command in the container of a task."),
-    "attach": Late("containers", "Show what a container writes from now on."),
-    "top": Late("containers", "List the processes in a container."),
-    "cp": Late("copy_files", "Copy files from a task to this machine, or the other way round."),
-    "stats": Late(
+    "node": LazyCommand("node", "Manage the nodes of the cluster."),
+    "service": LazyCommand("service", "Manage services."),
+    "network": LazyCommand("network", "Manage networks."),
+    "secret": LazyCommand("secrets_and_configs", "Manage secrets, which services see as files."),
+    "config": LazyCommand("secrets_and_configs", "Manage configs, which services see as files."),
+    "volume": LazyCommand("volume", "Manage volumes."),
+    "stack": LazyCommand("stack", "Manage stacks, which are made from stack files (Compose)."),
+    "exec": LazyCommand("containers", "Run a command in the container of a task."),
+    "attach": LazyCommand("containers", "Show what a container writes from now on."),
+    "top": LazyCommand("containers", "List the processes in a container."),
+    "cp": LazyCommand("copy_files", "Copy files from a task to this machine, or the other way round."),
+    "stats": LazyCommand(
         "stats", "Show what running tasks use: of services, of single tasks, or of the whole cluster."
     ),
-    "port-forward": Late(
+    "port-forward": LazyCommand(
         "port_forward", "Forward ports of this machine to a task, until the command is interrupted."
     ),
-    "image": Late("image", "Manage the images on the nodes."),
-    "login": Late("registry_logins", "Log the whole cluster in at a registry."),
-    "logout": Late("registry_logins", "Remove the cluster's login at a registry."),
-    "system": Late("system", "Check the cluster for problems, free disk space, and set up hosts."),
-    "events": Late("events", "Print what happens in the cluster, as it happens."),
+    "image": LazyCommand("image", "Manage the images on the nodes."),
+    "login": LazyCommand("registry_logins", "Log the whole cluster in at a registry."),
+    "logout": LazyCommand("registry_logins", "Remove the cluster's login at a registry."),
+    "system": LazyCommand("system", "Check the cluster for problems, free disk space, and set up hosts."),
+    "events": LazyCommand("events", "Print what happens in the cluster, as it happens."),
 }
 _PLUGINS = "covey.commands"
 
 
-class RootGroup(LateGroup):
+class RootGroup(LazyGroup):
     """The root of the command tree. Other packages add commands by entry points of the group `covey.commands`."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
@@ -147,36 +150,10 @@ def run(work: Callable[[], Awaitable[T]]) -> T:
     """Run the API calls of one command."""
     import asyncio  # here, because help and shell completion do not need it
 
-    _collect_garbage()
-
-    async def conversation() -> T:
+    async def main() -> T:
         return await work()
 
-    return asyncio.run(conversation())
-
-
-def run_directly(work: Callable[[], Coroutine[Any, Any, T]]) -> T:
-    """Run the API calls of a command that only asks, without an event loop. If it has to wait, it gets one.
-
-    Most such commands never do, and importing asyncio and gRPC would take them half as long again.
-    """
-    conversation = work()
-    try:
-        conversation.send(None)
-    except StopIteration as end:
-        result: T = end.value
-        return result
-    import asyncio
-
-    _collect_garbage()
-    return asyncio.run(conversation)
-
-
-def _collect_garbage() -> None:
-    """Enable the collection of garbage, now that all is imported."""
-    if not gc.isenabled():
-        gc.freeze()
-        gc.enable()
+    return asyncio.run(main())
 
 
 class SomeFailedError(CoveyError):

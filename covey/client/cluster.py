@@ -13,18 +13,16 @@ from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, RegistryAuth, 
 from covey.model.stacks import StackSpecs
 from covey.model.states import FileKind, NodeRole
 from covey.v1 import control_pb2 as pb
-from covey.v1 import objects_pb2, specs_pb2, types_pb2
-from covey.wire import event_loop
+from covey.v1 import dispatcher_pb2, logs_pb2, objects_pb2, specs_pb2, types_pb2
 from covey.wire.codec import from_message, to_message
-from covey.wire.control_service import ControlService
-from covey.wire.direct_channel import DirectChannel
 from covey.wire.metadata import Metadata, operator_metadata, stale_reads, user_metadata
 from covey.wire.method import RequestT, ResponseT, ServerStream, Unary
+from covey.wire.services import ControlService, LogsService
 
 from .host import Host
-from .manager_connection import open_manager, wait_for_manager
+from .manager_connection import open_manager
 from .pages import joined
-from .patience import NOT_DONE, patiently
+from .retry import NOT_DONE, retry_unavailable
 from .views import (
     AuditedNode,
     ClusterAudit,
@@ -51,22 +49,26 @@ if TYPE_CHECKING:
 class ClusterClient:
     """Typed calls to one manager. Lists are returned whole; streams are async iterators."""
 
-    def __init__(self, channel: "Channel | DirectChannel") -> None:
+    def __init__(self, channel: "Channel") -> None:
         self._channel = channel
 
     async def _read(self, method: Unary[RequestT, ResponseT], request: RequestT) -> ResponseT:
-        return await patiently(lambda: self._channel.ask(method, request))
+        return await retry_unavailable(lambda: self._channel.call(method, request))
 
     async def _change(self, method: Unary[RequestT, ResponseT], request: RequestT) -> ResponseT:
         try:
-            return await patiently(lambda: self._channel.call(method, request), NOT_DONE)
+            return await retry_unavailable(lambda: self._channel.call(method, request), NOT_DONE)
         except Interrupted as error:
             raise Interrupted(
                 f"{error}; it is not known whether the change was made, so check before trying again"
             ) from error
 
     async def _pages(self, method: ServerStream[RequestT, ResponseT], request: RequestT) -> list[ResponseT]:
-        return await patiently(lambda: self._channel.ask_all(method, request))
+        async def read() -> list[ResponseT]:
+            async with aclosing(self._channel.stream(method, request)) as pages:
+                return [page async for page in pages]
+
+        return await retry_unavailable(read)
 
     async def cluster(self) -> Cluster:
         """Return the cluster, without keys and secrets."""
@@ -81,7 +83,7 @@ class ClusterClient:
     async def status(self, local: bool = False) -> ClusterStatus:
         """Return the status of the managers. With `local`, this manager does not ask the others."""
         request = pb.GetClusterStatusRequest(local=local)
-        answer = await self._channel.ask(ControlService.get_cluster_status, request, limits.status_timeout_s)
+        answer = await self._channel.call(ControlService.get_cluster_status, request, limits.status_timeout_s)
         return from_message(answer, ClusterStatus)
 
     async def backup(self) -> AsyncGenerator[bytes, None]:
@@ -423,9 +425,6 @@ class ClusterClient:
         self, options: LogOptions, service_id: str = "", task_id: str = ""
     ) -> AsyncGenerator[LogLine | str, None]:
         """Yield the log lines of a service or a task. A string is a warning about missing lines."""
-        from covey.v1 import dispatcher_pb2, logs_pb2  # here, because no other command needs them
-        from covey.wire.services import LogsService
-
         request = logs_pb2.ReadLogsRequest(
             service_id=service_id,
             task_id=task_id,
@@ -454,7 +453,7 @@ async def connect(host: Host) -> AsyncIterator[ClusterClient]:
 
     If the manager is just starting, this waits for it.
     """
-    async with _channel(host) as channel:
+    async with open_manager(host) as channel:
         sent = stale_reads().sent if host.stale is not None else ()
         called_for = operator_metadata(host.caller.serial, host.caller.address) if host.caller else ()
         metadata = Metadata((*user_metadata(host.user), *called_for, *sent))
@@ -463,14 +462,3 @@ async def connect(host: Host) -> AsyncIterator[ClusterClient]:
         finally:
             if host.stale is not None:
                 host.stale.age_ms = metadata.age_ms
-
-
-@asynccontextmanager
-async def _channel(host: Host) -> AsyncIterator["Channel | DirectChannel"]:
-    if host.remote is None and not event_loop.runs():
-        await wait_for_manager(host)
-        async with DirectChannel(host.manager_socket) as direct:
-            yield direct
-    else:
-        async with open_manager(host) as channel:
-            yield channel

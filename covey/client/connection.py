@@ -5,9 +5,10 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 
 from covey.errors import FailedPrecondition
-from covey.wire import event_loop
+from covey.wire.channel import connect_unix
 
 from .host import Host
+from .ssh_tunnel import open_tunnel
 
 if TYPE_CHECKING:
     from covey.wire.channel import Channel
@@ -16,9 +17,6 @@ if TYPE_CHECKING:
 @asynccontextmanager
 async def open_socket(host: Host, process: str) -> AsyncIterator["Channel"]:
     """Connect to the socket of the `manager`, `coveyd` or the `agent` of a host."""
-    await event_loop.needed()
-    from covey.wire.channel import connect_unix  # here, because short commands use no gRPC
-
     if host.remote is None:
         async with connect_unix(host.sockets[process]) as channel:
             yield channel
@@ -28,7 +26,5 @@ async def open_socket(host: Host, process: str) -> AsyncIterator["Channel"]:
             f"COVEY_HOST=ssh://{host.remote.name}, or run the command there"
         )
     else:
-        from .ssh_tunnel import open_tunnel
-
         async with open_tunnel(host.remote, process) as path, connect_unix(path, str(host.remote)) as channel:
             yield channel

@@ -12,10 +12,8 @@ from covey.model.objects import Part
 from covey.model.states import Availability, NodeRole
 from covey.v1 import node_pb2 as pb
 from covey.v1 import types_pb2
-from covey.wire import event_loop
 from covey.wire.codec import from_message
-from covey.wire.daemon_service import NodeDaemonService
-from covey.wire.direct_channel import DirectChannel
+from covey.wire.services import NodeDaemonService
 
 from .connection import open_socket
 from .host import Host
@@ -91,7 +89,7 @@ class DaemonInfo(Part, frozen=True):
 class DaemonClient:
     """Typed calls to the coveyd of one host."""
 
-    def __init__(self, channel: "Channel | DirectChannel") -> None:
+    def __init__(self, channel: "Channel") -> None:
         self._channel = channel
 
     async def init(
@@ -192,7 +190,7 @@ class DaemonClient:
 
     async def info(self) -> DaemonInfo:
         """Return the state of coveyd and of this node."""
-        answer = await self._channel.ask(NodeDaemonService.info, pb.InfoRequest())
+        answer = await self._channel.call(NodeDaemonService.info, pb.InfoRequest())
         return from_message(answer, DaemonInfo)
 
 
@@ -201,9 +199,5 @@ async def connect_daemon(host: Host) -> AsyncIterator[DaemonClient]:
     """Connect to coveyd on `host`. Raises Unavailable with the remedy if it does not run."""
     if host.remote is None:
         host.check_daemon()
-    if host.remote is None and not event_loop.runs():
-        async with DirectChannel(host.daemon_socket) as direct:
-            yield DaemonClient(direct)
-    else:
-        async with open_socket(host, "coveyd") as channel:
-            yield DaemonClient(channel)
+    async with open_socket(host, "coveyd") as channel:
+        yield DaemonClient(channel)

@@ -1,5 +1,6 @@
 """Connects to a manager, which may just be starting."""
 
+import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
@@ -8,11 +9,12 @@ from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model.address import join_host_port
 from covey.model.states import NodeRole
-from covey.wire import event_loop
+from covey.wire.channel import connect_control
 
 from .connection import open_socket
+from .daemon import connect_daemon
 from .host import Host
-from .patience import patiently
+from .retry import retry_unavailable
 
 if TYPE_CHECKING:
     from covey.wire.channel import Channel
@@ -21,10 +23,7 @@ if TYPE_CHECKING:
 @asynccontextmanager
 async def open_manager(host: Host) -> AsyncIterator["Channel"]:
     """Connect to the manager of a host: on its socket, on its control port, or through ssh."""
-    await event_loop.needed()
     if host.remote is not None and host.remote.is_tcp:
-        from covey.wire.channel import connect_control
-
         from . import certificate_files  # here, because commands on the host itself need none
 
         address = join_host_port(host.remote.name, host.remote.port)
@@ -47,11 +46,6 @@ async def wait_for_manager(host: Host) -> None:
 
 async def _manager_returns(host: Host, refusal: FailedPrecondition) -> None:
     """Wait for a manager that coveyd is starting, on a busy host for longer. Raise `refusal` if coveyd runs none."""
-    await event_loop.needed()
-    import asyncio  # here, because most commands do not wait
-
-    from .daemon import connect_daemon
-
     try:
         async with asyncio.timeout(limits.status_timeout_s), connect_daemon(host) as daemon:
             info = await daemon.info()
@@ -72,5 +66,5 @@ async def _manager_returns(host: Host, refusal: FailedPrecondition) -> None:
             ) from error
 
     starting = any(process.name == "manager" and process.running for process in info.processes)
-    most_s = limits.manager_ready_ms / 1000 if starting else limits.failover_timeout_s
-    await patiently(check, most_s=most_s)
+    timeout_s = limits.manager_ready_ms / 1000 if starting else limits.failover_timeout_s
+    await retry_unavailable(check, timeout_s=timeout_s)

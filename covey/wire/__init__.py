@@ -8,8 +8,6 @@
   bootstrap port (only the server has a certificate). A handler gets `(request, Caller)` and raises the errors of
   `covey.errors`.
 * `channel`: calls methods at one address. It returns the response or raises the errors of `covey.errors`.
-* `direct_channel`: calls a process on this host without gRPC's library, for commands that only ask. `http2` has the
-  bytes of such a call, and `event_loop` lets a command start without a loop.
 * `authentication`: who is calling, according to a certificate or to a manager that forwards the call.
 * `authorization`: the one place that decides whether a caller may call a method.
 * `metadata`: what is sent along with messages.

@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Coroutine
-from contextlib import aclosing
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
@@ -16,7 +15,7 @@ from covey.errors import CoveyError, Interrupted
 from . import tls
 from .metadata import Metadata
 from .method import Bidirectional, ClientStream, Method, RequestT, ResponseT, ServerStream, Unary
-from .status import RAISED_KEY, StatusCode, from_status
+from .status import RAISED_KEY, from_status
 
 _SENDING_FAILED = "Internal error from Core"
 
@@ -44,17 +43,6 @@ class Channel:
         stub = self._channel.unary_unary(*_shape(method))
         response: ResponseT = await self._one(stub(request, timeout=timeout_s, metadata=self._sent), None)
         return response
-
-    async def ask(
-        self, method: Unary[RequestT, ResponseT], request: RequestT, timeout_s: float = limits.rpc_timeout_s
-    ) -> ResponseT:
-        """Call a method that may also be called twice, because it changes nothing."""
-        return await self.call(method, request, timeout_s)
-
-    async def ask_all(self, method: ServerStream[RequestT, ResponseT], request: RequestT) -> list[ResponseT]:
-        """Do the same with a method that answers in several parts, and return all of them."""
-        async with aclosing(self.stream(method, request)) as responses:
-            return [response async for response in responses]
 
     def stream(
         self, method: ServerStream[RequestT, ResponseT], request: RequestT, timeout_s: float | None = None
@@ -136,9 +124,7 @@ class Channel:
 
     def _error(self, error: Any) -> CoveyError:
         raised = next((value for key, value in error.trailing_metadata() or () if key == RAISED_KEY), "")
-        return from_status(
-            StatusCode(error.code().value[0]), error.details() or "", self.address, raised=raised
-        )
+        return from_status(error.code(), error.details() or "", self.address, raised=raised)
 
     def _why_cancelled(self, source: "_Source | None") -> BaseException:
         """Tell a cancellation by our own caller from one by grpc, which raises the same exception."""

@@ -42,8 +42,6 @@ from .status import error_metadata, to_status
 
 log = logging.getLogger(__name__)
 
-_STATUSES = {status.value[0]: status for status in grpc.StatusCode}
-
 
 @dataclass(slots=True)
 class Server:
@@ -216,7 +214,7 @@ def _say_beside(context: Any, caller: Caller) -> None:
 
 async def _fail(context: Any, error: Exception) -> None:
     code, message = to_status(error)
-    await context.abort(_STATUSES[code], message, error_metadata(error))
+    await context.abort(code, message, error_metadata(error))
 
 
 def _unary(binding: Binding, identify: Identify) -> Any:

@@ -1,6 +1,6 @@
 """All RPCs of the cluster, and the roles that may call them. A test compares them with the proto files.
 
-Those of `Control` and `NodeDaemon` have files of their own, because commands need no others.
+Those of `Control` are many, and have a file of their own.
 """
 
 from typing import Any
@@ -11,11 +11,11 @@ from covey.v1 import (
     dispatcher_pb2,
     logs_pb2,
     node_calls_pb2,
+    node_pb2,
     raft_pb2,
 )
 
 from .control_service import ControlService as ControlService
-from .daemon_service import NodeDaemonService as NodeDaemonService
 from .method import (
     ANYONE,
     LOCAL,
@@ -29,6 +29,36 @@ from .method import (
     ServerStream,
     Unary,
 )
+
+
+class NodeDaemonService:
+    """The API of coveyd, on its local socket."""
+
+    name = "covey.v1.NodeDaemon"
+    init = Unary(name, "Init", node_pb2.InitRequest, node_pb2.InitResponse, LOCAL, ServedBy.ANY)
+    join = Unary(name, "Join", node_pb2.JoinRequest, node_pb2.JoinResponse, LOCAL, ServedBy.ANY)
+    leave = Unary(name, "Leave", node_pb2.LeaveRequest, node_pb2.LeaveResponse, LOCAL, ServedBy.ANY)
+    info = Unary(name, "Info", node_pb2.InfoRequest, node_pb2.InfoResponse, LOCAL, ServedBy.ANY)
+    force_new_cluster = Unary(
+        name,
+        "ForceNewCluster",
+        node_pb2.ForceNewClusterRequest,
+        node_pb2.ForceNewClusterResponse,
+        LOCAL,
+        ServedBy.ANY,
+    )
+    restore = Unary(name, "Restore", node_pb2.RestoreRequest, node_pb2.RestoreResponse, LOCAL, ServedBy.ANY)
+    set_address = Unary(
+        name, "SetAddress", node_pb2.SetAddressRequest, node_pb2.SetAddressResponse, LOCAL, ServedBy.ANY
+    )
+    follow_membership = Unary(
+        name,
+        "FollowMembership",
+        node_pb2.FollowMembershipRequest,
+        node_pb2.FollowMembershipResponse,
+        LOCAL,
+        ServedBy.ANY,
+    )
 
 
 class DispatcherService:

@@ -1,6 +1,8 @@
 """Converts our errors to gRPC statuses and back, so that a message reads the same on both sides."""
 
-from enum import IntEnum
+import logging
+
+from grpc import StatusCode
 
 from covey import limits
 from covey.errors import (
@@ -21,6 +23,8 @@ from covey.errors import (
     Unreachable,
 )
 
+log = logging.getLogger(__name__)
+
 INTERNAL_ERROR = "internal error"
 
 # Sent with a status that a handler raised, because grpc sends some of its own. If a manager refused a request
@@ -29,28 +33,7 @@ RAISED_KEY = "covey-raised"
 _RAISED, _RAISED_NOT_LEADER = "1", "not-leader"
 # grpc's words if it could not connect. After any other error, the request may have been carried out.
 _NOT_SENT = "failed to connect to all addresses"
-
-
-class StatusCode(IntEnum):
-    """The codes of gRPC that Covey uses, by their numbers. gRPC's own enumeration would need the whole library."""
-
-    CANCELLED = 1
-    UNKNOWN = 2
-    INVALID_ARGUMENT = 3
-    DEADLINE_EXCEEDED = 4
-    NOT_FOUND = 5
-    ALREADY_EXISTS = 6
-    PERMISSION_DENIED = 7
-    RESOURCE_EXHAUSTED = 8
-    FAILED_PRECONDITION = 9
-    ABORTED = 10
-    OUT_OF_RANGE = 11
-    UNIMPLEMENTED = 12
-    INTERNAL = 13
-    UNAVAILABLE = 14
-    DATA_LOSS = 15
-    UNAUTHENTICATED = 16
-
+_NO_HANDSHAKE = "timed out before receiving SETTINGS frame"
 
 _CODES: dict[type[CoveyError], StatusCode] = {
     InvalidArgument: StatusCode.INVALID_ARGUMENT,
@@ -73,9 +56,7 @@ def to_status(error: BaseException) -> tuple[StatusCode, str]:
     for kind in type(error).__mro__:
         if kind in _CODES:
             return _CODES[kind], str(error)[: limits.status_message_chars_max]
-    import logging  # here, because most commands need none
-
-    logging.getLogger(__name__).error("a request failed with an unexpected error", exc_info=error)
+    log.error("a request failed with an unexpected error", exc_info=error)
     return StatusCode.INTERNAL, INTERNAL_ERROR
 
 
@@ -111,5 +92,7 @@ def from_status(code: StatusCode, details: str, address: str, *, raised: str) ->
 
 def _reason(details: str, address: str) -> str:
     """Extract the reason from grpc's long message: `... last error: UNKNOWN: ipv4:ADDRESS: reason`."""
+    if _NO_HANDSHAKE in details:
+        return "it accepts connections, but does not respond"
     reason = details.rpartition("last error: ")[2].rpartition(f"{address}: ")[2].rpartition(" error: ")[2]
     return reason.removeprefix("Failed to connect to remote host: ")

@@ -6,35 +6,27 @@ import sys
 import click
 
 from covey.cli.app import covey
-from covey.cli.late_group import LateGroup
+from covey.cli.lazy_group import LazyGroup
 
-_FOR_ANSWERS = {"google.protobuf", "msgspec"}
+_FOR_CALLS = {"asyncio", "google.protobuf", "grpc", "msgspec"}
 _FOR_OTHER_COMMANDS = {
     "aiohttp",
-    "asyncio",
     "covey.cli.converge",
     "covey.cli.service_options",
     "covey.client.certificate_files",
-    "covey.client.ssh_tunnel",
     "covey.compose",
     "covey.docker_json",
     "covey.identity",
     "covey.io",
     "cryptography",
     "devcluster.commands",
-    "grpc",
     "prometheus_client",
     "rich",
     "yaml",
 }
 _PLAIN = ("service ls", "service ps web", "service inspect web", "node ls", "network ls", "stack ls", "info")
-# What `inspect`, protobuf's `python_message` and `gettext` import. `covey.cli.late_modules` has all such modules.
-_FROM_LATE_MODULES = {"dis", "google.protobuf.text_format", "locale"}
 _SCRIPT = """
 import sys
-from covey.cli.late_modules import import_late
-
-import_late()
 from covey.cli.app import run_command
 
 for words in sys.argv[1:]:
@@ -54,20 +46,15 @@ def _imported(*commands: str) -> list[set[str]]:
 
 def test_plain_commands_import_only_what_they_need() -> None:
     for_help, *for_plain = _imported("--help", *_PLAIN)
-    assert not sorted(for_help & (_FOR_ANSWERS | _FOR_OTHER_COMMANDS)), "--help"
+    assert not sorted(for_help & (_FOR_CALLS | _FOR_OTHER_COMMANDS)), "--help"
     for words, imported in zip(_PLAIN, for_plain, strict=True):
-        assert imported >= _FOR_ANSWERS, words
+        assert imported >= _FOR_CALLS, words
         assert not sorted(imported & _FOR_OTHER_COMMANDS), f"{words}: import these where they are used"
-
-
-def test_plain_commands_do_not_load_late_modules() -> None:
-    for words, imported in zip(_PLAIN, _imported(*_PLAIN), strict=True):
-        assert not sorted(imported & _FROM_LATE_MODULES), words
 
 
 def test_lists_of_commands_say_what_their_help_says() -> None:
     def check(group: click.Command, path: str) -> None:
-        if not isinstance(group, LateGroup):
+        if not isinstance(group, LazyGroup):
             return
         context = click.Context(group)
         for name, listed in group.listed(context).items():

@@ -1,5 +1,6 @@
 """`covey node promote` and `covey node demote`: changes the role of nodes, and waits until it has changed."""
 
+import asyncio
 import time
 from collections.abc import Sequence
 
@@ -10,7 +11,7 @@ from covey import limits
 from covey.client.cluster import ClusterClient, connect
 from covey.client.daemon import connect_daemon
 from covey.client.host import Host
-from covey.client.patience import retry_on_conflict
+from covey.client.retry import retry_on_conflict
 from covey.client.views import ClusterStatus, Reachability
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.model.names import node_name
@@ -53,8 +54,6 @@ async def _ask(cluster: ClusterClient, host: Host, name: str, role: NodeRole) ->
 
 async def _wait(host: Host, node: Node, role: NodeRole) -> None:
     """Wait until the node has the role, and print every step. The change continues in any case."""
-    import asyncio  # here, because `covey node ls` needs none
-
     deadline = time.monotonic() + limits.role_change_timeout_s
     name, last_stage = node_name(node), ""
     while True:

@@ -16,7 +16,7 @@ from covey.identity import create_request, new_key
 from covey.model.objects import ClientCertificate
 from covey.parse import amounts
 
-from ..app import run, run_directly
+from ..app import run
 from ..options import ParsedType, example, output_format_of_one
 from ..show import text
 from ..show.jsonable import formatted
@@ -116,7 +116,7 @@ def _print_valid(host: Host, form: str | ListTemplate) -> None:
             return (await manager.cluster()).client_certificates
 
     now_ns = time.time_ns()
-    valid = [each for each in run_directly(work) if each.expires_at_ns > now_ns]
+    valid = [each for each in run(work) if each.expires_at_ns > now_ns]
     rows = [
         (
             each.name,

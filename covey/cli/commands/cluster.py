@@ -10,31 +10,31 @@ from msgspec.structs import replace
 
 from covey.client.cluster import connect
 from covey.client.host import Host
-from covey.client.patience import retry_on_conflict
+from covey.client.retry import retry_on_conflict
 from covey.client.views import ClusterStatus, ManagerStatus, Reachability
 from covey.model.objects import AuditSummary
 from covey.model.quantity import duration_text
 from covey.model.specs import ClusterSpec
 
-from ..app import OK, REFUSED, run, run_directly
+from ..app import OK, REFUSED, run
 from ..cluster_options import settings_in_fields, settings_options
-from ..late_group import Late, LateGroup
+from ..lazy_group import LazyCommand, LazyGroup
 from ..options import enum_text, example, given_options, output_format_of_one
 from ..show import text
 from ..show.jsonable import formatted
 from ..show.templates import ListTemplate
 
-_LATE = {
-    "backup": Late("cluster_backup", "Back up the whole cluster to FILE."),
-    "restore": Late("cluster_backup", "Restore a cluster from the backup FILE."),
-    "client-certificate": Late(
+_LAZY = {
+    "backup": LazyCommand("cluster_backup", "Back up the whole cluster to FILE."),
+    "restore": LazyCommand("cluster_backup", "Restore a cluster from the backup FILE."),
+    "client-certificate": LazyCommand(
         "client_certificate",
         "Create a certificate with which a person operates the cluster from another machine.",
     ),
 }
 
 
-@click.group(cls=LateGroup, late=_LATE)
+@click.group(cls=LazyGroup, lazy=_LAZY)
 def cluster() -> None:
     """Manage the cluster: status, settings, client certificates, backup and restore."""
 
@@ -53,7 +53,7 @@ def status(host: Host, form: str | ListTemplate) -> int:
         async with connect(host) as manager:
             return await manager.status()
 
-    status = run_directly(work)
+    status = run(work)
     echo(formatted(form, [status], lambda: _status_text(status)))
     return OK if status.has_quorum else REFUSED
 

@@ -1,5 +1,6 @@
 """Top-level commands, which concern this host: init, join, leave, info, version and join-token."""
 
+import asyncio
 from typing import Any
 
 import click
@@ -18,7 +19,7 @@ from covey.model.states import Availability, NodeRole, NodeState
 from covey.parse.addresses import manager_address, subnet
 
 from ..address_options import advertise, data_path, listen
-from ..app import print_notes, run, run_directly
+from ..app import print_notes, run
 from ..cluster_options import settings_in_fields, settings_options
 from ..options import EnumChoice, ParsedType, enum_text, example, given_options, output_format_of_host, stale
 from ..show.jsonable import json_array
@@ -81,8 +82,6 @@ def init(host: Host, /, force_new_cluster: bool, **options: Any) -> None:
         return
 
     async def work() -> None:
-        import asyncio  # here, because `info` and `version` need none
-
         async with connect_daemon(host) as daemon:
             still = ["the manager on this host is still starting; waiting for it"]
             notice = asyncio.get_running_loop().call_later(limits.manager_ready_ms / 1000, print_notes, still)
@@ -189,7 +188,7 @@ def info(host: Host, form: str | Template) -> None:
         else:
             echo("\n".join(_info_lines(info, cluster, nodes, services)))
 
-    run_directly(work)
+    run(work)
 
 
 def _info_lines(info: DaemonInfo, cluster: Cluster | None, nodes: list[Node], services: int) -> list[str]:
@@ -248,7 +247,7 @@ def version(host: Host, form: str | Template) -> None:
         else:
             echo(f"Client: {client}\nServer: {server or f'cannot connect ({problem})'}")
 
-    run_directly(work)
+    run(work)
 
 
 @click.command(

@@ -15,7 +15,7 @@ from covey.model.objects import Network
 from covey.parse.addresses import address, aux_address, subnet
 from covey.parse.pairs import key_value
 
-from ..app import as_usage_error, for_each, run, run_directly
+from ..app import as_usage_error, for_each, run
 from ..docker_compat import DockerCompatGroup
 from ..options import (
     Filters,
@@ -185,7 +185,7 @@ def ls(host: Host, filters: Filters, form: str | ListTemplate, quiet: bool, no_t
             rows = [show.row(item, leaving.get(item.id, 0), no_trunc) for item in shown]
             echo(text.table(show.HEADERS, rows))
 
-    run_directly(work)
+    run(work)
 
 
 async def _tasks_on(cluster: ClusterClient, item: Network) -> int:
@@ -267,7 +267,7 @@ def inspect(
         else:
             echo(json_array([{"network": item, **jsonable(status)} for item, status in both]))
 
-    run_directly(work)
+    run(work)
 
 
 @network.command(epilog=example("covey network rm net1", "covey network rm -f ingress"))

@@ -11,7 +11,7 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.daemon import connect_daemon
 from covey.client.host import Host
 from covey.client.node_info import node_info
-from covey.client.patience import retry_on_conflict
+from covey.client.retry import retry_on_conflict
 from covey.errors import Unavailable
 from covey.gotemplate import Template
 from covey.model.objects import Node, Task
@@ -20,7 +20,7 @@ from covey.parse import amounts
 from covey.parse.pairs import key_value
 
 from ..address_options import advertise, data_path
-from ..app import for_each, run, run_directly
+from ..app import for_each, run
 from ..docker_compat import DockerCompatGroup
 from ..options import (
     EnumChoice,
@@ -93,7 +93,7 @@ def ls(host: Host, filters: Filters, form: str | ListTemplate, quiet: bool) -> N
         else:
             echo(_table(shown, answer.node_id, managers, left))
 
-    run_directly(work)
+    run(work)
 
 
 def _entry(item: Node, managers: Mapping[str, str]) -> dict[str, Any]:
@@ -200,7 +200,7 @@ def inspect(host: Host, nodes: tuple[str, ...], readable: bool, form: str | Temp
         else:
             echo(json_array([_entry(item, managers) for item in found]))
 
-    run_directly(work)
+    run(work)
 
 
 @node.command(epilog=example("covey node ps", "covey node ps w1 --filter desired-state=running"))
@@ -223,7 +223,7 @@ def ps(host: Host, /, nodes: tuple[str, ...], **options: Any) -> None:
 
             await print_tasks_of(cluster, nodes or ("self",), tasks_of, now_ns=time.time_ns(), **options)
 
-    run_directly(work)
+    run(work)
 
 
 @node.command(

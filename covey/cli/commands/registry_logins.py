@@ -14,7 +14,7 @@ from covey.model.objects import RegistryLogin
 from covey.model.registries import registry_name
 from covey.model.specs import RegistryAuth
 
-from ..app import as_usage_error, run, run_directly
+from ..app import as_usage_error, run
 from ..options import example, output_format_of_one
 from ..show import text
 from ..show.jsonable import formatted
@@ -88,7 +88,7 @@ def _print_logins(host: Host, form: str | ListTemplate) -> None:
         async with connect(host) as manager:
             return (await manager.cluster()).registry_logins
 
-    logins, now_ns = run_directly(work), time.time_ns()
+    logins, now_ns = run(work), time.time_ns()
     shown = [
         {
             "registry": each.registry,

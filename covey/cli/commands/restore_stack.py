@@ -8,7 +8,7 @@ from click import echo
 from covey import limits
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
-from covey.client.patience import retry_on_conflict
+from covey.client.retry import retry_on_conflict
 from covey.client.views import StackAction, StackStep
 
 from ..app import run

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
-from covey.client.patience import retry_on_conflict
+from covey.client.retry import retry_on_conflict
 from covey.errors import InvalidArgument
 from covey.gotemplate import Template
 from covey.model.objects import StoredFile
@@ -23,7 +23,7 @@ from covey.model.specs import StoredFileSpec
 from covey.model.states import FileKind
 from covey.parse.pairs import key_value
 
-from ..app import as_usage_error, for_each, print_notes, run, run_directly
+from ..app import as_usage_error, for_each, print_notes, run
 from ..docker_compat import DockerCompatGroup
 from ..options import (
     BoundedInt,
@@ -147,7 +147,7 @@ def _ls(kind: FileKind, noun: str) -> click.Command:
             else:
                 echo(text.table(show.HEADERS, [show.row(file, time.time_ns()) for file in shown]))
 
-        run_directly(work)
+        run(work)
 
     return ls
 
@@ -202,7 +202,7 @@ def _inspect(kind: FileKind, noun: str) -> click.Command:
                     json_array([{**jsonable(file), "data": b64encode(data).decode()} for file, data in found])
                 )
 
-        run_directly(work)
+        run(work)
 
     if kind is FileKind.CONFIG:
         number = BoundedInt(1, 10**9)

@@ -12,8 +12,8 @@ from covey.gotemplate import Template
 from covey.model.objects import Task
 from covey.model.states import ServiceModeKind, TaskState
 
-from ..app import for_each, run, run_directly
-from ..late_group import Late, LateGroup
+from ..app import for_each, run
+from ..lazy_group import LazyCommand, LazyGroup
 from ..options import (
     Filters,
     enum_texts,
@@ -30,22 +30,24 @@ from ..show.jsonable import json_array
 from ..show.templates import ListTemplate
 from .print_service_list import print_service_list
 
-_LATE = {
-    "create": Late("service_create_update", "Create a service that runs IMAGE."),
-    "update": Late("service_create_update", "Update a service."),
-    "logs": Late("service_logs", "Show the logs of a service or of a single task."),
-    "history": Late("service_history", "List the revisions of a service, newest first."),
-    "rollback": Late("service_history", "Roll a service back to an earlier revision."),
-    "why": Late("service_history", "Explain the state of a service or task."),
-    "timeline": Late("service_timeline", "Show how long each step took from the request to a running task."),
-    "scale": Late("service_scale", "Change the number of replicas of one or more services."),
-    "stop": Late("service_start_stop", "Stop all tasks of one or more services."),
-    "start": Late("service_start_stop", "Start one or more stopped services."),
-    "restart": Late("service_start_stop", "Restart one or more services."),
+_LAZY = {
+    "create": LazyCommand("service_create_update", "Create a service that runs IMAGE."),
+    "update": LazyCommand("service_create_update", "Update a service."),
+    "logs": LazyCommand("service_logs", "Show the logs of a service or of a single task."),
+    "history": LazyCommand("service_history", "List the revisions of a service, newest first."),
+    "rollback": LazyCommand("service_history", "Roll a service back to an earlier revision."),
+    "why": LazyCommand("service_history", "Explain the state of a service or task."),
+    "timeline": LazyCommand(
+        "service_timeline", "Show how long each step took from the request to a running task."
+    ),
+    "scale": LazyCommand("service_scale", "Change the number of replicas of one or more services."),
+    "stop": LazyCommand("service_start_stop", "Stop all tasks of one or more services."),
+    "start": LazyCommand("service_start_stop", "Start one or more stopped services."),
+    "restart": LazyCommand("service_start_stop", "Restart one or more services."),
 }
 
 
-@click.group(cls=LateGroup, late=_LATE)
+@click.group(cls=LazyGroup, lazy=_LAZY)
 def service() -> None:
     """Manage services."""
 
@@ -64,7 +66,7 @@ def ls(host: Host, filters: Filters, form: str | ListTemplate, quiet: bool) -> N
             found = await cluster.services()
         print_service_list(found, filters, form, quiet=quiet)
 
-    run_directly(work)
+    run(work)
 
 
 @service.command(
@@ -90,7 +92,7 @@ def ps(host: Host, /, services: tuple[str, ...], **options: Any) -> None:
 
             await print_tasks_of(cluster, services, tasks_of, now_ns=time.time_ns(), **options)
 
-    run_directly(work)
+    run(work)
 
 
 @service.command(epilog=example("covey service inspect web", "covey service inspect --pretty web"))
@@ -119,7 +121,7 @@ def inspect(host: Host, services: tuple[str, ...], readable: bool, form: str | T
         else:
             echo(json_array(list(found)))
 
-    run_directly(work)
+    run(work)
 
 
 @service.command(epilog=example("covey service rm web", "covey service rm web worker"))

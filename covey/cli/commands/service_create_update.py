@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
-from covey.client.patience import retry_on_conflict, under_free_name
+from covey.client.retry import retry_on_conflict, under_free_name
 from covey.client.views import ServiceDetail
 from covey.io import text_files
 from covey.model.names import default_name

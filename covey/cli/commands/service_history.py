@@ -7,9 +7,9 @@ from click import echo
 
 from covey.client.cluster import connect
 from covey.client.host import Host
-from covey.client.patience import retry_on_conflict
+from covey.client.retry import retry_on_conflict
 
-from ..app import run, run_directly
+from ..app import run
 from ..options import BoundedInt, detach, example, output_format_of_one, stale
 from ..show.history import entries, history_json, history_table
 from ..show.jsonable import formatted
@@ -40,7 +40,7 @@ def history(host: Host, service: str, form: str | ListTemplate) -> None:
         found = entries(detail, revisions, networks)
         echo(formatted(form, list(history_json(found)), lambda: history_table(found, time.time_ns())))
 
-    run_directly(work)
+    run(work)
 
 
 @click.command(epilog=example("covey service rollback web", "covey service rollback --to 3 --plan web"))
@@ -116,4 +116,4 @@ def why(host: Host, target: str, form: str | ListTemplate) -> None:
             answer = await cluster.explain(target)
         echo(formatted(form, [answer], lambda: why_text(answer)))
 
-    run_directly(work)
+    run(work)

@@ -5,7 +5,7 @@ from click import echo
 
 from covey.client.cluster import connect
 from covey.client.host import Host
-from covey.client.patience import retry_on_conflict
+from covey.client.retry import retry_on_conflict
 
 from ..app import as_usage_error, for_each
 from ..options import detach, example

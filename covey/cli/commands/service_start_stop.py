@@ -6,7 +6,7 @@ import click
 
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
-from covey.client.patience import retry_on_conflict
+from covey.client.retry import retry_on_conflict
 from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition
 

@@ -11,7 +11,7 @@ from covey.client.views import ServiceDetail
 from covey.errors import NotFound
 from covey.model.names import node_name
 
-from ..app import run_directly
+from ..app import run
 from ..options import BoundedInt, example, output_format_of_one, stale
 from ..show.jsonable import formatted
 from ..show.templates import ListTemplate
@@ -52,7 +52,7 @@ def timeline(host: Host, target: str, count: int, form: str | ListTemplate) -> N
         found = [reader.read(task, now_ns) for task in chosen]
         echo(formatted(form, found, lambda: timelines_text(found, now_ns) or f"{target} has no tasks"))
 
-    run_directly(work)
+    run(work)
 
 
 async def _find(cluster: ClusterClient, target: str) -> tuple[ServiceDetail, str]:

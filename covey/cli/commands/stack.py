@@ -16,8 +16,8 @@ from covey.gotemplate import Fields
 from covey.model.stacks import stack_of
 from covey.model.states import ServiceModeKind, TaskState
 
-from ..app import print_notes, run, run_directly
-from ..late_group import Late, LateGroup
+from ..app import print_notes, run
+from ..lazy_group import LazyCommand, LazyGroup
 from ..options import (
     Filters,
     enum_texts,
@@ -36,19 +36,19 @@ from ..show.templates import ListTemplate
 from .print_service_list import print_service_list
 from .print_tasks import print_tasks
 
-_LATE = {
-    "config": Late(
+_LAZY = {
+    "config": LazyCommand(
         "stack_files", "Print stack files as one, with everything filled in that they take from elsewhere."
     ),
-    "deploy": Late("stack_deploy", "Create or update a stack from its files."),
-    "diff": Late(
+    "deploy": LazyCommand("stack_deploy", "Create or update a stack from its files."),
+    "diff": LazyCommand(
         "stack_deploy",
         "Show what deploying stack files would change, and on which nodes, without changing anything.",
     ),
 }
 
 
-@click.group(cls=LateGroup, late=_LATE)
+@click.group(cls=LazyGroup, lazy=_LAZY)
 def stack() -> None:
     """Manage stacks, which are made from stack files (Compose)."""
 
@@ -73,7 +73,7 @@ def ls(host: Host, form: str | ListTemplate) -> None:
         else:
             echo(text.table(("NAME", "SERVICES"), shown))
 
-    run_directly(work)
+    run(work)
 
 
 @stack.command(epilog=example("covey stack services shop", "covey stack services --filter mode=global shop"))
@@ -91,7 +91,7 @@ def services(host: Host, name: str, filters: Filters, form: str | ListTemplate, 
             found = await services_of(cluster, name)
         print_service_list(found, filters, form, quiet=quiet)
 
-    run_directly(work)
+    run(work)
 
 
 @stack.command(epilog=example("covey stack ps shop", "covey stack ps --filter desired-state=running shop"))
@@ -112,7 +112,7 @@ def ps(host: Host, /, name: str, **options: Any) -> None:
             found = [task for task in await cluster.tasks() if task.service_id in ids]
             await print_tasks(cluster, found, now_ns=time.time_ns(), **options)
 
-    run_directly(work)
+    run(work)
 
 
 async def services_of(cluster: ClusterClient, name: str) -> Iterable[ServiceDetail]:

@@ -9,7 +9,7 @@ from covey.client.host import Host
 from covey.client.views import ClusterAudit
 
 from ..app import run
-from ..late_group import Late, LateGroup
+from ..lazy_group import LazyCommand, LazyGroup
 from ..options import example, output_format_of_one
 from ..show.audit import audit_text, is_clean, is_complete
 from ..show.jsonable import formatted
@@ -18,20 +18,22 @@ from ..show.templates import ListTemplate
 CLEAN, PROBLEMS, INCOMPLETE = 0, 1, 2
 
 
-_LATE = {
-    "install": Late("install_host", "Set up this host to run coveyd."),
-    "dial-stdio": Late(
+_LAZY = {
+    "install": LazyCommand("install_host", "Set up this host to run coveyd."),
+    "dial-stdio": LazyCommand(
         "dial_stdio", "Join standard input and output with the socket of a process on this host."
     ),
-    "report": Late(
+    "report": LazyCommand(
         "report", "Gather what is needed to find out what is wrong into FILE, an archive (.tar.gz)."
     ),
-    "df": Late("disk", "Show what images, containers, volumes and logs take on the disks of all nodes."),
-    "prune": Late("disk", "Remove unused networks, and unused images from all nodes."),
+    "df": LazyCommand(
+        "disk", "Show what images, containers, volumes and logs take on the disks of all nodes."
+    ),
+    "prune": LazyCommand("disk", "Remove unused networks, and unused images from all nodes."),
 }
 
 
-@click.group(cls=LateGroup, late=_LATE)
+@click.group(cls=LazyGroup, lazy=_LAZY)
 def system() -> None:
     """Check the cluster for problems, free disk space, and set up hosts."""
 

@@ -20,7 +20,7 @@ from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import CreateVolume, RemoveVolumes
 
 from ..app import SomeFailedError, print_error, print_warnings, run
-from ..late_group import Late, LateGroup
+from ..lazy_group import LazyCommand, LazyGroup
 from ..options import (
     Filters,
     ParsedType,
@@ -45,16 +45,16 @@ F = TypeVar("F", bound=Callable[..., Any])
 PAIR = ParsedType("key=value", key_value)
 
 
-_LATE = {
-    "backup": Late("volume_archives", "Write the files of a volume to a tar archive."),
-    "restore": Late(
+_LAZY = {
+    "backup": LazyCommand("volume_archives", "Write the files of a volume to a tar archive."),
+    "restore": LazyCommand(
         "volume_archives",
         "Replace all files of a volume by those of a tar archive: FILE, or standard input.",
     ),
 }
 
 
-@click.group(cls=LateGroup, late=_LATE)
+@click.group(cls=LazyGroup, lazy=_LAZY)
 def volume() -> None:
     """Manage volumes. Each node has its own; the commands work on all nodes, or on those given with --node."""
 

@@ -1,5 +1,6 @@
 """Converts structs to JSON: all fields, enumerations by name, times as dates."""
 
+import json
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from enum import IntEnum
@@ -48,8 +49,6 @@ def date(ns: int) -> str | None:
 
 def json_array(items: list[Any]) -> str:
     """Return a JSON array as text."""
-    import json  # here, because tables need none
-
     return json.dumps([jsonable(item) for item in items], indent=2, ensure_ascii=False)
 
 

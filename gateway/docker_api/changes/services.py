@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.client.patience import retry_on_conflict, under_free_name
+from covey.client.retry import retry_on_conflict, under_free_name
 from covey.docker_json import DockerServiceSpec
 from covey.docker_json.parse.registry import registry_auth
 from covey.docker_json.parse.services import network_names, new_service, updated_service, without_effect

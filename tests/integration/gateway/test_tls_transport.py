@@ -59,7 +59,7 @@ def _talk(near: socket.socket, context: ssl.SSLContext) -> bytes:
         if outgoing.pending:
             near.sendall(outgoing.read())
 
-    def patiently(act: str, *arguments: int | bytes) -> bytes | int | None:
+    def retry_unavailable(act: str, *arguments: int | bytes) -> bytes | int | None:
         while True:
             try:
                 done: bytes | int | None = getattr(tls, act)(*arguments)
@@ -74,14 +74,14 @@ def _talk(near: socket.socket, context: ssl.SSLContext) -> bytes:
                 flush()
                 return done
 
-    patiently("do_handshake")
+    retry_unavailable("do_handshake")
     for _ in range(10):
-        patiently("write", b"y" * (SIZE // 10))
-    patiently("unwrap")
+        retry_unavailable("write", b"y" * (SIZE // 10))
+    retry_unavailable("unwrap")
     found = b""
     while True:
         try:
-            data = patiently("read", 65_536)
+            data = retry_unavailable("read", 65_536)
         except ssl.SSLZeroReturnError:
             return found
         assert isinstance(data, bytes)

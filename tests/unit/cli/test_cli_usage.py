@@ -8,7 +8,7 @@ import pytest
 
 from covey import limits
 from covey.cli.app import USAGE, covey, run_command
-from covey.client.patience import retry_on_conflict
+from covey.client.retry import retry_on_conflict
 from covey.errors import Conflict
 from covey.model.names import unused_name
 

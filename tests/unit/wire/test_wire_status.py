@@ -1,10 +1,10 @@
 import logging
 
-import grpc
 import pytest
+from grpc import StatusCode
 
 from covey import errors
-from covey.wire.status import INTERNAL_ERROR, StatusCode, from_status, to_status
+from covey.wire.status import INTERNAL_ERROR, from_status, to_status
 
 REFUSALS = [
     kind
@@ -19,12 +19,6 @@ def test_an_error_is_the_same_on_both_sides(kind: type[errors.CoveyError]) -> No
     received = from_status(code, message, "10.0.0.1:2377", raised="1")
     assert type(received) is kind
     assert str(received) == "name 'Web' is taken; choose another"
-
-
-def test_codes_have_the_numbers_of_grpc() -> None:
-    assert {code.name: code.value for code in StatusCode} | {"OK": 0} == {
-        code.name: code.value[0] for code in grpc.StatusCode
-    }
 
 
 def test_every_error_has_its_own_status() -> None:

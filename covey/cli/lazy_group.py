@@ -1,4 +1,4 @@
-"""Groups of commands that import a command only when it runs: help and shell completion go by a table."""
+"""Lazy command groups: a command is imported only when it runs. Help and shell completion use a table of summaries."""
 
 from collections.abc import Mapping
 from importlib import import_module
@@ -12,40 +12,40 @@ if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
 
-class Late(NamedTuple):
+class LazyCommand(NamedTuple):
     """A command that is not imported yet. A test compares the summary with the command's help."""
 
     module: str  # of `covey.cli.commands`
     summary: str
 
 
-def imported(name: str, late: Late) -> click.Command:
+def imported(name: str, lazy: LazyCommand) -> click.Command:
     """Import a command."""
-    command = getattr(import_module(f"covey.cli.commands.{late.module}"), name.replace("-", "_"))
+    command = getattr(import_module(f"covey.cli.commands.{lazy.module}"), name.replace("-", "_"))
     assert isinstance(command, click.Command)
     return command
 
 
-def summaries(late: Mapping[str, Late]) -> dict[str, click.Command]:
+def summaries(lazy: Mapping[str, LazyCommand]) -> dict[str, click.Command]:
     """Return commands that have only what lists show of them."""
-    return {name: click.Command(name, help=each.summary) for name, each in late.items()}
+    return {name: click.Command(name, help=each.summary) for name, each in lazy.items()}
 
 
-class LateGroup(DockerCompatGroup):
-    """A group that imports the commands of the table `late` only when they run."""
+class LazyGroup(DockerCompatGroup):
+    """A group that imports the commands of the table `lazy` only when they run."""
 
-    def __init__(self, *args: Any, late: Mapping[str, Late] | None = None, **settings: Any) -> None:
+    def __init__(self, *args: Any, lazy: Mapping[str, LazyCommand] | None = None, **settings: Any) -> None:
         super().__init__(*args, **settings)
-        self._late = late or {}
-        self.commands.update(summaries(self._late))
+        self._lazy = lazy or {}
+        self.commands.update(summaries(self._lazy))
 
     def find_command(self, ctx: click.Context, name: str) -> click.Command | None:
         """Return the command with this name."""
-        late = self._late.get(name)
-        return imported(name, late) if late else super().find_command(ctx, name)
+        lazy = self._lazy.get(name)
+        return imported(name, lazy) if lazy else super().find_command(ctx, name)
 
     def listed(self, ctx: click.Context) -> dict[str, click.Command]:
-        """Return the commands as lists show them: of late ones, only the summary."""
+        """Return the commands as lists show them: of lazy ones, only the summary."""
         return {name: self.commands[name] for name in self.list_commands(ctx)}
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
