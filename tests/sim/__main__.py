@@ -1,6 +1,7 @@
-"""`python -m tests.sim SEED [PROFILE]` repeats one run, and with `--tell [SERVICE]` tells it in lines.
+"""Runs the simulation from the command line.
 
-`python -m tests.sim --many COUNT [FIRST]` runs many.
+python -m tests.sim SEED [PROFILE] [--trace [SERVICE]]    # one run, optionally with its last events
+python -m tests.sim --many COUNT [FIRST]                  # many seeds, on all cores
 """
 
 import logging
@@ -16,20 +17,31 @@ from tests.sim.transcript import transcript
 from tests.sim.world import World
 
 _BATCH = 25
-PROFILES = ("cluster", "raft", "rollout", "members", "raft", "cluster", "drain", "hasty", "jobs", "secrets")
+PROFILES = (
+    "cluster",
+    "raft",
+    "rollout",
+    "members",
+    "raft",
+    "cluster",
+    "drain",
+    "elections",
+    "jobs",
+    "secrets",
+)
 
 
 def profile_of(seed: int) -> str:
-    """The last digit tells: half of the runs are of whole clusters, which take longer."""
+    """Choose the profile by the seed's last digit."""
     return PROFILES[seed % 10]
 
 
-def attempt(seed: int, profile: str = "") -> str:
-    """Run one seed; what went wrong, or nothing."""
+def run_seed(seed: int, profile: str = "") -> str:
+    """Run one seed. Return the failure with the command that reproduces it, or "" if the run passed."""
     world = World(seed, profile or profile_of(seed))
     try:
         world.run()
-    except Exception as error:  # noqa: BLE001  whatever it is, the seed is what counts
+    except Exception as error:  # noqa: BLE001  any error is a failure, reported with its seed
         where = traceback.extract_tb(error.__traceback__)[-1]
         return (
             f"seed {seed} ({world.profile}) at {world.clock.now_ms:.0f} ms: {type(error).__name__}: {error}"
@@ -38,17 +50,17 @@ def attempt(seed: int, profile: str = "") -> str:
     return ""
 
 
-def batch(first: int, count: int) -> list[str]:
-    """Run some seeds one after the other."""
-    return [failure for seed in range(first, first + count) if (failure := attempt(seed))]
+def run_seeds(first: int, count: int) -> list[str]:
+    """Run consecutive seeds, and return their failures."""
+    return [failure for seed in range(first, first + count) if (failure := run_seed(seed))]
 
 
-def many(count: int, first: int) -> int:
-    """Run many on all cores, and say how it goes; gives how many failed."""
+def run_parallel(count: int, first: int) -> int:
+    """Run seeds on all cores, print progress, and return the number of failures."""
     began, done, failures = time.monotonic(), 0, list[str]()
     with ProcessPoolExecutor(os.cpu_count(), initializer=partial(logging.disable, logging.CRITICAL)) as pool:
         runs = [
-            pool.submit(batch, start, min(_BATCH, first + count - start))
+            pool.submit(run_seeds, start, min(_BATCH, first + count - start))
             for start in range(first, first + count, _BATCH)
         ]
         for number, run in enumerate(as_completed(runs), 1):
@@ -62,24 +74,24 @@ def many(count: int, first: int) -> int:
                     flush=True,
                 )
     print(
-        f"{count - len(failures)} of {count} seeds from {first} on ran clean, in {time.monotonic() - began:.0f} s"
+        f"{count - len(failures)} of {count} seeds from {first} on passed, in {time.monotonic() - began:.0f} s"
     )
     return len(failures)
 
 
 def main() -> int:
-    """Run what the arguments say."""
+    """Run what the command line asks for."""
     if sys.argv[1] == "--many":
-        return min(1, many(int(sys.argv[2]), int(sys.argv[3]) if len(sys.argv) > 3 else 1))
+        return min(1, run_parallel(int(sys.argv[2]), int(sys.argv[3]) if len(sys.argv) > 3 else 1))
     seed = int(sys.argv[1])
     rest = sys.argv[2:]
-    world = World(seed, rest.pop(0) if rest and rest[0] != "--tell" else profile_of(seed))
+    world = World(seed, rest.pop(0) if rest and rest[0] != "--trace" else profile_of(seed))
     began = time.monotonic()
-    with transcript(world, rest[1] if len(rest) > 1 else "") if "--tell" in rest else nullcontext():
+    with transcript(world, rest[1] if len(rest) > 1 else "") if "--trace" in rest else nullcontext():
         world.run()
     print(
-        f"seed {seed} ({world.profile}) ran clean: {world.writes} writes, {world.reads} reads, "
-        f"{len(world.promises.applied)} entries, {len(world.promises.leaders)} terms with a leader, "
+        f"seed {seed} ({world.profile}) passed: {world.writes} writes, {world.reads} reads, "
+        f"{len(world.safety.applied)} entries, {len(world.safety.leaders)} terms with a leader, "
         f"{world.clock.now_ms / 1000:.0f} s in {time.monotonic() - began:.1f} s"
     )
     return 0

@@ -1,61 +1,61 @@
-"""What people asked for and were told is done: it is so in the end, unless they asked for something else since.
+"""Checks that acknowledged requests take effect: the final state matches the last acknowledged value of each field.
 
-What somebody was not answered may have been done or not, at any time, so either is right.
+A request that got no answer may have been applied at any time, or never, so its value is accepted too.
 """
 
 from dataclasses import dataclass, field
 
 from covey.model.objects import Node, Revision, Service
 from manager.store.tables import Tables
-from tests.sim.checkers import Violated
+from tests.sim.checkers import InvariantViolation
 
-Fact = tuple[str, str, object]
-"""An object's id, what of it, and how that is to be."""
+Expectation = tuple[str, str, object]
+"""An object's id, a field, and the value requested for it."""
 
 
 @dataclass
 class AcknowledgedRequests:
-    """The newest acknowledged request of each kind, and those of which nobody knows."""
+    """The last acknowledged value of each field, and the values of requests whose outcome is unknown."""
 
-    said: dict[tuple[str, str], tuple[int, object]] = field(default_factory=dict)
-    unsure: dict[tuple[str, str], set[object]] = field(default_factory=dict)
+    last: dict[tuple[str, str], tuple[int, object]] = field(default_factory=dict)
+    uncertain: dict[tuple[str, str], set[object]] = field(default_factory=dict)
 
-    def done(self, index: int, facts: list[Fact]) -> None:
-        """Hear that a request was acknowledged, written at a place of the log."""
-        for id, what, value in facts:
-            if index > self.said.get((id, what), (0, None))[0]:
-                self.said[id, what] = index, value
+    def record(self, index: int, expected: list[Expectation]) -> None:
+        """Record a request that was acknowledged at a log index."""
+        for id, name, value in expected:
+            if index > self.last.get((id, name), (0, None))[0]:
+                self.last[id, name] = index, value
 
-    def unknown(self, facts: list[Fact]) -> None:
-        """Hear that nobody knows what came of a request."""
-        for id, what, value in facts:
-            self.unsure.setdefault((id, what), set()).add(value)
+    def record_unknown(self, expected: list[Expectation]) -> None:
+        """Record a request whose outcome is unknown."""
+        for id, name, value in expected:
+            self.uncertain.setdefault((id, name), set()).add(value)
 
-    def rolled_back(self, restored: Revision) -> None:
-        """Hear that an update was turned back. Later ones that do not name an image keep the restored one."""
-        self.unknown([(restored.service_id, "image", restored.spec.task.container.image)])
+    def record_rollback(self, restored: Revision) -> None:
+        """Record a rollback. Later updates that do not name an image keep the restored one."""
+        self.record_unknown([(restored.service_id, "image", restored.spec.task.container.image)])
 
-    def at_the_end(self, tables: Tables) -> None:
-        """See that everything is as it was asked for."""
-        for (id, what), (_, value) in self.said.items():
-            found = _found(tables, id, what)
-            if not found or value in found or self.unsure.get((id, what), set()).intersection(found):
+    def check_final(self, tables: Tables) -> None:
+        """Check the final state against the requests."""
+        for (id, name), (_, value) in self.last.items():
+            found = _current_value(tables, id, name)
+            if not found or value in found or self.uncertain.get((id, name), set()).intersection(found):
                 continue
-            raise Violated(f"people wanted {what} of {id} to be {value!r}, and it is {found[0]!r}")
+            raise InvariantViolation(f"a client set {name} of {id} to {value!r}, but it is {found[0]!r}")
 
 
-def _found(tables: Tables, id: str, what: str) -> list[object]:
-    """How it is; nothing of what is gone."""
+def _current_value(tables: Tables, id: str, name: str) -> list[object]:
+    """Return the field's value in a list, which is empty if the object is gone."""
     service, node = tables.get(Service, id), tables.get(Node, id)
     if node is not None:
-        return [node.spec.availability if what == "availability" else node.spec.labels.get(what)]
-    if what == "gone":
+        return [node.spec.availability if name == "availability" else node.spec.labels.get(name)]
+    if name == "gone":
         return [service is None]
     if service is None or service.pending_delete:
-        return []  # removed by a later request, which is judged by itself
+        return []  # removed by a later request, which has its own check
     revision = tables.get(Revision, service.revision_id)
     assert revision is not None, f"service {id} has no revision"
-    match what:
+    match name:
         case "stopped":
             return [service.stopped]
         case "replicas":

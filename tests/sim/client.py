@@ -1,4 +1,4 @@
-"""People: they write and read registers through any manager, make services, and change who manages."""
+"""Simulated clients: they read and write registers, create services, and promote and demote managers."""
 
 from collections.abc import Callable
 from random import Random
@@ -32,7 +32,7 @@ REGISTERS = 3
 
 
 class Client:
-    """One person. What came of each request is checked against what all others have seen."""
+    """One client, which sends random requests until the faults stop."""
 
     def __init__(self, world: "World", name: str) -> None:
         self.world, self.name = world, name
@@ -40,25 +40,25 @@ class Client:
         self._next()
 
     def _next(self) -> None:
-        if self.world.calm:
+        if self.world.faults_stopped:
             return
         self.rng.choice(self.world.requests)(self)
-        self.world.clock.after(self.rng.uniform(*self.world.faults.wish_pause_ms), self._next)
+        self.world.clock.after(self.rng.uniform(*self.world.faults.request_interval_ms), self._next)
 
-    def ask(self, act: Callable[["Manager"], None]) -> None:
-        """Come to a manager, which passes on to whom it takes for the leader."""
+    def submit(self, act: Callable[["Manager"], None]) -> None:
+        """Send a request to a random manager, which forwards it to the member that it believes is the leader."""
         manager = self.rng.choice(list(self.world.managers.values()))
         if manager.core is None:
             return
         leader = self.world.by_id(manager.core.soft_state.leader)
-        if leader is None or not self.world.network.carries(manager.name, leader.name):
+        if leader is None or not self.world.network.is_up(manager.name, leader.name):
             return
         self.world.clock.after(self.rng.uniform(0.2, 3), lambda: act(leader) if leader.leads else None)
 
     # --- registers ---
 
     def write(self) -> None:
-        """Write a value nobody else writes."""
+        """Write a unique value to a register."""
         which = self.rng.randrange(REGISTERS)
         value, began = self.world.new_name("value"), self.world.clock.now_ms
         register = self.world.registers[which]
@@ -69,15 +69,15 @@ class Client:
 
         def outcome(result: Commit | Exception) -> None:
             if isinstance(result, Commit):
-                register.done(began, self.world.clock.now_ms, result.index, value, wrote=True)
+                register.record(began, self.world.clock.now_ms, result.index, value, wrote=True)
                 self.world.writes += 1
             elif not isinstance(result, errors.Refused):
-                register.unknown(began, value)
+                register.record_unknown(began, value)
 
-        self.ask(lambda leader: leader.update(change, outcome))
+        self.submit(lambda leader: leader.update(change, outcome))
 
     def read(self) -> None:
-        """Read through any manager."""
+        """Read a register through a random manager."""
         which = self.rng.randrange(REGISTERS)
         began, register = self.world.clock.now_ms, self.world.registers[which]
 
@@ -85,7 +85,7 @@ class Client:
             if tables is not None:
                 node = tables.get(Node, f"register{which}") or Node()
                 seen = node.description.hostname
-                register.done(began, self.world.clock.now_ms, node.meta.version, seen, wrote=False)
+                register.record(began, self.world.clock.now_ms, node.meta.version, seen, wrote=False)
                 self.world.reads += 1
 
         self.rng.choice(list(self.world.managers.values())).read(outcome)
@@ -93,10 +93,10 @@ class Client:
     # --- services ---
 
     def create(self) -> None:
-        """Make a service on the network, some of them with a published port."""
-        if self.world.services_made >= self.world.faults.services_max:
+        """Create a service on the overlay network, sometimes with a published port."""
+        if self.world.services_created >= self.world.faults.services_max:
             return
-        self.world.services_made += 1
+        self.world.services_created += 1
         ports = (PortConfig(target_port=80),) if self.rng.random() < 0.4 else ()
         spec = ServiceSpec(
             name=self.world.new_name("service"),
@@ -106,48 +106,48 @@ class Client:
             mode=ServiceMode(replicas=self.rng.randint(1, 4)),
             endpoint=EndpointSpec(ports=ports),
         )
-        self.ask(
+        self.submit(
             lambda leader: leader.update(
                 lambda draft: services.create_service(draft, spec, self.rng), lambda _: None
             )
         )
 
     def scale(self) -> None:
-        """Ask for more of a service; for less too, where the run allows tasks to be ended."""
+        """Scale a service up; also down, in runs that allow tasks to be stopped."""
 
         def change(draft: Draft) -> None:
-            there = [service for service in draft.all(Service) if not service.pending_delete]
-            if not there:
+            candidates = [service for service in draft.all(Service) if not service.pending_delete]
+            if not candidates:
                 return
-            service = self.rng.choice(there)
+            service = self.rng.choice(candidates)
             spec = services.current_revision(draft, service).spec
-            fewest = 0 if self.world.faults.agents else spec.mode.replicas
+            fewest = 0 if self.world.faults.affect_agents else spec.mode.replicas
             wanted = self.rng.randint(fewest, max(fewest, 5))
             mode = replace(spec.mode, replicas=wanted)
             services.update_service(
                 draft, service.id, service.meta.version, replace(spec, mode=mode), self.rng
             )
 
-        self.ask(lambda leader: leader.update(change, lambda _: None))
+        self.submit(lambda leader: leader.update(change, lambda _: None))
 
-    # --- who manages ---
+    # --- node roles ---
 
     def promote_or_demote(self) -> None:
-        """Change what a manager's machine is to be, if the manager asked lets us."""
+        """Switch a node's role between manager and worker, keeping at least two managers."""
         name = self.rng.choice(list(self.world.managers))
 
         def act(leader: "Manager") -> None:
             node = leader.tables.get(Node, name)
             if node is None or leader.core is None:
                 return
-            managing = node.spec.role is NodeRole.MANAGER
+            is_manager = node.spec.role is NodeRole.MANAGER
             wanted = sum(other.spec.role is NodeRole.MANAGER for other in leader.tables.all(Node))
-            if managing and wanted <= 2:
+            if is_manager and wanted <= 2:
                 return
-            role = NodeRole.WORKER if managing else NodeRole.MANAGER
+            role = NodeRole.WORKER if is_manager else NodeRole.MANAGER
             spec: NodeSpec = replace(node.spec, role=role)
             leader.update(
                 lambda draft: draft.put(replace(nodes._get_node(draft, name), spec=spec)), lambda _: None
             )
 
-        self.ask(act)
+        self.submit(act)

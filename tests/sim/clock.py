@@ -1,39 +1,37 @@
-"""Virtual time: what happens when, in an order that depends on the seed alone."""
+"""Virtual time: an event queue whose order depends only on the seed."""
 
 import heapq
 from collections.abc import Callable
 from itertools import count
 
-_AT_ONCE_MAX = (
-    20_000  # things that happen at practically the same time: more, and nothing will ever stop that
-)
-_SOON_MS = 0.001
+_SIMULTANEOUS_MAX = 20_000  # more events than this at one instant are a livelock
+_INSTANT_MS = 0.001
 
 
 class Clock:
-    """A queue of things to come. `now_ms` moves only in `run`; what falls together happens as it was asked for."""
+    """A queue of timed callbacks. `now_ms` advances only in `run`; ties run in the order they were scheduled."""
 
     def __init__(self) -> None:
         self.now_ms = 0.0
         self._queue: list[tuple[float, int, Callable[[], None]]] = []
         self._numbers = count()
         self.after_each: Callable[[], None] = lambda: None
-        self._at_once = 0
+        self._simultaneous = 0
 
-    def after(self, delay_ms: float, what: Callable[[], None]) -> None:
-        """Have something happen later."""
-        heapq.heappush(self._queue, (self.now_ms + delay_ms, next(self._numbers), what))
+    def after(self, delay_ms: float, callback: Callable[[], None]) -> None:
+        """Schedule a callback."""
+        heapq.heappush(self._queue, (self.now_ms + delay_ms, next(self._numbers), callback))
 
     def run(self, until_ms: float) -> None:
-        """Let everything happen that is due until then."""
+        """Run all callbacks that are due by `until_ms`."""
         queue = self._queue
         while queue and queue[0][0] <= until_ms:
             before_ms = self.now_ms
-            self.now_ms, _, what = heapq.heappop(queue)
-            self._at_once = self._at_once + 1 if self.now_ms - before_ms < _SOON_MS else 0
-            assert self._at_once < _AT_ONCE_MAX, (
-                f"no rest: {what.__qualname__} and others follow each other at once"
+            self.now_ms, _, callback = heapq.heappop(queue)
+            self._simultaneous = self._simultaneous + 1 if self.now_ms - before_ms < _INSTANT_MS else 0
+            assert self._simultaneous < _SIMULTANEOUS_MAX, (
+                f"livelock: {callback.__qualname__} and others keep running while no time passes"
             )
-            what()
+            callback()
             self.after_each()
         self.now_ms = until_ms

@@ -1,4 +1,4 @@
-"""What a cluster comes to once nothing fails and nobody asks for anything: what was asked for, or why not, in words."""
+"""Checks convergence: after faults and requests stop, each service runs as specified or its status says why not."""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -14,104 +14,108 @@ from covey.model.states import (
 )
 from manager.store.tables import Tables
 from manager.store.view import BY_NODE, BY_SERVICE
-from tests.sim.host import character_of
-from tests.sim.runs import Run, SlotKey, slot_key
+from tests.sim.containers import RunningContainer, SlotKey, slot_key
+from tests.sim.host import behavior_of
 
 if TYPE_CHECKING:
     from tests.sim.world import World
 
-CALM_MS = 90_000.0  # how long it may take
+CONVERGENCE_TIMEOUT_MS = 90_000.0  # after the last fault
 
 
 def why_not_converged(world: "World", tables: Tables) -> str:
-    """Say what is not yet as it should be in the end; nothing if all is."""
+    """Describe one difference from the desired state; return "" if the cluster has converged."""
     for service in tables.all(Service):
-        for wrong in _of_service(world, tables, service):
-            return f"service {service.name} {wrong}"
+        for problem in _service_problems(world, tables, service):
+            return f"service {service.name} {problem}"
     wanted = {task.id for task in tables.all(Task) if task.desired_state.wants_up}
-    if left := world.runs.now.keys() - wanted:
-        return f"tasks {sorted(left)[:3]} run, and nobody wants them to"
+    if left := world.containers.running.keys() - wanted:
+        return f"tasks {sorted(left)[:3]} run, but their desired state is not running"
     for node in tables.all(Node):
         if node.spec.availability is Availability.DRAIN:
-            here = [id for id, run in world.runs.now.items() if run.node == node.id]
+            here = [id for id, container in world.containers.running.items() if container.node == node.id]
             if here:
                 return f"node {node.id} is drained and still runs {here}"
     return ""
 
 
-def _of_service(world: "World", tables: Tables, service: Service) -> Iterator[str]:
+def _service_problems(world: "World", tables: Tables, service: Service) -> Iterator[str]:
     if service.pending_delete:
-        yield "is still there"
+        yield "is not removed yet"
         return
     revision = tables.get(Revision, service.revision_id)
     assert revision is not None
     tasks = list(tables.find(Task, BY_SERVICE, service.id))
-    running = [run for run in world.runs.now.values() if run.task.service_id == service.id]
+    running = [
+        container
+        for container in world.containers.running.values()
+        if container.task.service_id == service.id
+    ]
     if service.stopped:
         if running:
             yield f"is stopped, and {len(running)} of its tasks run"
         return
     status = service.update_status
-    waiting = _waiting(revision, tasks)
-    yield from _waits_for_nothing(world, tables, waiting)
-    yield from _places(tables, service, revision, tasks, running)
+    waiting = _pending(revision, tasks)
+    yield from _needlessly_pending(world, tables, waiting)
+    yield from _slot_problems(tables, service, revision, tasks, running)
     pending = bool(waiting)
-    if status.state.in_progress and (pending or _restless(revision)) and "failure" in status.message:
-        return  # it goes on whatever fails, and says what
+    if status.state.in_progress and (pending or _keeps_failing(revision)) and "failure" in status.message:
+        return  # failure action "continue": the rollout cannot finish, and reports the failures
     if status.state.in_progress:
-        yield f"is still at it: {status.message}"
+        yield f"is still updating: {status.message}"
     if status.state.paused and not status.message:
         yield "is paused, and does not say why"
-    if _restless(revision) or (
-        status.state.paused and any(_restless(world.history.revisions[t.revision_id]) for t in tasks)
+    if _keeps_failing(revision) or (
+        status.state.paused and any(_keeps_failing(world.history.revisions[t.revision_id]) for t in tasks)
     ):
         return
     kind = revision.spec.mode.kind
     if kind.job:
-        yield from _of_job(tables, revision, tasks, waiting)
+        yield from _job_problems(tables, revision, tasks, waiting)
         return
     if not status.state.paused:
-        for run in running:
-            node = tables.get(Node, run.node)
+        for container in running:
+            node = tables.get(Node, container.node)
             if node is None or (kind.everywhere and node.spec.availability is not Availability.ACTIVE):
-                continue  # nothing new begins on a node that is paused
-            if run.revision.restart_generation != revision.restart_generation:
-                yield f"still runs {run.task.id} of revision {run.revision.number}"
-    slots = Counter(run.slot for run in running)
+                continue  # no new task starts on a paused node
+            if container.revision.restart_generation != revision.restart_generation:
+                yield f"still runs {container.task.id} of revision {container.revision.number}"
+    slots = Counter(container.slot for container in running)
     if twice := [slot[1:] for slot, times in slots.items() if times > 1]:
         yield f"runs twice in {twice}"
-    lacking = _lacking(tables, revision, {*slots, *waiting})
-    if lacking:
-        yield f"does not run in {lacking}"
+    missing = _missing(tables, revision, {*slots, *waiting})
+    if missing:
+        yield f"does not run in {missing}"
 
 
-def _places(
-    tables: Tables, service: Service, revision: Revision, tasks: list[Task], running: list[Run]
+def _slot_problems(
+    tables: Tables, service: Service, revision: Revision, tasks: list[Task], running: list[RunningContainer]
 ) -> Iterator[str]:
-    """Whatever images are like, every slot is seen to, and no other one."""
+    """Check that exactly the desired slots have tasks, however the images behave."""
     if revision.spec.mode.kind.job:
         return
     wanted = Counter(slot_key(t, revision) for t in tasks if t.desired_state.wants_up)
-    if lacking := _lacking(tables, revision, set(wanted)):
-        yield f"has nothing in {lacking}"
+    if missing := _missing(tables, revision, set(wanted)):
+        yield f"has no task in {missing}"
     if len(wanted) > revision.spec.mode.replicas and not revision.spec.mode.kind.everywhere:
         yield f"has {len(wanted)} slots of {revision.spec.mode.replicas}"
     if max(wanted.values(), default=0) > 1 and not service.update_status.state.unfinished:
         yield "has more than one task in a slot"
-    if more := {run.slot for run in running} - wanted.keys():
+    if more := {container.slot for container in running} - wanted.keys():
         yield f"still runs in {sorted(more)}"
 
 
-def _lacking(tables: Tables, revision: Revision, slots: set[SlotKey]) -> list[object]:
-    """Nodes that have no task of a global service, or how many slots others lack."""
+def _missing(tables: Tables, revision: Revision, slots: set[SlotKey]) -> list[object]:
+    """List the nodes that lack a task of a global service; for other services, how many slots are empty."""
     mode, id = revision.spec.mode, revision.service_id
     if mode.kind.everywhere:
         return [node.id for node in _eligible(tables, revision) if (id, 0, node.id) not in slots]
     return [f"{mode.replicas - len(slots)} of {mode.replicas} slots"] * (len(slots) < mode.replicas)
 
 
-def _waiting(revision: Revision, tasks: list[Task]) -> dict[SlotKey, Task]:
-    """Tasks that find no node, and say why."""
+def _pending(revision: Revision, tasks: list[Task]) -> dict[SlotKey, Task]:
+    """Return the tasks that are pending with a reason, by slot."""
     return {
         slot_key(task, revision): task
         for task in tasks
@@ -119,44 +123,49 @@ def _waiting(revision: Revision, tasks: list[Task]) -> dict[SlotKey, Task]:
     }
 
 
-def _waits_for_nothing(world: "World", tables: Tables, waiting: dict[SlotKey, Task]) -> Iterator[str]:
-    """No task waits for a node while one has room for it."""
+def _needlessly_pending(world: "World", tables: Tables, waiting: dict[SlotKey, Task]) -> Iterator[str]:
+    """Check that no task is pending while a node has room for it."""
     for task in waiting.values():
         spec = world.history.revisions[task.revision_id].spec.task
         most, cpus = spec.placement.max_replicas_per_node, spec.resources.reservations.nano_cpus
         for node in _eligible(tables, world.history.revisions[task.revision_id]):
             here = [t for t in tables.find(Task, BY_NODE, node.id) if not t.status.state.terminal]
-            alike = sum(t.service_id == task.service_id and t.desired_state.wants_up for t in here)
-            held = sum(
+            replicas = sum(t.service_id == task.service_id and t.desired_state.wants_up for t in here)
+            reserved = sum(
                 world.history.revisions[t.revision_id].spec.task.resources.reservations.nano_cpus
                 for t in here
             )
-            room = held + cpus <= node.description.resources.nano_cpus and not 0 < most <= alike
+            room = reserved + cpus <= node.description.resources.nano_cpus and not 0 < most <= replicas
             if room and task.node_id in ("", node.id):
-                yield f"has {task.id} wait, though {node.id} has room: {task.status.err}"
+                yield f"leaves {task.id} pending, though {node.id} has room: {task.status.err}"
 
 
-def _restless(revision: Revision) -> bool:
-    """Whether tasks of this revision never come to rest."""
-    like = character_of(revision.spec.task.container.image)
-    ends = like.fails > 0 and not revision.spec.mode.kind.job
-    return like.absent or ends or like.sickens > 0 or like.well_ms[0] > CALM_MS
+def _keeps_failing(revision: Revision) -> bool:
+    """Whether the tasks of this revision keep failing."""
+    behavior = behavior_of(revision.spec.task.container.image)
+    ends = behavior.fails > 0 and not revision.spec.mode.kind.job
+    return (
+        behavior.absent
+        or ends
+        or behavior.turns_unhealthy > 0
+        or behavior.healthy_after_ms[0] > CONVERGENCE_TIMEOUT_MS
+    )
 
 
-def _of_job(
+def _job_problems(
     tables: Tables, revision: Revision, tasks: list[Task], waiting: dict[SlotKey, Task]
 ) -> Iterator[str]:
     mode = revision.spec.mode
     done = set[SlotKey]()
     for task in tasks:
-        mine = tables.get(Revision, task.revision_id)
-        if mine is None or mine.restart_generation != revision.restart_generation:
+        task_revision = tables.get(Revision, task.revision_id)
+        if task_revision is None or task_revision.restart_generation != revision.restart_generation:
             continue
         if task.status.state is TaskState.COMPLETE:
             done.add(slot_key(task, revision))
     if mode.kind is ServiceModeKind.GLOBAL_JOB:
-        if lacking := _lacking(tables, revision, done):
-            yield f"is not done on {lacking}"
+        if missing := _missing(tables, revision, done):
+            yield f"has not completed on {missing}"
         return
     total = mode.total_completions or mode.max_concurrent or 1
     if len(done) != total and not waiting:

@@ -1,4 +1,4 @@
-"""What the managers have committed, as the first of them to apply it: every task there ever was, and what was thought."""
+"""The committed history, recorded when the first manager applies each entry. It includes deleted objects."""
 
 from dataclasses import dataclass, field
 
@@ -7,34 +7,34 @@ from covey.model.states import NodeState
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
 from manager.store.view import BY_NODE
-from tests.sim.runs import starts_first
+from tests.sim.containers import starts_first
 
 
 @dataclass
 class History:
-    """The newest version of everything, and of what was deleted the last one."""
+    """The last version of every service, revision and task that ever existed."""
 
     services: dict[str, Service] = field(default_factory=dict)
     revisions: dict[str, Revision] = field(default_factory=dict)
     tasks: dict[str, Task] = field(default_factory=dict)
-    given_up: set[str] = field(default_factory=set)  # not ended when the managers took their node for dead
-    made_ms: dict[str, float] = field(default_factory=dict)  # when each task was made
+    lost_tasks: set[str] = field(default_factory=set)  # tasks that were live when their node was marked down
+    created_ms: dict[str, float] = field(default_factory=dict)  # when each task was created
     index: int = 0
     _start_first: set[str] = field(default_factory=set)
 
     def committed(self, commit: Commit, tables: Tables, now_ms: float) -> bool:
-        """Hear of a commit; whether it is news."""
+        """Record a commit. Return False if another manager has applied it already."""
         if tables.index <= self.index:
             return False
         self.index = tables.index
         for change in commit.changes:
             match change.after:
                 case Task() as task:
-                    self.made_ms.setdefault(task.id, now_ms)
+                    self.created_ms.setdefault(task.id, now_ms)
                     self.tasks[task.id] = task
                     node = tables.get(Node, task.node_id) if task.node_id else None
-                    if task.node_id and not task.status.state.terminal and _dead(node):
-                        self.given_up.add(task.id)
+                    if task.node_id and not task.status.state.terminal and _is_down(node):
+                        self.lost_tasks.add(task.id)
                 case Service() as service:
                     self.services[service.id] = service
                 case Revision() as revision:
@@ -43,20 +43,20 @@ class History:
                         self._start_first.add(revision.service_id)
                 case _:
                     pass
-            if change.kind is Node and (change.after is None or _dead(change.after)):
+            if change.kind is Node and (change.after is None or _is_down(change.after)):
                 lost = tables.find(Task, BY_NODE, change.id)
-                self.given_up.update(task.id for task in lost if not task.status.state.terminal)
+                self.lost_tasks.update(task.id for task in lost if not task.status.state.terminal)
         return True
 
     def starts_first(self, service_id: str) -> bool:
-        """Whether a service ever had rules that let two tasks run in one slot."""
+        """Whether a service ever had the order start-first, which allows two tasks in one slot."""
         return service_id in self._start_first
 
     def name_of(self, service_id: str) -> str:
-        """A service's name, of one that is gone too."""
+        """Return a service's name, even if it was removed."""
         service = self.services.get(service_id)
         return service.name if service is not None else service_id
 
 
-def _dead(node: object) -> bool:
+def _is_down(node: object) -> bool:
     return not isinstance(node, Node) or node.status.state is NodeState.DOWN

@@ -1,7 +1,7 @@
-"""One node's host: images, and containers that live as their images make them, on virtual time.
+"""A simulated host: its images and containers, on virtual time.
 
-What an image is like is said by its name: `good:3` runs until it is stopped, `crash:1` ends soon after it has started.
-What really runs is told to `world.runs`, whatever agents and managers think.
+An image's name selects its behavior: `good:3` runs until it is stopped, `crash:1` exits soon after its start. Every
+start and exit is reported to `world.containers`, independently of what agents and managers believe.
 """
 
 from collections.abc import Callable
@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from agent.health.health_checks import Probe, ProbeFinished
 from agent.images.images import ImageConfig, ImageHealthcheck, LocalImage
 from agent.runtime.runtime import ContainerFile, ContainerState, ExecResult, Exit, ObservedContainer
-from agent.tasks import events as work
+from agent.tasks import events as task_events
 from agent.tasks.events import ActionFailure, FailureKind
 from agent.tasks.io.action_runner import _to_failure
 from agent.tasks.lifecycle import ActionKind
@@ -24,49 +24,49 @@ if TYPE_CHECKING:
     from tests.sim.world import World
 
 _KILL = 9
-_HAND_MS = (2.0, 30.0)  # what an action takes that is none of the slow ones
+_ACTION_MS = (2.0, 30.0)  # the duration of an ordinary action
 
 
 @dataclass(frozen=True)
-class Character:
-    """What an image is like. Times are drawn between two bounds; odds are those of one container."""
+class ImageBehavior:
+    """How an image behaves. Times are drawn from a range; probabilities apply to each container."""
 
     pull_ms: tuple[float, float] = (20.0, 600.0)
     absent: bool = False  # the registry has no such image
-    flaky: float = 0.0  # how often a pull fails, and may be tried again
+    pull_fails: float = 0.0  # probability that a pull fails with a retryable error
     fails: float = 0.0
     fails_ms: tuple[float, float] = (20.0, 900.0)  # after its start
-    works_ms: tuple[float, float] | None = None  # it ends by itself after that, well unless it fails
-    stubborn: float = 0.0  # it does not listen when it is asked to end
+    exits_after_ms: tuple[float, float] | None = None  # it exits after this time, with code 0 unless it fails
+    ignores_signal: float = 0.0  # probability that it ignores the stop signal
     stops_ms: tuple[float, float] = (2.0, 300.0)
-    checked: bool = False  # it has a health check
-    well_ms: tuple[float, float] = (0.0, 700.0)  # after its start it is well
-    sickens: float = 0.0
-    sickens_ms: tuple[float, float] = (1_000.0, 6_000.0)  # then it is well no more
+    has_health_check: bool = False  # it has a health check
+    healthy_after_ms: tuple[float, float] = (0.0, 700.0)  # from start to healthy
+    turns_unhealthy: float = 0.0
+    unhealthy_after_ms: tuple[float, float] = (1_000.0, 6_000.0)  # from start to unhealthy
 
 
-CHARACTERS = {
-    "good": Character(),
-    "far": Character(pull_ms=(1_000.0, 5_000.0), flaky=0.3),
-    "crash": Character(fails=1.0),
-    "wobbly": Character(fails=0.3, fails_ms=(100.0, 8_000.0)),
-    "absent": Character(absent=True),
-    "checked": Character(checked=True),
-    "sick": Character(checked=True, well_ms=(1e9, 1e9)),
-    "weary": Character(checked=True, sickens=0.3),
-    "deaf": Character(stubborn=0.5, stops_ms=(200.0, 1_500.0)),
-    "work": Character(works_ms=(100.0, 3_000.0)),
-    "stumble": Character(works_ms=(100.0, 2_000.0), fails=0.3),
+BEHAVIORS = {
+    "good": ImageBehavior(),
+    "slow-pull": ImageBehavior(pull_ms=(1_000.0, 5_000.0), pull_fails=0.3),
+    "crash": ImageBehavior(fails=1.0),
+    "flaky": ImageBehavior(fails=0.3, fails_ms=(100.0, 8_000.0)),
+    "absent": ImageBehavior(absent=True),
+    "healthy": ImageBehavior(has_health_check=True),
+    "unhealthy": ImageBehavior(has_health_check=True, healthy_after_ms=(1e9, 1e9)),
+    "degrading": ImageBehavior(has_health_check=True, turns_unhealthy=0.3),
+    "slow-stop": ImageBehavior(ignores_signal=0.5, stops_ms=(200.0, 1_500.0)),
+    "job": ImageBehavior(exits_after_ms=(100.0, 3_000.0)),
+    "flaky-job": ImageBehavior(exits_after_ms=(100.0, 2_000.0), fails=0.3),
 }
 
 
-def character_of(image: str) -> Character:
-    """What an image is like."""
-    return CHARACTERS[image.rpartition("/")[2].partition(":")[0]]
+def behavior_of(image: str) -> ImageBehavior:
+    """Look up an image's behavior by its name."""
+    return BEHAVIORS[image.rpartition("/")[2].partition(":")[0]]
 
 
 @dataclass
-class Box:
+class Container:
     """One container."""
 
     id: str
@@ -74,12 +74,12 @@ class Box:
     files: tuple[ContainerFile, ...]
     state: ContainerState = ContainerState.CREATED
     exit: Exit | None = None
-    deaf: bool = False
-    well_from_ms: float = 0.0
-    well_until_ms: float = 1e12
+    ignores_signal: bool = False
+    healthy_from_ms: float = 0.0
+    healthy_until_ms: float = 1e12
 
 
-def _config(like: Character) -> ImageConfig:
+def _config(behavior: ImageBehavior) -> ImageConfig:
     check = ImageHealthcheck(
         test=("CMD", "check"),
         interval_ns=300_000_000,
@@ -87,149 +87,157 @@ def _config(like: Character) -> ImageConfig:
         start_interval_ns=100_000_000,
         retries=2,
     )
-    return ImageConfig(cmd=("run",), healthcheck=check if like.checked else None)
+    return ImageConfig(cmd=("run",), healthcheck=check if behavior.has_health_check else None)
 
 
 class Host:
-    """Carries out what the agent wants, as `agent/tasks/io/action_runner.py` does. Containers outlive agents."""
+    """Carries out the agent's actions, like `agent/tasks/io/action_runner.py`. Containers survive agent restarts."""
 
     def __init__(self, world: "World", name: str) -> None:
         self.world, self.name = world, name
         self.rng = Random(f"{world.seed} host {name}")
-        self.boxes: dict[str, Box] = {}
+        self.containers: dict[str, Container] = {}
         self.pulled: set[str] = set()
-        self.given_up: set[str] = set()  # tasks whose pull was cancelled
-        self.under_way: dict[str, work.Action] = {}
-        self.lives = 0
+        self.cancelled: set[str] = set()  # tasks whose pull was cancelled
+        self.in_progress: dict[str, task_events.Action] = {}
+        self.incarnation = 0
 
     def observed(self) -> tuple[ObservedContainer, ...]:
-        """What a new agent finds."""
-        return tuple(ObservedContainer(b.id, b.state, 100, b.exit) for _, b in sorted(self.boxes.items()))
+        """Return the containers that a restarted agent finds."""
+        return tuple(
+            ObservedContainer(each.id, each.state, 100, each.exit)
+            for _, each in sorted(self.containers.items())
+        )
 
     def power_off(self) -> None:
-        """End everything at once; nobody saw how."""
-        self.lives += 1
-        for box in self.boxes.values():
-            if box.state is ContainerState.RUNNING:
-                self.world.runs.ended(self.name, box.id, None)
-            if box.state is not ContainerState.EXITED:
-                box.state, box.exit = ContainerState.EXITED, Exit(None, reason="the host restarted")
+        """Kill all containers; their exit codes are lost."""
+        self.incarnation += 1
+        for container in self.containers.values():
+            if container.state is ContainerState.RUNNING:
+                self.world.containers.on_exit(self.name, container.id, None)
+            if container.state is not ContainerState.EXITED:
+                container.state = ContainerState.EXITED
+                container.exit = Exit(None, reason="the host restarted")
 
-    def _after(self, bounds: tuple[float, float], kind: Callable[[], None]) -> None:
-        """Do something later, unless the power is lost before."""
-        life = self.lives
-        self.world.clock.after(self.rng.uniform(*bounds), lambda: kind() if life == self.lives else None)
+    def _after(self, bounds: tuple[float, float], callback: Callable[[], None]) -> None:
+        """Schedule a callback, which a power loss cancels."""
+        incarnation = self.incarnation
+        self.world.clock.after(
+            self.rng.uniform(*bounds), lambda: callback() if incarnation == self.incarnation else None
+        )
 
-    # --- what the agent wants ---
+    # --- the agent's actions ---
 
-    def perform(self, action: work.Action, kind: object, tell: Callable[[work.Event], None]) -> None:
-        """Carry an action out in its time, and answer once."""
+    def perform(
+        self, action: task_events.Action, kind: object, report: Callable[[task_events.Event], None]
+    ) -> None:
+        """Carry out an action after a delay, and report its result once."""
 
-        def done(result: work.ActionResult = None, failure: ActionFailure | None = None) -> None:
-            tell(work.ActionFinished(action.task_id, kind, result, failure))  # type: ignore[arg-type]
+        def done(result: task_events.ActionResult = None, failure: ActionFailure | None = None) -> None:
+            report(task_events.ActionFinished(action.task_id, kind, result, failure))  # type: ignore[arg-type]
 
-        if isinstance(action, work.PullImage):
+        if isinstance(action, task_events.PullImage):
             self._pull(action, done)
             return
 
-        self.under_way[action.task_id] = action
+        self.in_progress[action.task_id] = action
 
         def carry_out() -> None:
-            if self.under_way.get(action.task_id) is action:
-                del self.under_way[action.task_id]
+            if self.in_progress.get(action.task_id) is action:
+                del self.in_progress[action.task_id]
                 try:
                     done(self._do(action))
                 except CoveyError as error:
                     done(failure=_to_failure(error, ActionKind.FETCH))
 
-        self._after(self._time_of(action), carry_out)
+        self._after(self._duration_of(action), carry_out)
 
-    def _time_of(self, action: work.Action) -> tuple[float, float]:
-        if isinstance(action, work.DrainConnections):
+    def _duration_of(self, action: task_events.Action) -> tuple[float, float]:
+        if isinstance(action, task_events.DrainConnections):
             busy_ms = min(action.drain_time_ms, self.rng.choice((0.0, 0.0, 400.0, 5_000.0)))
-            return busy_ms, busy_ms + _HAND_MS[1]
-        return _HAND_MS
+            return busy_ms, busy_ms + _ACTION_MS[1]
+        return _ACTION_MS
 
-    def probe(self, probe: Probe, tell: Callable[[work.Event], None]) -> None:
-        """Run a check in a container."""
+    def probe(self, probe: Probe, report: Callable[[task_events.Event], None]) -> None:
+        """Run a health check in a container."""
 
         def answer() -> None:
-            box, now_ms = self.boxes.get(probe.task_id), self.world.clock.now_ms
-            if box is None or box.state is not ContainerState.RUNNING:
-                tell(ProbeFinished(probe.task_id, None, "there is no such container"))
+            container, now_ms = self.containers.get(probe.task_id), self.world.clock.now_ms
+            if container is None or container.state is not ContainerState.RUNNING:
+                report(ProbeFinished(probe.task_id, None, "there is no such container"))
                 return
-            well = box.well_from_ms <= now_ms < box.well_until_ms
-            tell(ProbeFinished(probe.task_id, ExecResult(0 if well else 1, "" if well else "not well")))
+            healthy = container.healthy_from_ms <= now_ms < container.healthy_until_ms
+            report(
+                ProbeFinished(probe.task_id, ExecResult(0 if healthy else 1, "" if healthy else "unhealthy"))
+            )
 
-        self._after(_HAND_MS, answer)
+        self._after(_ACTION_MS, answer)
 
-    def abandoned(self) -> None:
-        """Hear that the agent's process has ended: what was under way is done, or never will be."""
-        under_way, self.under_way = self.under_way, {}
-        for action in under_way.values():
-            if self.rng.random() < 0.5 and not isinstance(action, work.FetchFiles):
+    def on_agent_crash(self) -> None:
+        """Complete or drop each action in progress, at random."""
+        in_progress, self.in_progress = self.in_progress, {}
+        for action in in_progress.values():
+            if self.rng.random() < 0.5 and not isinstance(action, task_events.FetchFiles):
                 self._do(action)
 
-    def _pull(self, action: work.PullImage, done: Callable[..., None]) -> None:
-        like = character_of(action.reference)
-        self.given_up.discard(action.task_id)
-        bounds = _HAND_MS if action.reference in self.pulled else like.pull_ms
+    def _pull(self, action: task_events.PullImage, done: Callable[..., None]) -> None:
+        behavior = behavior_of(action.reference)
+        self.cancelled.discard(action.task_id)
+        bounds = _ACTION_MS if action.reference in self.pulled else behavior.pull_ms
 
         def arrive() -> None:
-            if action.task_id in self.given_up:
+            if action.task_id in self.cancelled:
                 return
-            if like.absent:
+            if behavior.absent:
                 done(failure=ActionFailure(FailureKind.FATAL, f"no such image: {action.reference}"))
-            elif action.reference not in self.pulled and self.rng.random() < like.flaky:
+            elif action.reference not in self.pulled and self.rng.random() < behavior.pull_fails:
                 done(failure=ActionFailure(FailureKind.TRANSIENT, "the registry does not answer"))
             else:
                 self.pulled.add(action.reference)
-                done(LocalImage(action.reference, (action.reference,), _config(like)))
+                done(LocalImage(action.reference, (action.reference,), _config(behavior)))
 
         self._after(bounds, arrive)
 
-    def give_up(self, task_id: str, tell: Callable[[work.Event], None]) -> None:
-        """End a pull, a fetch, or the waiting for connections, that nobody wants any more."""
-        kinds = {work.DrainConnections: ActionKind.DRAIN, work.FetchFiles: ActionKind.FETCH}
-        kind = kinds.get(type(self.under_way.pop(task_id, None)), ActionKind.PULL)
-        self.given_up.add(task_id)
-        failure = ActionFailure(FailureKind.TRANSIENT, f"to {kind} was given up")
-        self._after((0.1, 1.0), lambda: tell(work.ActionFinished(task_id, kind, None, failure)))
+    def cancel(self, task_id: str, report: Callable[[task_events.Event], None]) -> None:
+        """Cancel a task's image pull, fetch of secrets, or connection draining."""
+        kinds = {task_events.DrainConnections: ActionKind.DRAIN, task_events.FetchFiles: ActionKind.FETCH}
+        kind = kinds.get(type(self.in_progress.pop(task_id, None)), ActionKind.PULL)
+        self.cancelled.add(task_id)
+        failure = ActionFailure(FailureKind.TRANSIENT, f"{kind} was cancelled")
+        self._after((0.1, 1.0), lambda: report(task_events.ActionFinished(task_id, kind, None, failure)))
 
-    def _do(self, action: work.Action) -> work.ActionResult:
+    def _do(self, action: task_events.Action) -> task_events.ActionResult:
         id = action.task_id
         match action:
-            case work.AttachNetwork():
-                return work.AttachedNetwork(f"/netns/{id}")
-            case work.FetchFiles():
+            case task_events.AttachNetwork():
+                return task_events.AttachedNetwork(f"/netns/{id}")
+            case task_events.FetchFiles():
                 return self._fetch(action)
-            case work.CreateContainer(_, container):
+            case task_events.CreateContainer(_, spec):
                 self._discard(id)
-                self.boxes[id] = Box(id, container.layers[0], container.files)
+                self.containers[id] = Container(id, spec.layers[0], spec.files)
                 return 100
-            case work.StartContainer():
-                self._start(self.boxes[id])
+            case task_events.StartContainer():
+                self._start(self.containers[id])
                 return 100
-            case work.SignalContainer(_, _, number):
+            case task_events.SignalContainer(_, _, number):
                 self._signal(id, number)
-            case work.RemoveContainer():
+            case task_events.RemoveContainer():
                 self._discard(id)
             case _:
                 pass
         return None
 
-    def _fetch(self, action: work.FetchFiles) -> tuple[FetchedFile, ...]:
+    def _fetch(self, action: task_events.FetchFiles) -> tuple[FetchedFile, ...]:
         """Ask the manager of the session, then the others, as `agent/session/file_fetcher.py` does."""
-        network, line = self.world.network, self.world.agent(self.name).line
+        network, stream = self.world.network, self.world.agent(self.name).stream
         managers = sorted(
             self.rng.sample(list(self.world.managers.values()), len(self.world.managers)),
-            key=lambda manager: line is None or manager is not line.manager,
+            key=lambda manager: stream is None or manager is not stream.manager,
         )
         for manager in managers:
-            there_and_back = network.carries(self.name, manager.name) and network.carries(
-                manager.name, self.name
-            )
-            if not manager.is_member or not there_and_back:
+            reachable = network.is_up(self.name, manager.name) and network.is_up(manager.name, self.name)
+            if not manager.is_member or not reachable:
                 continue
             return tuple(
                 FetchedFile(
@@ -241,60 +249,62 @@ class Host:
             )
         raise Unavailable("no manager answers")
 
-    def watch(self, task_id: str, tell: Callable[[work.Event], None]) -> None:
-        """Tell once, when the container has ended."""
+    def watch(self, task_id: str, report: Callable[[task_events.Event], None]) -> None:
+        """Report once when the container has exited."""
 
-        def look() -> None:
-            box = self.boxes.get(task_id)
-            if box is None:
+        def poll() -> None:
+            container = self.containers.get(task_id)
+            if container is None:
                 return
-            if box.exit is not None:
-                tell(work.ContainerExited(task_id, box.exit))
+            if container.exit is not None:
+                report(task_events.ContainerExited(task_id, container.exit))
             else:
-                self._after((1.0, 10.0), look)
+                self._after((1.0, 10.0), poll)
 
-        self._after((0.0, 1.0), look)
+        self._after((0.0, 1.0), poll)
 
     # --- containers ---
 
-    def _start(self, box: Box) -> None:
-        assert box.state is ContainerState.CREATED, f"{box.id} is started and is {box.state}"
-        box.state = ContainerState.RUNNING
-        self.world.runs.started(self.name, box.id, [file.data for file in box.files])
-        like = character_of(box.image)
-        box.deaf = self.rng.random() < like.stubborn
+    def _start(self, container: Container) -> None:
+        assert container.state is ContainerState.CREATED, (
+            f"{container.id} is started in state {container.state}"
+        )
+        container.state = ContainerState.RUNNING
+        self.world.containers.on_start(self.name, container.id, [file.data for file in container.files])
+        behavior = behavior_of(container.image)
+        container.ignores_signal = self.rng.random() < behavior.ignores_signal
         now_ms = self.world.clock.now_ms
-        box.well_from_ms = now_ms + self.rng.uniform(*like.well_ms)
-        if self.rng.random() < like.sickens:
-            box.well_until_ms = now_ms + self.rng.uniform(*like.sickens_ms)
-        if self.rng.random() < like.fails:
-            self._after(like.fails_ms, lambda: self._end(box, 1))
-        elif like.works_ms is not None:
-            self._after(like.works_ms, lambda: self._end(box, 0))
+        container.healthy_from_ms = now_ms + self.rng.uniform(*behavior.healthy_after_ms)
+        if self.rng.random() < behavior.turns_unhealthy:
+            container.healthy_until_ms = now_ms + self.rng.uniform(*behavior.unhealthy_after_ms)
+        if self.rng.random() < behavior.fails:
+            self._after(behavior.fails_ms, lambda: self._exit(container, 1))
+        elif behavior.exits_after_ms is not None:
+            self._after(behavior.exits_after_ms, lambda: self._exit(container, 0))
 
     def _signal(self, id: str, number: int) -> None:
-        box = self.boxes.get(id)
-        if box is None or box.state is not ContainerState.RUNNING:
-            self.world.runs.asked_too_late(id)
+        container = self.containers.get(id)
+        if container is None or container.state is not ContainerState.RUNNING:
+            self.world.containers.on_late_stop_signal(id)
             return
         if number == _KILL:
-            self._end(box, 137)
+            self._exit(container, 137)
             return
-        self.world.runs.asked_to_end(self.name, id)
-        if not box.deaf:
-            self._after(character_of(box.image).stops_ms, lambda: self._end(box, 143))
+        self.world.containers.on_stop_signal(self.name, id)
+        if not container.ignores_signal:
+            self._after(behavior_of(container.image).stops_ms, lambda: self._exit(container, 143))
 
-    def _end(self, box: Box, code: int) -> None:
-        if box.state is ContainerState.RUNNING and self.boxes.get(box.id) is box:
-            box.state, box.exit = ContainerState.EXITED, Exit(code)
-            self.world.runs.ended(self.name, box.id, code)
+    def _exit(self, container: Container, code: int) -> None:
+        if container.state is ContainerState.RUNNING and self.containers.get(container.id) is container:
+            container.state, container.exit = ContainerState.EXITED, Exit(code)
+            self.world.containers.on_exit(self.name, container.id, code)
 
     def _discard(self, id: str) -> None:
-        box = self.boxes.pop(id, None)
-        if box is not None and box.state is ContainerState.RUNNING:
-            self.world.runs.ended(self.name, id, 137)
+        container = self.containers.pop(id, None)
+        if container is not None and container.state is ContainerState.RUNNING:
+            self.world.containers.on_exit(self.name, id, 137)
 
-    def sweep(self, ids: tuple[str, ...]) -> None:
-        """Remove what belongs to no task."""
+    def remove_orphans(self, ids: tuple[str, ...]) -> None:
+        """Remove containers that belong to no task."""
         for id in ids:
-            self._after(_HAND_MS, lambda id=id: self._discard(id))  # type: ignore[misc]
+            self._after(_ACTION_MS, lambda id=id: self._discard(id))  # type: ignore[misc]

@@ -1,11 +1,11 @@
-"""What a manager does while it leads: the planners, the dispatcher and the roles, each the real machine."""
+"""A simulated leader: drives the real planners, dispatcher and role planner on virtual time."""
 
 from random import Random
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-import agent.session.messages as down
+from agent.session import messages
 from covey import errors
 from covey.model.objects import Node
 from covey.statemachine import Tick
@@ -22,7 +22,7 @@ from manager.store.transaction import Commit
 from manager.timeline import AssignmentTimes
 
 if TYPE_CHECKING:
-    from tests.sim.agent import Line
+    from tests.sim.agent import AgentStream
     from tests.sim.manager import Manager
 from manager.group.leadership.leader_term import LEADERSHIP_CHECK_MS
 
@@ -30,34 +30,34 @@ _ROLES_MS = 200
 
 
 class SimulatedLeader:
-    """One leadership: made when its first entry was applied, ended with its term."""
+    """One term of leadership, from when its first entry is applied until the term ends."""
 
     def __init__(self, manager: "Manager", term: int) -> None:
         self.manager, self.world, self.term = manager, manager.world, term
-        self.over = False
-        rng = Random(f"{self.world.seed} {self.world.new_name('term')}")  # one may begin anew within a term
+        self.ended = False
+        rng = Random(f"{self.world.seed} {self.world.new_name('term')}")  # it may restart within a term
         self.sessions = Sessions(manager.tables)
         self.times = AssignmentTimes()
         boot_id_of = self.sessions.boot_id_of
         self.planners = Leader(manager.tables, rng, self._now(), manager.wall_ns, boot_id_of=boot_id_of)
-        self.lines: dict[str, Line] = {}
+        self.streams: dict[str, AgentStream] = {}
         self._writes: list[events.WriteNode | events.WriteStatuses] = []
         self._writing = False
         self._wake_ms: float | None = None
 
     def begin(self) -> None:
         """Start the timers."""
-        self.world.tell(f"   {self.manager.name} leads in term {self.term}")
-        self._beat()
-        self._roles()
-        self.settle()
+        self.world.trace(f"   {self.manager.name} leads in term {self.term}")
+        self._tick_dispatcher()
+        self._reconcile_roles()
+        self._schedule_wake()
 
     def end(self) -> None:
-        """Send the agents elsewhere."""
-        self.over = True
-        for line in list(self.lines.values()):
-            line.say(down.Redirect("", self.world.addresses()))
-            line.hang_up()
+        """Redirect the agents to other managers."""
+        self.ended = True
+        for stream in list(self.streams.values()):
+            stream.send_to_agent(messages.Redirect("", self.world.addresses()))
+            stream.close()
 
     def _now(self) -> int:
         return int(self.manager.now_ms)
@@ -65,95 +65,95 @@ class SimulatedLeader:
     # --- planning ---
 
     def committed(self, commit: Commit) -> None:
-        """Hear of a commit."""
+        """Pass a commit to the planners and the dispatcher."""
         self.times.observe(commit, self.manager.wall_ns())
         self.planners.step(Changed(commit))
         self.perform(self.sessions.step(events.CommitApplied(commit)))
-        self.settle()
+        self._schedule_wake()
 
-    def settle(self) -> None:
-        """Be there when the planners next want to know the time."""
+    def _schedule_wake(self) -> None:
+        """Set a timer for the planners' next deadline."""
         due = self.planners.wake_at_ms
         if due is not None and (self._wake_ms is None or due < self._wake_ms):
             self._wake_ms = max(due, self.manager.now_ms)
-            wait = self._wake_ms - self.manager.now_ms + 0.01  # or a rounding error keeps it from ever coming
+            wait = self._wake_ms - self.manager.now_ms + 0.01  # so rounding cannot make it fire early
             self.world.clock.after(wait, self._wake)
 
     def _wake(self) -> None:
-        if self.over:
+        if self.ended:
             return
         self._wake_ms = None
         for effect in self.planners.step(Tick(self._now())):
             self._propose(effect)
-        self.settle()
+        self._schedule_wake()
 
     def _propose(self, effect: Propose) -> None:
         def outcome(result: Commit | Exception) -> None:
-            if self.over:
+            if self.ended:
                 return
             if isinstance(result, Commit):
                 self.planners.step(PlanCommitted())
             elif isinstance(result, errors.Refused):
                 self.planners.step(PlanRefused(result))
             else:
-                self._doubt()
-            self.settle()
+                self._restart_later()
+            self._schedule_wake()
 
         self.world.rollouts.planned(effect.transaction, self.manager.tables.index)
         self.manager.commit(effect.transaction, outcome)
 
-    def _doubt(self) -> None:
-        """Leadership is lost, or will be in a moment; if not, all that leaders do begins anew."""
+    def _restart_later(self) -> None:
+        """After a write with unknown outcome, restart the leader's components unless leadership is lost by then."""
 
-        def begin_anew() -> None:
+        def restart() -> None:
             if self.manager.leading is self:
                 self.manager.stop_leading()
                 self.manager.work()
 
-        self.world.clock.after(LEADERSHIP_CHECK_MS, begin_anew)
+        self.world.clock.after(LEADERSHIP_CHECK_MS, restart)
 
     # --- agents ---
 
-    def hear(self, event: events.Event) -> None:
-        """Take an agent's word."""
-        if not self.over:
+    def handle(self, event: events.Event) -> None:
+        """Pass an event from an agent to the dispatcher."""
+        if not self.ended:
             self.perform(self.sessions.step(event))
 
-    def _beat(self) -> None:
-        if not self.over:
+    def _tick_dispatcher(self) -> None:
+        if not self.ended:
             self.perform(self.sessions.step(Tick(self._now())))
-            self.world.clock.after(25, self._beat)
+            self.world.clock.after(25, self._tick_dispatcher)
 
     def perform(self, effects: object) -> None:
-        """Do what the dispatcher wants done, in its order."""
+        """Carry out the dispatcher's effects, in order."""
         for effect in effects:  # type: ignore[attr-defined]
             match effect:
                 case events.WriteNode() | events.WriteStatuses():
                     self._writes.append(effect)
                     self._write()
                 case events.StartSession(id, period_ms, version, _):
-                    self._tell(id, down.SessionStarted(id, period_ms, version, self.world.addresses()))
+                    self._send(id, messages.SessionStarted(id, period_ms, version, self.world.addresses()))
                 case events.AnswerHeartbeat(id):
-                    self._tell(id, down.Alive())
+                    self._send(id, messages.Alive())
                 case events.SendMembership(id, role, _):
-                    self._tell(id, down.NodeMembership(role, self.world.addresses()))
+                    self._send(id, messages.NodeMembership(role, self.world.addresses()))
                 case events.SendUpdate(id, message):
-                    self._tell(id, message)
+                    self._send(id, message)
                 case events.SendWithdrawn(id, task_ids):
-                    self.world.runs.withdrawn(task_ids, self.manager.tables)
-                    self._tell(id, down.Withdrawn(task_ids))
+                    self.world.containers.on_withdrawn(task_ids, self.manager.tables)
+                    self._send(id, messages.Withdrawn(task_ids))
                 case events.AcknowledgeStatuses(id, sequence):
-                    self._tell(id, down.StatusAcknowledged(sequence))
+                    self._send(id, messages.StatusAcknowledged(sequence))
                 case events.EndSession(id, _):
-                    if id in self.lines:
-                        self.lines[id].hang_up()
+                    if id in self.streams:
+                        self.streams[id].close()
 
-    def _tell(self, session_id: str, message: down.IncomingMessage) -> None:
-        if session_id in self.lines:
-            self.lines[session_id].say(message)
+    def _send(self, session_id: str, message: messages.IncomingMessage) -> None:
+        if session_id in self.streams:
+            self.streams[session_id].send_to_agent(message)
 
     def _write(self) -> None:
-        if self._writing or not self._writes or self.over:
+        if self._writing or not self._writes or self.ended:
             return
         batch, self._writes = self._writes, []
         self._writing = True
@@ -167,10 +167,10 @@ class SimulatedLeader:
 
         def outcome(result: Commit | Exception) -> None:
             self._writing = False
-            if self.over:
+            if self.ended:
                 return
             if isinstance(result, errors.Unavailable):
-                self._doubt()
+                self._restart_later()
             elif isinstance(result, errors.Refused):
                 self._writes = batch + self._writes
             elif isinstance(result, Commit):
@@ -186,14 +186,14 @@ class SimulatedLeader:
 
         self.manager.update(change, outcome)
 
-    # --- who manages ---
+    # --- node roles ---
 
-    def _roles(self) -> None:
-        if self.over or self.manager.core is None:
+    def _reconcile_roles(self) -> None:
+        if self.ended or self.manager.core is None:
             return
         core = self.manager.core
-        facts = GroupState(core.membership, core.committed_membership, core.status())
-        wanted = plan(self.manager.tables, facts)
+        state = GroupState(core.membership, core.committed_membership, core.status())
+        wanted = plan(self.manager.tables, state)
         for step in wanted.roles:
 
             def write(draft: Draft, step: object = step) -> None:
@@ -208,15 +208,15 @@ class SimulatedLeader:
                     core.membership, id, quorum.present(core.status())
                 ):
                     core.change(quorum.without(core.membership, id))
-                    self.world.faults.changed(self.manager)
+                    self.world.faults.on_membership_change(self.manager)
                 case PromoteLearner(id=id):
                     member = core.membership.get(id)
                     if member is not None:
                         core.change(quorum.with_member(core.membership, replace(member, voter=True)))
-                        self.world.faults.changed(self.manager)
+                        self.world.faults.on_membership_change(self.manager)
                 case TransferLeadership(to=to):
                     core.transfer(to)
         except (errors.FailedPrecondition, errors.NotLeader):
             pass
         self.manager.work()
-        self.world.clock.after(_ROLES_MS, self._roles)
+        self.world.clock.after(_ROLES_MS, self._reconcile_roles)

@@ -1,10 +1,11 @@
-"""One manager: the real core, the real store's parts, and a disk that keeps its word or not.
+"""A simulated manager: the real Raft core and store tables, on an in-memory disk.
 
-It does what the product's drivers do, in their order (`manager/raft/loop/raft_loop.py`, `manager/store/store.py`),
-without a loop: a `Ready` is carried out step by step, and what waits for the disk waits for virtual time.
+It does what `manager/raft/loop/raft_loop.py` and `manager/store/store.py` do, in the same order but without an event
+loop: each `Ready` is processed step by step, and disk writes take virtual time.
 """
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -29,23 +30,23 @@ if TYPE_CHECKING:
 from manager.raft.loop.raft_loop import RAFT_FULL_DISK_PAUSE_MS
 
 Outcome = Callable[[Commit | Exception], None]
-UNKNOWN = errors.Unavailable("nobody knows whether it was written")
-DOUBT_MS = 3_000
+UNKNOWN = errors.Unavailable("the outcome of the write is unknown")
+PROPOSAL_TIMEOUT_MS = 3_000
 EPOCH_MS = 1e12
 
 
 class Manager:
-    """A machine called `name`, which may lose its power and its disk. `core` is None while it is off."""
+    """The manager on host `name`, which can lose power or its disk. `core` is None while it is off."""
 
     tables: Tables
 
     def __init__(self, world: "World", name: str, first: bool = False) -> None:
         self.world, self.name = world, name
-        self.lives = 0
+        self.incarnation = 0
         self.disk = MemoryDisk(world.new_member_id(), syncs=world.faults.disks_sync)
         self.disk_ms = 1.0
         self.full_until_ms = self.stalled_until_ms = 0.0
-        self.wall_ahead_ms = 0.0  # how far its clock on the wall is from the true time
+        self.clock_skew_ms = 0.0  # the offset of its wall clock from the true time
         self.core: Raft | None = None
         self.boot(first)
 
@@ -59,16 +60,16 @@ class Manager:
 
     @property
     def is_member(self) -> bool:
-        """Whether it is on, and one of the managers: others listen to no agents."""
+        """Whether it is running and a member of the Raft group. Only members accept agents."""
         return self.core is not None and self.core.membership.get(self.id) is not None
 
     # --- power ---
 
     def boot(self, first: bool = False) -> None:
         """Start from the disk."""
-        self.lives += 1
+        self.incarnation += 1
         self.up_since_ms = self.world.clock.now_ms - self.world.rng.uniform(0, 1e6)
-        self.rng = Random(f"{self.world.seed} {self.name} {self.lives}")
+        self.rng = Random(f"{self.world.seed} {self.name} {self.incarnation}")
         founder = self.world.membership_of(self) if first else None
         stored = self.disk.load()
         self.core = self.world.core(stored, self.rng, founder)
@@ -78,80 +79,82 @@ class Manager:
             self.tables = snapshot.decode(found.mark.index, found.chunks)
         self.applied = stored.snapshot.index
         self.writing: Ready | None = None
-        self.borne: Ready | None = None  # applied before it was written, as the disk is full
+        self.applied_early: Ready | None = None  # applied before it was written, as the disk is full
         self.waiting: dict[int, Outcome] = {}
         self.reads: dict[int, Callable[[int | None], None]] = {}
-        self.asked = 0
+        self.last_read_key = 0
         self.snapshot_index = self.applied
         self.leading: SimulatedLeader | None = None
-        self._tick_of(self.lives)
+        self._tick(self.incarnation)
         self.work()
 
     def power_off(self) -> None:
-        """Lose everything that was not synced, or a part of it."""
+        """Crash, and lose some or all of the writes that were not synced."""
         self.core = None
         self.disk.crash(self.rng, torn=self.world.faults.torn)
         self.stop_leading()
-        self.world.gone(self)
-        for tell in self._take_waiting():
-            tell(UNKNOWN)
+        self.world.on_power_off(self)
+        for callback in self._take_waiting():
+            callback(UNKNOWN)
 
     def lose_disk(self) -> None:
-        """Come back with an empty one, as a new member."""
+        """Replace the disk by an empty one, with a new member id."""
         self.disk = MemoryDisk(self.world.new_member_id(), syncs=self.world.faults.disks_sync)
 
     # --- time ---
 
     @property
     def now_ms(self) -> float:
-        """What its steady clock says, which begins anew with the machine."""
+        """Its monotonic clock, which is reset at every boot."""
         return self.world.clock.now_ms - self.up_since_ms
 
     def wall_ns(self) -> int:
-        """What it thinks the time is."""
-        return int((EPOCH_MS + self.world.clock.now_ms + self.wall_ahead_ms) * 1e6)
+        """Its wall clock, which may be wrong."""
+        return int((EPOCH_MS + self.world.clock.now_ms + self.clock_skew_ms) * 1e6)
 
-    def _tick_of(self, life: int) -> None:
-        if self.core is None or life != self.lives:
+    def _tick(self, incarnation: int) -> None:
+        if self.core is None or incarnation != self.incarnation:
             return
         now = self.world.clock.now_ms
         if now >= self.stalled_until_ms:
             self.core.tick()
-            self.checked()
+            self._check_invariants()
             self.work()
         self.world.clock.after(
-            limits.raft_tick_ms * self.world.rng.uniform(0.97, 1.03), lambda: self._tick_of(life)
+            limits.raft_tick_ms * self.world.rng.uniform(0.97, 1.03), lambda: self._tick(incarnation)
         )
 
     def receive(self, message: AnyMessage) -> None:
-        """Hear from a peer."""
-        life = self.lives
+        """Handle a message from a peer."""
+        incarnation = self.incarnation
         wait = self.stalled_until_ms - self.world.clock.now_ms
-        if wait > 0:  # it lies in the inbox of a process that stands still
-            self.world.clock.after(wait, lambda: self.receive(message) if life == self.lives else None)
+        if wait > 0:  # the process is paused, so the message waits
+            self.world.clock.after(
+                wait, lambda: self.receive(message) if incarnation == self.incarnation else None
+            )
         elif self.core is not None:
             self.core.step(message)
-            self.checked()
+            self._check_invariants()
             self.work()
 
-    def lost(self, peer: int) -> None:
-        """Hear that the connection to a peer broke."""
+    def on_connection_lost(self, peer: int) -> None:
+        """Handle a broken connection to a peer."""
         if self.core is not None:
             self.core.connection_lost(peer)
             self.work()
 
-    def checked(self) -> None:
+    def _check_invariants(self) -> None:
         assert self.core is not None
         check(self.core)
         if self.leads:
-            self.world.logs.leads(self.core, self.world.promises.applied)
-            if self.world.promises.leads(self.core.soft_state.term, self.id):
-                self.world.faults.elected(self)
+            self.world.logs.on_leader(self.core, self.world.safety.applied)
+            if self.world.safety.on_leader(self.core.soft_state.term, self.id):
+                self.world.faults.on_elected(self)
 
-    # --- carrying out what the core wants ---
+    # --- processing the core's `Ready` ---
 
     def work(self) -> None:
-        """Begin the next `Ready`, or send what needs no disk while one is under way."""
+        """Process the next `Ready`. While one is being written, send only the messages that need no write."""
         core = self.core
         if core is None:
             return
@@ -165,44 +168,46 @@ class Manager:
                 self._write(ready)
             else:
                 self._finish(ready)
-        self._see_to_leading()
+        self._update_leadership()
 
     def _write(self, ready: Ready) -> None:
         assert self.core is not None
         self.writing = ready
-        life = self.lives
+        incarnation = self.incarnation
         if self.world.clock.now_ms < self.full_until_ms:
-            self._bear_full_disk(self.core, ready)
+            self._on_full_disk(self.core, ready)
             pause = RAFT_FULL_DISK_PAUSE_MS
             self.world.clock.after(
-                pause, lambda: self._write(ready) if life == self.lives and self.core else None
+                pause, lambda: self._write(ready) if incarnation == self.incarnation and self.core else None
             )
             return
-        self.world.logs.written(self.core, ready.entries)
+        self.world.logs.on_write(self.core, ready.entries)
         state = ready.hard_state
         if ready.snapshot is not None:
             self.disk.install_snapshot(ready.snapshot, state)
             state = None
         if state is not None or ready.entries:
             self.disk.write(state, ready.entries)
-        self.world.clock.after(self.disk_ms * self.world.rng.uniform(0.5, 2.0), lambda: self._written(life))
+        self.world.clock.after(
+            self.disk_ms * self.world.rng.uniform(0.5, 2.0), lambda: self._written(incarnation)
+        )
 
-    def _bear_full_disk(self, core: Raft, ready: Ready) -> None:
-        """Apply what a majority holds, though this disk may not, and let somebody else lead."""
-        if ready.snapshot is None and self.borne is not ready:
+    def _on_full_disk(self, core: Raft, ready: Ready) -> None:
+        """Apply the committed entries, though this disk lacks them, and transfer leadership."""
+        if ready.snapshot is None and self.applied_early is not ready:
             self._apply_all(ready)
-            self.borne = ready
+            self.applied_early = ready
         if core.leadership is not None:
             core.leadership.transfer_to_best()
         self._send(core.take_messages())
 
-    def _written(self, life: int) -> None:
-        if self.core is None or life != self.lives or self.writing is None:
+    def _written(self, incarnation: int) -> None:
+        if self.core is None or incarnation != self.incarnation or self.writing is None:
             return
         ready, self.writing = self.writing, None
         self.disk.sync()
         if ready.snapshot is not None:
-            self._take_over(ready)
+            self._load_snapshot(ready)
         self._finish(ready)
         self.work()
 
@@ -211,10 +216,10 @@ class Manager:
         self._send(ready.replies)
         self._apply_all(ready)
         for answer in ready.reads:
-            if (tell := self.reads.pop(answer.key, None)) is not None:
-                tell(answer.index)
+            if (callback := self.reads.pop(answer.key, None)) is not None:
+                callback(answer.index)
         self.core.advance()
-        self.checked()
+        self._check_invariants()
         self._snapshot_if_due()
 
     def _send(self, messages: Sequence[AnyMessage]) -> None:
@@ -223,33 +228,33 @@ class Manager:
             if isinstance(message, InstallSnapshot):
                 self._send_snapshot(message, target)
             elif target is not None:
-                self.world.network.throw(self.name, target.name, lambda m=message, t=target: t.receive(m))  # type: ignore[misc]
+                self.world.network.send_unreliable(self.name, target.name, partial(target.receive, message))
 
     # --- snapshots ---
 
     def _send_snapshot(self, message: InstallSnapshot, target: "Manager | None") -> None:
-        found, life = self.disk.newest_snapshot(), self.lives
-        assert found is not None, "a leader that compacts has one"
+        found, incarnation = self.disk.newest_snapshot(), self.incarnation
+        assert found is not None, "a leader that has compacted its log has a snapshot"
         install = replace(message, mark=found.mark)
 
         def arrive() -> None:
             ok = (
                 target is not None
                 and target.core is not None
-                and self.world.network.carries(self.name, target.name)
+                and self.world.network.is_up(self.name, target.name)
             )
             if ok and target is not None and target.writing is None:
                 target.disk.stage_snapshot(install.mark, found.chunks)
                 target.receive(install)
             elif ok:
                 ok = False
-            if self.core is not None and life == self.lives:
+            if self.core is not None and incarnation == self.incarnation:
                 self.core.snapshot_sent(message.to, ok)
                 self.work()
 
         self.world.clock.after(self.world.rng.uniform(5, 60), arrive)
 
-    def _take_over(self, ready: Ready) -> None:
+    def _load_snapshot(self, ready: Ready) -> None:
         assert ready.snapshot is not None
         found = self.disk.newest_snapshot()
         assert found is not None
@@ -257,8 +262,8 @@ class Manager:
         self.tables = snapshot.decode(found.mark.index, found.chunks)
         self.applied = self.snapshot_index = found.mark.index
         self.stop_leading()
-        for tell in self._take_waiting():
-            tell(UNKNOWN)
+        for callback in self._take_waiting():
+            callback(UNKNOWN)
 
     def _snapshot_if_due(self) -> None:
         core = self.core
@@ -278,88 +283,88 @@ class Manager:
 
     def _apply_all(self, ready: Ready) -> None:
         for entry in ready.committed:
-            if entry.index > self.applied or ready is not self.borne:
+            if entry.index > self.applied or ready is not self.applied_early:
                 self._apply(entry)
 
     def _apply(self, entry: RaftEntry) -> None:
         assert entry.index == self.applied + 1, "applied out of order"
-        self.world.promises.apply(self.id, entry)
+        self.world.safety.on_apply(self.id, entry)
         self.applied = entry.index
         if entry.kind is not EntryKind.DATA:
             return
         decoded = entries.decode(entry.data)
         outcome = self.tables.apply(decoded.transaction, entry.index, decoded.at_ns)
-        self.world.promises.after(self.id, self.tables)
+        self.world.safety.check_tables(self.id, self.tables)
         if isinstance(outcome, Commit):
-            self.world.heard(outcome, self.tables)
+            self.world.on_commit(outcome, self.tables)
         if isinstance(outcome, Commit) and self.leading is not None:
             self.leading.committed(outcome)
-        if (tell := self.waiting.pop(decoded.proposal, None)) is not None:
+        if (callback := self.waiting.pop(decoded.proposal, None)) is not None:
             if isinstance(outcome, Commit):
-                self.world.promises.acknowledge(entry.index)
-            tell(outcome)
+                self.world.safety.acknowledge(entry.index)
+            callback(outcome)
 
-    def commit(self, transaction: Transaction, tell: Outcome) -> None:
-        """Propose; `tell` hears what came of it, once."""
+    def commit(self, transaction: Transaction, callback: Outcome) -> None:
+        """Propose a transaction. `callback` gets the outcome, once."""
         if self.core is None:
-            tell(errors.NotLeader("off"))
+            callback(errors.NotLeader("off"))
             return
         proposal = self.world.new_proposal()
         data = entries.encode(entries.StoreEntry(transaction, self.wall_ns(), proposal))
         try:
             self.core.propose([data])
         except errors.CoveyError as error:
-            tell(error)
+            callback(error)
             return
-        self.waiting[proposal] = tell
-        self.world.clock.after(DOUBT_MS, lambda: self._doubt(proposal))
+        self.waiting[proposal] = callback
+        self.world.clock.after(PROPOSAL_TIMEOUT_MS, lambda: self._on_proposal_timeout(proposal))
         self.work()
 
-    def _doubt(self, proposal: int) -> None:
-        """Tell that nobody knows; a leader does not give up, it will know."""
+    def _on_proposal_timeout(self, proposal: int) -> None:
+        """Report a proposal's outcome as unknown. A leader keeps waiting instead, because it will learn the outcome."""
         if self.leads and proposal in self.waiting:
-            self.world.clock.after(DOUBT_MS, lambda: self._doubt(proposal))
-        elif (tell := self.waiting.pop(proposal, None)) is not None:
-            tell(UNKNOWN)
+            self.world.clock.after(PROPOSAL_TIMEOUT_MS, lambda: self._on_proposal_timeout(proposal))
+        elif (callback := self.waiting.pop(proposal, None)) is not None:
+            callback(UNKNOWN)
 
     def _take_waiting(self) -> list[Outcome]:
         taken, self.waiting = list(self.waiting.values()), {}
         return taken
 
-    def update(self, change: Callable[[Draft], object], tell: Outcome, tries: int = 5) -> None:
-        """Read, modify and write, again after a conflict."""
+    def update(self, change: Callable[[Draft], object], callback: Outcome, retries: int = 5) -> None:
+        """Read, modify and write; retry after a conflict."""
         draft = Draft(self.tables)
         try:
             change(draft)
         except errors.Refused as error:
-            tell(error)
+            callback(error)
             return
         transaction = draft.transaction()
         if not transaction:
-            tell(Commit(self.tables.index, 0, ()))
+            callback(Commit(self.tables.index, 0, ()))
             return
 
         def outcome(result: Commit | Exception) -> None:
-            if isinstance(result, errors.Conflict) and tries:
-                self.update(change, tell, tries - 1)
+            if isinstance(result, errors.Conflict) and retries:
+                self.update(change, callback, retries - 1)
             else:
-                tell(result)
+                callback(result)
 
         self.commit(transaction, outcome)
 
-    def read(self, tell: Callable[[Tables | None], None]) -> None:
-        """Read-index: `tell` is given the tables once they may be read, or None."""
+    def read(self, callback: Callable[[Tables | None], None]) -> None:
+        """Do a read-index read: `callback` gets the tables once they are up to date, or None on failure."""
         if self.core is None:
-            tell(None)
+            callback(None)
             return
-        self.asked += 1
-        key, life = self.asked, self.lives
+        self.last_read_key += 1
+        key, incarnation = self.last_read_key, self.incarnation
 
         def wait(index: int | None) -> None:
-            if index is None or self.core is None or life != self.lives:
-                tell(None)
+            if index is None or self.core is None or incarnation != self.incarnation:
+                callback(None)
             elif self.applied >= index:
-                tell(self.tables)
+                callback(self.tables)
             else:
                 self.world.clock.after(1.0, lambda: wait(index))
 
@@ -367,23 +372,27 @@ class Manager:
         self.core.read(key)
         self.work()
 
-    # --- what only leaders do ---
+    # --- leadership ---
 
-    def _see_to_leading(self) -> None:
+    def _update_leadership(self) -> None:
         core = self.core
         if core is None:
             return
-        standing = core.soft_state
-        if standing.role is not RaftRole.LEADER or (
-            self.leading is not None and self.leading.term != standing.term
+        soft_state = core.soft_state
+        if soft_state.role is not RaftRole.LEADER or (
+            self.leading is not None and self.leading.term != soft_state.term
         ):
             self.stop_leading()
-        if standing.role is RaftRole.LEADER and self.leading is None and self.applied >= standing.first_index:
-            self.leading = SimulatedLeader(self, standing.term)
+        if (
+            soft_state.role is RaftRole.LEADER
+            and self.leading is None
+            and self.applied >= soft_state.first_index
+        ):
+            self.leading = SimulatedLeader(self, soft_state.term)
             self.leading.begin()
 
     def stop_leading(self) -> None:
-        """End what a leader does, at once."""
+        """Stop the leader's components."""
         if self.leading is not None:
             leading, self.leading = self.leading, None
             leading.end()

@@ -1,4 +1,4 @@
-"""What kinds of runs there are beside those of managers alone: what people do in them, and what goes wrong."""
+"""The profiles of runs: which requests the clients send, and which faults the orchestration profiles inject."""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING
@@ -14,15 +14,15 @@ WITH_AGENTS = ("cluster", *ORCHESTRATION)
 
 Request = Callable[[Client], None]
 
-_TALK: tuple[Request, ...] = (Client.write, Client.read)
+_REGISTER_REQUESTS: tuple[Request, ...] = (Client.write, Client.read)
 _REQUESTS: dict[str, tuple[tuple[int, Request], ...]] = {
     "rollout": (
         (4, requests.create),
         (6, requests.change_image),
-        (1, requests.mend),
+        (1, requests.fix_image),
         (2, requests.scale),
         (1, requests.roll_back),
-        (1, requests.let_go_on),
+        (1, requests.resume),
         (1, requests.restart),
         (1, requests.stop_or_start),
         (1, requests.remove),
@@ -32,7 +32,7 @@ _REQUESTS: dict[str, tuple[tuple[int, Request], ...]] = {
         (5, requests.change_availability),
         (1, requests.change_label),
         (1, requests.change_image),
-        (1, requests.mend),
+        (1, requests.fix_image),
         (1, requests.scale),
         (1, requests.stop_or_start),
     ),
@@ -47,43 +47,46 @@ _REQUESTS: dict[str, tuple[tuple[int, Request], ...]] = {
     "secrets": (
         (3, requests.create),
         (1, requests.change_image),
-        (1, requests.mend),
+        (1, requests.fix_image),
         (2, requests.roll_back),
         (1, requests.remove),
         (3, file_requests.create),
-        (4, file_requests.renew),
+        (4, file_requests.add_version),
         (2, file_requests.remove),
-        (2, file_requests.use_others),
+        (2, file_requests.change_secrets),
     ),
 }
 
 
 def requests_of(profile: str, changes: int) -> tuple[Request, ...]:
-    """What people ask for, each as often as it is to be drawn."""
+    """Return a profile's requests, each repeated according to its weight."""
     if profile in _REQUESTS:
-        return _TALK + tuple(request for times, request in _REQUESTS[profile] for _ in range(times))
+        return _REGISTER_REQUESTS + tuple(
+            request for weight, request in _REQUESTS[profile] for _ in range(weight)
+        )
     requests = (Client.write,) * 5 + (Client.read,) * 5 + (Client.promote_or_demote,) * changes
     return requests + (Client.create,) * 2 + (Client.scale,) if profile == "cluster" else requests
 
 
-def strike_nodes(faults: "Faults") -> None:
-    """Set the character of a run that is about orchestration: fewer requests, for longer, and nodes that fail."""
+def configure_orchestration(faults: "Faults") -> None:
+    """Configure an orchestration run: it is longer, has fewer requests, and injects faults into nodes."""
     rng, profile = faults.rng, faults.world.profile
-    faults.agents, faults.nodes, faults.managers, faults.changes = True, rng.choice((3, 4, 5)), 3, 0
-    faults.for_ms, faults.pause_ms = rng.choice((15_000, 30_000)), rng.choice((1500, 3000))
-    faults.wish_pause_ms, faults.services_max = (200.0, 3_000.0), 4
+    faults.affect_agents, faults.nodes = True, rng.choice((3, 4, 5))
+    faults.managers, faults.role_change_weight = 3, 0
+    faults.duration_ms, faults.interval_ms = rng.choice((15_000, 30_000)), rng.choice((1500, 3000))
+    faults.request_interval_ms, faults.services_max = (200.0, 3_000.0), 4
     if profile == "secrets":
-        faults.wish_pause_ms = (50.0, 1_000.0)  # so that much happens while updates are under way
+        faults.request_interval_ms = (50.0, 1_000.0)  # so that many requests arrive during rollouts
     faults.world.network.stream_delay_ms_max = 300.0
-    nodes, cables, leaders = (
-        [faults.lose_node] * 4 + [faults.restart_agent] * 2,
-        [faults.cut_agent] * 4 + [faults.isolate] * 2 + [faults.cut_one_way],
-        [faults.crash] * 4 + [faults.hand_over] * 2 + [faults.stall, faults.slow_disk],
+    nodes, partitions, leaders = (
+        [faults.crash_node] * 4 + [faults.restart_agent] * 2,
+        [faults.partition_agent] * 4 + [faults.isolate] * 2 + [faults.partition_one_way],
+        [faults.crash] * 4 + [faults.transfer_leadership] * 2 + [faults.stall, faults.slow_disk],
     )
     mixed = {
-        "rollout": [*nodes, faults.cut_agent, faults.crash],
-        "drain": [*cables, faults.restart_agent, faults.crash],
-        "jobs": [*leaders, faults.lose_node, faults.cut_agent],
+        "rollout": [*nodes, faults.partition_agent, faults.crash],
+        "drain": [*partitions, faults.restart_agent, faults.crash],
+        "jobs": [*leaders, faults.crash_node, faults.partition_agent],
         "secrets": [*leaders, *nodes],
     }
     faults.kinds = mixed[profile] + [faults.heal] * 3

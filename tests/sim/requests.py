@@ -1,4 +1,4 @@
-"""What people do with services and nodes, drawn from the seed. Each is a request of a `Client`."""
+"""Client requests about services and nodes, with random parameters."""
 
 from random import Random
 from typing import TYPE_CHECKING
@@ -35,7 +35,7 @@ from manager.control import services
 from manager.store.draft import Draft
 from manager.store.transaction import Commit
 from manager.store.view import BY_SERVICE
-from tests.sim.acknowledged import Fact
+from tests.sim.acknowledged import Expectation
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -45,34 +45,38 @@ if TYPE_CHECKING:
 
 _S = 1_000_000_000
 _MS = 1_000_000
-_JOBS = (ServiceModeKind.REPLICATED_JOB, ServiceModeKind.REPLICATED_JOB, ServiceModeKind.GLOBAL_JOB)
-_KINDS = ("good",) * 5 + ("checked",) * 3 + ("far", "deaf", "crash", "wobbly", "absent", "sick", "weary")
-_LASTING = (ServiceModeKind.REPLICATED,) * 4 + (ServiceModeKind.GLOBAL,)
+_JOB_MODES = (ServiceModeKind.REPLICATED_JOB, ServiceModeKind.REPLICATED_JOB, ServiceModeKind.GLOBAL_JOB)
+_IMAGES = (
+    ("good",) * 5
+    + ("healthy",) * 3
+    + ("slow-pull", "slow-stop", "crash", "flaky", "absent", "unhealthy", "degrading")
+)
+_SERVICE_MODES = (ServiceModeKind.REPLICATED,) * 4 + (ServiceModeKind.GLOBAL,)
 
 
-def ask(client: "Client", change: "Callable[[Draft, list[Fact]], None]") -> None:
-    """Ask for a change; `change` notes what is wanted, and what is acknowledged must come true."""
-    facts: list[Fact] = []
+def submit(client: "Client", change: "Callable[[Draft, list[Expectation]], None]") -> None:
+    """Submit a change. `change` appends the expected results, which must hold if the request is acknowledged."""
+    expected: list[Expectation] = []
 
     def write(draft: Draft) -> None:
-        facts.clear()
-        change(draft, facts)
+        expected.clear()
+        change(draft, expected)
 
     def outcome(result: Commit | Exception) -> None:
         if isinstance(result, Commit):
             if result.changes:
-                client.world.wanted.done(result.index, facts)
+                client.world.acknowledged.record(result.index, expected)
         elif not isinstance(result, errors.Refused):
-            client.world.wanted.unknown(facts)
+            client.world.acknowledged.record_unknown(expected)
 
-    client.ask(lambda leader: leader.update(write, outcome))
+    client.submit(lambda leader: leader.update(write, outcome))
 
 
 # --- specs -------------------------------------------------------------------------------------------
 
 
 def update_config(rng: Random, order: UpdateOrder) -> UpdateConfig:
-    """Draw the rules of a rollout."""
+    """Draw a random rollout configuration."""
     return UpdateConfig(
         parallelism=rng.choice((0, 1, 1, 2, 3)),
         delay_ns=rng.choice((0, 0, 300 * _MS)),
@@ -85,13 +89,13 @@ def update_config(rng: Random, order: UpdateOrder) -> UpdateConfig:
 
 
 def image(rng: Random, *, job: bool) -> str:
-    """Draw an image, a good one mostly."""
-    kinds = ("work", "work", "stumble") if job else _KINDS
+    """Draw a random image; most are good ones."""
+    kinds = ("job", "job", "flaky-job") if job else _IMAGES
     return f"{rng.choice(kinds)}:{rng.randrange(100)}"
 
 
 def service_spec(rng: Random, name: str, kind: ServiceModeKind) -> ServiceSpec:
-    """Draw a whole service."""
+    """Draw a random service specification."""
     order = rng.choice((UpdateOrder.STOP_FIRST, UpdateOrder.STOP_FIRST, UpdateOrder.START_FIRST))
     networks = (NetworkAttachmentSpec(target="net-a"),) if rng.random() < 0.7 else ()
     ports = (PortConfig(target_port=80),) if rng.random() < 0.3 else ()
@@ -124,12 +128,12 @@ def service_spec(rng: Random, name: str, kind: ServiceModeKind) -> ServiceSpec:
 
 
 def some_secrets(client: "Client", draft: Draft) -> list[StoredFile]:
-    """Choose some of the secrets that there are."""
+    """Choose a random subset of the existing secrets."""
     return [file for file in draft.all(StoredFile) if client.rng.random() < 0.5]
 
 
 def with_secrets(spec: ServiceSpec, files: "Sequence[StoredFile]") -> ServiceSpec:
-    """Let a service use these secrets, in their newest versions."""
+    """Return the specification with these secrets, in their newest versions."""
     container = replace(
         spec.task.container, secrets=tuple(FileReference(file.id, file.spec.name) for file in files)
     )
@@ -140,34 +144,34 @@ def with_secrets(spec: ServiceSpec, files: "Sequence[StoredFile]") -> ServiceSpe
 
 
 def create(client: "Client") -> None:
-    """Make a service that lasts."""
-    _create(client, client.rng.choice(_LASTING))
+    """Create a replicated or global service."""
+    _create(client, client.rng.choice(_SERVICE_MODES))
 
 
 def create_job(client: "Client") -> None:
-    """Make a job."""
-    _create(client, client.rng.choice(_JOBS))
+    """Create a job."""
+    _create(client, client.rng.choice(_JOB_MODES))
 
 
 def _create(client: "Client", kind: ServiceModeKind) -> None:
     world, rng = client.world, client.rng
-    if world.services_made >= world.faults.services_max:
+    if world.services_created >= world.faults.services_max:
         return
-    world.services_made += 1
+    world.services_created += 1
     spec = service_spec(rng, world.new_name("service"), kind)
 
-    def change(draft: Draft, facts: list[Fact]) -> None:
+    def change(draft: Draft, expected: list[Expectation]) -> None:
         complete = replace(
-            with_secrets(spec, some_secrets(client, draft)), depends_on=_others(world, draft, spec)
+            with_secrets(spec, some_secrets(client, draft)), depends_on=_dependencies(world, draft, spec)
         )
         service = services.create_service(draft, complete, rng)
-        facts += _facts(service.id, spec)
+        expected += _expectations(service.id, spec)
 
-    ask(client, change)
+    submit(client, change)
 
 
-def _others(world: "World", draft: Draft, spec: ServiceSpec) -> tuple[Dependency, ...]:
-    """Have every second service depend on some others, in runs that are about rollouts or jobs."""
+def _dependencies(world: "World", draft: Draft, spec: ServiceSpec) -> tuple[Dependency, ...]:
+    """Draw dependencies on other services for half of the services, in the profiles "rollout" and "jobs"."""
     rng = Random(f"{world.seed} {spec.name} depends on")
     if world.profile not in ("rollout", "jobs") or rng.random() < 0.5:
         return ()
@@ -176,18 +180,18 @@ def _others(world: "World", draft: Draft, spec: ServiceSpec) -> tuple[Dependency
     return tuple(Dependency(name, condition) for name in names if rng.random() < 0.5)
 
 
-def _facts(id: str, spec: ServiceSpec) -> list[Fact]:
+def _expectations(id: str, spec: ServiceSpec) -> list[Expectation]:
     return [(id, "image", spec.task.container.image), (id, "replicas", spec.mode.replicas)]
 
 
 def one_service(client: "Client", draft: Draft) -> Service | None:
     """Choose a service, if there is one."""
-    there = [service for service in draft.all(Service) if not service.pending_delete]
-    return client.rng.choice(there) if there else None
+    candidates = [service for service in draft.all(Service) if not service.pending_delete]
+    return client.rng.choice(candidates) if candidates else None
 
 
 def _update(client: "Client", alter: "Callable[[ServiceSpec], ServiceSpec]", *, force: bool = False) -> None:
-    def change(draft: Draft, facts: list[Fact]) -> None:
+    def change(draft: Draft, expected: list[Expectation]) -> None:
         service = one_service(client, draft)
         if service is None:
             return
@@ -195,13 +199,13 @@ def _update(client: "Client", alter: "Callable[[ServiceSpec], ServiceSpec]", *, 
         assert revision is not None
         spec = alter(revision.spec)
         services.update_service(draft, service.id, service.meta.version, spec, client.rng, force=force)
-        facts += _facts(service.id, spec)
+        expected += _expectations(service.id, spec)
 
-    ask(client, change)
+    submit(client, change)
 
 
 def change_image(client: "Client") -> None:
-    """Update a service to another image, and half of the time with other rules."""
+    """Update a service to another image; half of the time, change its update configuration too."""
     rng = client.rng
 
     def alter(spec: ServiceSpec) -> ServiceSpec:
@@ -213,18 +217,18 @@ def change_image(client: "Client") -> None:
     _update(client, alter)
 
 
-def mend(client: "Client") -> None:
+def fix_image(client: "Client") -> None:
     """Update a service to an image that runs."""
 
     def alter(spec: ServiceSpec) -> ServiceSpec:
-        name = f"{'work' if spec.mode.kind.job else 'good'}:{client.rng.randrange(100)}"
+        name = f"{'job' if spec.mode.kind.job else 'good'}:{client.rng.randrange(100)}"
         return replace(spec, task=replace(spec.task, container=replace(spec.task.container, image=name)))
 
     _update(client, alter)
 
 
 def scale(client: "Client") -> None:
-    """Ask for another number of replicas."""
+    """Change the number of replicas."""
     wanted = client.rng.randint(0, 6)
 
     def alter(spec: ServiceSpec) -> ServiceSpec:
@@ -233,8 +237,8 @@ def scale(client: "Client") -> None:
     _update(client, alter)
 
 
-def let_go_on(client: "Client") -> None:
-    """Ask for what is asked for already: a rollout that is paused goes on."""
+def resume(client: "Client") -> None:
+    """Send an update that changes nothing, which resumes a paused rollout."""
     _update(client, lambda spec: spec)
 
 
@@ -244,9 +248,9 @@ def restart(client: "Client") -> None:
 
 
 def roll_back(client: "Client") -> None:
-    """Bring back the revision before, or a certain one."""
+    """Roll back to the previous revision, or to a random one."""
 
-    def change(draft: Draft, facts: list[Fact]) -> None:
+    def change(draft: Draft, expected: list[Expectation]) -> None:
         service = one_service(client, draft)
         if service is None:
             return
@@ -258,35 +262,35 @@ def roll_back(client: "Client") -> None:
         assert after is not None
         revision = draft.get(Revision, after.revision_id)
         assert revision is not None
-        facts += _facts(service.id, revision.spec)
+        expected += _expectations(service.id, revision.spec)
 
-    ask(client, change)
+    submit(client, change)
 
 
 def stop_or_start(client: "Client") -> None:
-    """Stop a service, or start one that was."""
+    """Stop a running service, or start a stopped one."""
 
-    def change(draft: Draft, facts: list[Fact]) -> None:
+    def change(draft: Draft, expected: list[Expectation]) -> None:
         service = one_service(client, draft)
         if service is not None:
             act = services.start_service if service.stopped else services.stop_service
             act(draft, service.id)
-            facts.append((service.id, "stopped", not service.stopped))
+            expected.append((service.id, "stopped", not service.stopped))
 
-    ask(client, change)
+    submit(client, change)
 
 
 def remove(client: "Client") -> None:
-    """Remove a service; another may be made instead."""
+    """Remove a service, which allows another to be created."""
 
-    def change(draft: Draft, facts: list[Fact]) -> None:
+    def change(draft: Draft, expected: list[Expectation]) -> None:
         service = one_service(client, draft)
         if service is not None:
             services.remove_service(draft, service.id)
-            facts.append((service.id, "gone", True))
-            client.world.services_made -= 1
+            expected.append((service.id, "gone", True))
+            client.world.services_created -= 1
 
-    ask(client, change)
+    submit(client, change)
 
 
 # --- nodes -------------------------------------------------------------------------------------------
@@ -297,43 +301,43 @@ def _workers(client: "Client", draft: Draft) -> list[Node]:
 
 
 def change_availability(client: "Client") -> None:
-    """Drain, pause or activate a node. Two stay active, or nothing would ever run. Some drain one, and regret it."""
+    """Drain, pause or activate a node, keeping two active. Some drains are undone soon afterwards."""
     rng = client.rng
     drained: list[str] = []
 
-    def change(draft: Draft, facts: list[Fact]) -> None:
+    def change(draft: Draft, expected: list[Expectation]) -> None:
         workers = _workers(client, draft)
         active = sum(node.spec.availability is Availability.ACTIVE for node in workers)
         node = rng.choice(workers)
         wanted = rng.choice((Availability.ACTIVE, Availability.DRAIN, Availability.DRAIN, Availability.PAUSE))
         if wanted is not Availability.ACTIVE and active <= 2:
             wanted = Availability.ACTIVE
-        put(draft, node, wanted, facts)
+        put(draft, node, wanted, expected)
         drained[:] = [node.id] * (wanted is Availability.DRAIN)
 
-    def put(draft: Draft, node: Node, wanted: Availability, facts: list[Fact]) -> None:
+    def put(draft: Draft, node: Node, wanted: Availability, expected: list[Expectation]) -> None:
         deadline_ns = rng.choice((0, 2 * _S, 10 * _S))
         spec = replace(node.spec, availability=wanted, drain_deadline_ns=deadline_ns)
         draft.put(replace(node, spec=spec))
-        facts.append((node.id, "availability", wanted))
+        expected.append((node.id, "availability", wanted))
 
-    def regret(draft: Draft, facts: list[Fact]) -> None:
+    def undo(draft: Draft, expected: list[Expectation]) -> None:
         node = draft.get(Node, drained[0]) if drained else None
         if node is not None:
-            put(draft, node, Availability.ACTIVE, facts)
+            put(draft, node, Availability.ACTIVE, expected)
 
-    ask(client, change)
-    if rng.random() < 0.4 and not client.world.calm:
-        client.world.clock.after(rng.uniform(50.0, 2_000.0), lambda: ask(client, regret))
+    submit(client, change)
+    if rng.random() < 0.4 and not client.world.faults_stopped:
+        client.world.clock.after(rng.uniform(50.0, 2_000.0), lambda: submit(client, undo))
 
 
 def change_label(client: "Client") -> None:
-    """Give a node another label, by which services are placed."""
+    """Change the node label that placement constraints use."""
 
-    def change(draft: Draft, facts: list[Fact]) -> None:
+    def change(draft: Draft, expected: list[Expectation]) -> None:
         node = client.rng.choice(_workers(client, draft))
         zone = client.rng.choice(("a", "a", "b"))
         draft.put(replace(node, spec=replace(node.spec, labels={"zone": zone})))
-        facts.append((node.id, "zone", zone))
+        expected.append((node.id, "zone", zone))
 
-    ask(client, change)
+    submit(client, change)

@@ -1,11 +1,8 @@
-"""The simulation can fail: each of these bugs, planted alone, is found within some seeds.
+"""Tests of the simulation itself: it must detect each of these bugs when it is planted in the Raft core.
 
-Five that matter most: a member votes twice in a term; an entry of an old term is committed by counting; the disk
-acknowledges what it has not synced; applied entries are truncated; a leader answers reads without asking a
-majority.
+A member votes twice in a term; an entry of an old term is committed by counting replicas; the disk acknowledges writes
+that it has not synced; applied entries are truncated; a leader answers reads without asking a majority.
 """
-
-from collections.abc import Callable, Sequence
 
 import pytest
 
@@ -16,22 +13,19 @@ from manager.raft.messages import RequestVote
 from manager.raft.reads import ReadRound
 from manager.raft.ready import RaftRole
 from manager.raft.replication import Leadership
-from tests.sim.__main__ import attempt
 from tests.sim.faults import Faults
-
-Plant = Callable[[pytest.MonkeyPatch], None]
-SEEDS = 400
+from tests.sim.planted import Plant, assert_detected
 
 
 def vote_twice(patch: pytest.MonkeyPatch) -> None:
-    answer = Election.handle_request
+    handle_request = Election.handle_request
 
-    def forgetful(self: Election, vote: RequestVote) -> None:
+    def patched(self: Election, vote: RequestVote) -> None:
         if not vote.pre and self._state.role is RaftRole.FOLLOWER:
             self._state.vote = NOBODY
-        answer(self, vote)
+        handle_request(self, vote)
 
-    patch.setattr(Election, "handle_request", forgetful)
+    patch.setattr(Election, "handle_request", patched)
 
 
 def commit_an_old_term_by_counting(patch: pytest.MonkeyPatch) -> None:
@@ -43,13 +37,13 @@ def commit_an_old_term_by_counting(patch: pytest.MonkeyPatch) -> None:
 
 
 def acknowledge_without_a_sync(patch: pytest.MonkeyPatch) -> None:
-    begin = Faults.__init__
+    init = Faults.__init__
 
-    def lying(self: Faults, world: object) -> None:
-        begin(self, world)  # type: ignore[arg-type]
+    def patched(self: Faults, world: object) -> None:
+        init(self, world)  # type: ignore[arg-type]
         self.disks_sync = False
 
-    patch.setattr(Faults, "__init__", lying)
+    patch.setattr(Faults, "__init__", patched)
 
 
 def truncate_applied_entries(patch: pytest.MonkeyPatch) -> None:
@@ -66,25 +60,16 @@ def read_without_a_majority(patch: pytest.MonkeyPatch) -> None:
 
 
 PLANTS = [
-    (vote_twice, "hasty"),
-    (commit_an_old_term_by_counting, "hasty"),
-    (acknowledge_without_a_sync, "raft"),
-    (truncate_applied_entries, "raft"),
-    (read_without_a_majority, "raft"),
+    (vote_twice, "elections", ""),
+    (commit_an_old_term_by_counting, "elections", ""),
+    (acknowledge_without_a_sync, "raft", ""),
+    (truncate_applied_entries, "raft", ""),
+    (read_without_a_majority, "raft", ""),
 ]
 
 
-def found_at(seeds: Sequence[int], profile: str) -> tuple[int, str]:
-    """The first seed that fails, and how."""
-    for seed in seeds:
-        if failure := attempt(seed, profile):
-            return seed, failure
-    return 0, ""
-
-
-@pytest.mark.parametrize(("plant", "profile"), PLANTS, ids=[plant.__name__ for plant, _ in PLANTS])
-def test_a_planted_bug_is_found(plant: Plant, profile: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    plant(monkeypatch)
-    seed, failure = found_at(range(1, SEEDS + 1), profile)
-    assert seed, f"{SEEDS} seeds ran clean with {plant.__name__}"
-    print(f"{plant.__name__}: {failure}")
+@pytest.mark.parametrize(
+    ("plant", "profile", "expected"), PLANTS, ids=[plant.__name__ for plant, *_ in PLANTS]
+)
+def test_a_bug_in_raft_is_detected(plant: Plant, profile: str, expected: str) -> None:
+    assert_detected(plant, profile, expected)

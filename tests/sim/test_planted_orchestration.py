@@ -1,9 +1,5 @@
-"""Bugs in who runs what, where and when, and that the simulation finds each: every checker has one that it finds.
+"""Planted bugs in orchestration, scheduling and the agent. Each check of the simulation must detect at least one."""
 
-Like those of `test_planted_bugs.py`, each is put where it would be in the product.
-"""
-
-from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import pytest
@@ -26,19 +22,15 @@ from manager.orchestrator.slots import Slot
 from manager.scheduler.filters import MaxReplicasFilter
 from manager.scheduler.node_set import NodeSet, Reservation
 from manager.store.draft import Draft
-from tests.sim.__main__ import attempt
-
-SEEDS = 60
-
-Plant = Callable[[pytest.MonkeyPatch], None]
+from tests.sim.planted import Plant, assert_detected
 
 
-def start_beside_the_old(patch: pytest.MonkeyPatch) -> None:
+def start_before_the_old_task_ends(patch: pytest.MonkeyPatch) -> None:
     """A task is started though the one before it has not ended."""
     patch.setattr(restart, "_stopping_before", lambda ctx, slot, task: [])
 
 
-def crowd_nodes(patch: pytest.MonkeyPatch) -> None:
+def ignore_replicas_per_node(patch: pytest.MonkeyPatch) -> None:
     """The scheduler forgets how many tasks of a service a node may have."""
     patch.setattr(MaxReplicasFilter, "prepare", lambda self, group: False)
 
@@ -64,19 +56,19 @@ def drain_at_once(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(drain, "is_ready", lambda ctx, replacement: True)
 
 
-def drain_without_end(patch: pytest.MonkeyPatch) -> None:
-    """A drained node's tasks wait for others without end, and nobody sends any."""
+def drain_forever(patch: pytest.MonkeyPatch) -> None:
+    """A drained node's tasks wait forever for replacements that are never created."""
     patch.setattr(drain, "may_stay", lambda ctx, task: True)
     patch.setattr(drain, "replace_tasks", lambda ctx: False)
 
 
 def run_jobs_again(patch: pytest.MonkeyPatch) -> None:
-    """A slot of a job that has completed is not known to have."""
+    """A job forgets which slots have completed."""
     patch.setattr(jobs, "is_done", lambda ctx, slot: False)
 
 
 def leave_jobs_short(patch: pytest.MonkeyPatch) -> None:
-    """A job ends one completion before its end."""
+    """A job stops one completion short of its total."""
 
     def short(mode: ServiceMode) -> tuple[int, int]:
         total, at_once = extent(mode)
@@ -90,53 +82,53 @@ def run_jobs_all_at_once(patch: pytest.MonkeyPatch) -> None:
     patch.setattr("manager.orchestrator.jobs.extent", lambda mode: (extent(mode)[0],) * 2)
 
 
-def start_what_was_stopped(patch: pytest.MonkeyPatch) -> None:
-    """The end of a rollout is written with what is known of the service from before people stopped it."""
+def start_stopped_services(patch: pytest.MonkeyPatch) -> None:
+    """Changing the revision of a stopped service starts it again."""
     adopt = revisions.adopt
 
-    def forgetful(service: Service, current: Revision | None, revision: Revision) -> Service:
+    def patched(service: Service, current: Revision | None, revision: Revision) -> Service:
         return replace(adopt(service, current, revision), stopped=False)
 
     for module in ("manager.orchestrator.revisions.adopt", "manager.control.services.changes.adopt"):
-        patch.setattr(module, forgetful)
+        patch.setattr(module, patched)
 
 
-def keep_what_stops_active(patch: pytest.MonkeyPatch) -> None:
-    """Names and virtual addresses lead to a task until it has ended."""
+def keep_endpoints_active(patch: pytest.MonkeyPatch) -> None:
+    """DNS names and VIPs route to a task until it has exited."""
     patch.setattr("manager.allocator.endpoints.endpoint_state", lambda task: EndpointState.ACTIVE)
 
 
 def withdraw_at_once(patch: pytest.MonkeyPatch) -> None:
-    """Agents are not asked whether they still send something to a task."""
+    """A task counts as withdrawn before all nodes have applied the tables without it."""
     patch.setattr(Sessions, "_may_lag", lambda self, epoch, node_id, point: False)
 
 
 def signal_at_once(patch: pytest.MonkeyPatch) -> None:
-    """An agent does not wait until nobody sends anything to a task that is to stop."""
+    """An agent sends the stop signal before the task is withdrawn."""
     patch.setattr(DrainProgress, "phase", lambda self, now_ms: DrainPhase.DRAINED)
 
 
 def forget_lost_nodes(patch: pytest.MonkeyPatch) -> None:
-    """Nothing is looked at when a node goes or comes."""
+    """The orchestrator ignores changes of nodes."""
     patch.setattr(Orchestrator, "_observe_node", lambda self, id, before, after: None)
 
 
-def reserve_for_the_gone(patch: pytest.MonkeyPatch) -> None:
-    """What tasks took of a node stays taken when they are gone."""
+def leak_reservations(patch: pytest.MonkeyPatch) -> None:
+    """The reservations of ended tasks are never released."""
     observe = NodeSet.observe_reservation
 
-    def hoarding(self: NodeSet, task_id: str, claim: Reservation | None) -> None:
+    def patched(self: NodeSet, task_id: str, claim: Reservation | None) -> None:
         if claim is not None:
             observe(self, task_id, claim)
 
-    patch.setattr(NodeSet, "observe_reservation", hoarding)
+    patch.setattr(NodeSet, "observe_reservation", patched)
 
 
-def make_room_for_the_lost(patch: pytest.MonkeyPatch) -> None:
-    """Tasks that come back with their node take the slots of those that were made instead."""
+def stop_replacements_of_lost_tasks(patch: pytest.MonkeyPatch) -> None:
+    """When a lost node returns, the replacements of its tasks are stopped."""
     leave = eviction.stop_lost_tasks
 
-    def give_back(ctx: ServiceContext) -> None:
+    def patched(ctx: ServiceContext) -> None:
         leave(ctx)
         for slot in ctx.slots.values():
             back = [t for t in slot.tasks if not t.desired_state.wants_up and not ctx.plan.is_lost(t.node_id)]
@@ -144,31 +136,31 @@ def make_room_for_the_lost(patch: pytest.MonkeyPatch) -> None:
                 running = [t for t in slot.live if t.status.state is TaskState.RUNNING]
                 ctx.set_desired(slot, running, TaskState.SHUTDOWN)
 
-    patch.setattr("manager.orchestrator.eviction.stop_lost_tasks", give_back)
+    patch.setattr("manager.orchestrator.eviction.stop_lost_tasks", patched)
 
 
-def keep_needless_followers(patch: pytest.MonkeyPatch) -> None:
-    """Who was to follow a task on a drained node stays when that node is used again."""
+def keep_needless_replacements(patch: pytest.MonkeyPatch) -> None:
+    """The replacement of a task on a drained node stays when the node is activated again."""
     patch.setattr(rollout, "_keep_one", lambda ctx, slot, tasks: None)
 
 
-def call_failures_completions(patch: pytest.MonkeyPatch) -> None:
-    """An agent does not look at how a container ended."""
-    become = NodeTasks._enter_state
+def report_failures_as_complete(patch: pytest.MonkeyPatch) -> None:
+    """An agent reports failed tasks as complete."""
+    enter_state = NodeTasks._enter_state
 
-    def optimistic(self: NodeTasks, record: TaskRecord, state: TaskState) -> None:
-        become(self, record, TaskState.COMPLETE if state is TaskState.FAILED else state)
+    def patched(self: NodeTasks, record: TaskRecord, state: TaskState) -> None:
+        enter_state(self, record, TaskState.COMPLETE if state is TaskState.FAILED else state)
 
-    patch.setattr(NodeTasks, "_enter_state", optimistic)
+    patch.setattr(NodeTasks, "_enter_state", patched)
 
 
-def never_be_done(patch: pytest.MonkeyPatch) -> None:
-    """A rollout does not notice that it is through."""
+def never_complete_rollouts(patch: pytest.MonkeyPatch) -> None:
+    """A rollout never completes."""
     patch.setattr(rollout, "_complete_when_done", lambda ctx, tracker, slots: None)
 
 
-def start_without_the_others(patch: pytest.MonkeyPatch) -> None:
-    """New tasks start though their service waits for others."""
+def ignore_dependencies(patch: pytest.MonkeyPatch) -> None:
+    """New tasks start though their service waits for a dependency."""
 
     def create(self: ServiceContext, slot: Slot, revision: Revision, desired: TaskState, *how: Any) -> Task:
         task = self.plan.create(revision, *slot.key, desired, *how)
@@ -192,47 +184,33 @@ def forget_versions_in_use(patch: pytest.MonkeyPatch) -> None:
 
 
 PLANTS: list[tuple[Plant, str, str]] = [
-    (start_beside_the_old, "rollout", "still runs on"),
-    (crowd_nodes, "drain", "and at most"),
+    (start_before_the_old_task_ends, "rollout", "still runs on"),
+    (ignore_replicas_per_node, "drain", "and at most"),
     (roll_out_to_all_at_once, "rollout", "down at once"),
     (stop_first_always, "rollout", "starts first"),
     (drain_at_once, "drain", "nothing is ready in its slot"),
-    (drain_without_end, "drain", "is drained and still runs"),
+    (drain_forever, "drain", "is drained and still runs"),
     (run_jobs_again, "jobs", "has completed"),
     (leave_jobs_short, "jobs", "has completed"),
     (run_jobs_all_at_once, "jobs", "at once, and at most"),
-    (start_what_was_stopped, "rollout", "wanted stopped"),
-    (keep_what_stops_active, "rollout", "stays active"),
+    (start_stopped_services, "rollout", "a client set stopped"),
+    (keep_endpoints_active, "rollout", "stays active"),
     (withdraw_at_once, "rollout", "still sends to"),
-    (signal_at_once, "rollout", "nobody had withdrawn it"),
+    (signal_at_once, "rollout", "before it was withdrawn"),
     (forget_lost_nodes, "drain", "after the last fault"),
-    (never_be_done, "rollout", "is still at it"),
-    (reserve_for_the_gone, "rollout", "has room"),
-    (make_room_for_the_lost, "rollout", "nobody asked for that"),
-    (keep_needless_followers, "drain", "more than one task in a slot"),
-    (call_failures_completions, "jobs", "is said to have completed"),
-    (start_without_the_others, "rollout", "its service waits for"),
+    (never_complete_rollouts, "rollout", "is still updating"),
+    (leak_reservations, "rollout", "has room"),
+    (stop_replacements_of_lost_tasks, "rollout", "told to stop for no reason"),
+    (keep_needless_replacements, "drain", "more than one task in a slot"),
+    (report_failures_as_complete, "jobs", "is reported as complete"),
+    (ignore_dependencies, "rollout", "its service waits for"),
     (remove_secrets_in_use, "secrets", "version"),
     (forget_versions_in_use, "secrets", "and its revision pins"),
 ]
 
 
-def found(profile: str) -> Iterator[str]:
-    """How seeds fail, one after the other."""
-    for seed in range(1, SEEDS + 1):
-        if failure := attempt(seed, profile):
-            yield failure
-
-
-@pytest.mark.parametrize(("plant", "profile", "words"), PLANTS, ids=[plant.__name__ for plant, *_ in PLANTS])
-def test_a_bug_of_orchestration_is_found(
-    plant: Plant, profile: str, words: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    plant(monkeypatch)
-    failures: Sequence[str] = []
-    for failure in found(profile):
-        failures = [*failures, failure]
-        if words in failure:
-            print(f"{plant.__name__}: {failure}")
-            return
-    raise AssertionError(f"{SEEDS} seeds do not find {plant.__name__}: {failures[:3]}")
+@pytest.mark.parametrize(
+    ("plant", "profile", "expected"), PLANTS, ids=[plant.__name__ for plant, *_ in PLANTS]
+)
+def test_a_bug_in_orchestration_is_detected(plant: Plant, profile: str, expected: str) -> None:
+    assert_detected(plant, profile, expected)

@@ -1,4 +1,4 @@
-"""Some hundred runs of the simulation. `make sim` does tens of thousands."""
+"""Sixty seeds of the simulation, and tests of the simulation itself. `make sim` runs tens of thousands."""
 
 import logging
 from collections.abc import Callable, Iterator
@@ -8,26 +8,26 @@ import pytest
 from covey.model.specs import files_of
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
-from tests.sim.__main__ import attempt, batch, profile_of
+from tests.sim.__main__ import profile_of, run_seed, run_seeds
 from tests.sim.world import World
 
-Hear = Callable[[Commit, Tables], None]
+OnCommit = Callable[[Commit, Tables], None]
 
-_RUNS, _AT_ONCE = 180, 20
+_RUNS, _RUNS_PER_TEST = 60, 10
 
 
 @pytest.fixture
 def silence() -> Iterator[None]:
-    """Machines that are met with every fault there is have much to say."""
+    """Disable logging: the injected faults cause many warnings."""
     logging.disable(logging.CRITICAL)
     yield
     logging.disable(logging.NOTSET)
 
 
 @pytest.mark.usefixtures("silence")
-@pytest.mark.parametrize("first", range(1, _RUNS, _AT_ONCE))
-def test_managers_keep_their_promises(first: int) -> None:
-    assert batch(first, _AT_ONCE) == []
+@pytest.mark.parametrize("first", range(1, _RUNS, _RUNS_PER_TEST))
+def test_invariants_hold_under_faults(first: int) -> None:
+    assert run_seeds(first, _RUNS_PER_TEST) == []
 
 
 @pytest.mark.parametrize("seed", [2, 3, 5])
@@ -36,37 +36,37 @@ def test_a_seed_gives_the_same_run_again(seed: int) -> None:
     for _ in range(2):
         world = World(seed, profile_of(seed))
         world.run()
-        runs.append((world.clock.now_ms, world.writes, world.reads, dict(world.promises.applied)))
+        runs.append((world.clock.now_ms, world.writes, world.reads, dict(world.safety.applied)))
     assert runs[0] == runs[1]
 
 
-_HAPPENINGS: dict[str, Callable[[World], bool]] = {
-    "nodes are taken for dead": lambda world: bool(world.history.given_up),
-    "tasks on them run on": lambda world: bool(world.history.given_up & world.runs.now.keys()),
-    "tasks are followed from drained nodes": lambda world: bool(world.rollouts.replacements),
-    "leaders fall": lambda world: len(world.promises.leaders) > 2,
-    "jobs complete": lambda world: bool(world.runs.completed),
-    "secrets are revoked": lambda world: bool(world.runs.revoked),
+_EVENTS: dict[str, Callable[[World], bool]] = {
+    "nodes are marked down": lambda world: bool(world.history.lost_tasks),
+    "lost tasks keep running": lambda world: bool(world.history.lost_tasks & world.containers.running.keys()),
+    "tasks on drained nodes are replaced": lambda world: bool(world.rollouts.replacements),
+    "leaders change": lambda world: len(world.safety.leaders) > 2,
+    "jobs complete": lambda world: bool(world.containers.completed),
+    "secrets are revoked": lambda world: bool(world.containers.revoked),
     "tasks get a later version of a secret": lambda world: any(
-        each.version > 1 for run in world.runs.now.values() for each in files_of(run.revision.spec)
+        each.version > 1 for run in world.containers.running.values() for each in files_of(run.revision.spec)
     ),
     "services are rolled back": lambda world: any(r.restores for r in world.history.revisions.values()),
 }
 
 
 @pytest.mark.parametrize(
-    ("profile", "happenings"),
+    ("profile", "events"),
     [
-        ("rollout", {"nodes are taken for dead", "tasks on them run on", "services are rolled back"}),
+        ("rollout", {"nodes are marked down", "lost tasks keep running", "services are rolled back"}),
         (
             "drain",
-            {"nodes are taken for dead", "tasks on them run on", "tasks are followed from drained nodes"},
+            {"nodes are marked down", "lost tasks keep running", "tasks on drained nodes are replaced"},
         ),
-        ("jobs", {"nodes are taken for dead", "leaders fall", "jobs complete"}),
+        ("jobs", {"nodes are marked down", "leaders change", "jobs complete"}),
         (
             "secrets",
             {
-                "leaders fall",
+                "leaders change",
                 "secrets are revoked",
                 "tasks get a later version of a secret",
                 "services are rolled back",
@@ -74,26 +74,28 @@ _HAPPENINGS: dict[str, Callable[[World], bool]] = {
         ),
     ],
 )
-def test_what_runs_are_about_happens_in_them(profile: str, happenings: set[str]) -> None:
-    lacking = set(happenings)
+def test_the_events_of_a_profile_happen_in_its_runs(profile: str, events: set[str]) -> None:
+    missing = set(events)
     for seed in range(1, 11):
         world = World(seed, profile)
 
-        def listen(commit: Commit, tables: Tables, world: World = world, hear: Hear = world.heard) -> None:
-            hear(commit, tables)
-            lacking.difference_update([what for what in lacking if _HAPPENINGS[what](world)])
+        def listen(
+            commit: Commit, tables: Tables, world: World = world, on_commit: OnCommit = world.on_commit
+        ) -> None:
+            on_commit(commit, tables)
+            missing.difference_update([what for what in missing if _EVENTS[what](world)])
 
-        world.heard = listen  # type: ignore[method-assign]
+        world.on_commit = listen  # type: ignore[method-assign]
         world.run()
-        if not lacking:
+        if not missing:
             return
-    raise AssertionError(f"ten runs of {profile} pass in which it does not happen that {lacking}")
+    raise AssertionError(f"in ten runs of {profile}, these never happened: {missing}")
 
 
-def test_a_failure_says_how_to_see_it_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failure_says_how_to_reproduce_it(monkeypatch: pytest.MonkeyPatch) -> None:
     def run(world: World) -> None:
         raise AssertionError("two leaders")
 
     monkeypatch.setattr(World, "run", run)
-    assert "two leaders" in attempt(9)
-    assert "python -m tests.sim 9 secrets" in attempt(9)
+    assert "two leaders" in run_seed(9)
+    assert "python -m tests.sim 9 secrets" in run_seed(9)

@@ -1,4 +1,4 @@
-"""A run told in lines, for people who look for what went wrong: what was committed, and what happened on the hosts."""
+"""The trace of a run, for debugging: what was committed, and what happened on the hosts."""
 
 from collections import deque
 from collections.abc import Iterator
@@ -17,7 +17,7 @@ _LINES_MAX = 150
 
 @contextmanager
 def transcript(world: "World", name: str = "") -> Iterator[None]:
-    """Print the last lines of the story, of one service and the nodes if its name is given, when it ends."""
+    """Print the last lines of the trace on exit. With a service's `name`, leave out the other services."""
     lines: deque[tuple[str, str]] = deque(maxlen=100_000)
 
     def note(service_id: str, text: str) -> None:
@@ -26,17 +26,17 @@ def transcript(world: "World", name: str = "") -> Iterator[None]:
     def listen(commit: Commit, tables: Tables) -> None:
         if tables.index > world.history.index:
             for change in commit.changes:
-                for text in _of_change(world, change.before, change.after):
+                for text in _describe_change(world, change.before, change.after):
                     note(_service_of(change.after or change.before), text)
-        heard(commit, tables)
+        on_commit(commit, tables)
 
-    def tell_of_run(what: str, node: str, id: str, how: str) -> None:
+    def trace_container(what: str, node: str, id: str, how: str) -> None:
         task = world.history.tasks.get(id, Task())
         note(task.service_id, f"      {node}: {task.slot}/{id[:6]} {what} {how}".rstrip())
 
-    heard, world.heard = world.heard, listen  # type: ignore[method-assign]
-    world.runs.tell = tell_of_run
-    world.tell = lambda text: note("", text)
+    on_commit, world.on_commit = world.on_commit, listen  # type: ignore[method-assign]
+    world.containers.trace = trace_container
+    world.trace = lambda text: note("", text)
     try:
         yield
     finally:
@@ -55,12 +55,12 @@ def _service_of(item: Object | None) -> str:
             return ""
 
 
-def _of_change(world: "World", before: Object | None, after: Object | None) -> Iterator[str]:
+def _describe_change(world: "World", before: Object | None, after: Object | None) -> Iterator[str]:
     match after or before:
         case Task() as task:
-            yield f"  {task.slot}/{task.id[:6]} {_of_task(world, before, after)}"
+            yield f"  {task.slot}/{task.id[:6]} {_describe_task(world, before, after)}"
         case Service() as service:
-            how = " is to go" if service.pending_delete else " is stopped" if service.stopped else ""
+            how = " is being removed" if service.pending_delete else " is stopped" if service.stopped else ""
             status = service.update_status
             gone = "is gone" if after is None else f"{status.state.name} {status.message}"
             yield f"SERVICE {service.name}{how}: {gone}"
@@ -68,25 +68,25 @@ def _of_change(world: "World", before: Object | None, after: Object | None) -> I
             spec = revision.spec
             yield f"REVISION {revision.number} of generation {revision.restart_generation}: {spec.mode}"
             yield f"    {spec.task.container.image} {spec.update} {spec.task.placement} {spec.task.restart}"
-        case Node() as node if not isinstance(before, Node) or _looks(node) != _looks(before):
-            yield f"NODE {node.id}: {_looks(node)}"
+        case Node() as node if not isinstance(before, Node) or _describe_node(node) != _describe_node(before):
+            yield f"NODE {node.id}: {_describe_node(node)}"
         case _:
             pass
 
 
-def _looks(node: Node) -> str:
+def _describe_node(node: Node) -> str:
     return f"{node.status.state.name} {node.spec.availability.name} {node.spec.labels or ''}"
 
 
-def _of_task(world: "World", before: Object | None, after: Object | None) -> str:
+def _describe_task(world: "World", before: Object | None, after: Object | None) -> str:
     if not isinstance(after, Task):
-        return "forgotten"
+        return "deleted"
     was = before if isinstance(before, Task) else Task()
     new = before is None
     revision = world.history.revisions.get(after.revision_id, Revision())
     words = [f"new, of revision {revision.number}"] if new else []
     if new or after.desired_state is not was.desired_state:
-        words.append(f"to be {after.desired_state.name}")
+        words.append(f"desired {after.desired_state.name}")
     if after.node_id != was.node_id:
         words.append(f"on {after.node_id}")
     if new or after.status.state is not was.status.state:

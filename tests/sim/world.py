@@ -1,13 +1,13 @@
-"""The whole of it: managers, agents and clients on one network, under faults, from one seed.
+"""One simulated run: managers, agents and clients on one network, with injected faults, all from one seed.
 
     world = World(seed)
-    world.run()            # raises Violated, or an assertion of the product's own
+    world.run()            # raises InvariantViolation, or an assertion of the product
 
-`profile` "raft" has managers and clients only, and is quick; "hasty" too, with leaders that die as soon as they lead;
-"members" too, with managers that come and go all the time; "cluster" has agents, services and planners as well.
+Profiles with managers and clients only: "raft" has all kinds of faults, "elections" crashes leaders soon after their
+election, and "members" adds and removes managers all the time. "cluster" adds agents and services.
 
-The others are about orchestration: "rollout" updates services while nodes are lost, "drain" drains and labels nodes
-while cables are cut, "jobs" runs jobs while leaders fall, "secrets" gives services new versions of their secrets.
+Orchestration profiles: "rollout" updates services while nodes crash, "drain" drains and labels nodes during partitions,
+"jobs" runs jobs while leaders crash, and "secrets" updates the secrets that services use.
 """
 
 from collections.abc import Callable
@@ -30,23 +30,23 @@ from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
 from tests.sim.acknowledged import AcknowledgedRequests
-from tests.sim.agent import Agent, Line
-from tests.sim.checkers import Promises, Register, Violated, digest_of
+from tests.sim.agent import Agent, AgentStream
+from tests.sim.checkers import InvariantViolation, Register, SafetyChecker, digest_of
 from tests.sim.client import REGISTERS, Client
 from tests.sim.clock import Clock
-from tests.sim.convergence import CALM_MS, why_not_converged
+from tests.sim.containers import ContainerChecker
+from tests.sim.convergence import CONVERGENCE_TIMEOUT_MS, why_not_converged
 from tests.sim.faults import Faults
 from tests.sim.history import History
-from tests.sim.logs import Logs
+from tests.sim.logs import LogChecker
 from tests.sim.manager import Manager
 from tests.sim.network import Network as Net
 from tests.sim.profiles import ORCHESTRATION, WITH_AGENTS, requests_of
-from tests.sim.rollouts import Rollouts
-from tests.sim.runs import Runs
+from tests.sim.rollouts import RolloutChecker
 
 
 class World:
-    """One run. Everything random comes from `seed`. `core` makes a member: the place to plant a bug."""
+    """One run. All randomness comes from `seed`. `core` creates the Raft core of each member."""
 
     core: Callable[[PersistentState, Random, RaftMembership | None], Raft] = staticmethod(Raft)
 
@@ -55,22 +55,22 @@ class World:
         self.rng = Random(seed)
         self.clock = Clock()
         self.network = Net(self.clock, Random(f"{seed} network"))
-        self.promises, self.logs = Promises(), Logs()
-        self.history, self.runs = History(), Runs(self)
-        self.rollouts, self.wanted = Rollouts(self), AcknowledgedRequests()
+        self.safety, self.logs = SafetyChecker(), LogChecker()
+        self.history, self.containers = History(), ContainerChecker(self)
+        self.rollouts, self.acknowledged = RolloutChecker(self), AcknowledgedRequests()
         self.registers = [Register() for _ in range(REGISTERS)]
         self.faults = Faults(self)
-        self.tell: Callable[[str], None] = lambda text: None  # what happens to nodes and managers
-        self.calm = False
-        self.writes = self.reads = self.services_made = 0
-        self.lines: list[Line] = []
+        self.trace: Callable[[str], None] = lambda text: None  # set by `transcript`
+        self.faults_stopped = False
+        self.writes = self.reads = self.services_created = 0
+        self.streams: list[AgentStream] = []
         self.agents: list[Agent] = []
         self._member_ids = Random(f"{seed} members")
         self._names = 0
         self.managers: dict[str, Manager] = {}
         for number in range(1, self.faults.managers + 1):
             self.managers[f"m{number}"] = Manager(self, f"m{number}", first=number == 1)
-        self.requests = requests_of(profile, self.faults.changes)
+        self.requests = requests_of(profile, self.faults.role_change_weight)
 
     # --- names ---
 
@@ -98,46 +98,46 @@ class World:
         return RaftMembership((Member(manager.id, manager.name, manager.name),))
 
     def leader(self) -> Manager | None:
-        """Who leads in the latest term."""
+        """Return the leader of the highest term."""
         leading = [manager for manager in self.managers.values() if manager.leads]
         return max(leading, key=lambda m: m.core.soft_state.term if m.core else 0, default=None)
 
-    def gone(self, manager: Manager) -> None:
-        """A manager lost its power; where the network tells, the others hear of it."""
+    def on_power_off(self, manager: Manager) -> None:
+        """Half of the time, let agents and peers notice at once that their connections to a crashed manager broke."""
         if self.rng.random() < 0.5:
-            for line in self.lines:
-                if line.manager is manager:
-                    line.connection.end()
+            for stream in self.streams:
+                if stream.manager is manager:
+                    stream.connection.end()
             for other in self.managers.values():
                 if other is not manager:
-                    self.clock.after(2.0, lambda other=other: other.lost(manager.id))  # type: ignore[misc]
-        self.lines = [line for line in self.lines if not line.connection.broken]
+                    self.clock.after(2.0, lambda other=other: other.on_connection_lost(manager.id))  # type: ignore[misc]
+        self.streams = [stream for stream in self.streams if not stream.connection.broken]
 
-    # --- the course of a run ---
+    # --- the phases of a run ---
 
     def run(self) -> None:
-        """Begin, suffer, calm down, and see that all is well."""
+        """Start the cluster, inject faults and requests, heal everything, and check that the cluster converges."""
         with pytest.MonkeyPatch.context() as patch:
-            if self.faults.hasty:
+            if self.faults.short_terms:
                 patch.setattr("manager.raft.replication.RAFT_APPEND_BYTES_MAX", 1)
                 patch.setattr("manager.raft.progress.RAFT_INFLIGHT_MESSAGES_MAX", 1)
             self._run()
 
     def _run(self) -> None:
         self.clock.run(2_000)
-        self._begin()
+        self._bootstrap()
         self.clock.run(6_000)
-        self.faults.begin()
+        self.faults.inject()
         for number in range(3):
             Client(self, f"client{number}")
-        self.clock.run(6_000 + self.faults.for_ms)
-        self.calm = True
-        self.faults.end()
-        self._until_well()
+        self.clock.run(6_000 + self.faults.duration_ms)
+        self.faults_stopped = True
+        self.faults.heal_all()
+        self._converge()
 
-    def _begin(self) -> None:
+    def _bootstrap(self) -> None:
         first = self.managers["m1"]
-        assert first.leads, "who founds leads"
+        assert first.leads, "the founding member is the leader"
 
         def content(draft: Draft) -> None:
             draft.put(Cluster(id="c", spec=ClusterSpec(), feature_level=FEATURE_LEVEL))
@@ -154,12 +154,12 @@ class World:
                     draft.put(Node(id=f"w{number}", status=NodeStatus()))
 
         first.update(content, lambda _: None)
-        self._let_in()
+        self._admit_managers()
         if self.profile in WITH_AGENTS:
             self.agents = [Agent(self, f"w{number}") for number in range(self.faults.nodes)]
 
-    def _let_in(self) -> None:
-        """What JoinRaft does: machines that are to be managers and are none ask until they are let in."""
+    def _admit_managers(self) -> None:
+        """Simulate JoinRaft: nodes with the manager role that are not members retry until they are admitted."""
         leader = self.leader()
         if leader is not None and leader.core is not None:
             core = leader.core
@@ -177,59 +177,59 @@ class World:
                         wanted = next_step(core.membership, newcomer, quorum.present(core.status()), core.id)
                         if wanted is not None:
                             core.change(wanted)
-                            self.faults.changed(leader)
+                            self.faults.on_membership_change(leader)
                             leader.work()
                     except (errors.FailedPrecondition, errors.NotLeader, errors.Unavailable):
-                        continue  # it asks again
-        self.clock.after(150 if not self.calm else 400, self._let_in)
+                        continue  # retried in the next round
+        self.clock.after(150 if not self.faults_stopped else 400, self._admit_managers)
 
-    def _until_well(self) -> None:
-        until = self.clock.now_ms + CALM_MS
-        why = "nothing was looked at"
+    def _converge(self) -> None:
+        until = self.clock.now_ms + CONVERGENCE_TIMEOUT_MS
+        why = "nothing was checked"
         while self.clock.now_ms < until:
             self.clock.run(self.clock.now_ms + 500)
-            why = self._unwell()
+            why = self._group_problem()
             if not why:
                 break
         else:
-            raise Violated(f"{CALM_MS / 1000:g} s after the last fault {why}")
+            raise InvariantViolation(f"{CONVERGENCE_TIMEOUT_MS / 1000:g} s after the last fault {why}")
         leader = self.leader()
         assert leader is not None
-        self.promises.at_the_end(leader.applied)
+        self.safety.check_final(leader.applied)
         for register in self.registers:
-            register.at_the_end()
-        if self.profile == "cluster" and not self.faults.agents:
-            self.runs.undisturbed()
-        self.wanted.at_the_end(leader.tables)
+            register.check_final()
+        if self.profile == "cluster" and not self.faults.affect_agents:
+            self.containers.check_no_restarts()
+        self.acknowledged.check_final(leader.tables)
 
-    def _unwell(self) -> str:
+    def _group_problem(self) -> str:
         leader = self.leader()
         if leader is None or leader.core is None or leader.leading is None:
-            return "nobody leads"
+            return "there is no leader"
         members = {member.id for member in leader.core.membership.members}
         group = [manager for manager in self.managers.values() if manager.id in members]
         if len(group) < len(members):
-            return "a member without a machine is still in the group"
+            return "the group still has a member that no manager runs"
         if any(manager.applied != leader.applied for manager in group):
-            return f"members stand at {sorted(manager.applied for manager in group)}"
+            return f"members have applied up to {sorted(manager.applied for manager in group)}"
         if len({digest_of(manager.tables.objects()) for manager in group}) > 1:
-            raise Violated("members that have applied the same hold different tables")
-        return self._unserved(leader)
+            raise InvariantViolation("members at the same index have different tables")
+        return self._service_problem(leader)
 
-    def _unserved(self, leader: Manager) -> str:
+    def _service_problem(self, leader: Manager) -> str:
         if self.profile in ORCHESTRATION:
             return why_not_converged(self, leader.tables) or "; ".join(validate(leader.tables))
         wanted = 0
         for service in leader.tables.all(Service):
             wanted += services.current_revision(leader.tables, service).spec.mode.replicas
-        if self.profile in WITH_AGENTS and len(self.runs.now) != wanted:
-            return f"{len(self.runs.now)} tasks run, and {wanted} are wanted"
+        if self.profile in WITH_AGENTS and len(self.containers.running) != wanted:
+            return f"{len(self.containers.running)} tasks run, and {wanted} are wanted"
         return "; ".join(validate(leader.tables))
 
-    def heard(self, commit: Commit, tables: Tables) -> None:
-        """Hear that a manager has applied a commit; the first of them is judged."""
+    def on_commit(self, commit: Commit, tables: Tables) -> None:
+        """Check a commit when the first manager applies it."""
         for change in commit.changes:
             if isinstance(change.after, Revision) and change.after.restores:
-                self.wanted.rolled_back(change.after)
+                self.acknowledged.record_rollback(change.after)
         if self.profile in WITH_AGENTS and self.history.committed(commit, tables, self.clock.now_ms):
             self.rollouts.committed(commit, tables)
