@@ -8,6 +8,8 @@ It is a process of its own, because such clients ask many times a second and mus
 * `docker_api`: Docker's requests, filters and errors. The translation of objects into Docker's JSON is
   `covey.docker_json`, so that other programs can use it, too.
 * `callers`: who calls, for the history of services.
+* `metrics`: the node's page for Prometheus.
+* `http_server`, `tls_transport`: what both servers add to aiohttp, for clients that half-close.
 * `tls_port`: the port for Docker's clients on other machines, and its certificate.
 * `socket_file`: the socket, and who may open it.
 

@@ -1,4 +1,4 @@
-"""Writes HTTP responses for the small servers that only answer GET: health ports and metrics."""
+"""Writes HTTP responses for the agent's health ports, which only answer GET. The agent does not import aiohttp."""
 
 from http import HTTPStatus
 

@@ -22,9 +22,10 @@ from covey.model.objects import Node
 
 from ..callers import admit, find_caller
 from ..follower import Follower
+from ..http_server import HttpServer
 from . import local, membership
 from .changes import ChangeRequest, find_handler
-from .connection import DockerConnections
+from .connection import DockerConnection
 from .docker_request import DockerRequest, HostFacts
 from .errors import http_status, message
 from .http_answers import HEADERS, change_answer, json_answer, read_body, stream_answer
@@ -55,14 +56,13 @@ class DockerServer:
     ) -> web.ServerRunner:
         """Accept connections. With `read_only`, requests that change something are refused."""
         longest = limits.gateway_query_bytes_max
-        served = DockerConnections(
+        served = HttpServer(
             partial(self._handle, read_only=read_only),
-            handler_cancellation=True,
-            access_log=None,
+            DockerConnection,
+            tls=tls,
             max_line_size=longest,
             max_field_size=longest,  # credentials for registries can be long
         )
-        served.tls = tls
         runner = web.ServerRunner(served, shutdown_timeout=GATEWAY_STOP_S)
         self._runners.append(runner)
         await runner.setup()

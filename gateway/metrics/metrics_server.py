@@ -5,17 +5,20 @@
 import asyncio
 import logging
 import ssl
-from contextlib import suppress
-from http import HTTPStatus
+from contextlib import closing, suppress
+from functools import partial
+from typing import Any, cast
+
+from aiohttp import web
 
 from covey import limits
 from covey.errors import Corrupt
-from covey.io.http_reply import http_reply
 from covey.metrics.page_server import END
 from covey.model import node_config
 from covey.model.address import parse_listen_address
 from covey.model.node_config import NodeConfig
 
+from ..http_server import HttpConnection, HttpServer
 from ..socket_file import listen
 from .page import join_pages
 
@@ -28,6 +31,36 @@ log = logging.getLogger(__name__)
 _TEXT = "text/plain; version=0.0.4; charset=utf-8"
 
 
+class _Scraper(HttpConnection):
+    """A connection that is aborted when it exceeds a limit. `scrapers` holds the open ones of all listeners."""
+
+    def __init__(self, scrapers: set["_Scraper"], server: HttpServer, **options: Any) -> None:
+        super().__init__(server, **options)
+        self._scrapers = scrapers
+        self._received_bytes = 0
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        super().connection_made(transport)
+        self.abort = cast(asyncio.Transport, transport).abort
+        self._deadline = asyncio.get_running_loop().call_later(limits.metrics_send_s, self.abort)
+        if len(self._scrapers) < limits.metrics_scrapes_max:
+            self._scrapers.add(self)
+        else:
+            self.abort()
+
+    def data_received(self, data: bytes) -> None:
+        self._received_bytes += len(data)
+        if self._received_bytes > limits.metrics_request_bytes_max:
+            self.abort()
+        else:
+            super().data_received(data)
+
+    def connection_lost(self, exc: BaseException | None) -> None:
+        self._deadline.cancel()
+        self._scrapers.discard(self)
+        super().connection_lost(exc)
+
+
 class MetricsServer:
     """Serves `/metrics` on `metrics_address`, and on a socket for containers, while `run` runs."""
 
@@ -35,25 +68,33 @@ class MetricsServer:
         self._config = config
         self._address = parse_listen_address(config.metrics_address, limits.metrics_port)
         self._scraping: asyncio.Task[bytes] | None = None
-        self._open = 0
+        self._scrapers = set[_Scraper]()
 
     async def run(self) -> None:
         """Listen until cancelled. Raises `FailedPrecondition` if another program listens on the socket."""
         path = self._config.metrics_dir / "metrics.sock"
         listening = listen(path)
         path.chmod(0o666)  # containers need not run as root, and only root gets into the directory above
-        async with await asyncio.start_unix_server(
-            self._answer, sock=listening, limit=limits.metrics_request_bytes_max
-        ):
-            await self._serve_address()
+        server = await asyncio.get_running_loop().create_unix_server(self._http_server(), sock=listening)
+        with closing(server):
+            try:
+                await self._serve_address()
+            finally:
+                for scraper in tuple(self._scrapers):
+                    scraper.abort()
+
+    def _http_server(self, tls: ssl.SSLContext | None = None) -> HttpServer:
+        longest = limits.metrics_request_bytes_max
+        connection = partial(_Scraper, self._scrapers)
+        return HttpServer(self._handle, connection, tls=tls, max_line_size=longest, max_field_size=longest)
 
     async def _serve_address(self) -> None:
-        """Serve the address. While that is impossible, try again."""
+        """Serve the address. Retry while that fails."""
         problem = ""
         while True:
             try:
                 await self._serve()
-            except OSError as error:  # those of TLS are, too
+            except OSError as error:  # which includes `ssl.SSLError`
                 if str(error) != problem:
                     problem = str(error)
                     log.error(
@@ -69,37 +110,24 @@ class MetricsServer:
         if certificate:
             tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             tls.load_cert_chain(certificate, password="")
-        server = await asyncio.start_server(
-            self._answer, *self._address, limit=limits.metrics_request_bytes_max, reuse_address=True, ssl=tls
-        )
-        async with server:
+        loop = asyncio.get_running_loop()
+        with closing(await loop.create_server(self._http_server(tls), *self._address, reuse_address=True)):
             log.info("serving metrics on %s", self._config.metrics_address)
             while True:
                 await asyncio.sleep(METRICS_CERTIFICATE_CHECK_S)
                 if tls is not None:
                     _renew(tls, certificate)
 
-    async def _answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._open += 1
-        try:
-            if self._open <= limits.metrics_scrapes_max:
-                # Suppressed: a client that sends no request or reads no answer in time, or has hung up.
-                with suppress(TimeoutError, OSError, asyncio.IncompleteReadError, asyncio.LimitOverrunError):
-                    async with asyncio.timeout(limits.metrics_send_s):
-                        request = await reader.readuntil(b"\r\n\r\n")
-                        writer.write(await self._reply(request))
-                        await writer.drain()
-                        writer.close()
-                        await writer.wait_closed()
-        finally:
-            self._open -= 1
-            writer.transport.abort()
-
-    async def _reply(self, request: bytes) -> bytes:
-        target = request.split(b" ", 2)[1:2]
-        if not target or target[0].partition(b"?")[0] != b"/metrics":
-            return http_reply(request, HTTPStatus.NOT_FOUND, "text/plain", b"The metrics are at /metrics.\n")
-        return http_reply(request, HTTPStatus.OK, _TEXT, await self._scrape())
+    async def _handle(self, request: web.BaseRequest) -> web.Response:
+        if request.method not in ("GET", "HEAD"):
+            response = web.Response(status=405, headers={"Allow": "GET, HEAD"}, text="Use GET.\n")
+        elif request.path != "/metrics":
+            response = web.Response(status=404, text="The metrics are at /metrics.\n")
+        else:
+            response = web.Response(body=await self._scrape(), headers={"Content-Type": _TEXT})
+        response.headers.update({"Cache-Control": "no-store", "Server": "Covey"})
+        response.force_close()  # the limits are for each connection, so it serves one request
+        return response
 
     async def _scrape(self) -> bytes:
         """Ask all processes. Scrapers that come meanwhile get the same page."""
@@ -141,7 +169,7 @@ def _renew(tls: ssl.SSLContext, certificate: str) -> None:
         tls.load_cert_chain(certificate, password="")
     except OSError as error:
         log.warning(
-            "%s cannot be read, so metrics are served with the certificate before: %s", certificate, error
+            "%s cannot be read, so metrics are served with the previous certificate: %s", certificate, error
         )
 
 

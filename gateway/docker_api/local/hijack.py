@@ -1,6 +1,7 @@
 """Turns the connection of a request into a plain stream each way, as Docker's clients want it for terminals and stdin.
 
-The answer is `101 UPGRADED`, or `200 OK` for clients that do not ask for an upgrade. What follows is no HTTP.
+The answer is `101 UPGRADED`, or `200 OK` for clients that do not ask for an upgrade. What follows is not HTTP.
+Clients must wait for that answer before they send input, as Docker's own do: aiohttp discards what comes earlier.
 """
 
 # shell: sends and receives
@@ -106,8 +107,6 @@ def hijack(request: web.BaseRequest, *, frames: bool) -> HijackedStream:
         headers |= {"Connection": "Upgrade", "Upgrade": "tcp"}
     lines = [f"HTTP/1.1 {first}", *(f"{name}: {value}" for name, value in headers.items()), "", ""]
     stream = HijackedStream(connection, transport, frames=frames)
-    if early := connection.hand_over():
-        stream.data_received(early)
     transport.set_protocol(stream)
     transport.write("\r\n".join(lines).encode())
     return stream

@@ -4,12 +4,14 @@ import asyncio
 import socket
 import ssl
 import time
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, closing, suppress
 from pathlib import Path
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
+from covey import limits
 from covey.identity import create_request, new_key
 from covey.identity.certificates import create_root
 from covey.identity.remote_certificates import sign_server
@@ -18,8 +20,10 @@ from covey.metrics.page import MetricsPage
 from covey.metrics.page_server import serving_metrics
 from covey.metrics.timings import Timings
 from covey.model.node_config import NodeConfig
+from gateway.metrics import metrics_server
 from gateway.metrics.metrics_server import MetricsServer
 from gateway.metrics.page import join_pages
+from tests.support.waiting import TIMEOUT_S, wait_until_async
 
 Samples = dict[tuple[str, ...], float]
 NASTY = 'one"\n# HELP two \\ {x="y"} 3\nprocess 4\r\n'
@@ -89,14 +93,12 @@ def test_neither_silent_processes_nor_lazy_scrapers_hold_others_up(tmp_path: Pat
     many = {f"{number:10000}": 1 for number in range(1_000)}  # more than sockets can buffer
 
     async def page_with(*lines: str) -> None:
-        async with asyncio.timeout(60):
-            while True:
-                with suppress(ConnectionRefusedError):  # it does not listen yet
-                    status, body = await ask(port)
-                    assert status == "HTTP/1.1 200 OK"
-                    if all(line.encode() in body for line in lines):
-                        return
-                await asyncio.sleep(0.01)
+        async def has_lines() -> bool:
+            status, body = await ask(port)
+            assert status == "HTTP/1.1 200 OK"
+            return all(line.encode() in body for line in lines)
+
+        await wait_until_async(f"a page with {lines}", has_lines)
 
     async def test() -> None:
         silent = socket.socket(socket.AF_UNIX)
@@ -113,7 +115,7 @@ def test_neither_silent_processes_nor_lazy_scrapers_hold_others_up(tmp_path: Pat
             await page_with(up)
             lazy = [await asyncio.open_connection("127.0.0.1", port, limit=1) for _ in range(4)]
             for _, writer in lazy:
-                writer.write(b"GET /metrics HTTP/1.1\r\n\r\n")
+                writer.write(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n")
             await page_with(up, silent_one, f'number="{999:10000}"')
             for_containers = config.metrics_dir / "metrics.sock"
             assert up.encode() in (await ask(for_containers))[1]
@@ -130,23 +132,94 @@ def test_neither_silent_processes_nor_lazy_scrapers_hold_others_up(tmp_path: Pat
     asyncio.run(test())
 
 
-def test_metrics_by_tls(tmp_path: Path) -> None:
-    root, key, file = create_root("c", time.time_ns()), new_key(), tmp_path / "pair.pem"
-    certificate = sign_server(root, create_request(key), ("127.0.0.1",), "c", time.time_ns(), 3600 * 10**9)
-    file.write_bytes(key + certificate)
+@asynccontextmanager
+async def serving(folder: Path, certificate: str = "") -> AsyncIterator[tuple[int, Path]]:
+    """The port and the socket of a server that listens."""
     address = f"127.0.0.1:{(port := free_port())}"
-    config = NodeConfig(str(tmp_path), str(tmp_path), metrics_address=address, metrics_certificate=str(file))
+    config = NodeConfig(str(folder), str(folder), metrics_address=address, metrics_certificate=certificate)
+    task = asyncio.create_task(MetricsServer(config).run())
+    try:
+        (await wait_until_async("the port", lambda: asyncio.open_connection("127.0.0.1", port)))[1].close()
+        async with asyncio.timeout(TIMEOUT_S):
+            yield port, config.metrics_dir / "metrics.sock"
+    finally:
+        task.cancel()
+        with suppress(asyncio.CancelledError):
+            await task
+
+
+async def exchange(path: Path, sent: bytes, *, half_close: bool = False) -> bytes:
+    """All that the server sends until it ends the connection."""
+    reader, writer = await asyncio.open_unix_connection(path)
+    with closing(writer):
+        writer.write(sent)
+        if half_close:
+            writer.write_eof()
+        try:
+            return await reader.read()
+        except ConnectionError:
+            return b""
+
+
+def test_metrics_by_tls_with_a_renewed_certificate(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(metrics_server, "METRICS_CERTIFICATE_CHECK_S", 0.01)
+    file = tmp_path / "pair.pem"
+
+    def renew() -> ssl.SSLContext:
+        root, key, now_ns = create_root("c", time.time_ns()), new_key(), time.time_ns()
+        file.write_bytes(
+            key + sign_server(root, create_request(key), ("127.0.0.1",), "c", now_ns, 3600 * 10**9)
+        )
+        return ssl.create_default_context(cadata=root.certificate_pem.decode())
 
     async def test() -> None:
-        serving = asyncio.create_task(MetricsServer(config).run())
-        trusted = ssl.create_default_context(cadata=root.certificate_pem.decode())
-        async with asyncio.timeout(30):
-            while True:
-                with suppress(ConnectionRefusedError):  # it does not listen yet
-                    assert (await ask(port, tls=trusted))[0] == "HTTP/1.1 200 OK"
-                    break
-                await asyncio.sleep(0.01)
-        serving.cancel()
-        await asyncio.gather(serving, return_exceptions=True)
+        first = renew()
+        async with serving(tmp_path, str(file)) as (port, _):
+            assert (await ask(port, tls=first))[0] == "HTTP/1.1 200 OK"
+            second = renew()
+            status, _ = await wait_until_async("the new certificate", lambda: ask(port, tls=second))
+            assert status == "HTTP/1.1 200 OK"
+
+    asyncio.run(test())
+
+
+def test_odd_and_bad_requests_for_metrics(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    async def test() -> None:
+        async with serving(tmp_path) as (_, path):
+            page = await exchange(path, b"GET /metrics?x=1 HTTP/1.0\r\n\r\n", half_close=True)
+            assert b"\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\n" in page
+            assert b"covey_process_up" in page
+            assert await ask(path, "HEAD /metrics HTTP/1.1") == ("HTTP/1.1 200 OK", b"")
+            assert b"not valid HTTP" in await exchange(path, b"\0\r\n\r\n")
+            header = b"X: " + b"x" * (limits.metrics_request_bytes_max * 3 // 4) + b"\r\n"
+            assert b" 200 " in await exchange(path, b"GET /metrics HTTP/1.0\r\n" + header + b"\r\n")
+            assert not await exchange(path, b"GET /metrics HTTP/1.0\r\n" + header * 2 + b"\r\n")
+
+    asyncio.run(test())
+    assert not caplog.records, "clients cannot fill the log"
+
+
+def test_scrapers_beyond_the_limit_are_closed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "metrics_send_s", 3600)
+    request = b"GET /metrics HTTP/1.0\r\n\r\n"
+
+    async def test() -> None:
+        async with serving(tmp_path) as (port, path):
+            await ask(port)  # after which earlier connections to the port have ended
+            idle = [await asyncio.open_unix_connection(path) for _ in range(limits.metrics_scrapes_max)]
+            assert not await exchange(path, request)
+            for _, writer in idle:
+                writer.close()
+            assert b" 200 " in await wait_until_async("room", lambda: exchange(path, request))
+
+    asyncio.run(test())
+
+
+def test_a_slow_scraper_is_closed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "metrics_send_s", 0.05)
+
+    async def test() -> None:
+        async with serving(tmp_path) as (_, path):
+            assert not await exchange(path, b"GET /metr")
 
     asyncio.run(test())
