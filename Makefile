@@ -24,22 +24,18 @@ python:
 demo: setup  ## a cluster of three nodes on this machine, with services on it (as root)
 	@$(BIN)/python -m devcluster.demo
 
-test: root setup gates  ## everything: gates and all tests, with real containers (as root)
-	@$(PYTEST) -p tests.support.sharing -n 2 --durations=30 --durations-min=10 $(call tests,shape unit properties scenarios sim integration e2e)
+test: root setup  ## everything: gates and all tests, with real containers (as root)
+	@tests/gates.sh $(PYTEST) -p tests.support.sharing -n 2 --durations=30 --durations-min=10 $(call tests,shape unit properties scenarios sim integration e2e)
 
 .PHONY: root
 root:
 	@test "$$(id -u)" = 0 || { echo "make test needs root: it makes namespaces and containers. Without root: make check" >&2; exit 1; }
 
-check: python gates  ## gates and the tests that need no root
-	@$(PYTEST) -m "not root" $(call tests,shape unit properties scenarios)
+check: python  ## gates and the tests that need no root
+	@tests/gates.sh $(PYTEST) -n 2 --dist worksteal -m "not root and not programs" $(call tests,shape unit properties scenarios)
 
-gates:
-	@$(BIN)/ruff check
-	@$(BIN)/ruff format --check
-	@$(BIN)/mypy
-	@$(BIN)/basedpyright
-	@$(BIN)/lint-imports --no-logo
+gates: python  ## the linters and type checkers alone
+	@tests/gates.sh
 
 bench: setup  ## the figures, with their parts (as root)
 	@$(PYTEST) -s $(call tests,bench)

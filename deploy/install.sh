@@ -26,6 +26,7 @@ dev=(
     util-linux=nsenter procps=pkill make=make git=git
     etcd-server=etcd                             # started by the tests that store the cluster state in etcd
     prometheus=promtool                          # tests the alerts of deploy/monitoring
+    iptables=iptables-legacy mount=mount         # for the tests with a host's firewall, and with a full disk
     strace=strace                                # records disk writes for the power-loss test
 )
 daemons=(docker-registry etcd-server prometheus)

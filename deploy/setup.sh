@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Prepares this checkout: installs system packages (install.sh --dev), and creates .venv from the lock file.
 #
-#   deploy/setup.sh              both
+#   deploy/setup.sh              both, and a `docker` client in .venv/bin if the machine has none
 #   deploy/setup.sh --python     .venv alone, which needs no root
 #   deploy/setup.sh --host       .venv with what a host of a cluster needs, without tools for development
 #
@@ -11,7 +11,11 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 lock=requirements.lock
 case "${1:-}" in
-    "") deploy/install.sh --dev ;;
+    "")
+        deploy/install.sh --dev
+        deploy/setup.sh --python
+        exec deploy/docker-client.sh .venv/bin
+        ;;
     --python) ;;
     --host) lock=requirements-host.lock ;;
     *) printf 'setup.sh: unknown argument %s\n' "$1" >&2; exit 2 ;;

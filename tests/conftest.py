@@ -1,19 +1,35 @@
-"""Before the first test: the remains of runs that were killed. And the same examples of properties in every run."""
+"""What every run of the tests shares: the rule for skips, the mark `long`, and cleaning up after killed runs."""
 
 import os
+import sys
+from pathlib import Path
 
 import pytest
 from hypothesis import settings
 
-from tests.support import leftovers
+from tests.support import leftovers, skips
 
-# Without a bound on the time of one example, which a busy machine would break. `--hypothesis-profile default`
-# looks for examples that no run has seen.
+# The same examples in every run, and no deadline for one example, which a busy machine would miss.
+# `--hypothesis-profile default` tries new examples.
 settings.load_profile("ci")
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    config.pluginmanager.register(skips)
+    # On a machine without Docker, `make setup` puts its client into .venv/bin.
+    if (Path(sys.executable).parent / "docker").exists():
+        os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+
+
 def pytest_sessionstart(session: pytest.Session) -> None:
-    shares = hasattr(session.config, "workerinput")  # what shares out has swept, before there were others
-    if os.geteuid() == 0 and not shares:
+    is_worker = hasattr(session.config, "workerinput")  # xdist's main process has cleaned up already
+    if os.geteuid() == 0 and not is_worker:
         for each in leftovers.sweep():
             print(f"removed {each} of an earlier run")
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Leave the tests that are marked `long` to `make campaign`, which sets COVEY_E2E_LONG=1."""
+    if os.environ.get("COVEY_E2E_LONG") != "1":
+        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("long")])
+        items[:] = [item for item in items if not item.get_closest_marker("long")]

@@ -11,12 +11,12 @@ Paths in code blocks are checked, too, if they begin with a folder of the reposi
 """
 
 import re
-import subprocess
 from collections.abc import Iterator
-from functools import cache
 from pathlib import Path
 
 import pytest
+
+from tests.support import repository
 
 ROOT = Path(__file__).parents[2]
 LINK = re.compile(r"\[[^\]]*\]\((?!https?://|mailto:)([^)#\s]*)(?:#([^)\s]+))?\)")
@@ -28,15 +28,8 @@ WORD = re.compile(r"(?<![\w/.$~:-])[\w.*-]+/[\w./*-]*\w(?![\w:])")
 SUFFIXES = (".py", ".proto", ".md", ".sh", ".service")  # `.toml` and the like are on users' hosts, too
 
 
-@cache
-def listed(pattern: str = "") -> tuple[str, ...]:
-    """The files of the repository, as git knows them."""
-    command = ["git", "ls-files", *([pattern] if pattern else [])]
-    return tuple(subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout.split())
-
-
 def pages() -> list[Path]:
-    return [ROOT / name for name in listed("*.md") if (ROOT / name).exists()]
+    return [ROOT / name for name in repository.files() if name.endswith(".md")]
 
 
 def anchors(page: Path) -> set[str]:
@@ -70,7 +63,7 @@ def test_every_page_is_in_the_index() -> None:
 
 def spoken_of(text: str) -> Iterator[tuple[str, str]]:
     """The paths that a page names, in order, each with the name in the file that is asked for, or ""."""
-    tops = {name.split("/")[0] for name in listed() if "/" in name}
+    tops = {name.split("/")[0] for name in repository.files() if "/" in name}
     for block in FENCED.findall(text):
         yield from ((word, "") for word in WORD.findall(block) if word.split("/")[0] in tops)
     for quoted in QUOTED.findall(FENCED.sub("", text)):

@@ -2,7 +2,6 @@
 
 import ast
 import re
-import subprocess
 import tomllib
 from collections import defaultdict
 from collections.abc import Iterator
@@ -11,6 +10,8 @@ from importlib.metadata import packages_distributions
 from pathlib import Path
 
 import pytest
+
+from tests.support import repository
 
 ROOT = Path(__file__).parents[2]
 TOPS = ("covey", "manager", "agent", "gateway", "node", "devcluster")
@@ -78,15 +79,12 @@ def decides(path: Path) -> bool:
 
 
 def tracked() -> Iterator[tuple[str, str]]:
-    """Every text file that git knows, with its text."""
-    listed = subprocess.run(["git", "ls-files", "-z"], cwd=ROOT, capture_output=True, text=True, check=True)
-    for name in filter(None, listed.stdout.split("\0")):
-        path = ROOT / name
-        if path.is_file():
-            try:
-                yield name, path.read_text()
-            except UnicodeDecodeError:
-                continue
+    """Every text file of the repository, with its text."""
+    for name in repository.files():
+        try:
+            yield name, (ROOT / name).read_text()
+        except UnicodeDecodeError:
+            continue
 
 
 def test_there_is_something_to_look_at() -> None:

@@ -1,13 +1,18 @@
 """The real `docker` command, connected to a socket of Covey's gateway."""
 
 import os
-import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
 
-needs_docker = pytest.mark.skipif(shutil.which("docker") is None, reason="needs the docker command")
+needs_docker = pytest.mark.programs
+
+
+def client_version() -> int:
+    """The major version of the client: 20 on Debian 12, which lacks some commands and options."""
+    printed = subprocess.run(["docker", "--version"], capture_output=True, text=True, timeout=60, check=True)
+    return int(printed.stdout.removeprefix("Docker version ").partition(".")[0])
 
 
 def docker(

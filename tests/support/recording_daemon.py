@@ -46,8 +46,10 @@ async def _deploy(folder: Path, stack: str, files: tuple[str, ...], shell: Mappi
     await runner.setup()
     try:
         await web.UnixSite(runner, str(folder / "docker.sock")).start()
-        files = tuple(part for file in files for part in ("-c", file))
-        command = ("stack", "deploy", "--detach=true", "--resolve-image", "never", *files, stack)
+        for file in files:  # Docker 20.10 insists on a version
+            (folder / f"versioned-{file}").write_text(f'version: "3.9"\n{(folder / file).read_text()}')
+        files = tuple(part for file in files for part in ("-c", f"versioned-{file}"))
+        command = ("stack", "deploy", "--resolve-image", "never", *files, stack)
         environment = {
             **shell,
             "DOCKER_HOST": f"unix://{folder}/docker.sock",

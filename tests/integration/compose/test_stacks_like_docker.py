@@ -5,15 +5,17 @@ from base64 import b64decode
 from pathlib import Path
 from typing import TypeVar
 
-from covey.compose import convert, load_stack, read_file
+import pytest
+
+from covey.compose import convert, load_stack, read_file, write_stack
 from covey.docker_json import DockerServiceSpec
 from covey.docker_json.parse import decode
 from covey.docker_json.parse.networks import DockerNetworkCreate, network_spec
 from covey.docker_json.parse.services import new_service
-from tests.support.docker_command import needs_docker
+from tests.support.docker_command import client_version
 from tests.support.recording_daemon import deploy
 
-pytestmark = needs_docker
+pytestmark = pytest.mark.programs
 
 T = TypeVar("T")
 SHELL = {"HOME": "/home/me", "TAG": "2"}
@@ -66,11 +68,17 @@ configs: {conf: {file: ./key, name: named, template_driver: golang, labels: {a: 
 """.replace("DIGEST", "a" * 64)
 
 
-def test_both_commands_create_the_same(tmp_path: Path) -> None:
-    (tmp_path / "stack.yml").write_text(STACK)
+@pytest.mark.parametrize("file", ["stack.yml", "printed-by-covey.yml"])
+def test_both_commands_create_the_same(tmp_path: Path, file: str) -> None:
+    stack = STACK
+    if client_version() < 26:  # these read neither of the two
+        stack = stack.replace("replicated-job", "replicated").replace("b=::1", "b:::1")
+    (tmp_path / "stack.yml").write_text(stack)
     (tmp_path / "key").write_bytes(b"\0data")
-    created = deploy(tmp_path, "shop", "stack.yml", shell=SHELL)
-    specs = convert(load_stack(["stack.yml"], SHELL, read_file, str(tmp_path)), "shop", read_file)
+    loaded = load_stack(["stack.yml"], SHELL, read_file, str(tmp_path))
+    (tmp_path / "printed-by-covey.yml").write_text(write_stack(loaded.stack))
+    created = deploy(tmp_path, "shop", file, shell=SHELL)
+    specs = convert(loaded, "shop", read_file)
 
     theirs = {
         each["Name"]: new_service(_decoded(each, DockerServiceSpec), {}) for each in created["services"]

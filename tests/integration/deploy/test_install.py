@@ -1,6 +1,6 @@
-"""What install.sh asks of apt on hosts where others have installed container programs. apt only simulates."""
+"""What the scripts of deploy/ ask of apt, also where others have installed container programs. apt installs nothing."""
 
-import os
+import hashlib
 import shutil
 import subprocess
 from collections.abc import Sequence
@@ -14,20 +14,9 @@ ROOT = Path(__file__).parents[3]
 SCRIPT = ROOT / "deploy" / "install.sh"
 DOCKER_CE = "Package: containerd.io\nProvides: containerd, runc\nConflicts: containerd, runc\n"
 TOOLS = (
-    "bash",
-    "apt-get",
-    "dpkg",
-    "dpkg-query",
-    "sed",
-    "rm",
-    "sort",
-    "comm",
-    "cat",
-    "python3",
-    "ip",
-    "nft",
-    "env",
-)
+    "bash", "apt-get", "dpkg", "dpkg-query", "dpkg-deb", "sed", "rm", "sort", "comm", "cat", "python3", "ip", "nft",
+    "env", "install", "mktemp", "realpath", "tar",
+)  # fmt: skip
 
 
 def paragraph(about: str, version: str = "1") -> str:
@@ -67,16 +56,30 @@ class Host:
             f'Dir::Etc::sourceparts "-"; APT::Get::Simulate "true"; APT::Sandbox::User "root";\n'
         )
 
-    def add_program(self, name: str) -> None:
-        (self.bin / name).write_text("#!/bin/sh\n")
+    def add_program(self, name: str, prints: str = "") -> None:
+        (self.bin / name).write_text(f"#!/bin/sh\necho {prints}\n")
         (self.bin / name).chmod(0o755)
 
-    def install(self) -> subprocess.CompletedProcess[str]:
+    def offer_client(self, package: str) -> None:
+        """Offer a real package with a `docker` that says which package it came from."""
+        tree, file = self._folder / package, self._folder / "repository" / f"{package}.deb"
+        for name in ("DEBIAN", "usr/bin"):
+            (tree / name).mkdir(parents=True)
+        (tree / "DEBIAN").chmod(0o755)
+        (tree / "DEBIAN" / "control").write_text(about := paragraph(f"Package: {package}\n"))
+        (tree / "usr/bin/docker").write_text(f"#!/bin/sh\necho Docker version of {package}\n")
+        subprocess.run(["dpkg-deb", "--build", tree, file], check=True, capture_output=True)
+        digest = hashlib.sha256(file.read_bytes()).hexdigest()
+        with file.with_name("Packages").open("a") as index:
+            index.write(f"\n{about}Filename: ./{file.name}\nSize: {file.stat().st_size}\nSHA256: {digest}\n")
+
+    def run(self, *argv: Path | str) -> subprocess.CompletedProcess[str]:
         environment = {"PATH": str(self.bin), "APT_CONFIG": str(self._folder / "apt.conf"), "LC_ALL": "C"}
-        subprocess.run(
-            ["apt-get", "update"], env={**os.environ, **environment}, check=True, capture_output=True
-        )
-        return subprocess.run([str(SCRIPT)], env=environment, capture_output=True, text=True, timeout=120)
+        return subprocess.run(argv, env=environment, capture_output=True, text=True, timeout=120)
+
+    def install(self) -> subprocess.CompletedProcess[str]:
+        self.run(self.bin / "apt-get", "update").check_returncode()
+        return self.run(SCRIPT)
 
 
 OFFERED = (
@@ -102,3 +105,23 @@ def test_what_cannot_be_had_without_removing_something_is_named(tmp_path: Path) 
     assert "could not install runc without removing other packages" in done.stderr
     assert "Inst conmon" in done.stdout, "the others are installed all the same"
     assert "Remv" not in done.stdout
+
+
+@pytest.mark.parametrize(
+    "packages", [("docker.io",), ("docker-cli", "docker.io")], ids=["Debian 12", "Debian 13"]
+)
+def test_dockers_client_is_unpacked_unless_the_host_has_one(
+    tmp_path: Path, packages: tuple[str, ...]
+) -> None:
+    host = Host(tmp_path, [], [])
+    for package in packages:
+        host.offer_client(package)
+    host.add_program("docker", "podman version 4.3.1")
+    script, client = SCRIPT.with_name("docker-client.sh"), tmp_path / "docker"
+    done = host.run(script, tmp_path)  # on a new machine, which has no package lists yet
+    assert done.returncode == 0, done.stderr
+    assert host.run(client).stdout == f"Docker version of {packages[0]}\n"
+    assert host.run(script, tmp_path).stdout == "", "nothing is left to do"
+    host.add_program("docker", "Docker version 28.2.2")
+    host.run(script, tmp_path).check_returncode()
+    assert not client.exists(), "it would hide the host's"

@@ -1,12 +1,19 @@
-"""Covey installed as people install it: from a wheel, with the oldest dependencies it allows, and by setup.sh."""
+"""Covey installed as people install it: from a wheel, and by setup.sh.
+
+The dependencies are borrowed from .venv. The long variants download them: the oldest that are allowed, and the locked ones.
+"""
 
 import os
 import subprocess
 import sys
+import sysconfig
 import tomllib
+from functools import partial
 from pathlib import Path
 
 import pytest
+
+from tests.support import repository
 
 pytestmark = pytest.mark.root
 
@@ -22,29 +29,45 @@ for top in ("covey", "manager", "agent", "gateway", "node", "devcluster"):
 """
 
 
-def run(*argv: object, cwd: Path | None = None, code: int = 0) -> str:
-    environment = {key: value for key, value in os.environ.items() if key != "PYTHONPATH"}
+def run(*argv: object, cwd: Path | None = None, packages: Path | str = "") -> str:
+    environment = os.environ | {"PYTHONPATH": str(packages)}
     done = subprocess.run(
         [str(each) for each in argv], cwd=cwd, env=environment, capture_output=True, text=True, timeout=240
     )
-    assert done.returncode == code, done.stdout + done.stderr
+    assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
 
 
 @pytest.fixture(scope="module")
-def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The programs of a wheel that was installed with the lower bounds of all dependencies."""
+def borrowed(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A folder with links to the packages of .venv, but for Covey and pip."""
+    folder = tmp_path_factory.mktemp("packages")
+    for package in Path(sysconfig.get_path("purelib")).iterdir():
+        if "covey" not in package.name and not package.name.startswith("pip"):
+            (folder / package.name).symlink_to(package)
+    return folder
+
+
+@pytest.fixture(scope="module", params=["borrowed", pytest.param("oldest", marks=pytest.mark.long)])
+def installed(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, borrowed: Path
+) -> Path:
+    """The programs of a wheel that was installed in a virtual environment of its own."""
     folder = tmp_path_factory.mktemp("wheel")
     run(sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", folder, cwd=ROOT)
     (wheel,) = folder.glob("*.whl")
     run(sys.executable, "-m", "uv", "venv", "-q", "--python", sys.executable, folder / "venv")
     python = folder / "venv" / "bin" / "python"
-    install = ("-m", "uv", "pip", "install", "-q", "--python", python, "--resolution", "lowest-direct")
-    run(sys.executable, *install, f"covey[etcd,otel] @ file://{wheel}")
+    install = (sys.executable, "-m", "uv", "pip", "install", "-q", "--python", python)
+    if request.param == "oldest":
+        run(*install, "--resolution", "lowest-direct", f"covey[etcd,otel] @ file://{wheel}")
+    else:
+        run(*install, "--offline", "--no-deps", wheel)
+        (folder / "venv" / "lib" / PYTHON / "site-packages" / "borrowed.pth").write_text(f"{borrowed}\n")
     return python.parent
 
 
-def test_every_module_works_with_the_oldest_dependencies(installed: Path, tmp_path: Path) -> None:
+def test_every_module_of_a_wheel_can_be_imported(installed: Path, tmp_path: Path) -> None:
     run(installed / "python", "-P", "-W", "error::ImportWarning", "-c", IMPORT_ALL, cwd=tmp_path)
     assert "service" in run(installed / "covey", "--help", cwd=tmp_path)
     assert "--state-dir" in run(installed / "coveyd", "--help", cwd=tmp_path)
@@ -58,6 +81,7 @@ def test_a_wheel_brings_what_a_host_needs(installed: Path, tmp_path: Path) -> No
     assert (package / "py.typed").exists()
 
 
+@pytest.mark.long
 def test_the_lock_file_can_be_installed_by_every_supported_python(tmp_path: Path) -> None:
     """Its packages are there for each of them, built: a host has no compiler."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
@@ -69,26 +93,27 @@ def test_the_lock_file_can_be_installed_by_every_supported_python(tmp_path: Path
         run(sys.executable, *install, *locked, "--python-version", version)
 
 
-def test_a_virtual_environment_of_another_python_is_made_anew(tmp_path: Path) -> None:
+@pytest.mark.parametrize("locked", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_a_virtual_environment_of_another_python_is_replaced(
+    tmp_path: Path, borrowed: Path, locked: bool
+) -> None:
     """As after an upgrade of Debian: .venv/bin/python is the new version, and the packages are the old one's."""
-    listed = run("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", cwd=ROOT)
-    copied = [
-        name
-        for name in listed.split("\0")
-        if name and not name.startswith("tests/") and (ROOT / name).is_file()
-    ]
+    copied = [name for name in repository.files() if not name.startswith("tests/")]
     run("cp", "--parents", *copied, tmp_path, cwd=ROOT)
+    if not locked:
+        (tmp_path / "requirements-host.lock").write_text("# nothing to download\n")
+    here = partial(run, cwd=tmp_path, packages="" if locked else borrowed)
     run(sys.executable, "-m", "venv", "--without-pip", tmp_path / ".venv")
     libraries = tmp_path / ".venv" / "lib"
     (libraries / PYTHON).rename(libraries / "python3.9")
-    run("deploy/setup.sh", "--host", cwd=tmp_path)
+    here("deploy/setup.sh", "--host")
     assert [folder.name for folder in libraries.iterdir()] == [PYTHON]
-    assert "Client: " in run(tmp_path / ".venv" / "bin" / "covey", "version")
+    assert "Client: " in here(".venv/bin/covey", "version")
     assert not list(libraries.glob("*/site-packages/mypy")), "a host needs no tools for development"
-    assert run("deploy/setup.sh", "--host", cwd=tmp_path) == "", "nothing has changed"
+    assert here("deploy/setup.sh", "--host") == "", "nothing has changed"
     # Its Python was removed, and another one of the same version is there.
     for link in (tmp_path / ".venv" / "bin").glob("python*"):
         link.unlink()
         link.symlink_to(tmp_path / "removed" / "python3")
-    run("deploy/setup.sh", "--host", cwd=tmp_path)
-    assert "Client: " in run(tmp_path / ".venv" / "bin" / "covey", "version")
+    here("deploy/setup.sh", "--host")
+    assert "Client: " in here(".venv/bin/covey", "version")

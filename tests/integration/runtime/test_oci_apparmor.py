@@ -1,6 +1,7 @@
 """Containers on a host with AppArmor. This test needs one."""
 
 import asyncio
+import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,7 +16,8 @@ from tests.support.runtime_contract import end_of, running
 pytestmark = [
     pytest.mark.root,
     pytest.mark.skipif(
-        not Path("/sys/kernel/security/apparmor").exists(), reason="this kernel has no AppArmor"
+        not (Path("/sys/kernel/security/apparmor").exists() and shutil.which("apparmor_parser")),
+        reason="this host has no AppArmor",
     ),
 ]
 

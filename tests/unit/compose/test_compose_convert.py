@@ -1,7 +1,5 @@
 """A stack becomes the specs that `docker stack deploy` would create."""
 
-import os
-import subprocess
 from pathlib import Path
 
 import msgspec
@@ -43,7 +41,6 @@ from covey.model.states import (
 )
 from covey.v1 import specs_pb2
 from covey.wire.codec import from_message, to_message
-from tests.support.docker_command import needs_docker
 from tests.support.stack_files import load, reader
 
 NAMESPACE = {"com.docker.stack.namespace": "shop"}
@@ -240,17 +237,13 @@ def test_missing_data_is_named_with_its_place() -> None:
     ]
 
 
-# --- compared with Docker's client, which needs no daemon for this ----------------------------------
+# --- compared with what Docker's client printed; Debian 12's has no `docker stack config` to ask ----
 
 
-def read_by_docker(folder: Path, *names: str) -> Stack:
-    """Return the stack that Docker's client makes of files. Its output has single dollar signs, which begin variables."""
-    shell = {"PATH": os.environ["PATH"], "HOME": "/home/me", "TAG": "2"}
-    environment = {**shell, "DOCKER_HOST": f"unix://{folder}/none.sock", "DOCKER_CONFIG": f"{folder}/docker"}
-    command = ["docker", "stack", "config", *(part for name in names for part in ("-c", name))]
-    done = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, timeout=60)
-    assert done.returncode == 0, done.stderr
-    (folder / "docker.yml").write_text(done.stdout.replace("$", "$$"))
+def read_by_docker(folder: Path, name: str) -> Stack:
+    """Return the stack that Docker's client made of files. Its output has single dollar signs, which begin variables."""
+    printed = (Path(__file__).with_name("read_by_docker") / f"{name}.yml").read_text()
+    (folder / "docker.yml").write_text(printed.replace("$", "$$").replace("/stacks/shop", str(folder)))
     return load_stack([str(folder / "docker.yml")], {}, read_file, str(folder)).stack
 
 
@@ -325,13 +318,10 @@ networks: {default: {attachable: true}}
 }
 
 
-@needs_docker
 @pytest.mark.parametrize("names", [("forms",), ("base", "override")])
 def test_stack_files_are_read_as_docker_reads_them(tmp_path: Path, names: tuple[str, ...]) -> None:
     for name in names:
         (tmp_path / name).write_text(LIKE_DOCKER[name])
     (tmp_path / "web.env").write_text("FROM_FILE=a b\nNOT_SET\nA=9\n")
     loaded = load_stack(names, {"HOME": "/home/me", "TAG": "2"}, read_file, str(tmp_path))
-    assert loaded.stack == read_by_docker(tmp_path, *names), write_stack(loaded.stack)
-    (tmp_path / "printed").write_text(write_stack(loaded.stack))
-    assert loaded.stack == read_by_docker(tmp_path, "printed")
+    assert loaded.stack == read_by_docker(tmp_path, names[-1]), write_stack(loaded.stack)

@@ -1,7 +1,5 @@
 """Tests the help and the usage errors of `covey dev`."""
 
-import os
-
 import click
 import pytest
 from click.testing import CliRunner
@@ -33,7 +31,7 @@ def test_all_commands_exist() -> None:
     }
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="refuses anybody but root first")
+@pytest.mark.root
 @pytest.mark.parametrize(
     "argv",
     [

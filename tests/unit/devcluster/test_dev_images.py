@@ -1,18 +1,12 @@
 """Tests the sample images without a registry or a runtime."""
 
 import os
-import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
 
 from devcluster.images import oci_layout, samples
-
-needs_tools = pytest.mark.skipif(
-    not all(shutil.which(name) for name in ("busybox", "ping", "curl", "nslookup")),
-    reason="what the images are made of is not installed",
-)
 
 
 def unpacked(image: oci_layout.Image, root: Path) -> Path:
@@ -30,7 +24,7 @@ def unpacked(image: oci_layout.Image, root: Path) -> Path:
     return root
 
 
-@needs_tools
+@pytest.mark.programs
 def test_the_response_of_the_web_image_names_its_task(tmp_path: Path) -> None:
     root = unpacked(samples.web("2"), tmp_path)
     environment = {"COVEY_TASK_NAME": "web.1.x", "COVEY_NODE_NAME": "w1", "REMOTE_ADDR": "[::ffff:10.0.0.5]"}
@@ -45,7 +39,7 @@ def test_the_response_of_the_web_image_names_its_task(tmp_path: Path) -> None:
     assert answer.split("\n\n", 1)[-1].strip() == "version=2 task=web.1.x node=w1 client=10.0.0.5"
 
 
-@needs_tools
+@pytest.mark.programs
 def test_two_versions_share_their_base_layer(tmp_path: Path) -> None:
     for version in ("1", "2"):
         oci_layout.write(samples.web(version), tmp_path / version)
@@ -53,7 +47,7 @@ def test_two_versions_share_their_base_layer(tmp_path: Path) -> None:
     assert len(blobs[0] & blobs[1]) == 1
 
 
-@needs_tools
+@pytest.mark.programs
 def test_directories_come_before_their_files_in_the_tools_image() -> None:
     seen = {""}
     for layer in samples.tools().layers:
@@ -70,8 +64,5 @@ def test_a_dynamic_program_comes_with_its_loader_and_libraries(tmp_path: Path) -
     assert any("libc.so" in path or "libc.musl" in path for path in found)
 
 
-@needs_tools
 def test_a_static_program_comes_alone() -> None:
-    if b"not a dynamic" not in subprocess.run(["ldd", "/bin/busybox"], capture_output=True).stderr:
-        pytest.skip("this host's busybox is a dynamic program")
-    assert oci_layout.libraries(Path("/bin/busybox")) == []
+    assert oci_layout.libraries(Path("/sbin/ldconfig")) == []

@@ -1,7 +1,6 @@
-"""Tests Go templates. The expected texts are those of Docker's client 28.2, which is asked again where it is there."""
+"""Tests Go templates. The expected texts are those of Docker's client 28.2, and the installed client is asked too."""
 
 import os
-import shutil
 import subprocess
 from contextlib import suppress
 from pathlib import Path
@@ -33,8 +32,6 @@ SAME = {
     'x {{- "a" -}} y': "xay",
     "{{/* c */}}x{{- /* c */ -}} x": "xx",
     "a}}b": "a}}b",
-    "{{json .}}": '{"Current":true,"Description":"Current DOCKER_HOST based configuration",'
-    '"DockerEndpoint":"unix:///var/run/docker.sock","Error":"","Name":"default"}',
     '{{json "<a>&"}}{{json (split "a,b" ",")}}{{json 1.5}}': '"<a>&"["a","b"]1.5',
     '{{upper "ab"}} {{lower "AB"}} {{title "hello wORLD-x y_z"}}': "AB ab Hello WORLD-X Y_z",
     '{{split "a,b" ","}} {{join (split "a,b" ",") "-"}}': "[a b] a-b",
@@ -55,11 +52,9 @@ SAME = {
     '{{eq "a" "b" "a"}} {{ne 1 1}} {{lt 1 2}} {{le 1 1}} {{gt 2.5 1.5}} {{ge "a" "b"}}': (
         "true false true true true false"
     ),
-    '{{and 1 0 2}} {{or 0 "" "z"}} {{not 0}} {{and .Error .Error.x}}': "0 z true ",
-    '{{if eq "default" .Name}}Y{{else}}N{{end}}{{if .Error}}e{{else if .Name}}n{{else}}o{{end}}': "Yn",
-    "{{with .Name}}{{.}}{{end}}{{with .Error}}x{{else}}none{{end}}{{with .Error}}x{{else with .Name}}{{.}}{{end}}": (
-        "defaultnonedefault"
-    ),
+    '{{and 1 0 2}} {{or 0 "" "z"}} {{not 0}} {{and "" (index "" 9)}}': "0 z true ",
+    '{{if eq "default" .Name}}Y{{else}}N{{end}}{{if not .Current}}e{{else if .Name}}n{{else}}o{{end}}': "Yn",
+    '{{with .Name}}{{.}}{{end}}{{with ""}}x{{else}}none{{end}}': "defaultnone",
     '{{range $i, $e := split "a,b,c" ","}}{{if $i}},{{end}}{{$e}}{{end}}': "a,b,c",
     '{{range split "a,b,c" ","}}{{if eq . "b"}}{{continue}}{{end}}[{{.}}]{{end}}': "[a][c]",
     '{{range split "a,b,c" ","}}{{if eq . "b"}}{{break}}{{end}}[{{.}}]{{end}}': "[a]",
@@ -67,14 +62,20 @@ SAME = {
 }
 
 
-@pytest.mark.parametrize(("text", "expected"), SAME.items())
+NOT_IN_OLDER_CLIENTS = {  # they have other fields, and no `else with`
+    "{{with .Error}}x{{else with .Name}}{{.}}{{end}}": "default",
+    "{{and .Error .Error.x}}": "",
+    "{{json .}}": '{"Current":true,"Description":"Current DOCKER_HOST based configuration",'
+    '"DockerEndpoint":"unix:///var/run/docker.sock","Error":"","Name":"default"}',
+}
+
+
+@pytest.mark.parametrize(("text", "expected"), (SAME | NOT_IN_OLDER_CLIENTS).items())
 def test_templates_give_what_dockers_client_gives(text: str, expected: str) -> None:
     assert parse(text, backslashes=True).render(CONTEXT) == expected
 
 
-@pytest.mark.skipif(
-    shutil.which("docker") is None, reason="needs Docker's client; Debian has it in docker.io"
-)
+@pytest.mark.programs
 def test_dockers_client_still_gives_the_same(tmp_path: Path) -> None:
     endpoint = f"unix://{tmp_path}/none.sock"  # so that it never asks a daemon of this host
     environment = {**os.environ, "DOCKER_CONFIG": str(tmp_path), "DOCKER_HOST": endpoint}

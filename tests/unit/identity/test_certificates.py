@@ -80,10 +80,7 @@ def test_a_request_by_another_kind_of_key_is_refused() -> None:
 def test_a_request_not_signed_by_its_own_key_is_refused() -> None:
     der = bytearray(x509.load_pem_x509_csr(REQUEST).public_bytes(serialization.Encoding.DER))
     der[-1] ^= 1
-    try:
-        forged = x509.load_der_x509_csr(bytes(der)).public_bytes(serialization.Encoding.PEM)
-    except ValueError:
-        pytest.skip("the flipped bit broke the encoding")
+    forged = x509.load_der_x509_csr(bytes(der)).public_bytes(serialization.Encoding.PEM)
     with pytest.raises(InvalidArgument, match="not signed by its own key"):
         node_id_of(forged)
 

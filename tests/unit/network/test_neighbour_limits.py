@@ -50,5 +50,5 @@ def test_this_kernel_takes_them() -> None:
     assert raise_neighbour_limits() == ""  # nothing to do the second time
     bound = Path("/proc/sys/net/ipv4/neigh/default/gc_thresh3")
     if not bound.exists():
-        pytest.skip("not the host's first network namespace, which alone shows these")
+        pytest.skip("this is not the host's first network namespace, which alone shows these limits")
     assert int(bound.read_text()) >= limits.neighbours_max

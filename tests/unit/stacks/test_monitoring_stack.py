@@ -12,7 +12,7 @@ import yaml
 
 from covey.compose import convert, load_stack, read_file
 from manager.control.validate import check_service
-from tests.support.docker_command import docker, needs_docker
+from tests.support.recording_daemon import deploy
 
 ROOT = Path(__file__).parents[3]
 FOLDER = ROOT / "deploy" / "monitoring"
@@ -28,10 +28,6 @@ OF_EVERY_SAMPLE = {"process", "instance", "job"}
 SELECTOR = re.compile(r"\b(?P<name>[a-zA-Z_][\w:]*)(?![\w:]*\s*\()(?:\{(?P<matchers>.*?)\})?")
 GROUPING = re.compile(r"\b(?:by|on|without|ignoring|group_left|group_right)\s*\(.*?\)")
 OPERATORS = {"and", "or", "unless", "bool", "offset"}
-
-needs_promtool = pytest.mark.skipif(
-    shutil.which("promtool") is None, reason="needs promtool; deploy/install.sh --dev installs it"
-)
 
 
 def known_metrics() -> dict[str, set[str]]:
@@ -82,13 +78,15 @@ def test_managers_accept_the_stack() -> None:
         assert tag not in ("", "latest"), f"{name} has a fixed version"
 
 
-@needs_docker
+@pytest.mark.programs
 def test_docker_accepts_the_stack(tmp_path: Path) -> None:
-    done = docker(tmp_path / "none.sock", "stack", "config", "-c", str(FOLDER / "stack.yml"))
-    assert done.returncode == 0, done.stderr
+    folder = shutil.copytree(FOLDER, tmp_path / "monitoring")
+    created = deploy(folder, "monitoring", "stack.yml", shell={})
+    services = yaml.safe_load((FOLDER / "stack.yml").read_text())["services"]
+    assert {each["Name"] for each in created["services"]} == {f"monitoring_{name}" for name in services}
 
 
-@needs_promtool
+@pytest.mark.programs
 def test_alerts_fire_and_end(tmp_path: Path) -> None:
     panels = [{"record": f"panel:{n}", "expr": query} for n, query in enumerate(QUERIES)]
     queries = tmp_path / "queries.yml"

@@ -1,0 +1,15 @@
+"""A source archive, which has no .git, has the same files as a clone."""
+
+import shutil
+from pathlib import Path
+
+from tests.support.repository import ROOT, files
+
+
+def test_without_git_all_files_are_found_but_those_that_tools_made(tmp_path: Path) -> None:
+    for name in (*files(), ".venv/lib/README.md", ".ruff_cache/x", "covey/__pycache__/errors.pyc", "a.pyc"):
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).touch()
+    shutil.copy(ROOT / ".gitignore", tmp_path)
+    assert "covey/errors.py" in files()
+    assert files(tmp_path) == files()
