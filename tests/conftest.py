@@ -1,4 +1,4 @@
-"""What every run of the tests shares: the rule for skips, the mark `long`, and cleaning up after killed runs."""
+"""What every run of the tests shares: the rule for skips, the mark `campaign`, and cleaning up after killed runs."""
 
 import os
 import sys
@@ -29,7 +29,7 @@ def pytest_sessionstart(session: pytest.Session) -> None:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave the tests that are marked `long` to `make campaign`, which sets COVEY_E2E_LONG=1."""
+    """Leave the tests that are marked `campaign` to `make campaign`, which sets COVEY_E2E_LONG=1."""
     if os.environ.get("COVEY_E2E_LONG") != "1":
-        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("long")])
-        items[:] = [item for item in items if not item.get_closest_marker("long")]
+        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("campaign")])
+        items[:] = [item for item in items if not item.get_closest_marker("campaign")]

@@ -1,7 +1,7 @@
 """A pytest plugin: a skipped test fails, unless the reason is on the list below. The end of a run says what was left out.
 
 The list is only for what a machine or a checkout may lack. A program that `make setup` installs is not on it, and
-neither is a test that takes too long: that one has the mark `long`.
+neither is a test that takes too long: that one has the mark `campaign`.
 """
 
 import re
@@ -13,7 +13,7 @@ import pytest
 Report = TypeVar("Report", pytest.TestReport, pytest.CollectReport)
 
 ALLOWED = {  # the reason that a test gives, as a regular expression: what is not tested then
-    r"the released commit \w+ is not in this clone": "upgrades from a release, whose code comes from git's history",
+    r"the released commit (\w+ )?is not in this clone": "upgrades from a release, whose code comes from git's history",
     r"this host has no AppArmor": "that containers run under Covey's AppArmor profile",
     r"this machine writes no core files": "that daemons write no core files, which would contain secrets",
     r"this is not the host's first network namespace": "raising the size of the kernel's neighbour tables",

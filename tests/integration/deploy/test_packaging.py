@@ -1,6 +1,6 @@
 """Covey installed as people install it: from a wheel, and by setup.sh.
 
-The dependencies are borrowed from .venv. The long variants download them: the oldest that are allowed, and the locked ones.
+The dependencies are borrowed from .venv. `make campaign` also downloads them: the oldest allowed, and the locked ones.
 """
 
 import os
@@ -48,7 +48,7 @@ def borrowed(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
-@pytest.fixture(scope="module", params=["borrowed", pytest.param("oldest", marks=pytest.mark.long)])
+@pytest.fixture(scope="module", params=["borrowed", pytest.param("oldest", marks=pytest.mark.campaign)])
 def installed(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, borrowed: Path
 ) -> Path:
@@ -81,7 +81,7 @@ def test_a_wheel_brings_what_a_host_needs(installed: Path, tmp_path: Path) -> No
     assert (package / "py.typed").exists()
 
 
-@pytest.mark.long
+@pytest.mark.campaign
 def test_the_lock_file_can_be_installed_by_every_supported_python(tmp_path: Path) -> None:
     """Its packages are there for each of them, built: a host has no compiler."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
@@ -93,7 +93,7 @@ def test_the_lock_file_can_be_installed_by_every_supported_python(tmp_path: Path
         run(sys.executable, *install, *locked, "--python-version", version)
 
 
-@pytest.mark.parametrize("locked", [False, pytest.param(True, marks=pytest.mark.long)])
+@pytest.mark.parametrize("locked", [False, pytest.param(True, marks=pytest.mark.campaign)])
 def test_a_virtual_environment_of_another_python_is_replaced(
     tmp_path: Path, borrowed: Path, locked: bool
 ) -> None:

@@ -27,12 +27,12 @@ def test_by_a_fixture(missing):
 """
 MODULE = "import pytest\npytest.importorskip('no_such_module', reason={0!r})\n"
 XFAIL = "import pytest\n@pytest.mark.xfail\ndef test_known_bug():\n    assert False\n"
-LONG = "import pytest\n@pytest.mark.long\ndef test_long():\n    pass\n"
+LONG = "import pytest\n@pytest.mark.campaign\ndef test_long():\n    pass\n"
 
 
 def run(folder: Path, *options: str, long: str = "", **files: str) -> subprocess.CompletedProcess[str]:
     """Run test files with this repository's conftest.py."""
-    (folder / "pytest.ini").write_text("[pytest]\nmarkers = long\n")
+    (folder / "pytest.ini").write_text("[pytest]\nmarkers = campaign\n")
     (folder / "conftest.py").write_text(
         "from tests.conftest import pytest_collection_modifyitems, pytest_configure"
     )
