@@ -41,8 +41,7 @@ bench: setup  ## the figures, with their parts (as root)
 	@$(PYTEST) -s $(call tests,bench)
 
 campaign: setup  ## kills and faults at random, for a long time (as root); COVEY_E2E_SEED=n repeats one
-	@COVEY_E2E_LONG=1 $(PYTEST) -s tests/e2e/test_kills.py tests/e2e/test_campaign.py tests/e2e/test_histories.py \
-		tests/e2e/test_requests_in_hard_cases.py tests/e2e/test_churn.py tests/e2e/test_exec.py
+	@COVEY_E2E_LONG=1 $(PYTEST) -s tests/e2e
 
 vm: setup  ## what only a host with systemd can show, on one that is emulated here: half an hour or more (as root)
 	@$(PYTEST) -x -s $(call tests,vm)

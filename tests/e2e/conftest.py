@@ -8,8 +8,15 @@ import pytest
 from devcluster import cluster
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths
-from tests.support import traces
+from tests.support import campaign, traces
 from tests.support.dev_cluster import DevCluster
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Leave the tests with the marker `campaign` to `make campaign`."""
+    if not campaign.LONG:
+        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("campaign")])
+        items[:] = [item for item in items if not item.get_closest_marker("campaign")]
 
 
 @pytest.fixture(scope="session")

@@ -23,13 +23,7 @@ from tests.support.dev_cluster import ANSWER, DevCluster
 from tests.support.ledger import Writer, numbers
 from tests.support.prober import addresses_of, asked_by_name, web_and_clients
 
-pytestmark = [
-    pytest.mark.root,
-    pytest.mark.timeout(7200),
-    pytest.mark.skipif(
-        os.environ.get("COVEY_E2E_LONG") != "1", reason="takes some minutes: COVEY_E2E_LONG=1"
-    ),
-]
+pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(7200)]
 
 ROUNDS = 30
 FAULTS = 6

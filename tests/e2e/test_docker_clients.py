@@ -11,7 +11,7 @@ import pytest
 
 from devcluster import members, nodes
 from tests.support.dev_cluster import DevCluster
-from tests.support.docker_command import docker, needs_docker, shown
+from tests.support.docker_command import docker, shown
 from tests.support.unix_http import ask, get
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
@@ -47,7 +47,6 @@ def api(dev: DevCluster, tmp_path: Path) -> Iterator[Path]:
     dev.covey("config", "rm", "app.conf")
 
 
-@needs_docker
 def test_docker_lists_and_inspects(api: Path, dev: DevCluster) -> None:
     names = ("--format", "{{.Name}}")
     assert shown(api, "node", "ls", "--format", "{{.Hostname}} {{.Status}} {{.ManagerStatus}}") == [
@@ -77,7 +76,6 @@ def test_docker_lists_and_inspects(api: Path, dev: DevCluster) -> None:
     assert any(" service create " in event and "name=web" in event for event in events)
 
 
-@needs_docker
 def test_docker_shows_logs(api: Path, dev: DevCluster) -> None:
     dev.covey("service", "create", "--name", "talk", dev.tools, "sh", "-c", "echo hello; exec idle")
     dev.until("its line", lambda: docker(api, "service", "logs", "--raw", "talk").stdout == "hello\n")
@@ -86,7 +84,6 @@ def test_docker_shows_logs(api: Path, dev: DevCluster) -> None:
     assert line.split() == [f"talk.1.{task.id[:12]}@{task.node}", "|", "hello"]
 
 
-@needs_docker
 def test_docker_says_what_to_use_instead(api: Path) -> None:
     for arguments, instead in (
         (("create", "nginx"), "covey service create"),

@@ -9,7 +9,7 @@ import docker as library
 import pytest
 
 from tests.support.dev_cluster import DevCluster
-from tests.support.docker_command import docker, needs_docker, shown
+from tests.support.docker_command import docker, shown
 from tests.support.unix_http import ask, get
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
@@ -40,7 +40,6 @@ def on(dev: DevCluster, node: str) -> tuple[Path, str]:
     return api, shown(api, "ps", "-q", "--no-trunc")[0]
 
 
-@needs_docker
 def test_the_docker_command_on_a_worker(talk: DevCluster) -> None:
     api, id = on(talk, "w1")
     (listed,) = shown(

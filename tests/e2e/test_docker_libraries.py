@@ -107,8 +107,8 @@ def test_prometheus_finds_the_cluster(dev: DevCluster, tmp_path: Path) -> None:
     dev.covey("service", "create", "--name", "measured", *published, f"{dev.web}:1", *measured)
 
     def targets() -> dict[str, list[dict[str, str]]]:
-        """The labels of what was found, and the health of each target."""
-        answer = dev.exec("m1", "curl", "-s", f"http://{PROMETHEUS}/api/v1/targets?state=active")
+        """The labels and the health of each target; none while Prometheus is starting and answers 503."""
+        answer = dev.exec("m1", "curl", "-sf", f"http://{PROMETHEUS}/api/v1/targets?state=active")
         found = dict[str, list[dict[str, str]]]()
         for each in json.loads(answer)["data"]["activeTargets"] if answer else ():
             found.setdefault(each["scrapePool"], []).append(
@@ -125,4 +125,4 @@ def test_prometheus_finds_the_cluster(dev: DevCluster, tmp_path: Path) -> None:
         dev.until("a container", lambda: "up" in {each["health"] for each in targets().get("containers", ())})
         running = {task.id for task in dev.running("web")}
         dev.until("its tasks", lambda: labels("tasks", "task_id") >= running)
-        dev.until("a scrape", lambda: [each["health"] for each in targets()["node"]] == ["up"])
+        dev.until("a scrape", lambda: [each["health"] for each in targets().get("node", ())] == ["up"])

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 from tests.support.dev_cluster import DevCluster
-from tests.support.docker_command import docker, needs_docker, shown
+from tests.support.docker_command import docker, shown
 from tests.support.unix_http import UnixConnection, get
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(300), needs_docker]
+pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
 
 def post(api: Path, url: str, body: object) -> tuple[int, str]:

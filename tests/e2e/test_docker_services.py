@@ -10,10 +10,10 @@ import pytest
 
 from devcluster import nodes
 from tests.support.dev_cluster import DevCluster
-from tests.support.docker_command import docker, needs_docker, shown
+from tests.support.docker_command import docker, shown
 from tests.support.unix_http import get
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(300), needs_docker]
+pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
 
 def spec(dev: DevCluster, service: str) -> dict[str, object]:

@@ -13,7 +13,7 @@ from devcluster import cluster, members
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths, address_of
 from tests.support.dev_cluster import DevCluster, boot_hosts
-from tests.support.docker_command import docker, needs_docker, shown
+from tests.support.docker_command import docker, shown
 from tests.support.unix_http import ask
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
@@ -57,7 +57,6 @@ def refused(api: Path, *arguments: str) -> str:
     return done.stderr
 
 
-@needs_docker
 def test_a_cluster_from_its_beginning_to_its_end(hosts: DevCluster) -> None:
     m1, w1, w2 = (hosts.paths.docker_socket(host) for host in HOSTS)
     before = gateways(hosts)

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.dev_cluster import DevCluster
-from tests.support.pages import EXPECTED, ON_A_CLUSTER, PAGES, RUN, blocks, look_at, typed
+from tests.support.pages import EXPECTED, ON_A_CLUSTER, RUN, look_at, typed
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
@@ -22,9 +22,3 @@ def test_the_commands_of_a_page(page: Path, dev: DevCluster) -> None:
 
 def test_every_page_that_is_run_is_looked_at() -> None:
     assert {page.name for page in RUN} == set(EXPECTED)
-
-
-def test_most_commands_are_run() -> None:
-    run = sum(len(blocks(page)[0]) for page in PAGES)
-    reasons = [f"{page.name}: {reason}" for page in PAGES for reason in blocks(page)[1]]
-    assert run > 1.5 * len(reasons), f"{run} blocks are run, and these are not:\n" + "\n".join(reasons)

@@ -13,14 +13,13 @@ import pytest
 from agent.runtime.oci import cgroups
 from agent.runtime.oci.host_info import probe_host
 from devcluster import members
+from tests.support.campaign import LONG
 from tests.support.dev_cluster import DevCluster
-from tests.support.docker_command import needs_docker
 from tests.support.managers import several_managers
 from tests.support.terminal_session import TerminalSession, in_terminal
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
-LONG = os.environ.get("COVEY_E2E_LONG") == "1"
 COVEY = (sys.executable, "-m", "covey.cli")
 BYTES = 100_000_000 if LONG else 5_000_000
 SESSIONS = 20
@@ -120,7 +119,6 @@ def test_commands_by_covey(dev: DevCluster) -> None:
         assert "no-such-command" not in words, "what was typed is nobody's business"
 
 
-@needs_docker
 def test_commands_by_docker(dev: DevCluster) -> None:
     """On the task's own node."""
     begin(dev, "web")
@@ -168,7 +166,7 @@ def test_many_sessions_during_a_rollout(dev: DevCluster) -> None:
     dev.until("the flood to end with its caller", lambda: not commands_in(task.id))
 
 
-@pytest.mark.skipif(not LONG, reason="it takes a cluster of its own: set COVEY_E2E_LONG=1")
+@pytest.mark.campaign
 def test_who_dies_in_the_middle_of_a_session() -> None:
     """An election ends no session. The death of the manager that holds it does, and that of the agent."""
     with several_managers("exd", managers=3, workers=1) as dev:

@@ -15,7 +15,7 @@ import pytest
 from devcluster.queries import TaskLine
 from tests.support import odd_tree
 from tests.support.dev_cluster import DevCluster
-from tests.support.docker_command import docker, needs_docker
+from tests.support.docker_command import docker
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
@@ -34,7 +34,6 @@ def task(dev: DevCluster) -> TaskLine:
     return dev.running("box")[0]
 
 
-@needs_docker
 def test_files(dev: DevCluster, task: TaskLine, tmp_path: Path) -> None:
     tree = odd_tree.make(tmp_path / "tree")
     dev.covey("cp", "-a", str(tree), "box:/data")
@@ -63,7 +62,6 @@ def test_files(dev: DevCluster, task: TaskLine, tmp_path: Path) -> None:
     assert "there is no /nothing" in docker(api, "cp", f"{task.id}:/nothing", str(tmp_path)).stderr
 
 
-@needs_docker
 def test_usage(dev: DevCluster, task: TaskLine) -> None:
     dev.covey("service", "create", "--name", "other", "--constraint=node.hostname==w2", f"{dev.web}:1")
     figures = [

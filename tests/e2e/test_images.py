@@ -11,7 +11,7 @@ from devcluster.images.oci_layout import Image, text
 from devcluster.paths import REGISTRY, address_of, private_registry_port
 from tests.support.cli_command import ROOT
 from tests.support.dev_cluster import DevCluster
-from tests.support.docker_command import docker, needs_docker, shown
+from tests.support.docker_command import docker, shown
 from tests.support.registry import registry
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
@@ -66,7 +66,6 @@ def test_all_nodes_use_the_clusters_login(dev: DevCluster, tmp_path: Path) -> No
     assert "hunter2" not in logs
 
 
-@needs_docker
 def test_docker_manages_the_images_of_a_node(dev: DevCluster) -> None:
     api, image = dev.paths.docker_socket("w1"), f"{dev.web}:1"
     pulled = docker(api, "pull", image)

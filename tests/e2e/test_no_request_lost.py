@@ -19,7 +19,8 @@ REPLICAS = 10 if os.environ.get("COVEY_E2E_LONG") == "1" else 6
 def test_no_request_is_lost_whatever_is_done_to_a_service(dev: DevCluster) -> None:
     service = ServiceUnderLoad(dev, REPLICAS)
     service.begin()
-    load = service.lose_nothing(lambda: _everything(service))
+    load = _everything(service)
+    service.lose_nothing(load)
     asked = {phase.name: phase for phase in load.phases()}
     for name in service.changes:
         assert asked[name].requests > 300, f"hardly anybody asked during {name}: {asked[name]}"

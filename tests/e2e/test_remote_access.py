@@ -111,25 +111,23 @@ def test_people_operate_the_cluster_from_another_machine(elsewhere: Elsewhere, d
     assert (wrong.returncode, "ssh: cannot resolve m9" in wrong.stderr) == (3, True)
 
     # docker by TCP
-    if shutil.which("docker"):
-        dev.until("the port", lambda: elsewhere.run("docker", "node", "ls").returncode == 0)
-        assert "web" in elsewhere.run("docker", "service", "ls").stdout
-        dev.until("the task", lambda: dev.running("web"))
-        count = ("exec", "-i", dev.running("web")[0].id, "sh", "-c", "wc -c; echo after")
-        done = elsewhere.run("docker", *count, given="x" * 300_000)
-        assert done.stdout == "300000\nafter\n", done.stderr
-        assert "only on the host itself" in elsewhere.run("docker", "swarm", "leave").stderr
-        node = directory / "node"
-        node.mkdir()
-        names = {"root.pem": "ca.pem", "certificate.pem": "cert.pem", "key.pem": "key.pem"}
-        for name, name_here in names.items():
-            shutil.copy(dev.paths.state("w1") / "identity" / name, node / name_here)
-        refused = elsewhere.run("docker", "node", "ls", certificate="node").stderr
-        assert "this is the certificate of a node" in refused
+    dev.until("the port", lambda: elsewhere.run("docker", "node", "ls").returncode == 0)
+    assert "web" in elsewhere.run("docker", "service", "ls").stdout
+    dev.until("the task", lambda: dev.running("web"))
+    count = ("exec", "-i", dev.running("web")[0].id, "sh", "-c", "wc -c; echo after")
+    done = elsewhere.run("docker", *count, given="x" * 300_000)
+    assert done.stdout == "300000\nafter\n", done.stderr
+    assert "only on the host itself" in elsewhere.run("docker", "swarm", "leave").stderr
+    node = directory / "node"
+    node.mkdir()
+    names = {"root.pem": "ca.pem", "certificate.pem": "cert.pem", "key.pem": "key.pem"}
+    for name, name_here in names.items():
+        shutil.copy(dev.paths.state("w1") / "identity" / name, node / name_here)
+    refused = elsewhere.run("docker", "node", "ls", certificate="node").stderr
+    assert "this is the certificate of a node" in refused
 
     # revoked: both are refused at once
     dev.covey("cluster", "client-certificate", "--revoke", "anna", node="m1")
     elsewhere.covey_host = f"tcp://{address_of('m1')}"
     assert "was revoked" in elsewhere.run("covey", "node", "ls").stderr
-    if shutil.which("docker"):
-        assert "was revoked" in elsewhere.run("docker", "node", "ls").stderr
+    assert "was revoked" in elsewhere.run("docker", "node", "ls").stderr

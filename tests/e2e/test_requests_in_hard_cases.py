@@ -33,17 +33,14 @@ def test_servers_without_manners(dev: DevCluster, number: str) -> None:
     service = ServiceUnderLoad(dev, REPLICAS)
     service.begin("--stop-signal", number, "--stop-grace-period", "1s")
 
-    def strike() -> Load:
-        with service.load(PAUSE_MS) as load:
-            for order in ORDERS:
-                with load.phase(f"update, {order}, {number}"):
-                    service.roll(order, lambda: None)
-            with load.phase(f"scale to 4 and back, {number}"):
-                service.covey("service", "scale", "web=4")
-                service.covey("service", "scale", f"web={REPLICAS}")
-        return load
-
-    service.lose_nothing(strike)
+    with service.load(PAUSE_MS) as load:
+        for order in ORDERS:
+            with load.phase(f"update, {order}, {number}"):
+                service.roll(order, lambda: None)
+        with load.phase(f"scale to 4 and back, {number}"):
+            service.covey("service", "scale", "web=4")
+            service.covey("service", "scale", f"web={REPLICAS}")
+    service.lose_nothing(load)
 
 
 def test_scaled_to_nothing_and_back(dev: DevCluster) -> None:
@@ -80,12 +77,9 @@ def test_a_node_whose_coveyd_dies_meanwhile(dev: DevCluster, order: str) -> None
         time.sleep(3)
         nodes.boot(dev.paths, _MINDER)
 
-    def strike() -> Load:
-        with service.load(PAUSE_MS) as load, load.phase(f"update, {order}, without coveyd"):
-            service.roll(order, die)
-        return load
-
-    service.lose_nothing(strike, but=(f"a container on {_MINDER}", "resolve"))
+    with service.load(PAUSE_MS) as load, load.phase(f"update, {order}, without coveyd"):
+        service.roll(order, die)
+    service.lose_nothing(load, but=(f"a container on {_MINDER}", "resolve"))
 
 
 @pytest.mark.parametrize("order", ORDERS if LONG else ORDERS[1:])
@@ -94,12 +88,9 @@ def test_a_node_whose_agent_dies_meanwhile(dev: DevCluster, order: str) -> None:
     service = ServiceUnderLoad(dev, REPLICAS)
     service.begin()
 
-    def strike() -> Load:
-        with service.load(PAUSE_MS) as load, load.phase(f"update, {order}, agent killed"):
-            service.roll(order, lambda: killed(dev, "agent"))
-        return load
-
-    service.lose_nothing(strike)
+    with service.load(PAUSE_MS) as load, load.phase(f"update, {order}, agent killed"):
+        service.roll(order, lambda: killed(dev, "agent"))
+    service.lose_nothing(load)
 
 
 def test_a_node_that_nobody_minds_for_long(dev: DevCluster) -> None:
@@ -147,7 +138,7 @@ def test_another_manager_leads_meanwhile(tmp_path: Path) -> None:
         files = (dev.paths.run(task.node) / "files" / task.id / "0" for task in dev.running("web"))
         return {file.read_text() for file in files}
 
-    def strike() -> Load:
+    def update() -> Load:
         before, after = key.read_text(), f"{time.monotonic_ns()}"
         with service.load(PAUSE_MS) as load:
             for order in ORDERS:
@@ -164,7 +155,6 @@ def test_another_manager_leads_meanwhile(tmp_path: Path) -> None:
                 with load.phase(f"{' '.join(words[:2])}, the leader dies"):
                     service.replace_tasks(words, lambda: dev.kill_manager(dev.leader()))
                 assert versions() == {version}
-        key.write_text(before)
         return load
 
     with several_managers("nrl", managers=3, workers=0) as dev:
@@ -172,4 +162,4 @@ def test_another_manager_leads_meanwhile(tmp_path: Path) -> None:
         dev.covey("secret", "create", "key", str(key))
         service = ServiceUnderLoad(dev, REPLICAS)
         service.begin("--secret", "key")
-        service.lose_nothing(strike)
+        service.lose_nothing(update())

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.dev_cluster import DevCluster
-from tests.support.docker_command import needs_docker, shown
+from tests.support.docker_command import shown
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
@@ -98,7 +98,6 @@ def shop(dev: DevCluster, tmp_path: Path) -> StackFolder:
     return StackFolder(dev, tmp_path)
 
 
-@needs_docker
 def test_both_commands_have_the_same_stacks(dev: DevCluster, shop: StackFolder) -> None:
     api = dev.paths.docker_socket("m1")
     assert "create service shop_web" in shop.run("diff")

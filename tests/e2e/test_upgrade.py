@@ -5,9 +5,9 @@ import json
 import os
 import re
 import signal
-import time
 from collections.abc import Iterator
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -18,10 +18,12 @@ from covey.client.views import Reachability
 from covey.feature_level import FEATURE_LEVEL
 from devcluster import members, namespaces, nodes, queries
 from tests.support import traces
+from tests.support.campaign import in_campaign
+from tests.support.commits import Commits
 from tests.support.ledger import Writer, numbers
 from tests.support.managers import MANAGERS, SeveralManagers, several_managers
 from tests.support.prober import addresses_of
-from tests.support.released import Release
+from tests.support.released import FIRST, LATEST, Release
 from tests.support.service_under_load import ServiceUnderLoad
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
@@ -29,11 +31,22 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 PAUSE_MS = 40
 RULE = re.compile(r'comment "(covey [^"]+)" # handle (\d+)')
 MODULES = ("node", "manager", "agent", "agent.dns")
+COLUMNS = bytes([2])  # the first byte of a log entry with tasks as columns
+STACK = """
+services:
+  reader:
+    image: {tools}
+    command: sh -c 'cat /run/secrets/key; exec idle'
+    secrets: [key]
+    deploy: {{mode: global, update_config: {{parallelism: 0, monitor: 1s}}}}
+secrets:
+  key: {{file: ./key}}
+"""
 
 
-@pytest.fixture
-def release(tmp_path: Path) -> Release:
-    return Release(tmp_path / "released")
+@pytest.fixture(params=[LATEST, in_campaign(FIRST)], ids=lambda commit: commit[:7])
+def release(request: pytest.FixtureRequest, tmp_path: Path) -> Release:
+    return Release(tmp_path / "released", request.param)
 
 
 @pytest.fixture
@@ -48,8 +61,10 @@ def dev(release: Release) -> Iterator[SeveralManagers]:
 def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, release: Release) -> None:
     service = ServiceUnderLoad(dev, replicas=5)
     service.begin()
+    if release.commit == LATEST:
+        _deploy_stack(dev, release)
     assert not any(_is_new(dev, release, node) for node in dev.config.nodes)
-    containers = traces.all_containers(dev.paths, dev.config.nodes)
+    containers = dev.processes("web") | dev.processes("client")
     host = Host(dev.paths.socket("m1"))
 
     with (
@@ -63,27 +78,28 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
         for node in (node for node in MANAGERS if node != last):
             with load.phase(f"upgrade of {node}"):
                 _upgrade(dev, release, node)
-        _refuse_what_is_new(dev, last)  # an old leader, which would not refuse it itself
-        deploy = ("stack", "deploy", "-c", str(_stack(dev)), "shop")
-        assert f"upgrade {last} first" in dev.refused(*deploy, node=next(m for m in MANAGERS if m != last))
-        while dev.leader() == last:
-            with release.for_new_nodes():
-                _restart(dev, last)
+        if release.commit == LATEST:
+            _read_tasks_as_columns(dev, last)
+        else:
+            _refuse_what_is_new(dev, last)  # an old leader, which would not refuse it itself
+        _depose(dev, last)
         assert not _is_new(dev, release, last)
         _use(dev)  # a new leader, with a manager and agents of the old version
-        _refuse_what_is_new(dev, last)
+        if release.commit == LATEST:
+            _change_stack(dev, last, "second-password")
+        else:
+            _refuse_what_is_new(dev, last)
         for node in (last, "w2"):
             with load.phase(f"upgrade of {node}"):
                 _upgrade(dev, release, node)
         _use_a_secret(dev)
-        time.sleep(1)
 
-    print(f"\n{load.table()}\n{writer.book.acknowledged} changes, {writer.book.unanswered} without an answer")
+    print(f"{writer.book.acknowledged} changes, {writer.book.unanswered} without an answer")
     there = traces.all_containers(dev.paths, dev.config.nodes)
     assert {id: there.get(id) for id in containers} == containers, "the same processes"
     assert not writer.book.differences(numbers(host)), "what was acknowledged is there, and nothing else"
     assert writer.book.acknowledged > 20
-    assert not load.failures()
+    service.lose_nothing(load)
     words = ("-m", "covey.cli", "service", "ls", "--format", "json")
     listed = json.loads(release.run(*words, COVEY_HOST=f"unix://{dev.paths.socket('m1')}"))
     assert {"web", "client"} <= {service["name"] for service in listed}, "an old program reads it"
@@ -109,6 +125,18 @@ def _restart(dev: SeveralManagers, node: str) -> None:
     nodes.wait_for_answer(dev.paths, node)
     dev.until("all managers to answer", lambda: _answering(dev) == set(MANAGERS))
     dev.until("all nodes to be ready", lambda: queries.ready(dev.paths) >= set(dev.config.nodes))
+
+
+def _depose(dev: SeveralManagers, leader: str) -> None:
+    """Freeze the leader until another manager is elected."""
+    other = next(node for node in MANAGERS if node != leader)
+    nodes.pause(dev.paths, leader, "manager")
+    try:
+        dev.until("another leader", lambda: queries.leader(dev.paths, other) not in ("", leader))
+    finally:
+        nodes.resume(dev.paths, leader)
+    dev.until("all managers to answer", lambda: _answering(dev) == set(MANAGERS))
+    dev.until("all agents to answer", lambda: queries.answering(dev.paths) == set(dev.config.nodes))
 
 
 def _answering(dev: SeveralManagers) -> set[str]:
@@ -142,10 +170,48 @@ def _use(dev: SeveralManagers) -> None:
     create = ("service", "create", "--name", "mixed", "--mode", "global", "--network", "net1")
     dev.covey(*create, "--drain-time", "0s", f"{dev.web}:1")
     for client in dev.running("client"):
-        found = addresses_of(before[client.id], "tasks.mixed")
-        assert len(found) == len(dev.config.nodes), f"{client.node} knows {found}"
+        known = partial(addresses_of, before[client.id], "tasks.mixed")
+        dev.until(
+            f"all addresses on {client.node}", lambda known=known: len(known()) == len(dev.config.nodes)
+        )
     dev.covey("service", "rm", "mixed")
     dev.until("its tasks to go", lambda: set(before) == _tasks_with_namespaces(dev))
+
+
+def _deploy_stack(dev: SeveralManagers, release: Release) -> None:
+    """Deploy a stack with a secret, by the released command."""
+    dev.until("the managers to store secrets", lambda: _feature_level(dev) == 2)
+    deploy = ("-m", "covey.cli", "stack", "deploy", "-c", str(_stack(dev)), "shop")
+    release.run(*deploy, COVEY_HOST=f"unix://{dev.paths.socket('m1')}")
+
+
+def _change_stack(dev: SeveralManagers, node: str, password: str) -> None:
+    """Deploy the released stack again through a node: first as it is, then with a new version of its secret."""
+    assert "No changes" in dev.covey("stack", "deploy", "-c", str(_stack(dev)), "shop", node=node)
+    dev.covey("stack", "deploy", "-c", str(_stack(dev, password)), "shop", node=node)
+    logs = ("service", "logs", "--raw", "shop_reader")
+    dev.until(
+        "the new secret on all nodes", lambda: dev.covey(*logs).count(password) == len(dev.config.nodes)
+    )
+
+
+def _read_tasks_as_columns(dev: SeveralManagers, leader: str) -> None:
+    """The old leader writes tasks without a network or a port as columns; the upgraded followers must read them."""
+    assert dev.leader() == leader
+    followers, running = dev.followers(), _tasks_with_namespaces(dev)
+    before = queries.status(dev.paths, leader, local=True).applied_index
+    dev.covey("service", "create", "-d", "--name", "plain", "--replicas", "3", dev.tools)
+    dev.until("its tasks", lambda: len(dev.running("plain")) == 3)
+    tasks = partial(dev.covey, "service", "ps", "--format", "{{.ID}} {{.Name}} {{.Node}}", "plain")
+    after = queries.status(dev.paths, leader, local=True).applied_index
+    for node in followers:
+        assert tasks(node=node) == tasks(node=leader)
+        written = [
+            each.data[:1] for each in Commits(dev.paths.state(node)).entries(after) if each.index > before
+        ]
+        assert COLUMNS in written, "the old leader wrote columns"
+    dev.covey("service", "rm", "plain")
+    dev.until("its tasks to go", lambda: _tasks_with_namespaces(dev) == running)
 
 
 def _refuse_what_is_new(dev: SeveralManagers, old: str) -> None:
@@ -154,10 +220,11 @@ def _refuse_what_is_new(dev: SeveralManagers, old: str) -> None:
         for words in (
             ("secret", "create", "db", str(_secret(dev))),
             ("service", "create", "--detach", "--name", "tall", "--tty", f"{dev.web}:1"),
+            ("stack", "deploy", "-c", str(_stack(dev)), "shop"),
             ("cluster", "client-certificate", "--directory", str(dev.paths.root / "anna"), "anna"),
         ):
             said = dev.refused(*words, node=node)
-            assert f"once all managers run this release; upgrade {old} first" in said
+            assert f"upgrade {old} first" in said
 
 
 def _use_a_secret(dev: SeveralManagers) -> None:
@@ -171,9 +238,10 @@ def _use_a_secret(dev: SeveralManagers) -> None:
     dev.covey("service", "rm", "reader")
 
 
-def _stack(dev: SeveralManagers) -> Path:
+def _stack(dev: SeveralManagers, password: str = "first-password") -> Path:
+    (dev.paths.root / "key").write_text(f"{password}\n")
     path = dev.paths.root / "stack.yml"
-    path.write_text(f"services: {{tall: {{image: {dev.web}:1}}}}\n")
+    path.write_text(STACK.format(tools=dev.tools))
     return path
 
 

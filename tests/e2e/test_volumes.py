@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.dev_cluster import DevCluster
 from tests.support.docker_command import docker as docker_command
-from tests.support.docker_command import needs_docker, shown
+from tests.support.docker_command import shown
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 TMPFS = ("-o", "type=tmpfs", "-o", "device=tmpfs", "-o", "o=size=1m")
@@ -53,7 +53,6 @@ def test_a_volume_has_its_options_and_is_kept_while_tasks_use_it(dev: DevCluster
     assert places(dev) == set()
 
 
-@needs_docker
 def test_docker_clients_manage_the_volumes_of_their_node(dev: DevCluster) -> None:
     api = dev.paths.docker_socket("w1")
     assert shown(api, "volume", "create", "--label", "a=b", *TMPFS, "cache") == ["cache"]

@@ -30,7 +30,7 @@ class Commits:
 
     def until(self, index: int) -> Iterator[Commit]:
         """Give every commit up to the log's index `index`, which must be committed."""
-        for each in self._entries(index):
+        for each in self.entries(index):
             self._reached = each.index
             if each.kind is not EntryKind.DATA:
                 continue
@@ -39,7 +39,8 @@ class Commits:
             if isinstance(outcome, Commit):
                 yield outcome
 
-    def _entries(self, index: int) -> list[RaftEntry]:
+    def entries(self, index: int) -> list[RaftEntry]:
+        """The log's entries that `until` has not given yet, up to `index`."""
         for _ in range(_COPIES):
             with tempfile.TemporaryDirectory() as folder:
                 for name in _FILES:

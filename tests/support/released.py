@@ -1,6 +1,7 @@
 """The code of a release, taken from git, for nodes of an older version."""
 
 import os
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -13,31 +14,41 @@ from devcluster import nodes
 from devcluster.paths import ClusterPaths
 
 ROOT = Path(__file__).parents[2]
-RELEASED = "ae3156d0b0017004f05a2f95f8f46728faca170f"
+FIRST = "ae3156d0b0017004f05a2f95f8f46728faca170f"  # 0.1.0
+LATEST = "e8c6c04a84b1bed1cb21968fb201e7275cbc6303"  # 0.2.0
 
 
 _settings = nodes.settings
 
 
-def _released_settings(paths: ClusterPaths, node: str) -> dict[str, object]:
-    """Leave out the settings that the release does not know."""
+def _first_settings(paths: ClusterPaths, node: str) -> dict[str, object]:
+    """Leave out the settings that the first release does not know."""
     new = ("docker-socket", "replace-docker-socket", "metrics-address")
     return {name: value for name, value in _settings(paths, node).items() if name not in new}
+
+
+def _is_in_clone(commit: str) -> bool:
+    """False in a shallow clone, in a source archive, and without git."""
+    if shutil.which("git") is None:
+        return False
+    argv = ["git", "cat-file", "-e", f"{commit}^{{commit}}"]
+    return subprocess.run(argv, cwd=ROOT, capture_output=True, timeout=60, check=False).returncode == 0
 
 
 class Release:
     """The code of a commit in a folder. Python finds it before the checkout's where `variables` are set."""
 
-    def __init__(self, folder: Path, commit: str = RELEASED) -> None:
+    def __init__(self, folder: Path, commit: str = LATEST) -> None:
         """Unpack it; without that commit in the clone, the test is skipped and says what to do."""
-        known = subprocess.run(
-            ["git", "cat-file", "-e", f"{commit}^{{commit}}"], cwd=ROOT, capture_output=True
-        )
-        if known.returncode != 0:
-            pytest.skip(f"the released commit {commit} is not in this clone: git fetch --unshallow")
+        if not _is_in_clone(commit):
+            pytest.skip(
+                f"the released commit is not in this clone, so the upgrade from {commit[:7]} is not tested; "
+                "it needs git and the whole history (git fetch --unshallow)"
+            )
         archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=True).stdout
         folder.mkdir()
         subprocess.run(["tar", "x", "-C", str(folder)], input=archive, check=True)
+        self.commit = commit
         self.folder = folder
         self.variables = {"PYTHONPATH": str(folder)}
         used = self.run("-c", "import node; print(node.__file__)")
@@ -60,7 +71,8 @@ class Release:
         with pytest.MonkeyPatch.context() as patch:
             for name, value in self.variables.items():
                 patch.setenv(name, value)
-            patch.setattr(nodes, "settings", _released_settings)
+            if self.commit == FIRST:
+                patch.setattr(nodes, "settings", _first_settings)
             yield
 
     def runs(self, pid: int) -> bool:

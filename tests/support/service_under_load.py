@@ -5,8 +5,6 @@ from collections.abc import Callable, Sequence, Set
 from functools import partial
 from pathlib import Path
 
-import pytest
-
 from covey.errors import FailedPrecondition, Unavailable
 from devcluster.paths import OUTSIDE, address_of
 from devcluster.queries import TaskLine
@@ -18,7 +16,6 @@ from tests.support.load_generator import Settings
 PORT = 8088
 DRAINED = "w2"  # so nobody asks from a container there: it would have to go
 _TIMEOUT_S = 240.0
-_CHANCES = 3
 _HEALTH = (
     "--health-cmd", "wget -q -O /dev/null http://127.0.0.1/", "--health-interval", "2s",
     "--health-start-period", "20s", "--health-start-interval", "200ms",
@@ -47,29 +44,13 @@ class ServiceUnderLoad:
         )
         self.answer()
 
-    def lose_nothing(self, strike: Callable[[], Load], but: tuple[str, str] = ("", "")) -> Load:
-        """Have something happen under load, in which no request may be lost. Returns what was counted.
-
-        `but` are failures that do not count: their source, and what was being done. If a node was too busy to say in time
-        what it follows, that is said, and no part of the promise: see `docs/explanation/updates-and-drains.md`. Then it
-        happens again.
-        """
-        for _ in range(_CHANCES):
-            hurried = self._hurried_stops()
-            load = strike()
-            print(f"\n{load.table()}")
-            lost = [(source, each) for source, each in load.failures() if (source, each.doing) != but]
-            if not lost:
-                return load
-            if self._hurried_stops() == hurried:
-                pytest.fail(f"{len(lost)} requests were lost: {lost[:10]}\n{load.table()}")
-            print("a node was too busy to say in time that it sends nothing any more; once more")
-        pytest.skip(f"{_CHANCES} times, a node of this machine was too busy for the promise to hold")
-
-    def _hurried_stops(self) -> int:
-        """How often a node stopped a task though another had not said in time that it sends it nothing any more."""
-        logs = (self.dev.paths.log(node).read_text() for node in self.dev.config.nodes)
-        return sum(log.count("stopped, but some node may still") for log in logs)
+    def lose_nothing(self, load: Load, but: tuple[str, str] = ("", "")) -> None:
+        """Fail if a request of a finished load was lost. `but` is the source and the step of allowed failures."""
+        print(f"\n{load.table()}")
+        lost = [(source, each) for source, each in load.failures() if (source, each.doing) != but]
+        logs = (self.dev.paths.log(node).read_text().splitlines() for node in self.dev.config.nodes)
+        timeouts = [line for log in logs for line in log if "stopped, but some node may still" in line]
+        assert not lost, "\n".join((f"{len(lost)} requests were lost: {lost[:10]}", *timeouts[-10:]))
 
     def answer(self) -> None:
         """Wait until every node's port does."""

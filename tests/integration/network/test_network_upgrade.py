@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.network_bed import PUBLISHED, ROOT, Bed, Host, run_in
 from tests.support.network_traffic import ask_tcp, connect, greet, names_of
-from tests.support.released import Release
+from tests.support.released import FIRST, LATEST, Release
 
 pytestmark = pytest.mark.root
 
@@ -20,8 +20,11 @@ def rules(host: Host) -> dict[Path, set[tuple[str, str]]]:
     return {path: set(RULE.findall(run_in(path, "nft", "-a", "list", "ruleset"))) for path in paths}
 
 
-def test_an_upgrade_replaces_no_firewall_rule_and_ends_no_connection(scratch: Path, tmp_path: Path) -> None:
-    release = Release(tmp_path / "released")
+@pytest.mark.parametrize("commit", [FIRST, LATEST], ids=lambda commit: commit[:7])
+def test_an_upgrade_replaces_no_firewall_rule_and_ends_no_connection(
+    scratch: Path, tmp_path: Path, commit: str
+) -> None:
+    release = Release(tmp_path / "released", commit)
     bed = Bed(scratch, hosts=2, ipv6=True)
     first = bed.hosts[0]
     try:
