@@ -37,8 +37,9 @@ check: python  ## gates and the tests that need no root
 gates: python  ## the linters and type checkers alone
 	@tests/gates.sh
 
-bench: setup  ## the figures, with their parts (as root)
-	@$(PYTEST) -s $(call tests,bench)
+bench: setup  ## measure, and write performance.md and the README's figures (as root, on an idle machine)
+	@COVEY_BENCH_JSON=docs/reference/performance.json $(PYTEST) -s --tb=short --durations=0 --durations-min=5 tests/bench; \
+		status=$$?; $(BIN)/python docs/reference/generate.py && exit $$status
 
 campaign: setup  ## kills and faults at random, for a long time (as root); COVEY_E2E_SEED=n repeats one
 	@COVEY_E2E_LONG=1 $(PYTEST) -s tests/e2e

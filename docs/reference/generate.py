@@ -376,11 +376,32 @@ def _metric_row(name: str, kind: str, labels: Iterable[str], meaning: str) -> st
     return f"| `{name}` | {kind} | {named} | {meaning.removesuffix('.')} |"
 
 
+# --- performance -----------------------------------------------------------------------------------
+
+_RESULTS = HERE / "performance.json"
+_RESULTS_NOTE = _NOTE.format(source="docs/reference/performance.json")
+
+
+def performance_page() -> str:
+    """The figures of the last `make bench`."""
+    from tests.bench import pages
+
+    return pages.performance_page(pages.read(_RESULTS), _RESULTS_NOTE)
+
+
+def readme() -> str:
+    """The README, with the main figures of the same run."""
+    from tests.bench import pages
+
+    return pages.readme(pages.read(_RESULTS), (ROOT / "README.md").read_text(), _RESULTS_NOTE)
+
+
 PAGES: dict[str, Callable[[], str]] = {
     "cli.md": commands_page,
     "coveyd.md": coveyd_page,
     "limits.md": limits_page,
     "metrics.md": metrics_page,
+    "performance.md": performance_page,
     "rpcs.md": rpcs_page,
     "task-states.md": states_page,
 }
@@ -390,6 +411,7 @@ def pages() -> Iterator[tuple[Path, str]]:
     """Each generated page's path and text."""
     for name, write in PAGES.items():
         yield HERE / name, write()
+    yield ROOT / "README.md", readme()
 
 
 if __name__ == "__main__":

@@ -11,10 +11,10 @@ import time
 
 import aiohttp
 
-PAUSE_S = 0.2  # of the docker command between two looks
+PAUSE_S = 0.2  # between two polls of the docker command
 
 
-async def ask(session: aiohttp.ClientSession, path: str, took_ms: list[float]) -> None:
+async def timed_get(session: aiohttp.ClientSession, path: str, took_ms: list[float]) -> None:
     before = time.perf_counter()
     async with session.get(f"http://docker{path}") as response:
         await response.read()
@@ -29,7 +29,7 @@ async def client(
     waiting = (f"/services/web-{number}", f"/tasks?filters={filters}", "/nodes")
     while time.monotonic() < until_s:
         for path in waiting if what == "wait" else (what,):
-            await ask(session, path, took_ms)
+            await timed_get(session, path, took_ms)
         await asyncio.sleep(PAUSE_S if what == "wait" else 0)
 
 

@@ -1,14 +1,14 @@
-"""A real Docker Swarm to measure beside: Debian's daemons, on hosts like those of a dev cluster.
+"""A real Docker Swarm to compare with: Debian's daemons, on hosts like those of a dev cluster.
 
-The packages are unpacked into a folder and not installed: Covey would use what they bring.
+The packages are unpacked into a folder and not installed, so that they do not change what Covey finds on the machine.
 """
 
 import os
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -17,8 +17,11 @@ from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric
 from devcluster.images import samples
 from devcluster.paths import CHECKOUT, ClusterPaths, address_of, image_cache
-from tests.bench.swarm_api import IMAGE, SwarmApi
+from tests.bench.figures import DOCKER
+from tests.bench.swarm import IMAGE, Swarm
+from tests.bench.timing import TIMEOUT_S
 from tests.support.unix_http import ask
+from tests.support.waiting import wait_until
 
 _PACKAGES = (
     "docker.io", "containerd", "iptables", "libip4tc2", "libip6tc2", "libxtables12", "libnftnl11", "libmnl0",
@@ -26,35 +29,52 @@ _PACKAGES = (
 )  # fmt: skip
 _FOLDER = CHECKOUT / "build" / "docker"
 _GOSSIP_PORT = "7946"
-_READY_S = 120.0
 
 
 @contextmanager
-def docker_swarm(workers: int) -> Iterator[SwarmApi]:
-    """A swarm of one manager and these workers, which have the image; gone afterwards."""
-    paths = ClusterPaths(f"d{workers}x{os.getpid()}")
-    first, *others = nodes = DevClusterConfig(managers=1, workers=workers).nodes
-    variables = _variables(_unpacked())
-    try:
-        fabric = Fabric(paths)
-        fabric.build([_GOSSIP_PORT])
+def docker_swarm(config: DevClusterConfig) -> Iterator[Swarm]:
+    """A swarm whose nodes have the image. It is removed afterwards."""
+    with docker_hosts(config) as swarm:
         image = _image()
-        for node in nodes:
-            fabric.plug(node)
-            _start(paths, node, variables)
-            _done(paths, node, "/images/load", data=image)
-        _done(paths, first, "/swarm/init", _swarm_address(first))
-        token = SwarmApi("", _socket(paths, first), ()).get("/swarm")["JoinTokens"]["Worker"]
-        for node in others:
-            joining = {"RemoteAddrs": [f"{address_of(first)}:2377"], "JoinToken": token}
-            _done(paths, node, "/swarm/join", _swarm_address(node) | joining)
-        yield SwarmApi("Docker Swarm", _socket(paths, first), tuple(map(paths.cgroup, nodes)))
+        for node in config.nodes:
+            _post(swarm.paths, node, "/images/load", data=image)
+            enter(swarm, node)
+        swarm.reset()
+        yield swarm
+
+
+@contextmanager
+def docker_hosts(config: DevClusterConfig) -> Iterator[Swarm]:
+    """Running daemons that are in no swarm yet. They are removed afterwards."""
+    paths = ClusterPaths(f"d{config.managers}{config.workers}x{os.getpid()}")
+    boot = partial(_boot, paths, _variables(unpacked()))
+    try:
+        Fabric(paths).build([_GOSSIP_PORT])
+        for node in config.nodes:
+            boot(node)
+        for node in config.nodes:
+            wait_until(
+                f"dockerd on {node}", partial(_answers, paths, node), TIMEOUT_S, paths.log(node).read_text
+            )
+        yield Swarm(DOCKER, paths, config, partial(_socket, paths), boot)
     finally:
         cluster.down(paths)
 
 
-def _unpacked() -> Path:
-    """Debian's Docker, which is downloaded the first time."""
+def enter(swarm: Swarm, node: str) -> None:
+    """Run `swarm init` on the first node, and `swarm join` on any other."""
+    first, address = swarm.config.nodes[0], f"{address_of(node)}:2377"
+    given: dict[str, object] = {"ListenAddr": address, "AdvertiseAddr": address}
+    if node != first:
+        token = swarm.get("/swarm")["JoinTokens"][
+            "Manager" if node in swarm.config.manager_nodes else "Worker"
+        ]
+        given |= {"RemoteAddrs": [f"{address_of(first)}:2377"], "JoinToken": token}
+    _post(swarm.paths, node, "/swarm/init" if node == first else "/swarm/join", given)
+
+
+def unpacked() -> Path:
+    """Return the folder with Debian's Docker, which is downloaded the first time."""
     if not _FOLDER.exists():
         _FOLDER.parent.mkdir(exist_ok=True)
         with TemporaryDirectory(dir=_FOLDER.parent) as made:
@@ -73,10 +93,10 @@ def _unpacked() -> Path:
     return _FOLDER
 
 
-def _variables(unpacked: Path) -> dict[str, str]:
-    libraries = next(unpacked.glob("usr/lib/*/xtables"))
+def _variables(root: Path) -> dict[str, str]:
+    libraries = next(root.glob("usr/lib/*/xtables"))
     return {
-        "PATH": f"{unpacked}/usr/sbin:{unpacked}/usr/bin:{os.environ['PATH']}",
+        "PATH": f"{root}/usr/sbin:{root}/usr/bin:{os.environ['PATH']}",
         "LD_LIBRARY_PATH": str(libraries.parent),
         "XTABLES_LIBDIR": str(libraries),
         "DOCKER_SERVICE_PREFER_OFFLINE_IMAGE": "1",  # else each task asks a registry for it first
@@ -93,11 +113,11 @@ def _image() -> bytes:
         return Path(target).read_bytes()
 
 
-def _start(paths: ClusterPaths, node: str, variables: dict[str, str]) -> None:
-    """Start a daemon, and wait until it answers."""
+def _boot(paths: ClusterPaths, variables: dict[str, str], node: str) -> None:
+    Fabric(paths).plug(node)
     group, home = paths.cgroup(node), paths.home(node)
     cgroups.create(group)
-    home.mkdir()
+    home.mkdir(exist_ok=True)
     script = Path(__file__).with_name("docker_host.sh")
     subprocess.run(
         [
@@ -107,27 +127,16 @@ def _start(paths: ClusterPaths, node: str, variables: dict[str, str]) -> None:
         ],
         env=os.environ | variables, check=True, stdout=subprocess.DEVNULL,
     )  # fmt: skip
-    deadline = time.monotonic() + _READY_S
-    while not _answers(_socket(paths, node)):
-        assert time.monotonic() < deadline, f"dockerd does not answer; see {paths.log(node)}"
-        time.sleep(0.05)
 
 
-def _answers(socket: Path) -> bool:
-    with suppress(OSError):
-        return ask(socket, "/_ping")[0].status == 200
-    return False
+def _answers(paths: ClusterPaths, node: str) -> bool:
+    return ask(_socket(paths, node), "/_ping")[0].status == 200
 
 
 def _socket(paths: ClusterPaths, node: str) -> Path:
     return paths.home(node) / "docker.sock"
 
 
-def _swarm_address(node: str) -> dict[str, object]:
-    address = f"{address_of(node)}:2377"
-    return {"ListenAddr": address, "AdvertiseAddr": address}
-
-
-def _done(paths: ClusterPaths, node: str, url: str, given: object = None, data: bytes | None = None) -> None:
+def _post(paths: ClusterPaths, node: str, url: str, given: object = None, data: bytes | None = None) -> None:
     response, body = ask(_socket(paths, node), url, "POST", given=given, data=data)
     assert response.status == 200, body

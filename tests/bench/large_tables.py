@@ -1,6 +1,6 @@
 """A node's networks with tables of thousands of rows: `NetlinkNetworks`, alone in a network namespace.
 
-Run as `python -m tests.bench.large_tables FOLDER ROWS TASKS` inside the namespace; the figures come as JSON.
+Run as `python -m tests.bench.large_tables FOLDER ROWS TASKS` inside the namespace; it prints the figures as JSON.
 """
 
 import asyncio
@@ -42,10 +42,8 @@ class Measured:
     created: float = 0.0  # the first task on a network: its sandbox, VXLAN device and namespace
     attached: tuple[float, ...] = ()
     whole: float = 0.0
-    stood_still: float = 0.0  # the agent's loop meanwhile, at most
-    whole_cpu: float = 0.0  # of processor time, which does not depend on what else runs
-    changed_cpu: tuple[float, ...] = ()
-    changed: tuple[float, ...] = ()  # a row that drains, goes, comes; from the message to the kernel
+    longest_stall: float = 0.0  # of the agent's event loop meanwhile
+    changed: tuple[float, ...] = ()  # a row drains, is removed or is added; from the message to the kernel
     published: float = 0.0  # the whole table of the ingress network
     published_changed: tuple[float, ...] = ()
     audited: float = 0.0
@@ -57,19 +55,19 @@ def _address(network: Network, number: int) -> tuple[int, str]:
     return whole, ".".join(map(str, whole.to_bytes(4, "big")))
 
 
-def _row(network: Network, place: int) -> EndpointRow:
-    number, address = _address(network, 1000 + place)
+def _row(network: Network, n: int) -> EndpointRow:
+    number, address = _address(network, 1000 + n)
     return EndpointRow(
-        endpoint_id=f"e{place:024}",
+        endpoint_id=f"e{n:024}",
         number=number,
         addresses=(address,),
-        node_id=f"node{2 + place % 20}",
-        vtep=f"192.0.2.{2 + place % 20}",
+        node_id=f"node{2 + n % 20}",
+        vtep=f"192.0.2.{2 + n % 20}",
         state=EndpointState.ACTIVE,
-        task_id=f"t{place:024}",
-        task_name=f"web{place // BACKENDS}.{place % BACKENDS + 1}.t{place:024}",
-        hostname=f"h{place}",
-        service_id=f"s{place // BACKENDS:024}",
+        task_id=f"t{n:024}",
+        task_name=f"web{n // BACKENDS}.{n % BACKENDS + 1}.t{n:024}",
+        hostname=f"h{n}",
+        service_id=f"s{n // BACKENDS:024}",
         keeps_client_address=True,
     )
 
@@ -81,14 +79,14 @@ def table(network: Network, rows: int) -> NetworkTable:
     own = EndpointRow(endpoint_id="own", number=number, addresses=(address,), node_id="node1", vtep=OWN)
     services = [
         ServiceRow(
-            service_id=f"s{place:024}",
-            name=f"web{place}",
-            virtual_ips=() if ingress else (f"10.79.{place // 250}.{place % 250 + 1}",),
-            ports=(PortConfig(target_port=80, published_port=20_000 + place),) if ingress else (),
+            service_id=f"s{n:024}",
+            name=f"web{n}",
+            virtual_ips=() if ingress else (f"10.79.{n // 250}.{n % 250 + 1}",),
+            ports=(PortConfig(target_port=80, published_port=20_000 + n),) if ingress else (),
         )
-        for place in range(max(1, rows // BACKENDS))
+        for n in range(max(1, rows // BACKENDS))
     ]
-    endpoints = [*(_row(network, place) for place in range(rows)), *([own] if ingress else [])]
+    endpoints = [*(_row(network, n) for n in range(rows)), *([own] if ingress else [])]
     return NetworkTable(network.id, ClusterVersion(1, 1), tuple(endpoints), tuple(services))
 
 
@@ -107,19 +105,17 @@ def changes(whole: NetworkTable) -> Iterator[NetworkTableDelta]:
             index += 1
 
 
-def sandbox(place: int) -> Sandbox:
+def sandbox(n: int) -> Sandbox:
     """A task on both networks."""
     attachments = []
     for network in (OVERLAY, INGRESS):
-        number, address = _address(network, 10 + place)
-        own = Endpoint(
-            id=f"t{place}{network.id[0]}", network_id=network.id, number=number, addresses=(address,)
-        )
+        number, address = _address(network, 10 + n)
+        own = Endpoint(id=f"t{n}{network.id[0]}", network_id=network.id, number=number, addresses=(address,))
         attachments.append(Attachment(network, own))
-    return Sandbox(f"t{place}", tuple(attachments))
+    return Sandbox(f"t{n}", tuple(attachments))
 
 
-class _Stillness:
+class _StallMeter:
     """The longest time that the event loop was blocked."""
 
     def __init__(self) -> None:
@@ -148,29 +144,27 @@ async def measure(folder: Path, rows: int, tasks: int) -> Measured:
     try:
         await networks.reconcile([OVERLAY, INGRESS], [], [])
         attached = []
-        for place in range(tasks):
+        for n in range(tasks):
             before = time.perf_counter()
-            await networks.attach(sandbox(place))
+            await networks.attach(sandbox(n))
             attached.append(_since_ms(before))
         found.created, found.attached = attached[0], tuple(attached[1:])
-        stillness = _Stillness()
-        before = time.perf_counter()
+        stalls = _StallMeter()
         whole = table(OVERLAY, rows)
         await asyncio.sleep(0)
-        stillness.worst_ms, before, cpu = 0.0, time.perf_counter(), time.process_time()
+        stalls.worst_ms, before = 0.0, time.perf_counter()
         await networks.apply(whole)
-        found.whole, found.stood_still = _since_ms(before), stillness.end()
-        found.whole_cpu = (time.process_time() - cpu) * 1000
-        found.changed, found.changed_cpu = await _change(networks, whole)
+        found.whole, found.longest_stall = _since_ms(before), stalls.end()
+        found.changed = await _change(networks, whole)
         whole = table(INGRESS, rows)
         before = time.perf_counter()
         await networks.apply(whole)
         found.published = _since_ms(before)
-        found.published_changed, _ = await _change(networks, whole)
+        found.published_changed = await _change(networks, whole)
         before = time.perf_counter()
-        look = await networks.audit()
+        audit = await networks.audit()
         found.audited = _since_ms(before)
-        found.findings = tuple(f"{each.kind} {each.place} {each.words}" for each in look.findings)
+        found.findings = tuple(f"{each.kind} {each.place} {each.words}" for each in audit.findings)
         return found
     finally:
         await networks.close()
@@ -178,17 +172,14 @@ async def measure(folder: Path, rows: int, tasks: int) -> Measured:
             netns.delete(each)
 
 
-async def _change(
-    networks: NetlinkNetworks, whole: NetworkTable
-) -> tuple[tuple[float, ...], tuple[float, ...]]:
-    taken, cpu = [], []
+async def _change(networks: NetlinkNetworks, whole: NetworkTable) -> tuple[float, ...]:
+    taken = []
     for change in changes(whole):
-        before, cpu_before = time.perf_counter(), time.process_time()
+        before = time.perf_counter()
         whole = apply_delta(whole, change)
         await networks.apply(whole)
         taken.append(_since_ms(before))
-        cpu.append((time.process_time() - cpu_before) * 1000)
-    return tuple(taken), tuple(cpu)
+    return tuple(taken)
 
 
 if __name__ == "__main__":

@@ -1,180 +1,128 @@
-"""One node: how long services take to come and go, where that time goes, and what it costs in memory."""
+"""One node, side by side with Docker Swarm: starting and removing containers, memory, and commands in containers."""
 
-import asyncio
 import os
 import signal
-import statistics
 import subprocess
+import sys
 import time
-from functools import partial
+from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
 
-from covey.client.views import Progress
-from covey.model.states import TaskState
 from devcluster import cluster
-from tests.bench import costs, floors, peers
-from tests.bench.bench_cluster import BenchCluster, bench_on, dev_cluster
-from tests.bench.changing import change_size, roll
-from tests.bench.figures import QUICK, REPEATS, Figure, console, machine, show
-from tests.bench.starts import come_and_go
+from devcluster.cluster_config import DevClusterConfig
+from tests.bench import costs, floors
+from tests.bench.docker_swarm import unpacked
+from tests.bench.figures import COVEY, DOCKER, QUICK, REPEATS, Benchmark
+from tests.bench.swarm import Swarm, add_cost, cores_in_use, in_turn, wait_idle
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(3600)]
-SIZES = (1, 10, 100)
-MANY = () if QUICK else (300,)  # without the floors, which have room for 254 addresses
-LARGEST = max(SIZES)
-SCRAPES = 40
-IDLE_S = 5.0 if QUICK else 20.0
+pytestmark = pytest.mark.root
 
-
-def test_one_node() -> None:
-    console.print(f"\n{machine()}")
-    bare = (floors.runtime(LARGEST), floors.network(LARGEST))
-    with dev_cluster(workers=0) as (paths, nodes):
-
-        async def main() -> None:
-            async with bench_on(paths, nodes) as bench:
-                idle = await at_rest(bench)
-                await sizes(bench, bare)
-                await calls(bench)
-                await change_size(bench, "One node")
-                await roll(bench, "One node")
-                await crash(bench)
-                await memory(bench, idle)
-
-        asyncio.run(main())
+CLUSTER = DevClusterConfig(managers=1, workers=0)
+MANY = 5 if QUICK else 100
+IDLE_S = 1 if QUICK else 3
+SCRAPES = 2 if QUICK else 20
+COPIED_MB = 5 if QUICK else 100
 
 
-async def sizes(bench: BenchCluster, bare: tuple[floors.Floor, floors.NetworkFloor]) -> None:
-    """Create, and remove."""
-    cold = await bench.start(bench.spec("cold", 1))
-    await bench.remove(cold)
-    figures, removals = await come_and_go(bench, SIZES, bare)
-    more, more_removals = await come_and_go(bench, MANY, None)
-    first = Figure("create 1 to running, image not here yet", [cold.seen_s], cpu_s=[cold.cpu.total])
-    show(
-        "One node: create to all tasks running, overlay network",
-        [first, *figures, *more, await by_command(bench, 10)],
+def test_create_and_remove(swarms: Sequence[Swarm], table: Benchmark) -> None:
+    table.workload = (
+        "One manager, which also runs the tasks, and one service. *Create*: from the request until the last task runs. "
+        "*Remove*: until no container has a process. *Memory*: the PSS of all processes on the node but the containers' "
+        "own; for Covey, with conmon and the gateway that serves Docker's API. "
+        f"*Idle*: over {IDLE_S} s."
     )
-    show("One node: remove to no container and no namespace", [*removals, *more_removals])
+    table.headlines = {
+        f"create {MANY} tasks": f"start {MANY} containers on one node, on an overlay network",
+        f"memory, {MANY} tasks": f"memory of a manager node with {MANY} tasks",
+    }
+    for swarm in in_turn(swarms):
+        for size, tasks in ((1, "1 task"), (MANY, f"{MANY} tasks")):
+            service, cost = swarm.create(size)
+            add_cost(table, f"create {tasks}", swarm, cost)
+            wait_idle(swarms)
+            own = [pid for pid, command in swarm.processes().items() if command != "sleep"]
+            memory_mb, cores = sum(map(costs.pss_mb, own)), cores_in_use([swarm], IDLE_S)
+            add_cost(table, f"remove {tasks}", swarm, swarm.remove(service))
+            table.add(f"memory, {tasks}", swarm.name, "MB", memory_mb)
+            table.add(f"idle, {tasks}", f"{swarm.name}: CPU time", "% of a core", 100 * cores)
+            wait_idle(swarms)
 
 
-async def by_command(bench: BenchCluster, size: int) -> Figure:
-    """The same as a user does it, by `covey service create`: the start of a Python interpreter is part of it."""
-    arguments = ["service", "create", "-d", "-q", "--name", "typed", "--replicas", str(size)]
-    arguments += ["--network", bench.network_id, "--stop-signal", "SIGKILL", "--entrypoint", "sleep"]
-    arguments += [bench.spec("", 1).task.container.image, "1000000"]
-    began_ns, before = time.time_ns(), costs.cpu(bench.paths, bench.nodes)
-    out = await asyncio.to_thread(cluster.covey, bench.paths, bench.nodes[0], *arguments)
-    progress = await bench.until(
-        out.strip(), lambda seen: seen.detail.running == size, f"{size} tasks of the command"
+def test_runtime_alone(table: Benchmark) -> None:
+    table.workload = (
+        "The lower bound: Covey's runtime with conmon and runc, without a cluster or an overlay network."
     )
-    taken_s = (max(task.status.at_ns for task in progress.tasks) - began_ns) / 1e9
-    used = costs.cpu(bench.paths, bench.nodes).since(before).total
-    await bench.client.remove_service(out.strip())
-    return Figure(f"`covey service create` of {size} to the last running", [taken_s], cpu_s=[used])
+    cost = floors.runtime_alone(MANY)
+    table.add(f"start {MANY} containers", "Time", "s", cost.wall_s)
+    table.add(f"start {MANY} containers", "CPU time", "s", cost.cpu_s)
 
 
-async def calls(bench: BenchCluster) -> None:
-    """The API call alone: a service of no tasks, validated, durable, answered."""
-    taken = []
-    for number in range(20 if QUICK else 100):
-        began = time.perf_counter()
-        service_id, _ = await bench.client.create_service(bench.spec(f"call{number}", 0), resolve_image=False)
-        taken.append((time.perf_counter() - began) * 1000)
-        await bench.client.remove_service(service_id)
-    middle = statistics.median(taken)
-    show("The API", [Figure("create call, median", [middle], "ms", reference=peers.CREATE_CALL_MS)])
+def test_container_killed(swarms: Sequence[Swarm], table: Benchmark) -> None:
+    table.workload = f"One service with {REPEATS} tasks, whose processes are killed one after the other."
+    for swarm in in_turn(swarms, rounds=1):
+        service, _ = swarm.create(REPEATS)
+        for pid in swarm.containers():
+            wait_idle(swarms)
+            old, killed_s = {task["ID"] for task in swarm.tasks(service)}, time.time()
+            os.kill(pid, signal.SIGKILL)
+            replaced_s = swarm.wait_running(service, 1, besides=old)
+            table.add("from the kill until a new task runs", swarm.name, "s", replaced_s - killed_s)
 
 
-async def crash(bench: BenchCluster) -> None:
-    """A container is killed, and another takes its place."""
-    taken = []
-    for turn in range(3 * REPEATS):
-        started = await bench.start(bench.spec(f"crashed{turn}", 1))
-        (task,) = started.tasks
-        pid = bench.container(bench.nodes[0], task.id) / "pid"
-        began = time.monotonic()
-        kill(pid)
-        await bench.until(
-            started.service_id,
-            partial(replaced, old=task.id),
-            "another task",
-        )
-        taken.append(time.monotonic() - began)
-        await bench.remove(started)
-    note = "without the restart delay (the reference: less its 5 s)"
-    show(
-        "One node: a container is killed",
-        [Figure("its replacement running", taken, reference=peers.CRASHED_S, note=note)],
+def test_exec_and_copy(swarms: Sequence[Swarm], table: Benchmark, tmp_path: Path) -> None:
+    table.workload = (
+        f"Commands for one running task, from their start to their end. The data are {COPIED_MB} MB of random bytes. "
+        "`docker` is the client of the Docker Engine above."
     )
+    data = os.urandom(COPIED_MB * 1_000_000)
+    (tmp_path / "file").write_bytes(data)
+    for swarm in in_turn(swarms, rounds=1):
+        (task,) = swarm.tasks(swarm.create(1)[0])
+        docker = [str(unpacked() / "usr/bin/docker"), "--config", str(tmp_path), "--host"]
+        docker.append(f"unix://{swarm.socket_of('m1')}")
+        clients = {f"`docker` on {swarm.name}": (docker, task["Status"]["ContainerStatus"]["ContainerID"])}
+        if swarm.name != DOCKER:
+            clients["`covey`"] = [sys.executable, "-m", "covey.cli"], task["ID"]
+        environment = os.environ | {"COVEY_HOST": f"unix://{swarm.paths.socket('m1')}"}
+        for column, (client, target) in clients.items():
+            commands = {
+                "`exec` of `cat`, without input": (["exec", "-i", target, "cat"], b""),
+                "`exec` of `cat`, with the data": (["exec", "-i", target, "cat"], data),
+                "`cp` into the container": (["cp", str(tmp_path / "file"), f"{target}:/file"], b""),
+                "`cp` out of the container": (["cp", f"{target}:/file", str(tmp_path / "copy")], b""),
+            }
+            for row, (arguments, given) in commands.items():
+                table.add(row, column, "s", _seconds([*client, *arguments], given, environment))
+            assert (tmp_path / "copy").read_bytes() == data
+            (tmp_path / "copy").unlink()
 
 
-def replaced(seen: Progress, old: str) -> bool:
-    """Whether another task than `old` runs."""
-    return any(task.status.state == TaskState.RUNNING and task.id != old for task in seen.tasks)
+def _seconds(command: Sequence[str], given: bytes, environment: dict[str, str]) -> float:
+    began_s = time.perf_counter()
+    done = subprocess.run(command, input=given, capture_output=True, env=environment, check=False)
+    taken_s = time.perf_counter() - began_s
+    assert done.returncode == 0, done.stderr
+    assert not given or done.stdout == given
+    return taken_s
 
 
-def kill(pid_file: Path) -> None:
-    """Kill the process that the file names."""
-    os.kill(int(pid_file.read_text()), signal.SIGKILL)
+def test_metrics_scrape(swarms: Sequence[Swarm], table: Benchmark) -> None:
+    """This is the last test on this cluster, because the first scrape adds to the node's memory."""
+    table.workload = (
+        f"The node's CPU time for a scrape of its [metrics](metrics.md), as the mean of {SCRAPES}."
+    )
+    covey = swarms[0]
+    covey.create(MANY)
 
+    def scrape(times: int) -> None:
+        curl = ("curl", "--silent", "--fail", *["http://127.0.0.1:9323/metrics"] * times)
+        argv, variables = cluster.inside(covey.paths, "m1", curl)
+        subprocess.run(argv, env=os.environ | variables, stdout=subprocess.DEVNULL, check=True)
 
-async def at_rest(bench: BenchCluster) -> tuple[float, dict[str, float]]:
-    """Percent of a core used by the nodes with nothing to do, and their memory."""
-    await asyncio.sleep(1)
-    before = costs.cpu(bench.paths, bench.nodes).total
-    await asyncio.sleep(IDLE_S)
-    used = costs.cpu(bench.paths, bench.nodes).total - before
-    return 100 * used / IDLE_S, costs.pss_mb(bench.paths, bench.nodes)
-
-
-async def scrape(bench: BenchCluster) -> list[float]:
-    """Processor time of our processes for one scrape of a node's metrics, without what they use at rest."""
-    loop = f"for i in $(seq {SCRAPES}); do curl -sfo /dev/null http://127.0.0.1:9323/metrics || exit; done"
-    argv, variables = cluster.inside(bench.paths, bench.nodes[0], ("sh", "-c", loop))
-    found = []
-    for _ in range(1 + REPEATS):
-        began_s, before = time.monotonic(), costs.cpu(bench.paths, bench.nodes)
-        await asyncio.to_thread(subprocess.run, argv, env=os.environ | variables, check=True)
-        taken_s, after = time.monotonic() - began_s, costs.cpu(bench.paths, bench.nodes)
-        await asyncio.sleep(taken_s)
-        resting = costs.cpu(bench.paths, bench.nodes).since(after)
-        used_s = sum(after.since(before).ours.values()) - sum(resting.ours.values())
-        found.append(1000 * used_s / SCRAPES)
-    return found[1:]  # the first one imports prometheus_client
-
-
-async def memory(bench: BenchCluster, idle: tuple[float, dict[str, float]]) -> None:
-    """Memory and processor time at rest, with no tasks and with 100."""
-    started = await bench.start(bench.spec("resting", 100))
-    await asyncio.sleep(2)
-    busy = await at_rest(bench)
-    scrape_ms = await scrape(bench)
-    await bench.remove(started)
-    figures = []
-    for count, (_, shares), reference in (
-        (0, idle, None),
-        (100, busy, peers.PSS_100_TASKS_MB),
-    ):
-        parts = ", ".join(f"{kind} {shares[kind]:.0f}" for kind in sorted(shares) if kind != "conmon")
-        ours = sum(used for kind, used in shares.items() if kind != "conmon")
-        figures.append(Figure(f"memory (PSS), {count} tasks: ours", [ours], "MB", note=parts))
-        if count:
-            conmon = shares["conmon"]
-            figures.append(Figure(f"memory (PSS), {count} tasks: conmon", [conmon], "MB"))
-            figures.append(
-                Figure(f"memory (PSS), {count} tasks: all", [ours + conmon], "MB", reference=reference)
-            )
-    figures += [
-        Figure("processor at rest, 0 tasks", [idle[0]], "% of a core", reference=peers.IDLE_CPU_PERCENT),
-        Figure(
-            "processor at rest, 100 tasks",
-            [busy[0]],
-            "% of a core",
-            reference=peers.IDLE_CPU_100_TASKS_PERCENT,
-        ),
-        Figure("processor for one scrape of the metrics, 100 tasks", scrape_ms, "ms"),
-    ]
-    show("One node, a manager: at rest", figures)
+    scrape(1)  # imports the library
+    wait_idle(swarms)
+    before_s = covey.cpu_s()
+    scrape(SCRAPES)
+    table.add(f"one scrape with {MANY} tasks", COVEY, "ms", 1000 * (covey.cpu_s() - before_s) / SCRAPES)

@@ -1,62 +1,46 @@
-"""Requests lost, of a hundred thousand, while tasks are replaced, moved and removed."""
-
-import os
+"""How many requests are lost while tasks are replaced, moved and removed."""
 
 import pytest
 
-from devcluster import cluster
 from devcluster.cluster_config import DevClusterConfig
-from devcluster.paths import ClusterPaths
-from tests.bench.figures import QUICK, console, machine, rows
+from tests.bench.bench_cluster import dev_cluster
+from tests.bench.figures import COVEY, QUICK, Benchmark
 from tests.support.dev_cluster import DevCluster
-from tests.support.load import COLUMNS, Load
 from tests.support.service_under_load import ServiceUnderLoad
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(3600)]
+pytestmark = pytest.mark.root
 
-REQUESTS = 5_000 if QUICK else 100_000
-_ROUNDS_MAX = 20
-_PAUSE_MS = 30
+CLUSTER = DevClusterConfig(managers=1, workers=2)
+REPLICAS = 4 if QUICK else 10
+CLIENTS = 8 if QUICK else 50
+PAUSE_MS = 30
 
 
-def test_requests_lost() -> None:
-    console.print(f"\n{machine()}")
-    paths, config = ClusterPaths(f"b{os.getpid()}"), DevClusterConfig(managers=1, workers=2)
-    try:
-        cluster.up(paths, config, lambda _step: None)
-        service = ServiceUnderLoad(DevCluster(paths, config))
+def test_requests_lost(table: Benchmark) -> None:
+    table.workload = (
+        f"One manager and two workers; one service with {REPLICAS} tasks, a health check, an overlay network and a "
+        f"published port. It goes through these changes in this order. {CLIENTS} clients send HTTP requests without "
+        f"retries, with a pause of {PAUSE_MS} ms: half on new connections and half on reused ones; half from outside to "
+        "each node's published port, and half from containers to the virtual address and to `tasks.NAME`."
+    )
+    total = "lost in all, with the time between the changes"
+    table.headlines[total] = (
+        "requests lost in updates, a rollback, scaling, a drain and a restart (an "
+        "[overloaded machine](docs/reference/performance.md#requests-lost) can lose some)"
+    )
+    with dev_cluster(CLUSTER) as paths:
+        service = ServiceUnderLoad(DevCluster(paths, CLUSTER), REPLICAS)
         service.begin()
-        loads: list[Load] = []
-        for _ in range(_ROUNDS_MAX):
-            loads.append(one_round(service))
-            if sum(phase.requests for load in loads for phase in load.phases()) >= REQUESTS:
-                break
-        for number, load in enumerate(loads, 1):
-            rows(
-                f"Requests lost: 50 connections at a time, no retries; round {number}", COLUMNS, load.lines()
-            )
-        phases = [phase for load in loads for phase in load.phases()]
-        total, lost = sum(phase.requests for phase in phases), sum(phase.failed for phase in phases)
-
-        rows("Requests lost in all", ("requests", "lost"), [(f"{total:,}", f"{lost:,}")])
-        for source, each in [found for load in loads for found in load.failures()][:20]:
-            console.print(f"lost, asked from {source}: {each}")
-        console.print(
-            f"tasks that were not withdrawn in time (a node was too slow): {hurried(paths, config)}"
-        )
-    finally:
-        cluster.down(paths)
-
-
-def hurried(paths: ClusterPaths, config: DevClusterConfig) -> int:
-    """How often an agent went on without the word that no node sends its task anything new."""
-    return sum(paths.log(node).read_text().count("may still send it requests") for node in config.nodes)
-
-
-def one_round(service: ServiceUnderLoad) -> Load:
-    """Everything that stops tasks, once, with fifty connections at a time all along."""
-    with service.load(_PAUSE_MS) as load:
-        for name, change in service.changes.items():
-            with load.phase(name):
-                change()
-    return load
+        with service.load(PAUSE_MS, CLIENTS) as load:
+            for name, change in service.changes.items():
+                with load.phase(name):
+                    change()
+    phases = load.phases()
+    for phase in phases:
+        if phase.name in service.changes:
+            table.add(f"lost in: {phase.name}", COVEY, f"of {phase.requests:,}", phase.failed)
+    requests = sum(phase.requests for phase in phases)
+    table.add(total, COVEY, f"of {requests:,}", sum(phase.failed for phase in phases))
+    table.add("the slowest answer", COVEY, "ms", max(phase.worst_ms for phase in phases))
+    for source, failure in load.failures()[:20]:
+        print(f"lost, sent from {source}: {failure}")

@@ -1,10 +1,9 @@
-"""How long a leader's loop stands still at 100,000 tasks, against the time after which followers elect another one."""
+"""The longest stalls of a leader's event loop with very many tasks. A long one would cause an election."""
 
 import asyncio
-import os
 import time
-from collections.abc import Awaitable, Callable, Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import asynccontextmanager
 from random import Random
 from typing import TypeVar
 
@@ -36,47 +35,45 @@ from manager.dispatcher.node_writes import REPORTS_PER_COMMIT_MAX
 from manager.gc_tuning import freeze_survivors
 from manager.leader.planning_loop import lead
 from manager.store.store import Store
-from manager.store.view import BY_SERVICE
+from tests.bench.figures import QUICK, Benchmark
 from tests.fakes.fake_log import FakeLog
+from tests.support.waiting import wait_until_async
 
 T = TypeVar("T")
-TASKS = int(os.environ.get("COVEY_BENCH_TASKS", "100000"))
-NODES = 200
+TASKS = 2_000 if QUICK else 100_000
+NODES = 20 if QUICK else 200
 ELECTION_MS = limits.raft_election_ticks * limits.raft_tick_ms
-TIMEOUT_S = 900.0
+TIMEOUT_S = 120.0
+OBSERVED_S = 1 if QUICK else 4  # after an event whose end this test does not wait for
 
 
-class Pulse:
-    """Notes how late a heartbeat of a few milliseconds comes, by what goes on meanwhile."""
+class StallMeter:
+    """Measures how late a timer of 2 ms fires, for each phase of the test."""
 
-    def __init__(self) -> None:
-        self.worst: dict[str, float] = {}
-        self.doing = "start"
+    def __init__(self, table: Benchmark) -> None:
+        self._table = table
+        self._worst_ms = 0.0
 
-    async def beat(self) -> None:
+    async def run(self) -> None:
         while True:
-            before = time.perf_counter()
+            before_s = time.perf_counter()
             await asyncio.sleep(0.002)
-            late = (time.perf_counter() - before - 0.002) * 1000
-            self.worst[self.doing] = max(self.worst.get(self.doing, 0.0), late)
+            self._worst_ms = max(self._worst_ms, (time.perf_counter() - before_s - 0.002) * 1000)
 
-    async def apart(self, look: Callable[[], T]) -> T:
-        """Call what only this test does, and have it count for nothing."""
-        doing, self.doing = self.doing, "the test itself"
-        found = look()
+    async def uncounted(self, work: Callable[[], T]) -> T:
+        """Do work that only this test does, without counting the stall."""
+        await asyncio.sleep(0.01)  # the timer notes a stall that came before
+        worst_ms, result = self._worst_ms, work()
         await asyncio.sleep(0.01)
-        self.doing = doing
-        return found
+        self._worst_ms = worst_ms
+        return result
 
-    @contextmanager
-    def during(self, what: str) -> Iterator[None]:
-        self.doing, began = what, time.perf_counter()
+    @asynccontextmanager
+    async def phase(self, row: str) -> AsyncIterator[None]:
+        self._worst_ms = 0.0
         yield
-        spent = time.perf_counter() - began
-        self.doing = "between"
-        print(
-            f"  {what:44} longest stall {self.worst.get(what, 0):6.0f} ms   (took {spent:6.1f} s)", flush=True
-        )
+        await asyncio.sleep(0.01)
+        self._table.add(row, "Longest stall", "ms", self._worst_ms)
 
 
 def node(n: int) -> Node:
@@ -96,11 +93,6 @@ def spec(replicas: int) -> ServiceSpec:
     )
 
 
-async def until(pulse: Pulse, holds: Callable[[], bool]) -> None:
-    while not await pulse.apart(holds):
-        await asyncio.sleep(0.2)
-
-
 class LogInThread(FakeLog):
     """Makes snapshots in another thread, as a real log does."""
 
@@ -109,7 +101,7 @@ class LogInThread(FakeLog):
 
 
 class Agents:
-    """Sessions of all nodes; they take what they are told, and report that it runs."""
+    """The sessions of all nodes. They receive their assignments and send heartbeats."""
 
     def __init__(self, store: Store, dispatcher: Dispatcher) -> None:
         self._server = DispatcherServer(lambda: dispatcher, lambda: None, Random(2))  # type: ignore[arg-type,return-value]
@@ -121,28 +113,26 @@ class Agents:
             self.running.append(asyncio.create_task(self._session(node(n))))
 
     async def _session(self, own: Node) -> None:
-        said: asyncio.Queue[AgentMessage] = asyncio.Queue()
+        outgoing: asyncio.Queue[AgentMessage] = asyncio.Queue()
 
         async def messages():  # type: ignore[no-untyped-def]
-            yield await said.get()
+            yield await outgoing.get()
             while True:
                 await asyncio.sleep(limits.heartbeat_period_ms / 1000)
                 yield AgentMessage(heartbeat=Heartbeat())
 
         described = to_message(own.description, objects_pb2.NodeDescription)
-        said.put_nowait(AgentMessage(register=Register(description=described)))
+        outgoing.put_nowait(AgentMessage(register=Register(description=described)))
         async for _ in self._server._session(messages(), Caller(Role.WORKER, own.id, "c", "10.99.0.1")):
             pass
 
 
-async def run_all(store: Store, pulse: Pulse) -> None:
+async def run_all(store: Store, meter: StallMeter) -> None:
     rng = Random(1)
-    parts = [asyncio.create_task(pulse.beat())]
+    parts = [asyncio.create_task(meter.run())]
 
-    def everywhere(state: TaskState) -> Callable[[], bool]:
-        return lambda: (
-            all(task.status.state >= state for task in store.all(Task)) and bool(len(list(store.all(Task))))
-        )
+    def all_placed() -> bool:
+        return sum(bool(task.node_id) for task in store.all(Task)) >= TASKS
 
     def first(draft) -> None:  # type: ignore[no-untyped-def]
         draft.put(Cluster(id="c", feature_level=FEATURE_LEVEL))
@@ -157,46 +147,43 @@ async def run_all(store: Store, pulse: Pulse) -> None:
     parts.append(asyncio.create_task(dispatcher.run()))
     agents.start()
     await asyncio.sleep(1)
-    with pulse.during("planning the tasks of one service"):
+    async with meter.phase("creating and placing the tasks"):
         leading = asyncio.create_task(lead(store, rng))
-        await until(
-            pulse,
-            lambda: len(store.find(Task, BY_SERVICE, "web")) >= TASKS and everywhere(TaskState.ASSIGNED)(),
-        )
-    with pulse.during("statuses of all of them"):
-        await report(store, await pulse.apart(lambda: [task.id for task in store.all(Task)]))
-    with pulse.during("another leader takes over"):
+        await wait_until_async("all tasks to be placed", lambda: meter.uncounted(all_placed), TIMEOUT_S)
+    async with meter.phase("storing a new status of each"):
+        await report(store, await meter.uncounted(lambda: [task.id for task in store.all(Task)]))
+    async with meter.phase(f"a new leader takes over, the first {OBSERVED_S} s"):
         leading.cancel()
         await asyncio.sleep(0.1)
         leading = asyncio.create_task(lead(store, rng))
-        await asyncio.sleep(3)
-    with pulse.during("a snapshot"):
+        await asyncio.sleep(OBSERVED_S)
+    async with meter.phase("a snapshot"):
         await store.save_snapshot()
     control = ControlServer(store, rng, None, None)  # type: ignore[arg-type]
-    with pulse.during("ListTasks"):
+    async with meter.phase("listing the tasks"):
         count = 0
         async for page in control._list_tasks(control_pb2.ListTasksRequest(), Caller(Role.LOCAL)):
             count += len(page.tasks)
             await asyncio.sleep(0)
         assert count >= TASKS
-    with pulse.during("one moment of WatchService"):
+    async with meter.phase("starting to watch the service"):
         services = ServiceServer(store, rng, None, "")  # type: ignore[arg-type]
         request = control_pb2.WatchServiceRequest(service_id="web")
         watching = services._watch_service(request, Caller(Role.LOCAL))
         await anext(watching)
-    with pulse.during("a node is lost"):
+    async with meter.phase(f"a node is lost, the first {OBSERVED_S} s"):
         lost = node(0)
         held = store.get(Node, lost.id)
         assert held is not None
         await store.update(
             lambda draft: draft.put(replace(held, status=replace(held.status, state=NodeState.DOWN)))
         )
-        await asyncio.sleep(5)
-    with pulse.during("removing the service"):
+        await asyncio.sleep(OBSERVED_S)
+    async with meter.phase(f"removing the service, the first {OBSERVED_S} s"):
         service = store.get(Service, "web")
         assert service is not None
         await store.update(lambda draft: draft.put(replace(service, pending_delete=True)))
-        await asyncio.sleep(15)
+        await asyncio.sleep(OBSERVED_S)
     for part in (*parts, *agents.running, leading):
         part.cancel()
     await asyncio.gather(*parts, *agents.running, leading, return_exceptions=True)
@@ -213,25 +200,22 @@ async def report(store: Store, ids: list[str]) -> None:
         await store.update(write)
 
 
-def measured(work: Callable[[Store, Pulse], Awaitable[None]]) -> Pulse:
-    pulse = Pulse()
+def test_stalls(table: Benchmark) -> None:
+    table.workload = (
+        f"The leader's event loop, with one service of {TASKS:,} tasks without a network, port or reservation, "
+        f"{NODES} simulated agents, and a log in memory. The other managers start an election after {ELECTION_MS} ms "
+        "without a message, at the earliest."
+    )
 
     async def main() -> None:
         store = await Store.start(LogInThread())
         try:
-            async with asyncio.timeout(TIMEOUT_S):
-                await work(store, pulse)
+            await run_all(store, StallMeter(table))
         finally:
             await store.close()
 
-    asyncio.run(main())
-    return pulse
-
-
-def test_no_stall_costs_an_election() -> None:
-    print(f"\n  {'followers elect another leader after':44}               {ELECTION_MS:6} ms")
     undo = freeze_survivors()
     try:
-        measured(run_all)
+        asyncio.run(main())
     finally:
         undo()

@@ -1,18 +1,121 @@
-"""How quick the store is: commits, applying, restart with 100,000 objects, and what a snapshot costs the loop."""
+"""The store and its logs: writes per second, and memory and start time with many tasks."""
 
 import asyncio
 import gc
 import time
+from collections.abc import Iterator
+from concurrent.futures import ProcessPoolExecutor
+from multiprocessing import get_context
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
-from covey.model.objects import Endpoint, Task, TaskStatus
+import pytest
+
+from covey.model.objects import Task, TaskStatus
 from covey.model.states import TaskState
 from manager.store.store import Store
+from tests.bench.figures import COVEY, QUICK, Benchmark
+from tests.support.etcd_server import Server, open_leading
+from tests.support.raft_ring import RaftRing
 from tests.support.store_alone import open_alone
 
-OBJECTS = 100_000
-PER_COMMIT = 2_000
-TASKS = 100_000
+pytestmark = pytest.mark.root
+
+ENTRY_BYTES = 1024
+WRITES = {1: 100, 100: 500} if QUICK else {1: 1_000, 10: 5_000, 100: 10_000}  # by how many are in flight
+TASKS = 2_000 if QUICK else 100_000
+TASKS_PER_COMMIT = 2_000
+
+
+@pytest.fixture
+def folder() -> Iterator[Path]:
+    with TemporaryDirectory(prefix="covey-bench-", dir="/var/lib") as made:  # /tmp may be in memory
+        yield Path(made)
+
+
+def test_writes(table: Benchmark, folder: Path) -> None:
+    table.workload = (
+        "Durable writes of about 1 KiB per second, without the API and the planners. The three Raft members are "
+        "processes on one disk, connected by mutual TLS."
+    )
+
+    async def alone() -> None:
+        await commits(
+            table, "commits, one manager with its encrypted log", await open_alone(folder / "one", "c1")
+        )
+
+    async def over_etcd(server: Server) -> None:
+        store = await Store.start(await open_leading(server.access(), "bench"))
+        await commits(table, "commits, one manager with one etcd member", store)
+
+    for name in ("one", "raft", "etcd"):
+        (folder / name).mkdir()
+    asyncio.run(alone())
+    ring = RaftRing(folder / "raft", 3)
+    try:
+        leader = ring.form()
+        for in_flight, count in WRITES.items():
+            rate = leader.ask("load", at_once=in_flight, count=count, size=ENTRY_BYTES)["per_s"]
+            table.add("log entries, three Raft members", f"{in_flight} in flight", "", rate)
+    finally:
+        ring.close()
+    server = Server(folder / "etcd")
+    try:
+        server.start()
+        asyncio.run(over_etcd(server))
+    finally:
+        server.kill()
+
+
+async def commits(table: Benchmark, row: str, store: Store) -> None:
+    """Measure the commits per second, and close the store."""
+
+    async def write(ids: Iterator[str]) -> None:
+        for id in ids:
+            draft = store.draft()
+            draft.put(Task(id=id, service_id="x" * ENTRY_BYTES))
+            await store.commit(draft.transaction())
+
+    try:
+        for in_flight, count in WRITES.items():
+            ids, began_s = iter([f"{in_flight}-{n}" for n in range(count)]), time.perf_counter()
+            await asyncio.gather(*(write(ids) for _ in range(in_flight)))
+            table.add(row, f"{in_flight} in flight", "", count / (time.perf_counter() - began_s))
+    finally:
+        await store.close()
+
+
+def test_many_tasks(table: Benchmark, folder: Path) -> None:
+    table.workload = (
+        f"One manager's store with {TASKS:,} running tasks, without their services, nodes and endpoints."
+    )
+    with ProcessPoolExecutor(
+        1, get_context("spawn")
+    ) as process:  # this one would reuse memory that it has freed
+        for row, unit, value in process.submit(measure_many_tasks, folder).result():
+            table.add(row, COVEY, unit, value)
+
+
+def measure_many_tasks(folder: Path) -> list[tuple[str, str, float]]:
+    async def measure() -> list[tuple[str, str, float]]:
+        store, before_mb = await open_alone(folder, "c1"), resident_mb()
+        for first in range(0, TASKS, TASKS_PER_COMMIT):
+            draft = store.draft()
+            for n in range(first, first + TASKS_PER_COMMIT):
+                draft.put(task(n))
+            await store.commit(draft.transaction())
+        gc.collect()
+        found = [("memory, with the end of the log", "MB", resident_mb() - before_mb)]
+        for source in ("the log", "a snapshot"):
+            await store.close()
+            began_s = time.perf_counter()
+            store = await open_alone(folder, "c1")
+            found.append((f"start from {source}", "s", time.perf_counter() - began_s))
+            await store.save_snapshot()
+        await store.close()
+        return found
+
+    return asyncio.run(measure())
 
 
 def task(n: int) -> Task:
@@ -26,105 +129,5 @@ def task(n: int) -> Task:
     )
 
 
-def endpoint(n: int) -> Endpoint:
-    return Endpoint(
-        id=f"{n:025}",
-        network_id=f"{n % 50:025}",
-        node_id=f"{n % 1000:025}",
-        task_id=f"{n:025}",
-        service_id=f"{n % 300:025}",
-        number=n,
-        addresses=(f"10.{n >> 16}.{n >> 8 & 255}.{n & 255}",),
-    )
-
-
-async def fill(store: Store) -> None:
-    for first in range(0, OBJECTS // 2, PER_COMMIT // 2):
-        draft = store.draft()
-        for n in range(first, first + PER_COMMIT // 2):
-            draft.put(task(n))
-            draft.put(endpoint(n))
-        await store.commit(draft.transaction())
-
-
-async def commits_per_s(store: Store, at_once: int, count: int = 2_000) -> float:
-    todo = iter(range(count))
-
-    async def one_after_another() -> None:
-        for n in todo:
-            draft = store.draft()
-            draft.put(Task(id=f"b{at_once}-{n}", service_id="x" * 700))
-            await store.commit(draft.transaction())
-
-    started = time.perf_counter()
-    await asyncio.gather(*(one_after_another() for _ in range(at_once)))
-    return count / (time.perf_counter() - started)
-
-
-async def longest_stall_ms(work: "asyncio.Task[None]") -> float:
-    longest = 0.0
-    while not work.done():
-        before = time.perf_counter()
-        await asyncio.sleep(0)
-        longest = max(longest, time.perf_counter() - before)
-    await work
-    return longest * 1000
-
-
-async def open_timed(state: Path, how: str) -> Store:
-    started = time.perf_counter()
-    store = await open_alone(state, "c1")
-    print(f"  start from {how}: {time.perf_counter() - started:.2f} s")
-    return store
-
-
-async def measure(state: Path) -> None:
-    store = await open_alone(state, "c1")
-    print()
-    for at_once in (1, 10, 100):
-        print(f"  commits of 1 KiB, {at_once} at once: {await commits_per_s(store, at_once):,.0f}/s")
-    started = time.perf_counter()
-    await fill(store)
-    print(f"  {OBJECTS:,} objects, {PER_COMMIT:,} a commit: {time.perf_counter() - started:.2f} s")
-    await store.close()
-    store = await open_timed(state, f"the log, {OBJECTS:,} objects")
-    started = time.perf_counter()
-    saving = asyncio.create_task(store.save_snapshot())
-    stall = await longest_stall_ms(saving)
-    print(
-        f"  snapshot: {time.perf_counter() - started:.2f} s, the loop stood still for {stall:.0f} ms at most"
-    )
-    await store.close()
-    store = await open_timed(state, f"a snapshot, {OBJECTS:,} objects")
-    await store.close()
-
-
 def resident_mb() -> float:
-    return int(Path("/proc/self/statm").read_text().split()[1]) * 4096 / 1e6
-
-
-async def measure_tasks(state: Path) -> None:
-    """What 100,000 tasks take while a manager runs, and to start with them."""
-    store = await open_alone(state, "c1")
-    before = resident_mb()
-    for first in range(0, TASKS, PER_COMMIT):
-        draft = store.draft()
-        for n in range(first, first + PER_COMMIT):
-            draft.put(task(n))
-        await store.commit(draft.transaction())
-    gc.collect()
-    grown = resident_mb() - before
-    print(f"\n  memory for {TASKS:,} tasks: {grown:.0f} MB with the log's tail", end="")
-    await store.save_snapshot()
-    await store.close()
-    print()
-    store = await open_timed(state, f"a snapshot, {TASKS:,} tasks")
-    await store.close()
-
-
-def test_memory_of_many_tasks(tmp_path: Path) -> None:
-    asyncio.run(measure_tasks(tmp_path))  # first: later on, memory that is free already would be taken
-
-
-def test_store_speed(tmp_path: Path) -> None:
-    asyncio.run(measure(tmp_path))
+    return int(Path("/proc/self/status").read_text().partition("VmRSS:")[2].split()[0]) * 1024 / 1e6

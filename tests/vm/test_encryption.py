@@ -29,7 +29,7 @@ def test_an_encrypted_network_between_two_nodes(vm: Vm) -> None:
 
 
 def test_its_share_of_a_bare_veth(vm: Vm) -> None:
-    bench = "tests/bench/test_ways_speed.py -k encrypted"
+    bench = "tests/bench/test_network_speed.py -k encrypted"
     figures = vm.run(f"COVEY_BENCH_QUICK=1 .venv/bin/python -m pytest -sq --timeout 3600 {bench}")
     print(figures)
-    assert "by WireGuard: kernel" in figures
+    assert "WireGuard: kernel" in figures

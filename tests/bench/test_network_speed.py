@@ -1,6 +1,4 @@
-"""What networks cost: throughput and round trips of each path, as shares of those of a plain veth pair in the same
-run.
-"""
+"""Throughput and round trips of each network path, and their shares of those of a bare veth pair."""
 
 import os
 from collections.abc import Iterator
@@ -15,17 +13,18 @@ from msgspec.structs import replace
 from agent.tunnels.io.wireguard_probe import find_wireguard
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointState, MeshMode
-from tests.bench.figures import QUICK
-from tests.bench.ways import SENT_BYTES, Way, compare, sink
+from tests.bench.figures import Benchmark
+from tests.bench.network_paths import SENT_BYTES, NetworkPath, compare, sink
 from tests.support.network_bed import OUTSIDE, PUBLISHED, VIP, Bed, run_in
 from tests.support.network_traffic import ask_tcp, seen_by
 from tests.support.tunnel_bed import TunnelBed
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
+pytestmark = pytest.mark.root
 
 TARGET, BARE = 5201, 5202
 PORT = PortConfig(target_port=TARGET, published_port=PUBLISHED)
 ASKED = PortConfig(target_port=80, published_port=PUBLISHED + 1)
+ENCRYPTED_BYTES = SENT_BYTES // 16
 AnyBed = TypeVar("AnyBed", bound=Bed)
 
 
@@ -40,7 +39,12 @@ def built(make: type[AnyBed]) -> Iterator[AnyBed]:
             bed.close()
 
 
-def test_ways() -> None:
+def test_paths(table: Benchmark) -> None:
+    table.workload = (
+        "Two nodes with one task each, and a client outside, which reaches the task on the second node by the published "
+        f"port of the first. A stream has {SENT_BYTES >> 20} MiB; a round trip has one byte, with both ends on one core. "
+        "Shares are of a bare veth between the nodes, measured in the same round."
+    )
     with built(Bed) as bed:
         first, second = bed.hosts
         bed.attach(first, "t1", None)
@@ -65,29 +69,34 @@ def test_ways() -> None:
 
         with sink(far, TARGET), sink(second.path, BARE):
             compare(
-                "Tasks on two nodes; a client outside, by node 1 to a task on node 2",
-                Way(first.path, second.address, BARE),
+                table,
+                NetworkPath(first.path, second.address, BARE),
                 {
-                    "overlay, task to task": Way(near, "10.7.0.2", TARGET),
-                    "overlay, by the virtual address": Way(near, VIP, TARGET),
-                    "mesh, the client's address kept": Way(
+                    "overlay, task to task": NetworkPath(near, "10.7.0.2", TARGET),
+                    "overlay, by the virtual address": NetworkPath(near, VIP, TARGET),
+                    "routing mesh, client's address kept": NetworkPath(
                         bed.outside, first.address, PUBLISHED, lambda: bridged(1)
                     ),
-                    "the same, bridged frames not filtered": Way(
+                    "the same, bridged frames not filtered": NetworkPath(
                         bed.outside, first.address, PUBLISHED, lambda: bridged(0)
                     ),
-                    "mesh, masqueraded": Way(
+                    "routing mesh, masqueraded": NetworkPath(
                         bed.outside, first.address, PUBLISHED, lambda: publish(MeshMode.MASQUERADE)
                     ),
                 },
             )
 
 
-def test_encrypted() -> None:
+def test_encrypted(table: Benchmark) -> None:
     with TemporaryDirectory(prefix=f"cvb{os.getpid()}-") as directory:
         found, why = find_wireguard(Path(directory), f"bench{os.getpid()}")
         if found is None:
             pytest.skip(why)
+
+    table.workload = (
+        f"The same two tasks on an encrypted network (WireGuard: {found.kind}). "
+        f"A stream has {ENCRYPTED_BYTES >> 20} MiB."
+    )
 
     class FoundBed(TunnelBed):
         wireguard = found.kind
@@ -98,16 +107,7 @@ def test_encrypted() -> None:
         bed.join(second, "t2")
         bed.push()
         with sink(second.task_path("t2"), TARGET), sink(second.path, BARE):
+            encrypted = NetworkPath(first.task_path("t1"), "10.7.0.2", TARGET, sent_bytes=ENCRYPTED_BYTES)
             compare(
-                f"An encrypted network, task to task, by WireGuard: {found.kind}",
-                Way(first.path, second.address, BARE),
-                {
-                    "encrypted": Way(
-                        first.task_path("t1"),
-                        "10.7.0.2",
-                        TARGET,
-                        sent_bytes=SENT_BYTES // (8 if QUICK else 4),
-                    )
-                },
-                rounds=3,
+                table, NetworkPath(first.path, second.address, BARE), {"encrypted, task to task": encrypted}
             )

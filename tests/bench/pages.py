@@ -1,0 +1,152 @@
+"""Writes docs/reference/performance.md and the README's figures from the JSON of one run. `make docs` calls it.
+
+The text here has no measured numbers. Each table's workload is described by the test that measures it.
+"""
+
+import re
+import textwrap
+from pathlib import Path
+
+import msgspec
+
+from tests.bench.figures import COVEY, DOCKER, Benchmark, Run, median, table, table_row
+
+# The files of the benchmarks, in the order in which they run, each with its heading and what follows its tables.
+SECTIONS = {
+    "test_one_node.py": (
+        "One node",
+        "Starting many containers is limited by CPU time. To see the stages of one start, [ask the "
+        "cluster](../how-to/find-out-why-a-start-is-slow.md).",
+    ),
+    "test_three_nodes.py": (
+        "Three nodes",
+        "Covey stops a task only after all nodes have stopped sending it connections "
+        "([how](../explanation/updates-and-drains.md)). These tasks have no open connections to wait for.",
+    ),
+    "test_managers.py": (
+        "Three managers",
+        "The times after a power loss, here and above, mostly show each product's default timeouts.",
+    ),
+    "test_requests_lost.py": (
+        "Requests lost",
+        "**An overloaded machine can lose requests.** A task waits only for a limited time until all nodes have stopped "
+        "sending it connections, and a very busy node can take longer. The agent's log says when that happened.",
+    ),
+    "test_placing_speed.py": (
+        "Placing tasks",
+        "For other sizes: `.venv/bin/python -m tests.bench.placing real NODES TASKS`.",
+    ),
+    "test_network_speed.py": (
+        "Networks",
+        "Where `net.bridge.bridge-nf-call-iptables` is 1 (Docker sets it), frames of the routing mesh pass the host's "
+        "firewall a second time on the task's node. Covey does not change this setting in the host's own namespace.",
+    ),
+    "test_dns_speed.py": ("DNS", ""),
+    "test_propagation.py": ("Changes reach other nodes", ""),
+    "test_forming.py": ("Forming a cluster", ""),
+    "test_command_speed.py": ("The `covey` command", ""),
+    "test_store_speed.py": ("The store", ""),
+    "test_gateway_speed.py": ("Docker's API in a large cluster", ""),
+    "test_table_speed.py": ("Large networks", ""),
+    "test_stalls.py": ("A busy leader", ""),
+}
+
+_COMMANDS = """\
+```
+make bench                          # as root, on an idle machine: measure, then write this page and the README's figures
+COVEY_BENCH_QUICK=1 make bench      # small workloads, to try the benchmarks themselves
+.venv/bin/python -m pytest -s tests/bench/test_one_node.py    # print the tables of one file, and write nothing
+```"""
+_METHOD = (
+    "A cell has the median and, in brackets, the range. No benchmark asserts a time.",
+    "All nodes of a cluster share the one machine, so three nodes are not three times as fast as one.",
+    "**Every figure of Docker Swarm was measured side by side**: both clusters run at the same time, and the same code "
+    "measures them in turn, through Docker's API, each once both are idle. An empty cell was not measured. The Docker "
+    "Engine is Debian's; its packages are unpacked into the folder `build`, not installed. Newer versions may differ.",
+    "In those comparisons a task runs `sleep`, from an image that is already on the node, on one overlay network. It has "
+    "no published port, reservation, health check or restart delay, and is stopped by SIGKILL. Its service has no "
+    "virtual address (`dnsrr`), for which Docker needs IPVS in the kernel. CPU time is that of everything on the nodes: "
+    "daemons, runtime and containers.",
+)
+_README_FIGURES = re.compile(r"(?<=^## Figures\n).*?(?=^## )", re.MULTILINE | re.DOTALL)
+
+
+def read(file: Path) -> Run:
+    return msgspec.json.decode(file.read_bytes(), type=Run)
+
+
+def performance_page(run: Run, note: str) -> str:
+    """Return the whole page. `note` says that it is generated."""
+    versions = ", ".join(f"{name} {version}" for name, version in run.versions.items())
+    blocks = [
+        "# Performance",
+        note,
+        _wrap(
+            f"All figures are from one run of {run.minutes:.0f} minutes on {run.date}, at commit `{run.commit}`; "
+            f"[performance.json](performance.json) has every measurement. The machine: {run.machine}; its load average "
+            f"was {run.load:.1f} before the run. Versions: {versions}."
+        ),
+        *_warnings(run),
+        _COMMANDS,
+        "\n".join(_wrap(f"- {point}", "  ") for point in _METHOD),
+    ]
+    for file, (heading, remark) in SECTIONS.items():
+        found = [each for each in run.benchmarks if each.file == file]
+        blocks.append(f"## {heading}")
+        blocks += [block for each in found for block in _blocks(each)]
+        blocks += [] if found else [f"**Missing**: `tests/bench/{file}` was not part of this run."]
+        blocks += [_wrap(remark)] if remark else []
+    return "\n\n".join(blocks) + "\n"
+
+
+def readme(run: Run, text: str, note: str) -> str:
+    """Return the README's `text` with a new section "Figures"."""
+    lines = [table_row("", COVEY, DOCKER), "|---|---|---|"]
+    for benchmark in run.benchmarks:
+        for row, words in benchmark.headlines.items():
+            found = [benchmark.find(row, column) for column in (COVEY, DOCKER)]
+            lines.append(table_row(words, *(median(each) if each else "not measured" for each in found)))
+    about = f"All nodes on one machine ({run.machine})."
+    if docker := run.versions.get("Docker Engine"):
+        about += (
+            f" Docker Swarm is Debian's Docker Engine {docker}. Each row with a figure for it was measured side by side, "
+            "in the same run and by the same API requests."
+        )
+    about += " [All figures, with their workloads](docs/reference/performance.md)."
+    section = "\n\n".join([note, _wrap(about), *_warnings(run), "\n".join(lines)])
+    written, count = _README_FIGURES.subn(lambda _: f"\n{section}\n\n", text)
+    assert count == 1, "the README needs one section '## Figures', with another one after it"
+    return written
+
+
+def missing(run: Run) -> list[str]:
+    """Return the headings of the sections that lack figures."""
+    ran = {each.file for each in run.benchmarks}
+    failed = {each.file for each in run.benchmarks if each.problem}
+    return [heading for file, (heading, _) in SECTIONS.items() if file in failed or file not in ran]
+
+
+def _warnings(run: Run) -> list[str]:
+    found = ["**This was a quick run with small workloads: do not rely on its figures.**"] * run.quick
+    if headings := missing(run):
+        found.append(_wrap(f"**This run is incomplete.** Figures are missing in: {'; '.join(headings)}."))
+    return found
+
+
+def _blocks(benchmark: Benchmark) -> list[str]:
+    blocks = []
+    if benchmark.problem:
+        what = "Incomplete" if benchmark.figures else "Missing"
+        blocks.append(
+            f"**{what}**: `{benchmark.test}` in `tests/bench/{benchmark.file}`: {benchmark.problem}."
+        )
+    if benchmark.figures:
+        counts = sorted({len(each.values) for each in benchmark.figures})
+        times = str(counts[0]) if len(counts) == 1 else f"{counts[0]} to {counts[-1]}"
+        measured = "Measured once." if counts == [1] else f"Measured {times} times."
+        blocks += [_wrap(f"{benchmark.workload} {measured}"), "\n".join(table(benchmark))]
+    return blocks
+
+
+def _wrap(text: str, indent: str = "") -> str:
+    return textwrap.fill(text, 120, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)

@@ -1,0 +1,64 @@
+"""Three managers, side by side with Docker Swarm: writes, and the loss of the leader."""
+
+import asyncio
+import time
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+
+import pytest
+
+from devcluster import nodes
+from devcluster.cluster_config import DevClusterConfig
+from tests.bench.figures import QUICK, REPEATS, Benchmark
+from tests.bench.swarm import Swarm, cores_in_use, in_turn
+
+pytestmark = pytest.mark.root
+
+CLUSTER = DevClusterConfig(managers=3, workers=0)
+WRITES = 20 if QUICK else 100
+IDLE_S = 1 if QUICK else 3
+
+
+def test_writes(swarms: Sequence[Swarm], table: Benchmark) -> None:
+    table.workload = (
+        f"Three managers and no workers. For each rate, {WRITES} services without replicas are created through a manager "
+        "that is not the leader."
+    )
+    for swarm in in_turn(swarms, rounds=1):
+        ask_a_follower(swarm)
+        percent = 100 * cores_in_use([swarm], IDLE_S) / CLUSTER.managers
+        table.add(f"CPU time of an idle manager node, over {IDLE_S} s", swarm.name, "% of a core", percent)
+        for clients, row in ((1, "one client"), (20, "20 clients")):
+            specs, began_s = [swarm.spec(0) for _ in range(WRITES)], time.monotonic()
+            with ThreadPoolExecutor(clients) as pool:
+                list(pool.map(partial(swarm.request, "POST", "/services/create"), specs))
+            table.add(
+                f"services created per second, {row}", swarm.name, "", WRITES / (time.monotonic() - began_s)
+            )
+
+
+def test_leader_is_lost(swarms: Sequence[Swarm], table: Benchmark) -> None:
+    table.workload = (
+        "The same managers, without tasks. From the failure on, a client asks another manager again and again to create "
+        "a service, without waiting for earlier attempts. After the first success it creates one task on that manager."
+    )
+    row = "the leader loses power, until a change is accepted"
+    table.headlines = {row: "the leader of three managers loses power, until a change is accepted"}
+    for swarm in in_turn(swarms):
+        with swarm.power_loss(ask_a_follower(swarm)) as cut_s:
+            table.add(row, swarm.name, "s", asyncio.run(swarm.first_accepted_write()) - cut_s)
+            service, _ = swarm.create(1, node=swarm.asked)
+            table.add("... until the task runs", swarm.name, "s", swarm.wait_running(service, 1) - cut_s)
+    for covey in in_turn(swarms[:1], REPEATS):
+        leader, killed_s = ask_a_follower(covey), time.time()
+        nodes.kill_process(covey.paths, leader, "manager")
+        accepted_s = asyncio.run(covey.first_accepted_write())
+        table.add("its process is killed, until a change is accepted", covey.name, "s", accepted_s - killed_s)
+
+
+def ask_a_follower(swarm: Swarm) -> str:
+    """Send all further requests to a manager that is not the leader, and return the leader."""
+    (leader,) = [name for name, node in swarm.nodes().items() if node["ManagerStatus"].get("Leader")]
+    swarm.asked = next(node for node in CLUSTER.nodes if node != leader)
+    return leader
