@@ -3,8 +3,6 @@
 from collections.abc import Collection, Iterable
 from typing import Any
 
-from covey.model.template import TemplateFault, go_string
-
 from .syntax import (
     Block,
     FieldChain,
@@ -17,7 +15,7 @@ from .syntax import (
     Pipeline,
     Variable,
 )
-from .tokens import Token, unescaped
+from .tokens import Token, unescaped, unquote
 
 _DEPTH_MAX = 50  # of blocks and brackets in each other
 _CONSTANTS = {"true": True, "false": False, "nil": None}
@@ -191,8 +189,8 @@ class Parser:
     def _string(self, token: Token) -> str:
         text = unescaped(token.text) if self._backslashes and token.kind == "raw" else token.text
         try:
-            return go_string(token.kind, text)
-        except TemplateFault as fault:
+            return unquote(token.kind, text)
+        except GoTemplateFault as fault:
             raise GoTemplateFault(f"the text {fault}", token.at) from None
 
     def _require_variable(self, name: str, at: int) -> None:

@@ -8,16 +8,20 @@ configs (`covey.model.file_template`). A missing label is an empty text, as in G
     template = { text | "{{" [ "- " ] [ value | comment ] [ " -" ] "}}" }
     value    = field | labels "." NAME | "index" labels string | string
 
+`covey.gotemplate` splits the text into tokens; this module only says which actions are allowed. Two spellings that Go
+refuses are accepted, because stored services may have them: `.Node.Labels.1st`, and `index` without spaces.
+
 See https://pkg.go.dev/text/template, and `docker service create` under "Create services using templates".
 """
 
-import re
 from collections.abc import Callable, Mapping
 from functools import lru_cache
 
 from msgspec import Struct
 
 from covey.errors import InvalidArgument
+from covey.gotemplate.syntax import GoTemplateFault
+from covey.gotemplate.tokens import LexerFault, LexerFaultKind, Token, tokens, unquote
 from covey.model.names import place_name, task_name
 from covey.model.objects import Node, Task
 from covey.model.specs import ServiceSpec
@@ -121,23 +125,8 @@ def _value(part: Part, facts: Facts) -> str:
 
 # --- reading ---------------------------------------------------------------------------------------
 
-_BLANKS = " \t\r\n"
-_OPEN = re.compile(r"\{\{(-(?=[ \t\r\n]))?")
-_BLANK = re.compile(r"[ \t\r\n]+")
-_CLOSE = re.compile(r"([ \t\r\n]+-)?\}\}|[ \t\r\n]+\}\}")
-_COMMENT = re.compile(r"[ \t\r\n]*/\*.*?\*/", re.DOTALL)
-_TOKEN = re.compile(
-    r"""(?P<chain>(?:\.\w+)+) | (?P<word>\w+) | (?P<raw>`[^`]*`) | (?P<quoted>"(?:[^"\\\n]|\\[^\n])*")""",
-    re.VERBOSE,
-)
-_ESCAPE = re.compile(
-    r"""\\(?:(?P<plain>[abfnrtv\\"])|x(?P<x>[0-9a-fA-F]{2})|u(?P<u>[0-9a-fA-F]{4})|U(?P<U>[0-9a-fA-F]{8})"""
-    r"""|(?P<octal>[0-7]{3}))|\\(?P<bad>.)"""
-)
-_PLAIN = dict(zip('abfnrtv\\"', '\a\b\f\n\r\t\v\\"', strict=True))
 _KNOWN = ", ".join((*FIELDS, *(f"{labels}.NAME" for labels in LABELS)))
 _INDEX = 'index .Service.Labels "NAME"'
-_CODE_POINT_MAX = 0x10FFFF
 _SHOWN_CHARS_MAX = 120  # of an invalid text, in an error
 
 
@@ -145,68 +134,54 @@ class TemplateFault(Exception):
     """What is wrong with a text, as the end of a sentence that begins with it."""
 
 
-class _Token(Struct, frozen=True):
-    kind: str
-    text: str
-
-
 @lru_cache(maxsize=4096)
 def _parsed(text: str) -> tuple[Part, ...]:
-    """Parse a template. The result is cached, because all tasks of a service have the same templates."""
-    found: list[Part] = []
-    at, trim = 0, False
-    while (start := text.find("{{", at)) >= 0:
-        opening = _OPEN.match(text, start)
-        assert opening is not None, "it begins with the braces that were found"
-        literal = text[at:start].lstrip(_BLANKS) if trim else text[at:start]
-        found.append(literal.rstrip(_BLANKS) if opening[1] else literal)
-        at, part, trim = _action(text, opening.end())
-        found.append(part)
-    found.append(text[at:].lstrip(_BLANKS) if trim else text[at:])
+    """Read a template. The result is cached, because all tasks of a service have the same templates."""
+    found, action = list[Part](), list[Token]()
+    try:
+        for token in tokens(text, backslashes=False, digit_fields=True):
+            if token.kind == "text":
+                found.append(token.text)
+            elif token.kind == "close":
+                found.append(_part(action))
+                action.clear()
+            elif token.kind in ("fields", "word", "quoted", "raw"):
+                action.append(token)
+            else:
+                raise _refusal(text, "character", token.at)
+    except LexerFault as fault:
+        raise _refusal(text, fault.kind, fault.at) from None
     return tuple(part for part in found if part != "")
 
 
-def _action(text: str, start: int) -> tuple[int, Part, bool]:
-    """Parse an action after its braces. Returns its end, its value, and whether it trims the text that follows."""
-    if comment := _COMMENT.match(text, start):
-        closing = _CLOSE.match(text, comment.end())
-        if closing is None:
-            raise TemplateFault("has a comment that does not end its action; write {{/* ... */}}")
-        return closing.end(), "", bool(closing[1])
-    at, tokens = start, list[_Token]()
-    while (closing := _CLOSE.match(text, at)) is None:
-        if blank := _BLANK.match(text, at):
-            at = blank.end()
-        if at >= len(text):
-            raise TemplateFault(
-                f"does not end what {text[start - 2 : start + 20]!r} begins; close it with }}}}"
-            )
-        token = _TOKEN.match(text, at)
-        if token is None or token.lastgroup is None:
-            raise TemplateFault(
+def _refusal(text: str, kind: LexerFaultKind, at: int) -> TemplateFault:
+    match kind:
+        case "comment":
+            return TemplateFault("has a comment that does not end its action; write {{/* ... */}}")
+        case "unclosed":
+            return TemplateFault(f"does not end what {text[at : at + 22]!r} begins; close it with }}}}")
+        case "character":
+            return TemplateFault(
                 f"has {text[at : at + 10]!r} in an action, which is not understood; use one of {_KNOWN}"
             )
-        tokens.append(_Token(token.lastgroup, token[0]))
-        at = token.end()
-    return closing.end(), _part(tokens), bool(closing[1])
 
 
-def _part(tokens: list[_Token]) -> Part:
+def _part(action: list[Token]) -> Part:
     """Return the value of an action."""
-    match tokens:
+    match action:
         case []:
             raise TemplateFault(f"has empty braces; use one of {_KNOWN}")
-        case [_Token("chain", chain)]:
+        case [Token("fields", chain)]:
             return _field(chain)
-        case [_Token("raw" | "quoted" as kind, literal)]:
+        case [Token("raw" | "quoted" as kind, literal)]:
             return go_string(kind, literal)
-        case [_Token("word", "index"), _Token("chain", labels), _Token("raw" | "quoted" as kind, key)]:
+        case [Token("word", "index"), Token("fields", labels), Token("raw" | "quoted" as kind, key)]:
             if labels not in LABELS:
                 raise TemplateFault(f"takes an index of {labels}; there is one of {' and '.join(LABELS)}")
             return Label(labels, go_string(kind, key))
-        case [_Token("word", "index"), *_]:
+        case [Token("word", "index"), *_]:
             raise TemplateFault(f"has an index that is not like {_INDEX}")
-        case [_Token("word", word), *_]:
+        case [Token("word", word), *_]:
             raise TemplateFault(f"calls {word!r}, which is no function here; use one of {_KNOWN}")
         case _:
             raise TemplateFault(
@@ -232,23 +207,7 @@ def _field(chain: str) -> Part:
 
 def go_string(kind: str, literal: str) -> str:
     """Parse a literal of Go, `quoted` or `raw` (in backquotes). Raises `TemplateFault`."""
-    inner = literal[1:-1]
-    return inner.replace("\r", "") if kind == "raw" else _ESCAPE.sub(_unescaped, inner)
-
-
-def _unescaped(escape: re.Match[str]) -> str:
-    if escape["plain"]:
-        return _PLAIN[escape["plain"]]
-    number = (
-        int(escape["octal"], 8)
-        if escape["octal"]
-        else int(escape["x"] or escape["u"] or escape["U"] or "0", 16)
-    )
-    surrogate = 0xD800 <= number <= 0xDFFF
-    # Go's \x and octal escapes are bytes. Only those that are complete characters are supported.
-    byte = escape["u"] is None and escape["U"] is None
-    if escape["bad"] or surrogate or number > (0x7F if byte else _CODE_POINT_MAX):
-        raise TemplateFault(
-            f"has the escape {escape[0]!r}, which no text can hold; write the character itself"
-        )
-    return chr(number)
+    try:
+        return unquote(kind, literal)
+    except GoTemplateFault as fault:
+        raise TemplateFault(str(fault)) from None

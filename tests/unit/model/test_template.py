@@ -12,7 +12,7 @@ from covey.model.template import Facts
 FACTS = Facts(
     service_id="s1",
     service_name="web",
-    service_labels={"team": "red", "a.b": "dotted"},
+    service_labels={"team": "red", "a.b": "dotted", "1st": "first"},
     node_id="n1",
     node_hostname="host1",
     node_os="linux",
@@ -46,6 +46,10 @@ SOUND = {
     "a{{/* of no account }} */}}b": "ab",
     "a {{- /* trims */ -}} b": "ab",
     "{ {.Task.Slot} }": "{ {.Task.Slot} }",
+    # Go refuses these, but stored services may have them.
+    "{{.Service.Labels.1st}}<{{.Node.Labels.1e5}}{{.Node.Labels.\u0663}}>": "first<>",
+    '{{index.Service.Labels"team"}}': "red",
+    "{{ /* after a space */ }}": "",
 }  # fmt: skip
 
 UNSOUND = {
@@ -71,6 +75,18 @@ UNSOUND = {
     '{{"open}}': "has '\"open}}' in an action",
     "{{/* open }}": "has '/* open }}' in an action",
     "{{/* a */ .Task.Slot}}": "has a comment that does not end its action",
+    "{{- .Task.Slot": "does not end what '{{- .Task.Slot' begins",
+    "{{ {{.Task.Slot}}": "has '{{.Task.Sl' in an action",
+    # Go accepts these, and so do secrets and configs. Agents of earlier releases would not.
+    "{{(.Task.Slot)}}": "has '(.Task.Slo' in an action",
+    "{{$.Task.Slot}}": "has '$.Task.Slo' in an action",
+    '{{$x := "a"}}': "has '$x := \"a\"}' in an action",
+    "{{.}}": "has '.}}' in an action",
+    "{{1}}": "has '1}}' in an action",
+    "{{true}}": "calls 'true', which is no function here",
+    "{{if .Task.Slot}}a{{end}}": "calls 'if', which is no function here",
+    '{{index .Node.Labels "a" "b"}}': "has an index that is not like",
+    "{{index .Node.Labels .Task.Slot}}": "has an index that is not like",
 }
 
 
@@ -88,6 +104,16 @@ def test_an_error_names_the_field_and_the_remedy(text: str) -> None:
     assert str(refusal.value).startswith(f"env: {text!r} ")
     with pytest.raises(InvalidArgument):
         template.expand("env", text, FACTS)
+
+
+def test_go_string_raises_the_fault_of_this_module() -> None:
+    assert template.go_string("quoted", r'"a\tb"') == "a\tb"
+    with pytest.raises(template.TemplateFault, match="has the escape"):
+        template.go_string("quoted", r'"\q"')
+
+
+def test_service_templates_have_no_limit_on_their_number() -> None:
+    assert template.expand("env", "{{.Task.Slot}}" * 6_000, FACTS) == "3" * 6_000
 
 
 def test_an_error_shows_only_the_beginning_of_a_long_text() -> None:
