@@ -17,7 +17,6 @@ from covey.identity import NodeIdentity
 from covey.identity import node_identity as identity_store
 from covey.io import registry
 from covey.io.clock import now_ms
-from covey.io.tag_digests import TagDigests
 from covey.metrics.family import MetricFamily
 from covey.metrics.page_server import serving_metrics
 from covey.model import reference
@@ -41,6 +40,7 @@ from manager.api.node_calls.node_call_server import NodeCallServer
 from manager.api.registries.image_lookups import ImageLookups
 from manager.api.registries.login_server import LoginServer
 from manager.api.registries.logins import find_login
+from manager.api.registries.tag_digests import TagDigests
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
 from manager.api.status.cluster_facts import ManagerInfo, describe_managers
 from manager.api.status.feature_levels import FeatureLevels
@@ -315,7 +315,7 @@ class _Manager:
         finally:
             await _stop(servers)
             await self._leader.close()
-            self._tag_digests.close()
+            await self._tag_digests.close()
 
 
 async def _stop(servers: Iterable[wire.Server]) -> None:

@@ -13,6 +13,7 @@ _ROOT = Path(__file__).parents[2]
 
 _MOVED = {
     "covey.cli.late_group": "covey.cli.lazy_group",
+    "covey.io.tag_digests": "manager.api.registries.tag_digests",
     "manager.audit": "manager.api.audit",
     "manager.backup": "manager.api.backup",
     "manager.bootstrap": "manager.group.bootstrap",
@@ -40,6 +41,7 @@ _DELETED = frozenset(
     agent.runtime.fake_volumes agent.runtime.faulty_runtime agent.tunnels.fake_tunnels manager.raft.fake_disk
     manager.raft.faulty_disk manager.raft.io.loopback manager.roles.fake_group manager.store.log.fake_log
     manager.store.log.faulty_log
+    covey.io.kept_connections covey.io.partial_import
     covey.cli.late_modules covey.wire.daemon_service covey.wire.direct_channel covey.wire.event_loop covey.wire.http2
     """.split()
 )

@@ -30,6 +30,7 @@ class ScriptedRegistry:
         self.identity_token = identity_token
         self.address = ""
         self.asked: list[str] = []
+        self.headers: dict[str, str] = {}  # of the last GET or HEAD request
         self.connections = 0
         self.hangs_up = False
 
@@ -65,6 +66,7 @@ def scripted_registry(
             registry.connections += 1
 
         def do_GET(self) -> None:
+            registry.headers = dict(self.headers)
             self._send(registry.answer(self.path, self.headers.get("Authorization", "")))
 
         def do_HEAD(self) -> None:

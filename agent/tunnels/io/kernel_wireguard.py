@@ -14,6 +14,11 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
+from pyroute2.netlink import genlmsg
+from pyroute2.netlink.exceptions import NetlinkDumpInterrupted, NetlinkError
+from pyroute2.netlink.generic import AsyncGenericNetlinkSocket
+from pyroute2.netlink.generic import wireguard as wg
+
 from agent.network.io.netlink import (
     NETLINK_TIMEOUT_S,
     NLM_F_ACK,
@@ -22,19 +27,12 @@ from agent.network.io.netlink import (
     attribute_list,
     attributes,
 )
-from covey.io.partial_import import without_init
 
 from ..plan import RemovePeer, SetPeer
 from ..state import WireGuardPeer
 from . import links
 from .keys import public_of
 from .wireguard import DeviceConfig, TunnelFault
-
-with without_init("pyroute2"):  # this takes 0.02 s and 0.7 MB, all of it 0.1 s and 7 MB
-    from pyroute2.netlink import genlmsg
-    from pyroute2.netlink.exceptions import NetlinkDumpInterrupted, NetlinkError
-    from pyroute2.netlink.generic import AsyncGenericNetlinkSocket
-    from pyroute2.netlink.generic import wireguard as wg
 
 _PEERS_PER_MESSAGE = 200  # an attribute has at most 64 KiB
 _READ_TRIES = 5

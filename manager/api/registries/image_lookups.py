@@ -23,7 +23,7 @@ AskRegistry = Callable[[Reference, RegistryAuth | None, PlatformsByDigest], Awai
 AskDigest = Callable[[Reference, RegistryAuth | None], Awaitable[str]]
 """Say which digest a tag has now, if the registry says it at once; otherwise nothing."""
 
-_Question = tuple[Reference, RegistryAuth | None]
+_Key = tuple[Reference, RegistryAuth | None]
 
 
 class _Lookup:
@@ -58,7 +58,7 @@ class ImageLookups:
     """Looks up images, for requests that come at the same time with one lookup.
 
     A lookup answers the requests that came before it began. Later ones need a newer answer, as another image may have
-    been pushed since. If a tag still stands for the same image, a short question is enough.
+    been pushed since. If a tag still stands for the same image, a HEAD request is enough.
 
     Clients that create many services at once ask again as soon as they are answered. So a lookup waits a moment for as
     many requests as the last one answered. These go on together, and also share writes to the log, messages between
@@ -68,44 +68,44 @@ class ImageLookups:
     def __init__(self, ask: AskRegistry, ask_digest: AskDigest) -> None:
         self._ask = ask
         self._ask_digest = ask_digest
-        self._answers: dict[_Question, ResolvedImage] = {}  # the last ones
+        self._answers: dict[_Key, ResolvedImage] = {}  # the last ones
         self._platforms: PlatformsByDigest = {}
-        self._next: dict[_Question, _Lookup] = {}  # not begun, so others can join
-        self._running: dict[_Question, _Lookup] = {}  # the latest that has begun
-        self._shared: dict[_Question, int] = {}  # how many requests the last one answered, if several
+        self._next: dict[_Key, _Lookup] = {}  # not begun, so others can join
+        self._running: dict[_Key, _Lookup] = {}  # the latest that has begun
+        self._shared: dict[_Key, int] = {}  # how many requests the last one answered, if several
 
     async def resolve(self, image: Reference, login: RegistryAuth | None) -> ResolvedImage:
         """Return what a tag stands for now. Raises what the registry's lookup raises."""
-        question = image, login
-        lookup = self._next.get(question)
+        key = image, login
+        lookup = self._next.get(key)
         if lookup is None:
-            lookup = self._next[question] = _Lookup(self._shared.pop(question, 1))
-            lookup.task = asyncio.create_task(self._look_up(question, lookup), name="image lookup")
-            lookup.task.add_done_callback(partial(self._forget, question, lookup))
+            lookup = self._next[key] = _Lookup(self._shared.pop(key, 1))
+            lookup.task = asyncio.create_task(self._look_up(key, lookup), name="image lookup")
+            lookup.task.add_done_callback(partial(self._forget, key, lookup))
         lookup.join()
         return await asyncio.shield(lookup.task)  # whoever gives up does not end it for the others
 
-    async def _look_up(self, question: _Question, lookup: _Lookup) -> ResolvedImage:
-        if (before := self._running.get(question)) is not None:
+    async def _look_up(self, key: _Key, lookup: _Lookup) -> ResolvedImage:
+        if (before := self._running.get(key)) is not None:
             await asyncio.wait([before.task], timeout=IMAGE_LOOKUP_JOINED_S)
         await lookup.gather()
-        self._running[question] = self._next.pop(question)
+        self._running[key] = self._next.pop(key)
         if lookup.requests > 1:
-            self._shared[question] = lookup.requests
-        found = self._answers.pop(question, None)
-        if found is None or await self._ask_digest(*question) != found.digest:
-            found = await self._ask(*question, self._platforms)
+            self._shared[key] = lookup.requests
+        found = self._answers.pop(key, None)
+        if found is None or await self._ask_digest(*key) != found.digest:
+            found = await self._ask(*key, self._platforms)
         if found.platforms:
-            self._answers[question] = found
+            self._answers[key] = found
         _drop_oldest(self._platforms)
         _drop_oldest(self._answers)
         _drop_oldest(self._shared)
         return found
 
-    def _forget(self, question: _Question, lookup: _Lookup, task: asyncio.Task[ResolvedImage]) -> None:
+    def _forget(self, key: _Key, lookup: _Lookup, task: asyncio.Task[ResolvedImage]) -> None:
         for lookups in (self._next, self._running):
-            if lookups.get(question) is lookup:
-                del lookups[question]
+            if lookups.get(key) is lookup:
+                del lookups[key]
         if not task.cancelled():
             task.exception()  # else the event loop complains if nobody waits any more
 

@@ -2,7 +2,6 @@
 
 import asyncio
 import time
-from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -12,10 +11,10 @@ from covey.errors import Unavailable
 from covey.identity import create_request, new_key
 from covey.identity.remote_certificates import sign_server
 from covey.io.registry import resolve
-from covey.io.tag_digests import TagDigests
 from covey.model.reference import parse
 from covey.model.registries import RegistrySettings
 from devcluster.images.oci_layout import Image, text
+from manager.api.registries.tag_digests import TagDigests
 from tests.support.pki import HOUR_NS, Authority
 from tests.support.ports import free_port
 from tests.support.registry import registry
@@ -68,9 +67,19 @@ def test_a_certificate_is_checked_with_the_ca_file_of_its_registry(tmp_path: Pat
             settings = RegistrySettings(ca_files=((server.address, str(tmp_path / ca)),))
             return asyncio.run(resolve(wanted, registries=settings)).digest
 
+        async def head(settings: RegistrySettings) -> str:
+            digests = TagDigests(settings)
+            try:
+                return await digests.get(wanted, None)
+            finally:
+                await digests.close()
+
         settings = RegistrySettings(ca_files=((server.address, str(files["ca"])),))
-        with closing(TagDigests(settings)) as digests:
-            assert ask("ca.pem") == asyncio.run(digests.get(wanted, None))
+        assert ask("ca.pem") == asyncio.run(head(settings))
+        for wrong in ("other.pem", "gone.pem", "key.pem"):
+            assert not asyncio.run(
+                head(RegistrySettings(ca_files=((server.address, str(tmp_path / wrong)),)))
+            )
         with pytest.raises(Unavailable, match="cannot verify the certificate"):
             ask("other.pem")
         with pytest.raises(Unavailable, match=r"gone.pem cannot be read"):

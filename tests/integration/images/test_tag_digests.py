@@ -1,16 +1,15 @@
-"""The short question for a tag's digest, to Debian's registry and to one that wants a token."""
+"""HEAD requests for a tag's digest, to Debian's registry and to one that wants a token."""
 
 import asyncio
-from contextlib import closing
 from pathlib import Path
 
 import pytest
 
-from covey.io.tag_digests import TagDigests
 from covey.model.reference import parse
-from covey.model.registries import RegistrySettings
+from covey.model.registries import DEFAULTS, RegistrySettings
 from covey.model.specs import OAUTH_USER, RegistryAuth
 from devcluster.images.oci_layout import Image
+from manager.api.registries.tag_digests import TagDigests
 from tests.support.registry import registry
 from tests.support.scripted_registry import Answer, ScriptedRegistry, scripted_registry
 
@@ -19,14 +18,20 @@ LOGIN = RegistryAuth("covey", "secret")
 DIGEST = "sha256:" + "a" * 64
 
 
-def digest(name: str, login: RegistryAuth | None = None, settings: RegistrySettings | None = None) -> str:
-    with closing(TagDigests(settings or RegistrySettings())) as digests:
-        return asyncio.run(digests.get(parse(name), login))
+async def _get(name: str, login: RegistryAuth | None, settings: RegistrySettings, times: int) -> list[str]:
+    digests = TagDigests(settings)
+    try:
+        return [await digests.get(parse(name), login) for _ in range(times)]
+    finally:
+        await digests.close()
+
+
+def digest(name: str, login: RegistryAuth | None = None, settings: RegistrySettings = DEFAULTS) -> str:
+    return asyncio.run(_get(name, login, settings, 1))[0]
 
 
 async def ask(server: ScriptedRegistry, times: int) -> list[str]:
-    with closing(TagDigests(RegistrySettings())) as digests:
-        return [await digests.get(parse(f"{server.address}/web:1"), None) for _ in range(times)]
+    return await _get(f"{server.address}/web:1", None, DEFAULTS, times)
 
 
 def test_a_registry_says_what_a_tag_stands_for(tmp_path: Path) -> None:
@@ -75,3 +80,40 @@ def test_any_other_answer_is_left_to_skopeo(answer: Answer) -> None:
     with scripted_registry(answer) as server:
         assert digest(f"{server.address}/web:1") == ""
         assert server.asked == ["/v2/web/manifests/1"]
+
+
+def test_a_login_does_not_follow_a_redirect_of_the_token_server() -> None:
+    with scripted_registry(Answer(200)) as other:
+        moved = Answer(307, headers={"Location": f"http://{other.address}/token?"})
+        with scripted_registry(moved) as tokens:
+            challenge = {"WWW-Authenticate": f'Bearer realm="http://{tokens.address}/moved"'}
+            with scripted_registry(Answer(401, headers=challenge)) as server:
+                assert digest(f"{server.address}/web:1", LOGIN) == ""
+        assert (tokens.asked, other.asked) == (["/moved"], [])
+
+
+@pytest.mark.parametrize("scheme", ["http://", ""])
+def test_the_proxy_of_the_environment_is_used(scheme: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    answer = Answer(200, headers={"Docker-Content-Digest": DIGEST})
+    with scripted_registry(answer) as proxy, scripted_registry(answer) as server:
+        monkeypatch.setenv("http_proxy", f"{scheme}me:pass@{proxy.address}")
+        monkeypatch.setenv("no_proxy", "example.org")
+        assert digest(f"{server.address}/web:1") == DIGEST
+        assert (proxy.asked, server.asked) == ([f"http://{server.address}/v2/web/manifests/1"], [])
+        assert proxy.headers["Proxy-Authorization"] == "Basic bWU6cGFzcw=="
+        monkeypatch.setenv("no_proxy", "127.0.0.1")
+        assert digest(f"{server.address}/web:1") == DIGEST
+        assert (len(proxy.asked), len(server.asked)) == (1, 1)
+
+
+def test_neither_netrc_nor_cookies_are_sent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "netrc").write_text("default login me password pass\n")
+    monkeypatch.setenv("NETRC", str(tmp_path / "netrc"))
+    with scripted_registry(
+        Answer(200, headers={"Docker-Content-Digest": DIGEST, "Set-Cookie": "a=b"})
+    ) as server:
+        name = server.address.replace(
+            "127.0.0.1", "localhost"
+        )  # aiohttp keeps no cookies of addresses anyway
+        assert asyncio.run(_get(f"{name}/web:1", None, DEFAULTS, 2)) == [DIGEST] * 2
+        assert not {"Authorization", "Cookie"} & server.headers.keys()
