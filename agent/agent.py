@@ -47,6 +47,7 @@ from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.table_queue import NetworkUpdate, UpdateRequested
 from agent.tunnels.tunnels import Tunnels
 from covey.errors import CoveyError, Unavailable
+from covey.io import call_errors
 from covey.io.clock import now_ms
 from covey.io.logs import RepeatFilter
 from covey.metrics.family import MetricFamily
@@ -145,8 +146,8 @@ class Agent:
     async def run(self) -> None:
         """Take over what the previous agent left, then handle events until cancelled.
 
-        A bug (an unexpected exception) in any background task ends the process: coveyd starts a new agent, which takes
-        over.
+        A bug (an unexpected exception) in a background task ends the process: coveyd starts a new agent, which takes
+        over. Tasks that serve one call or stream catch their errors themselves (see `call_errors`).
         """
         async with self._group:
             self._spawn(self._parts.database.run(), "agent database")
@@ -301,7 +302,11 @@ class Agent:
         if not answer.refusal:
             self._report_audit(answer.report)
         if question.file_bytes > 0:
-            files = await asyncio.to_thread(self._parts.describe_host, question.file_bytes)
+            try:
+                files = await asyncio.to_thread(self._parts.describe_host, question.file_bytes)
+            except Exception as error:  # noqa: BLE001
+                call_errors.report("describing this host", error)
+                return AuditAnswer(question.audit_id, refusal=call_errors.INTERNAL_ERROR)
             answer = msgspec.structs.replace(answer, files=files)
         return answer
 

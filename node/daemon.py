@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, Unavailable
 from covey.identity import NodeIdentity, make_token, node_identity
-from covey.io import files, process
+from covey.io import call_errors, files, process
 from covey.model import bootstrap, store_access
 from covey.model.address import join_host_port
 from covey.model.node_config import NodeConfig
@@ -168,9 +168,7 @@ class Daemon:
             finally:
                 self._under_way = ""
 
-        task = asyncio.create_task(run())
-        task.add_done_callback(lambda done: done.cancelled() or done.exception())
-        return await asyncio.shield(task)
+        return await call_errors.shielded(what, asyncio.create_task(run()))
 
     async def init(
         self,

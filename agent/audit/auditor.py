@@ -17,6 +17,7 @@ from agent.runtime.runtime import Runtime
 from agent.session.messages import AuditAnswer, AuditQuestion
 from covey import limits
 from covey.errors import CoveyError
+from covey.io import call_errors
 from covey.model.audit import AuditReport
 
 from . import findings
@@ -64,8 +65,8 @@ class Auditor:
             )
         except (CoveyError, OSError) as error:
             return AuditAnswer(question.audit_id, refusal=str(error) or repr(error))
-        except Exception as error:  # tasks do not depend on audits
-            log.exception("the audit failed because of a bug in Covey")
+        except Exception as error:  # noqa: BLE001  tasks do not depend on audits
+            call_errors.report("an audit", error)
             return AuditAnswer(question.audit_id, refusal=f"internal error: {error!r}")
         finally:
             self.requests_waiting -= 1

@@ -10,7 +10,7 @@ from contextlib import aclosing
 from agent.session.manager_streams import Spawn
 from agent.session.messages import IncomingCall
 from covey import limits
-from covey.errors import CoveyError
+from covey.io import call_errors
 from covey.v1.node_calls_pb2 import CallEnd, NodeCallRequest, NodeCallResponse
 from covey.wire.channel import Channel
 from covey.wire.services import NodeCallBrokerService
@@ -41,12 +41,14 @@ class CallAnswerer:
                 self._connect(call.manager) as channel,
                 aclosing(channel.exchange(NodeCallBrokerService.answer_call, responses)) as requests,
             ):
-                async for (
-                    request
-                ) in requests:  # until the manager has the end: leaving before would cut that off
+                # Until the manager has the end: leaving before would cut that off.
+                async for request in requests:
                     await received.put(request)
-        except (CoveyError, OSError) as error:
-            log.info("call %s ended early: %s", call.call_id, error)
+        except Exception as error:  # noqa: BLE001  the connection is closed, so the manager fails the call
+            if call_errors.is_unexpected(error):
+                call_errors.report(f"call {call.call_id}", error)
+            else:
+                log.info("call %s ended early: %s", call.call_id, error)
 
     async def _responses(
         self, call: IncomingCall, received: "_Requests"
@@ -59,7 +61,7 @@ class CallAnswerer:
                 async for response in responses:
                     yield response
         except Exception as error:  # noqa: BLE001  it becomes a status, as in `covey.wire.server`
-            known = from_status(*to_status(error), call.manager, raised="1")
+            known = from_status(*to_status(error, f"call {call.call_id}"), call.manager, raised="1")
             end = CallEnd(error=type(known).__name__, message=str(known))
         finally:
             received.close()

@@ -14,6 +14,7 @@ from agent.session.messages import LogSelection
 from agent.tasks.task_record import TaskRecord
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.io import call_errors
 from covey.model.signals import signal_number
 from covey.v1.containers_pb2 import ContainerDetails, ContainerList, LogLines
 from covey.v1.exec_pb2 import Exited
@@ -176,7 +177,7 @@ class ContainerOperations:
         task = asyncio.create_task(work)
         self._under_way.add(task)
         task.add_done_callback(self._under_way.discard)
-        return await asyncio.shield(task)
+        return await call_errors.shielded("a call about a container", task)
 
     async def _running(self, call: ReceivedCall) -> ObservedContainer:
         container = await self._find(call)

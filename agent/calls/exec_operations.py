@@ -10,6 +10,7 @@ from agent.logs.log_reader import CONTAINER_LOG_FOLLOW_MS
 from agent.runtime.runtime import Command, CommandNotStarted, CommandSession, ExecResult
 from agent.session.messages import LogSelection
 from covey.errors import FailedPrecondition, NotFound
+from covey.io.call_errors import shielded, unless_failed
 from covey.v1.exec_pb2 import Exec, ExecStarted, Exited
 from covey.v1.node_calls_pb2 import NodeCallResponse
 
@@ -38,15 +39,17 @@ class ExecOperations:
             if wanted.detached:
                 started = await runtime.detach_command(call.task_id, command)
                 yield NodeCallResponse(exec_started=ExecStarted(pid=started.pid))
-                yield NodeCallResponse(exited=_exited(await asyncio.shield(started.end)))
+                yield NodeCallResponse(exited=_exited(await shielded("a detached command", started.end)))
                 return
             async with runtime.open_command(call.task_id, command) as session:
                 yield NodeCallResponse(exec_started=ExecStarted(pid=session.pid))
                 feeding = asyncio.create_task(_feed(session, call))
                 try:
-                    async for data, stderr in session.output():
+                    output = session.output()
+                    while piece := await unless_failed([feeding], anext(output, None)):
+                        data, stderr = piece
                         yield NodeCallResponse(error_data=data) if stderr else NodeCallResponse(data=data)
-                    ended = await session.wait()
+                    ended = await unless_failed([feeding], session.wait())
                 finally:
                     feeding.cancel()
                     await asyncio.wait([feeding])
@@ -124,12 +127,12 @@ async def _feed(session: CommandSession, call: ReceivedCall) -> None:
     waiting: asyncio.Queue[bytes | None] = asyncio.Queue(EXEC_INPUT_WAITING)
     writing = asyncio.create_task(_write(session, waiting))
     try:
-        async for request in call.requests:
+        while (request := await unless_failed([writing], anext(call.requests, None))) is not None:
             match request.WhichOneof("kind"):
                 case "data":
-                    await waiting.put(request.data)
+                    await unless_failed([writing], waiting.put(request.data))
                 case "end_of_input":
-                    await waiting.put(None)
+                    await unless_failed([writing], waiting.put(None))
                 case "resize":
                     session.resize(request.resize.rows, request.resize.columns)
                 case "signal":

@@ -12,9 +12,10 @@ import msgspec
 
 from agent.audit.known_tasks import images_of
 from agent.images.collection import all_layers, used_images
-from agent.images.images import ImageLayer, LocalImage, PresentImage, StoreContents
+from agent.images.images import ImageLayer, PresentImage, StoreContents
 from agent.images.selection import FoundImage, all_names, find_image, has_labels, is_tagged, other_names
-from covey.errors import CoveyError, FailedPrecondition, NotFound
+from covey.errors import FailedPrecondition, NotFound
+from covey.io import call_errors
 from covey.model.names import listed
 from covey.model.specs import RegistryAuth
 from covey.v1.images_pb2 import Image, ImageList, PullProgress
@@ -81,10 +82,13 @@ class ImageOperations:
         auth = from_message(wanted.auth, RegistryAuth) if wanted.HasField("auth") else None
         begun_s = time.monotonic()
         pull = asyncio.ensure_future(self._node.images.pull(wanted.reference, auth))
-        pull.add_done_callback(_read_error)  # the caller may be gone by then
-        while not pull.done():
-            yield NodeCallResponse(pull_progress=PullProgress(seconds=int(time.monotonic() - begun_s)))
-            await asyncio.wait([pull], timeout=IMAGE_PULL_PROGRESS_S)
+        try:
+            while not pull.done():
+                yield NodeCallResponse(pull_progress=PullProgress(seconds=int(time.monotonic() - begun_s)))
+                await asyncio.wait([pull], timeout=IMAGE_PULL_PROGRESS_S)
+        except (asyncio.CancelledError, GeneratorExit):
+            call_errors.detach(f"pulling {wanted.reference}", pull)
+            raise
         image_id = pull.result().id
         contents = await self._node.collector.look()
         found = [await self._details(image) for image in contents.images if image.id == image_id]
@@ -190,8 +194,3 @@ class ImageOperations:
 
 def _removed_names(images: Iterable[PresentImage]) -> list[str]:
     return [name for image in images for name in (*image.names, f"sha256:{image.id}")]
-
-
-def _read_error(pull: "asyncio.Future[LocalImage]") -> None:
-    if not pull.cancelled() and (error := pull.exception()) and not isinstance(error, CoveyError):
-        log.error("an image could not be pulled because of a bug in Covey: %r", error)

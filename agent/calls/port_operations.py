@@ -14,6 +14,7 @@ from agent.tasks.lifecycle import ContainerPhase
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import netns
+from covey.io.call_errors import unless_failed
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.port_forwarding_pb2 import PortStatus
 
@@ -46,7 +47,7 @@ class PortOperations:
         sending = asyncio.ensure_future(_send(call, writer))
         try:
             yield NodeCallResponse(port_status=PortStatus())
-            while data := await reader.read(limits.node_call_data_bytes):
+            while data := await unless_failed([sending], reader.read(limits.node_call_data_bytes)):
                 yield NodeCallResponse(data=data)
             yield NodeCallResponse(port_status=PortStatus(output_ended=True))
             with suppress(OSError):  # it may have closed the connection as a whole

@@ -15,7 +15,7 @@ from pathlib import Path
 from random import Random
 
 from covey.errors import CoveyError, FailedPrecondition, PeerFault
-from covey.io import netns
+from covey.io import call_errors, netns
 from covey.metrics.family import MetricFamily
 from covey.model.tables import NetworkTable, NetworkTableDelta
 
@@ -231,6 +231,8 @@ class DnsServer:
             log.warning("lost the connection to the agent: %s", error)
         except asyncio.CancelledError:
             pass  # only `stop` cancels this; asyncio's own callback would report it as an error
+        except Exception as error:  # noqa: BLE001  the agent connects again, and sends everything again
+            call_errors.report("the connection to the agent", error)
         finally:
             self._feeds.discard(task)
             writer.close()

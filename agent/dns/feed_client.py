@@ -14,6 +14,7 @@ from typing import TypeVar
 from agent.audit.audit_result import AuditResult
 from covey import limits
 from covey.errors import FailedPrecondition, PeerFault, Unavailable
+from covey.io import call_errors
 from covey.io.clock import now_ms
 from covey.model.tables import NetworkTable
 
@@ -190,6 +191,8 @@ class DnsFeed:
                 sending.cancel()
         except* (OSError, PeerFault) as errors:
             log.warning("lost the connection to the DNS server, connecting again: %s", errors.exceptions[0])
+        except* Exception as errors:  # noqa: BLE001  the next connection sends everything again
+            call_errors.report("the connection to the DNS server", errors)
         finally:
             self._outbox.disconnected()
             writer.close()

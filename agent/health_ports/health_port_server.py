@@ -10,6 +10,7 @@ from contextlib import suppress
 from http import HTTPStatus
 
 from covey import limits
+from covey.io import call_errors
 from covey.io.http_reply import http_reply
 
 from .active_tasks import TaskCounts
@@ -65,7 +66,8 @@ class HealthPortServer:
 
     async def _listen(self, port: int) -> None:
         async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            await self._answer(port, reader, writer)
+            with call_errors.contained(f"a request to health port {port}"):
+                await self._answer(port, reader, writer)
 
         most = limits.health_request_bytes_max
         try:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from agent.session.manager_streams import Spawn
 from agent.session.messages import LogSubscription
-from covey.errors import CoveyError
+from covey.io import call_errors
 from covey.v1.logs_pb2 import PublishLogsRequest
 from covey.wire.channel import Channel
 from covey.wire.services import LogBrokerService
@@ -60,14 +60,28 @@ class LogPublisher:
         try:
             async with self._connect(address) as channel:
                 await channel.send(LogBrokerService.publish_logs, self._requests(subscription))
-        except (CoveyError, OSError) as error:
-            log.warning("sending logs for subscription %s failed: %s", subscription.subscription_id, error)
+        except Exception as error:  # noqa: BLE001
+            _log_failure(subscription, error)
 
     async def _requests(self, subscription: LogSubscription) -> AsyncIterator[PublishLogsRequest]:
         yield PublishLogsRequest(subscription_id=subscription.subscription_id)
-        paths = {task_id: self._log_path(task_id) for task_id in subscription.task_ids}
-        async with aclosing(read_logs(paths, subscription.options, self._ended)) as batches:
-            async for batch in batches:
-                # An empty one comes before new lines: the manager holds up lines of other nodes no longer than needed.
-                yield PublishLogsRequest(records=log_records(batch, self._node_id))
-        yield PublishLogsRequest(finished=True)
+        warnings = list[str]()
+        try:
+            paths = {task_id: self._log_path(task_id) for task_id in subscription.task_ids}
+            async with aclosing(read_logs(paths, subscription.options, self._ended)) as batches:
+                async for batch in batches:
+                    # An empty one comes before new lines: the manager delays lines of other nodes no longer than needed.
+                    yield PublishLogsRequest(records=log_records(batch, self._node_id))
+        except Exception as error:  # noqa: BLE001
+            # Raising would cancel the stream, perhaps before the manager knows of it. Its reader would then wait forever.
+            _log_failure(subscription, error)
+            warnings.append(f"node {self._node_id} could not read all logs; its own log says why")
+        yield PublishLogsRequest(warnings=warnings, finished=True)
+
+
+def _log_failure(subscription: LogSubscription, error: Exception) -> None:
+    what = f"sending logs for subscription {subscription.subscription_id}"
+    if call_errors.is_unexpected(error):
+        call_errors.report(what, error)
+    else:
+        log.warning("%s failed: %s", what, error)

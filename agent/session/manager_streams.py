@@ -12,6 +12,7 @@ from google.protobuf.message import Message
 
 from covey import limits
 from covey.errors import CoveyError
+from covey.io import call_errors
 from covey.model.assignments import Assignments
 from covey.model.objects import NodeDescription
 from covey.model.tables import NetworkTable, NetworkTableDelta
@@ -140,6 +141,9 @@ class ManagerStreams:
                             self._post(MessageReceived(number, received))
         except (CoveyError, OSError) as error:
             reason = str(error)
+        except Exception as error:  # noqa: BLE001  the stream holds no state: the session opens another one
+            call_errors.report(f"the stream to the manager at {address}", error)
+            reason = call_errors.INTERNAL_ERROR
         self._post(StreamClosed(number, reason))
 
     async def _source(self, number: int) -> AsyncIterator[AgentMessage]:

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from covey import limits
+from covey.io import call_errors
 
 from .family import ReadFamilies
 from .runtime import RuntimeMeter
@@ -32,7 +33,8 @@ END = b"# EOF\n"
 async def serving_metrics(path: Path, read: ReadFamilies = lambda: tuple) -> AsyncIterator[None]:
     """Serve this process's metrics, and those that `read` returns, during the block.
 
-    A process that cannot do that works all the same, and logs why.
+    A process that cannot do that works all the same, and logs why. During the block, errors that the event loop
+    catches are counted, too (see `call_errors`).
     """
     server = _PageServer(read)
     try:
@@ -40,7 +42,8 @@ async def serving_metrics(path: Path, read: ReadFamilies = lambda: tuple) -> Asy
     except OSError as error:
         log.warning("%s: metrics of this process are not available: %s", path, error)
     try:
-        yield
+        with call_errors.counting_loop_errors():
+            yield
     finally:
         await server.stop()
 
@@ -85,6 +88,8 @@ class _PageServer:
             log.debug("a scrape ended early: %s", error)
         except asyncio.CancelledError:
             pass  # only `stop` cancels this; asyncio's own callback would report it as an error
+        except Exception as error:  # noqa: BLE001
+            call_errors.report("a scrape", error)
         finally:
             self._scrapes.discard(task)
             writer.transport.abort()
@@ -93,8 +98,10 @@ class _PageServer:
         if self._page is None:
             self._page = await asyncio.to_thread(_new_page)
             self._metering = asyncio.create_task(self._meter.run(), name="event loop lag")
-        compute = self._read()
-        return await asyncio.to_thread(self._page.render, lambda: chain(compute(), self._meter.families()))
+        compute, errors = self._read(), [call_errors.family()]
+        return await asyncio.to_thread(
+            self._page.render, lambda: chain(compute(), self._meter.families(), errors)
+        )
 
 
 def _bind(path: Path) -> tuple[socket.socket, int]:

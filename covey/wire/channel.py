@@ -98,12 +98,13 @@ class Channel:
             self._metadata.received = {key: value for key, value in trailing or () if isinstance(value, str)}
 
     async def _one(self, call: Any, source: "_Source | None") -> Any:
+        first = _FirstStatus(call) if source is not None else None
         try:
             response = await call
             await self._received(call)
             return response
         except grpc.aio.AioRpcError as error:
-            raise self._error(error) from error
+            raise self._error(first.of(error) if first else error) from error
         except asyncio.CancelledError as error:
             raise self._why_cancelled(source) from error
         finally:
@@ -116,13 +117,19 @@ class Channel:
                 yield response
             await self._received(call)
         except grpc.aio.AioRpcError as error:
-            raise self._error(first.of(error)) from error
+            status = first.of(error)
+            if (
+                status.code() is not grpc.StatusCode.OK
+            ):  # else all responses have come, and only a send failed
+                raise self._error(status) from error
         except asyncio.CancelledError as error:
             raise self._why_cancelled(source) from error
         finally:
             _end(call, source)
 
     def _error(self, error: Any) -> CoveyError:
+        if error.details() == _SENDING_FAILED:
+            return Interrupted(f"{self.address} ended the call")
         raised = next((value for key, value in error.trailing_metadata() or () if key == RAISED_KEY), "")
         return from_status(error.code(), error.details() or "", self.address, raised=raised)
 
@@ -164,9 +171,9 @@ class _Source:
 
 
 class _FirstStatus:
-    """Remembers the status with which the server ended a stream.
+    """Remembers the status with which the server ended a call, which may be OK.
 
-    If we are just sending then, grpc replaces it by an error of its own, which says nothing.
+    If a send fails because of that end, grpc replaces the status by an error of its own, which says nothing.
     """
 
     def __init__(self, call: Any) -> None:
@@ -178,12 +185,12 @@ class _FirstStatus:
         self._error = grpc.aio.AioRpcError(*map(_at_once, status))
 
     def of(self, error: Any) -> Any:
-        """Return the error of the server, in place of the one that grpc raises."""
+        """Return the status of the server as an error, in place of the one that grpc raises."""
         return self._error if error.details() == _SENDING_FAILED and self._error is not None else error
 
 
 def _at_once(known: Coroutine[Any, Any, Any]) -> Any:
-    """Return the result of a coroutine that does not wait."""
+    """Return the result of a coroutine that does not wait. A task would run too late, after the status is replaced."""
     try:
         known.send(None)
     except StopIteration as end:

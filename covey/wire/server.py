@@ -212,8 +212,8 @@ def _say_beside(context: Any, caller: Caller) -> None:
         context.set_trailing_metadata(tuple(caller.response_metadata.items()))
 
 
-async def _fail(context: Any, error: Exception) -> None:
-    code, message = to_status(error)
+async def _fail(method: Method[Any, Any], context: Any, error: Exception) -> None:
+    code, message = to_status(error, f"a call of {method.name}")
     await context.abort(code, message, error_metadata(error))
 
 
@@ -228,7 +228,7 @@ def _unary(binding: Binding, identify: Identify) -> Any:
             _say_beside(context, caller)
             return response
         except Exception as error:  # noqa: BLE001  the one place where everything becomes a status
-            await _fail(context, error)
+            await _fail(binding.method, context, error)
 
     return run
 
@@ -244,7 +244,7 @@ def _server_stream(binding: Binding, identify: Identify) -> Any:
                     yield response
             _say_beside(context, caller)
         except Exception as error:  # noqa: BLE001
-            await _fail(context, error)
+            await _fail(binding.method, context, error)
 
     return run
 
@@ -257,7 +257,7 @@ def _client_stream(binding: Binding, identify: Identify) -> Any:
             _say_beside(context, caller)
             return response
         except Exception as error:  # noqa: BLE001
-            await _fail(context, error)
+            await _fail(binding.method, context, error)
 
     return run
 
@@ -273,6 +273,6 @@ def _bidirectional(binding: Binding, identify: Identify) -> Any:
                     yield response
             _say_beside(context, caller)
         except Exception as error:  # noqa: BLE001
-            await _fail(context, error)
+            await _fail(binding.method, context, error)
 
     return run

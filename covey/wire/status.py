@@ -1,7 +1,5 @@
 """Converts our errors to gRPC statuses and back, so that a message reads the same on both sides."""
 
-import logging
-
 from grpc import StatusCode
 
 from covey import limits
@@ -22,10 +20,7 @@ from covey.errors import (
     Unavailable,
     Unreachable,
 )
-
-log = logging.getLogger(__name__)
-
-INTERNAL_ERROR = "internal error"
+from covey.io import call_errors
 
 # Sent with a status that a handler raised, because grpc sends some of its own. If a manager refused a request
 # because it is not the leader, another one may accept it, so this case has its own value.
@@ -49,15 +44,15 @@ _CODES: dict[type[CoveyError], StatusCode] = {
 _ERRORS = {code: kind for kind, code in _CODES.items()}
 
 
-def to_status(error: BaseException) -> tuple[StatusCode, str]:
-    """Convert an error to a gRPC status. Unexpected exceptions are logged here, with their traceback."""
+def to_status(error: BaseException, what: str = "a call") -> tuple[StatusCode, str]:
+    """Convert an error to a gRPC status. An unexpected one is logged and counted here; `what` names the call."""
     if isinstance(error, PeerFault):  # for the peer, this is an invalid argument
         error = InvalidArgument(str(error))
     for kind in type(error).__mro__:
         if kind in _CODES:
             return _CODES[kind], str(error)[: limits.status_message_chars_max]
-    log.error("a request failed with an unexpected error", exc_info=error)
-    return StatusCode.INTERNAL, INTERNAL_ERROR
+    call_errors.report(what, error)
+    return StatusCode.INTERNAL, call_errors.INTERNAL_ERROR
 
 
 def error_metadata(error: BaseException) -> tuple[tuple[str, str], ...]:

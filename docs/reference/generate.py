@@ -340,6 +340,7 @@ def metrics_page() -> str:
     from agent.dns.dns_metrics import dns_families
     from agent.dns.io.name_server import DnsTraffic
     from agent.metrics.agent_metrics import AgentFacts, agent_families
+    from covey.io import call_errors
     from covey.metrics.family import MetricFamily, gauge
     from covey.metrics.page import MetricsPage
     from covey.metrics.runtime import RuntimeMeter
@@ -355,7 +356,7 @@ def metrics_page() -> str:
         name = metric.name + ("_total" if metric.type == "counter" else "")
         lines.append(_metric_row(name, metric.type, labels, metric.documentation))
     processes: dict[str, Iterable[MetricFamily]] = {
-        "": RuntimeMeter().families(),
+        "": [*RuntimeMeter().families(), call_errors.family()],
         "Manager": manager_families(ManagerFacts()),
         "Agent": agent_families(AgentFacts()),
         "DNS server": dns_families(DnsTraffic(), {}),

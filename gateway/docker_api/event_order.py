@@ -13,6 +13,10 @@ from .events import DockerEvent
 EventSource = AsyncGenerator[DockerEvent | None, None]
 """Yields past events in their order, then None, and then new ones as they happen. Further None mean nothing."""
 
+_Arrivals = asyncio.Queue[
+    DockerEvent | Exception | None
+]  # None: a source has ended; an exception: it has failed
+
 
 async def in_order(sources: Sequence[EventSource], *, past: bool) -> EventSource:
     """Merge sources into one. Past events are in order; new ones come as they happen. Ends when one source does.
@@ -30,20 +34,26 @@ async def in_order(sources: Sequence[EventSource], *, past: bool) -> EventSource
     yield None
     async with _arriving(sources) as arriving:
         while (event := await arriving.get()) is not None:
+            if isinstance(event, Exception):
+                raise event
             yield event
 
 
 @asynccontextmanager
-async def _arriving(sources: Sequence[EventSource]) -> AsyncIterator[asyncio.Queue[DockerEvent | None]]:
-    """Read all sources at once. If nobody takes the events, the sources wait. None: one has ended."""
-    arriving: asyncio.Queue[DockerEvent | None] = asyncio.Queue(limits.node_call_requests_waiting)
+async def _arriving(sources: Sequence[EventSource]) -> AsyncIterator[_Arrivals]:
+    """Read all sources at once. If nobody takes the events, the sources wait."""
+    arriving: _Arrivals = asyncio.Queue(limits.node_call_requests_waiting)
 
     async def read(source: EventSource) -> None:
-        async with aclosing(source):
-            async for event in source:
-                if event is not None:
-                    await arriving.put(event)
-        await arriving.put(None)
+        try:
+            async with aclosing(source):
+                async for event in source:
+                    if event is not None:
+                        await arriving.put(event)
+        except Exception as error:  # noqa: BLE001  `in_order` raises it
+            await arriving.put(error)
+        else:
+            await arriving.put(None)
 
     readers = [asyncio.create_task(read(each)) for each in sources]
     try:

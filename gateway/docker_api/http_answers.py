@@ -11,7 +11,7 @@ import msgspec
 from aiohttp import web
 
 from covey import limits
-from covey.errors import CoveyError, InvalidArgument
+from covey.errors import Bug, CoveyError, InvalidArgument
 
 from .changes import DockerAnswer
 from .connection import DockerConnection
@@ -30,7 +30,7 @@ HEADERS = {
 async def stream_answer(
     request: web.BaseRequest, content_type: str, pieces: AsyncGenerator[bytes, None]
 ) -> web.StreamResponse:
-    """Send pieces as they come. Errors before the first one are raised; later ones end the response."""
+    """Send pieces as they come. Bugs, and errors before the first piece, are raised; other errors end the response."""
     connection = request.protocol
     assert isinstance(connection, DockerConnection)
     async with aclosing(pieces):
@@ -42,6 +42,8 @@ async def stream_answer(
             await response.write(first)
             async for piece in pieces:
                 await response.write(piece)
+        except Bug:
+            raise
         except CoveyError as error:
             log.warning("%s ended early: %s", request.path, error)
         except ConnectionError:

@@ -12,12 +12,14 @@ from dataclasses import replace
 from functools import partial
 
 from aiohttp import web
+from aiohttp.http import HttpProcessingError
 
 from covey import docker_json, limits
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.views import ClusterStatus
-from covey.errors import CoveyError, Unavailable
+from covey.errors import Bug, CoveyError, Unavailable
+from covey.io import call_errors
 from covey.model.objects import Node
 
 from ..callers import admit, find_caller
@@ -29,6 +31,7 @@ from .connection import DockerConnection
 from .docker_request import DockerRequest, HostFacts
 from .errors import http_status, message
 from .http_answers import HEADERS, change_answer, json_answer, read_body, stream_answer
+from .local.hijack import Hijacked, HijackedStream
 from .log_frames import LogFormat
 from .read_only import check_read_only
 from .reading import answer, find_config, find_logs
@@ -74,36 +77,42 @@ class DockerServer:
         await asyncio.gather(*(runner.cleanup() for runner in self._runners))
 
     async def _handle(self, request: web.BaseRequest, *, read_only: bool) -> web.StreamResponse:
+        """Serve a request. An error ends only this request."""
         try:
-            path = split_version(request.path)[1]
-            if read_only:
-                check_read_only(request.method, path)
-            host = await admit(self._host, request.transport)
-            if host.caller is not None:
-                membership.check_from_afar(request.method, path)
-            response = await self._handle_anywhere(request, path)
-            if response is not None:
-                return response
-            if route := local.find_route(request.method, path):
-                return await route[0](local.LocalRequest(request, host, route[1]))
-            problem = await membership.why_no_manager(self._host)
-            if request.method == "GET" and path == "/events":
-                found = events(host, self._follower, request.query, manages=not problem)
-                return await stream_answer(request, "application/json", found)
-            if problem:
-                return await self._without_manager(request, path, problem)
-            if request.method not in ("GET", "HEAD"):
-                return await self._change(request, path, host)
-            asked = await self._read(request)
-            if path.endswith("/logs"):
-                return await self._logs(request, host, *find_logs(path, asked))
-            if path == "/swarm":
-                return json_answer(200, docker_json.swarm(asked.cluster, await self._follower.join_tokens()))
-            if config := find_config(path, asked):
-                return json_answer(200, docker_json.config(config, await self._follower.config_data(config)))
-            return json_answer(200, answer(path, asked))
-        except CoveyError as error:
-            return json_answer(http_status(error), {"message": message(error)})
+            return await self._route(request, read_only=read_only)
+        except (ConnectionError, HttpProcessingError, web.RequestPayloadError):
+            raise  # the client is gone, or its body is not valid HTTP: aiohttp ends the request
+        except Exception as error:  # noqa: BLE001
+            return _failure(request, error)
+
+    async def _route(self, request: web.BaseRequest, *, read_only: bool) -> web.StreamResponse:
+        path = split_version(request.path)[1]
+        if read_only:
+            check_read_only(request.method, path)
+        host = await admit(self._host, request.transport)
+        if host.caller is not None:
+            membership.check_from_afar(request.method, path)
+        response = await self._handle_anywhere(request, path)
+        if response is not None:
+            return response
+        if route := local.find_route(request.method, path):
+            return await route[0](local.LocalRequest(request, host, route[1]))
+        problem = await membership.why_no_manager(self._host)
+        if request.method == "GET" and path == "/events":
+            found = events(host, self._follower, request.query, manages=not problem)
+            return await stream_answer(request, "application/json", found)
+        if problem:
+            return await self._without_manager(request, path, problem)
+        if request.method not in ("GET", "HEAD"):
+            return await self._change(request, path, host)
+        asked = await self._read(request)
+        if path.endswith("/logs"):
+            return await self._logs(request, host, *find_logs(path, asked))
+        if path == "/swarm":
+            return json_answer(200, docker_json.swarm(asked.cluster, await self._follower.join_tokens()))
+        if config := find_config(path, asked):
+            return json_answer(200, docker_json.config(config, await self._follower.config_data(config)))
+        return json_answer(200, answer(path, asked))
 
     async def _handle_anywhere(self, request: web.BaseRequest, path: str) -> web.Response | None:
         """Serve what concerns this host, in a cluster or not. Return None for the rest, which needs a manager."""
@@ -175,3 +184,17 @@ class DockerServer:
         kind = "multiplexed" if form.frames else "raw"
         lines = log_lines(host, request.query, form, task_id)
         return await stream_answer(request, f"application/vnd.docker.{kind}-stream", lines)
+
+
+def _failure(request: web.BaseRequest, error: Exception) -> web.StreamResponse:
+    """Answer with an error. If the response has begun, close the connection: that is the only way to tell the client."""
+    if isinstance(error, Bug) or not isinstance(error, CoveyError):
+        call_errors.report(f"{request.method} {request.path}", error)
+    transport = request.transport
+    if transport is not None and (
+        request.writer.output_size or isinstance(transport.get_protocol(), HijackedStream)
+    ):
+        return Hijacked()  # which sends nothing more
+    if isinstance(error, CoveyError):
+        return json_answer(http_status(error), {"message": message(error)})
+    return json_answer(500, {"message": f"{call_errors.INTERNAL_ERROR}; see the log of coveyd"})

@@ -13,6 +13,7 @@ import msgspec
 
 from covey import errors, limits
 from covey.identity import NodeIdentity
+from covey.io import call_errors
 from covey.v1.raft_pb2 import Hello, RaftFrame, SnapshotPiece
 from covey.wire import services
 from covey.wire.channel import Channel, connect_control
@@ -253,8 +254,8 @@ class GrpcTransport:
                     await self._use_stream(peer)
                 except (errors.CoveyError, OSError) as error:
                     self._log_failure(peer, error)
-                except Exception:  # noqa: BLE001 -- whatever it is, it is tried again
-                    _log.exception("the connection to member %s failed unexpectedly", peer.member.id)
+                except Exception as error:  # noqa: BLE001 -- whatever it is, it is tried again
+                    call_errors.report(f"the connection to member {peer.member.id}", error)
                 if self._loop.time() - began > RAFT_SILENCE_TIMEOUT_MS / 1000:
                     pause_ms = RAFT_RECONNECT_MS_MIN
             await asyncio.sleep(self._rng.uniform(RAFT_RECONNECT_MS_MIN, pause_ms) / 1000)

@@ -15,6 +15,7 @@ from agent.session.messages import NodeMembership
 from agent.tasks.io.database import Database
 from agent.tasks.node_tasks import NodeTasks
 from covey.errors import FailedPrecondition
+from covey.model.host_files import HostFile
 from covey.model.objects import NodeDescription
 from covey.model.states import NodeRole
 from covey.wire.channel import connect_control
@@ -46,6 +47,8 @@ class Node:
     local: LocalServer = field(default_factory=LocalServer)
     followed: list[NodeMembership] = field(default_factory=list)
     refusals: int = 0
+    running: asyncio.Task[None] | None = None
+    describe_host: Callable[[int], tuple[HostFile, ...]] = lambda _bytes_max: ()
 
     async def follow(self, membership: NodeMembership) -> None:
         """Be this host's coveyd, which refuses the first few times."""
@@ -72,6 +75,7 @@ class Node:
             self.follow,
             self.local,
             self.state / "resolv.conf",
+            self.describe_host,
         )
         session = ManagerSession(
             NodeDescription(hostname="host1"),
@@ -81,7 +85,7 @@ class Node:
             dict(stored.tables),
         )
         agent = Agent(parts, session, NodeTasks(NODE), stored)
-        running = asyncio.create_task(agent.run())
+        running = self.running = asyncio.create_task(agent.run())
         try:
             yield agent
         finally:
@@ -89,7 +93,8 @@ class Node:
             ended = await asyncio.gather(running, return_exceptions=True)
             await self.runtime.close()
             await database.close()
-            assert isinstance(ended[0], asyncio.CancelledError), ended[0]
+            if not isinstance(ended[0], asyncio.CancelledError):
+                raise ended[0] or AssertionError("the agent has ended by itself")
 
 
 def play(tmp_path: Path, story: Callable[[Node, FakeManager], Awaitable[None]]) -> None:

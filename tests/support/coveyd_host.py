@@ -36,11 +36,11 @@ Response = TypeVar("Response", bound=Message)
 class Host:
     """A host with its own coveyd. Leaving the context ends coveyd and all processes that it started."""
 
-    def __init__(self, *, own_network: bool = True) -> None:
+    def __init__(self, *, own_network: bool = True, launcher: tuple[str, ...] = ()) -> None:
         self.home = Path(tempfile.mkdtemp(prefix=f"cvt{os.getpid()}-"))
         self.state, self.run = self.home / "state", self.home / "run"
         self.daemon: subprocess.Popen[bytes] | None = None
-        self._prefix = _OWN_NETWORK if own_network else ()
+        self._prefix = (_OWN_NETWORK if own_network else ()) + launcher
 
     def __enter__(self) -> Self:
         return self

@@ -3,7 +3,7 @@
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
@@ -18,7 +18,7 @@ TIMEOUT_S = 60.0
 
 
 @contextmanager
-def gateway(cluster: FakeCluster) -> Iterator[tuple[Path, int]]:
+def gateway(cluster: FakeCluster, launcher: Sequence[str] = ()) -> Iterator[tuple[Path, int]]:
     """Its socket, and the number of its process."""
     api = cluster.root / "docker.sock"
     config = NodeConfig(
@@ -26,7 +26,7 @@ def gateway(cluster: FakeCluster) -> Iterator[tuple[Path, int]]:
     )
     path = cluster.root / "host.json"
     path.write_bytes(msgspec.json.encode(config))
-    process = subprocess.Popen([sys.executable, "-m", "gateway", "--config", str(path)], cwd=ROOT)
+    process = subprocess.Popen([*launcher, sys.executable, "-m", "gateway", "--config", str(path)], cwd=ROOT)
     try:
         deadline = time.monotonic() + TIMEOUT_S
         while not _answers(api):

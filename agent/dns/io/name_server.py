@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from random import Random
 
 from covey import limits
+from covey.io import call_errors
 
 from .. import codec
 from ..answer import DropQuery, Forward, answer, udp_room
@@ -89,15 +90,23 @@ class ContainerNameServer:
             except OSError as error:  # an ICMP error for an earlier answer: keep reading
                 self._counts[f"receive: {error.strerror}"] += 1
                 continue
-            # Random, not counted up: libc asks for A and AAAA at once, so A would get only every second address first.
-            decision = answer(query, view, self._rng.getrandbits(30))
-            if type(decision) is bytes:
-                self._send(decision, client)
-            elif isinstance(decision, Forward):
-                self._traffic.forwarded += 1
-                self._forward(view, query, decision.question, False, self._reply_to(query, decision, client))
-            elif isinstance(decision, DropQuery):
-                self._drop(decision.reason)
+            try:
+                # Random, not counted up: libc asks for A and AAAA at once, so A would get only every second
+                # address first.
+                decision = answer(query, view, self._rng.getrandbits(30))
+                if type(decision) is bytes:
+                    self._send(decision, client)
+                elif isinstance(decision, Forward):
+                    self._traffic.forwarded += 1
+                    self._forward(
+                        view, query, decision.question, False, self._reply_to(query, decision, client)
+                    )
+                elif isinstance(decision, DropQuery):
+                    self._drop(decision.reason)
+            except Exception as error:  # noqa: BLE001
+                call_errors.report("a DNS query", error)
+                if codec.is_query(query):
+                    self._send(codec.refusal(query, codec.SERVFAIL, codec.read_question(query)), client)
 
     def _drop(self, reason: str) -> None:
         self._counts[reason] += 1
@@ -170,6 +179,8 @@ class ContainerNameServer:
             self._counts["an idle connection"] += 1
         except (asyncio.IncompleteReadError, OSError):
             pass  # the client has closed the connection
+        except Exception as error:  # noqa: BLE001
+            call_errors.report("a DNS connection", error)
         finally:
             # Not `close`, which would wait until the client has taken everything.
             writer.transport.abort()

@@ -10,6 +10,7 @@ from pathlib import Path
 from random import Random
 
 from covey import limits
+from covey.io import call_errors
 from covey.statemachine import Tick
 
 from ..codec import Question
@@ -105,12 +106,13 @@ class UpstreamClient:
                     self._close(exchange)
                 case SendAnswer(client, data):
                     _, respond = self._clients.pop(client)
-                    respond(data)
+                    with call_errors.contained("a DNS answer"):  # the other effects are for other queries
+                        respond(data)
 
     def _send(self, send: SendQuery) -> Sequence[Effect]:
         try:
             sock = sockets.send_query(self._namespace(send), send.upstream, send.data)
-        except OSError as error:
+        except Exception as error:  # noqa: BLE001
             self._count_error(send, error)
             return self._machine.step(SocketFailed(send.exchange))
         self._datagrams[send.exchange] = sock
@@ -132,7 +134,7 @@ class UpstreamClient:
         try:
             async with asyncio.timeout(limits.dns_upstream_timeout_ms / 1000):
                 data = await self._ask_stream(send)
-        except (OSError, TimeoutError, asyncio.IncompleteReadError) as error:
+        except Exception as error:  # noqa: BLE001
             self._count_error(send, error)
             event: Event = SocketFailed(send.exchange)
         else:
@@ -189,5 +191,8 @@ class UpstreamClient:
         return int(self._loop.time() * 1000)
 
     def _count_error(self, send: SendQuery, error: Exception) -> None:
+        if not isinstance(error, OSError | asyncio.IncompleteReadError):
+            call_errors.report("a forwarded DNS query", error)
+            return
         self._counts[f"{UPSTREAM}{send.upstream.address}: {type(error).__name__}"] += 1
         log.debug("upstream %s does not answer: %s", send.upstream.address, error)

@@ -14,6 +14,7 @@ from agent.runtime.node_volumes import VolumeRecord
 from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.io import call_errors
 from covey.io.process import require_program, run
 from covey.model.specs import Mount
 from covey.model.states import MountKind
@@ -220,7 +221,7 @@ async def _to_the_end(work: Coroutine[Any, Any, T]) -> T:
     """Do what must not stop halfway, even if the caller is cancelled meanwhile."""
     task = asyncio.create_task(work)
     try:
-        return await asyncio.shield(task)
+        return await call_errors.shielded("a call about a volume", task)
     except asyncio.CancelledError:
         await asyncio.wait([task])
         raise

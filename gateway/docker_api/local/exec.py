@@ -12,6 +12,7 @@ from msgspec import Struct
 from covey.client.node_calls import NodeCall
 from covey.docker_json.parse import decode
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
+from covey.io import call_errors
 from covey.v1.containers_pb2 import ContainerPhase
 from covey.v1.exec_pb2 import Attach, Exec, ListProcesses, TerminalSize
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
@@ -104,6 +105,8 @@ async def _detach(request: LocalRequest, instance: ExecInstance) -> web.StreamRe
         except Exception as error:  # noqa: BLE001  raised for the client, if it still waits
             if not begun.done():
                 begun.set_exception(error)
+            elif call_errors.is_unexpected(error):
+                call_errors.report("a detached command", error)
 
     task = asyncio.create_task(follow())
     _FOLLOWED.add(task)
@@ -145,7 +148,7 @@ async def _converse(
         if first.exited.reason:
             await stream.write(f"{first.exited.reason}\r\n".encode())
             return
-        async for response in call.responses:
+        while (response := await call_errors.unless_failed(helpers, anext(call.responses, None))) is not None:
             await _write(stream, response, stdout=instance.stdout, stderr=instance.stderr)
             if response.HasField("exited"):
                 instance.end(response.exited.code)

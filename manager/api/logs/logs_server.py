@@ -10,6 +10,7 @@ from random import Random
 
 from covey.errors import InvalidArgument, NotFound, PeerFault, Unavailable
 from covey.ids import new_id
+from covey.io.call_errors import unless_failed
 from covey.io.clock import now_ms
 from covey.model.objects import Revision, Service, Task
 from covey.model.states import TaskState
@@ -168,7 +169,7 @@ class LogsServer:
         try:
             reader.warn(self._subscribe(reader, tasks, request.options))
             while not reader.finished:
-                if not await reader.wait():
+                if not await unless_failed([following_tasks] if following_tasks else [], reader.wait()):
                     reader.warn(self._drop_disconnected(reader))
                 for response in reader.take():
                     yield response
@@ -178,11 +179,11 @@ class LogsServer:
                     )
         finally:
             self._readers.remove(reader)
+            self._unsubscribe(reader)
             if following_tasks is not None:
                 following_tasks.cancel()
                 with contextlib.suppress(asyncio.CancelledError):
                     await following_tasks
-            self._unsubscribe(reader)
 
     async def _follow(self, reader: LogReader, request: ReadLogsRequest, watch: Watch) -> None:
         """Subscribe to new tasks while the reader reads, until the service is removed.

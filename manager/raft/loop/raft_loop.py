@@ -139,7 +139,10 @@ class RaftLoop:
     def connection_lost(self, peer: int) -> None:
         """Note that the connection to a peer broke."""
         if not self.ended:
-            self.raft.connection_lost(peer)
+            try:
+                self.raft.connection_lost(peer)
+            except Exception as error:  # noqa: BLE001 -- the transport can do nothing about it
+                self._fail(error)
             self.wake()
 
     def removed(self, reason: str) -> None:
@@ -179,9 +182,12 @@ class RaftLoop:
         """While the disk is busy, send what need not wait for it: a slow disk delays no heartbeat."""
         self._flush_due = False
         if not self.ended:
-            self._report_changes()
-            self._reads.close_batch()
-            self._send(self.raft.take_messages())
+            try:
+                self._report_changes()
+                self._reads.close_batch()
+                self._send(self.raft.take_messages())
+            except Exception as error:  # noqa: BLE001 -- the event loop can do nothing about it
+                self._fail(error)
 
     def _notify(self) -> None:
         self.changed.set()

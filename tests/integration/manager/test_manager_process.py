@@ -9,6 +9,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from random import SystemRandom
 
@@ -17,7 +18,7 @@ import pytest
 
 from covey.client.cluster import connect
 from covey.client.host import Host
-from covey.errors import CoveyError
+from covey.errors import Bug, CoveyError
 from covey.identity import new_key
 from covey.identity import node_identity as identity_store
 from covey.model import bootstrap
@@ -26,6 +27,7 @@ from covey.model.objects import Cluster
 from covey.model.specs import ClusterSpec, ContainerSpec, ServiceSpec, TaskSpec
 from covey.model.states import Availability, NodeRole
 from node import new_cluster
+from tests.support import injected_bug
 
 pytestmark = pytest.mark.root
 
@@ -65,10 +67,10 @@ class Manager:
         self.bootstrap.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         self.bootstrap.write_bytes(self.first)
 
-    def start(self) -> "subprocess.Popen[bytes]":
+    def start(self, *launcher: str) -> "subprocess.Popen[bytes]":
         program = [sys.executable, "-m", "manager", "--config", str(self.home / "node.json")]
         with (self.home / "log").open("wb") as log:
-            self.process = subprocess.Popen([*_OWN_NETWORK, *program], cwd=ROOT, stderr=log)
+            self.process = subprocess.Popen([*_OWN_NETWORK, *launcher, *program], cwd=ROOT, stderr=log)
         return self.process
 
     def kill(self) -> None:
@@ -152,3 +154,37 @@ def test_a_damaged_bootstrap_file_is_named(manager: Manager) -> None:
     assert manager.start().wait(TIMEOUT_S) == 1
     assert f"{manager.bootstrap}: cannot read the initial cluster state" in manager.log
     assert "Traceback" not in manager.log
+
+
+@pytest.mark.parametrize("manager", ["::1"], indirect=True)
+def test_a_bug_in_a_handler_fails_only_that_call(manager: Manager) -> None:
+    manager.start(
+        *injected_bug.launcher(manager.home, "manager.control.control_server:ControlServer._get_cluster")
+    )
+    manager.cluster()
+    (manager.home / "_get_cluster").touch()
+    with pytest.raises(Bug, match="internal error"):
+        asyncio.run(manager._cluster())
+    manager.create("web")
+    assert injected_bug.counted(manager.config.metrics_socket("manager")) == 1
+    assert "a call of GetCluster failed with an unexpected error" in manager.log
+    assert injected_bug.TRACEBACK_END in manager.log
+
+
+@pytest.mark.parametrize("manager", ["::1"], indirect=True)
+@pytest.mark.parametrize(
+    "function",
+    [
+        "manager.raft.core:Raft.tick",
+        "manager.store.store:Store._apply",
+        "manager.dispatcher.sessions:Sessions.step",
+    ],
+)
+def test_a_bug_in_what_holds_state_ends_the_process(manager: Manager, function: str) -> None:
+    process = manager.start(*injected_bug.launcher(manager.home, function))
+    manager.cluster()
+    (manager.home / function.rpartition(".")[2]).touch()
+    with suppress(CoveyError):  # it may have ended already
+        manager.create("web")
+    assert process.wait(TIMEOUT_S) != 0
+    assert injected_bug.TRACEBACK_END in manager.log

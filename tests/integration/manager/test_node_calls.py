@@ -13,7 +13,7 @@ from agent.calls.received_call import ReceivedCall
 from agent.session.messages import IncomingCall
 from covey import limits
 from covey.client.node_calls import NodeCall, call_node
-from covey.errors import InvalidArgument, NotFound, Unavailable
+from covey.errors import Bug, InvalidArgument, NotFound, Unavailable
 from covey.model.objects import Cluster, Node, NodeStatus, Task
 from covey.model.states import NodeRole, NodeState
 from covey.v1.dispatcher_pb2 import ManagerMessage
@@ -26,6 +26,7 @@ from manager.api.forwarding import Forwarding, LeaderConnection
 from manager.api.node_calls.node_call_server import NodeCallServer
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
+from tests.support.injected_bug import bug
 from tests.support.pki import Authority
 
 AUTHORITY = Authority()
@@ -267,5 +268,29 @@ def test_whom_nobody_can_reach_is_refused(fields: dict[str, str], kind: type[Exc
         async with call_node(parts.channel, request(**fields)) as call:
             with pytest.raises(kind, match=words):
                 await anext(call.responses)
+
+    with_calls(scenario)
+
+
+def test_a_bug_in_an_operation_fails_only_that_call() -> None:
+    async def scenario(parts: Parts) -> None:
+        operations, parts.echo.server.operations = parts.echo.server.operations, {"exec": bug}
+        async with call_node(parts.channel, request(task_id="t1")) as call:
+            with pytest.raises(Bug, match="internal error"):
+                await anext(call.responses)
+        parts.echo.server.operations = operations
+        async with call_node(parts.channel, request(task_id="t1")) as call:
+            assert (await anext(call.responses)).data == b"me t1"
+
+    with_calls(scenario)
+
+
+def test_a_bug_in_the_agents_side_of_the_stream_fails_the_call(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def scenario(parts: Parts) -> None:
+        async with call_node(parts.channel, request(task_id="t1")) as call:
+            await anext(call.responses)
+            monkeypatch.setattr("agent.calls.call_answerer._Requests.put", bug)
+            with pytest.raises(Unavailable, match="run the command again"):
+                await say(call, b"hello")
 
     with_calls(scenario)

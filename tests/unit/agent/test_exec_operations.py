@@ -18,6 +18,7 @@ from covey.model.objects import Task
 from covey.v1.exec_pb2 import Attach, Exec
 from covey.v1.node_calls_pb2 import EndOfInput, NodeCallRequest, NodeCallResponse
 from tests.fakes.fake_runtime import Behaviour, FakeHost, FakeRuntime
+from tests.support.injected_bug import bug
 
 
 class Node:
@@ -93,3 +94,12 @@ def test_processes_are_found_by_their_column() -> None:
     assert [list(each.columns) for each in found.processes] == [["root", "12", "sh -c  'a b'"]]
     with pytest.raises(InvalidArgument, match="add -o pid"):
         select("CMD\nsh\n", {1})
+
+
+def test_a_bug_in_passing_on_input_fails_the_call(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def write(*_: object) -> None:
+        bug()
+
+    monkeypatch.setattr("agent.calls.exec_operations._write", write)
+    with pytest.raises(ZeroDivisionError):
+        played(NodeCallRequest(exec=Exec(argv=["cat"], interactive=True)), NodeCallRequest(data=b"one"))

@@ -5,14 +5,18 @@ import json
 import socket
 from collections.abc import Awaitable, Callable, Iterable
 
+import pytest
 from msgspec.structs import replace
 
 from agent.health_ports.active_tasks import ActiveTasks, TaskCounts
 from agent.health_ports.health_port_server import HealthPortServer, reply
 from covey import limits
+from covey.io import call_errors
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointState, MeshMode
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
+from tests.support.injected_bug import bug
+from tests.support.waiting import wait_until_async
 
 LOCAL = PortConfig(target_port=80, published_port=8080, mesh=MeshMode.LOCAL, health_port=8081)
 
@@ -106,3 +110,22 @@ async def until(seen: Callable[[], bool | Awaitable[bool]]) -> None:
             if found if isinstance(found, bool) else await found:
                 return
             await asyncio.sleep(0.01)
+
+
+def test_a_bug_fails_only_that_request() -> None:
+    async def test() -> None:
+        ports, before = HealthPortServer(), call_errors.count()
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            port = int(free.getsockname()[1])
+        ports.update({port: {"shop": 1}})
+        running = asyncio.create_task(ports.run())
+        await wait_until_async("the port", lambda: asyncio.to_thread(status, port))
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr("agent.health_ports.health_port_server.reply", bug)
+            assert await asyncio.to_thread(status, port) == b""
+        assert call_errors.count() == before + 1
+        assert await asyncio.to_thread(status, port) == b"HTTP/1.1 200 OK"
+        running.cancel()
+        await asyncio.wait([running])
+
+    asyncio.run(test())

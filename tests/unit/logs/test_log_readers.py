@@ -21,6 +21,7 @@ from manager.store.draft import Draft
 from manager.store.store import Store, Watch
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.support.cluster_objects import task
+from tests.support.injected_bug import bug
 
 ROOT = Caller(Role.LOCAL)
 
@@ -282,5 +283,17 @@ def test_a_reader_that_leaves_does_not_block_agents(monkeypatch: pytest.MonkeyPa
         assert not publishing.done(), "it waits for the reader"
         await responses.aclose()  # type: ignore[attr-defined]
         await publishing
+
+    with_logs(scenario)
+
+
+def test_a_bug_in_following_new_tasks_fails_the_reader_and_stops_the_agents(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async def scenario(harness: LogsHarness) -> None:
+        monkeypatch.setattr(Watch, "batch", bug)
+        with pytest.raises(ZeroDivisionError):
+            await drain(harness.read(follow=True))
+        assert [subscription.cancel for _, subscription in harness.told] == [False, False, True, True]
 
     with_logs(scenario)

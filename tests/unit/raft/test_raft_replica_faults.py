@@ -10,6 +10,7 @@ from covey.errors import LogFailed, NotLeader
 from manager.raft.interfaces import RaftDisk
 from manager.raft.ready import RaftRole
 from tests.fakes.faulty_disk import FaultyDisk
+from tests.support.injected_bug import bug
 from tests.support.raft_group import Group, applied, until
 
 
@@ -248,6 +249,18 @@ def test_a_member_whose_clock_meets_a_bug_ends_and_says_so(monkeypatch: pytest.M
         await until(lambda: alone.ended)
         with pytest.raises(errors.CoveyError, match="replication failed"):
             await alone.propose([b"two"])
+        await group.stop()
+
+    run(test())
+
+
+def test_a_bug_after_a_lost_connection_ends_the_member(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def test() -> None:
+        group = Group()
+        alone = await group.start(1, bootstrap=True)
+        monkeypatch.setattr(alone._loop.raft, "connection_lost", bug)
+        alone._loop.connection_lost(2)
+        assert alone.ended
         await group.stop()
 
     run(test())

@@ -4,7 +4,8 @@ import pytest
 from grpc import StatusCode
 
 from covey import errors
-from covey.wire.status import INTERNAL_ERROR, from_status, to_status
+from covey.io.call_errors import INTERNAL_ERROR
+from covey.wire.status import from_status, to_status
 
 REFUSALS = [
     kind
