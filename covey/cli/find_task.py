@@ -1,4 +1,4 @@
-"""Finds the task that somebody means: by its id, its name, its service, or its place in the service."""
+"""Finds a task by its id, its name, its service, or its slot in the service."""
 
 from collections.abc import Sequence
 
@@ -68,7 +68,7 @@ async def _in_service(cluster: ClusterClient, service: ServiceDetail, wanted: st
 
 
 def _only(tasks: Sequence[Task], text: str, ended: bool) -> Task:
-    """Return the task of which somebody wrote the id, or the beginning of it."""
+    """Return the task with this id, or with this prefix of an id."""
     if not tasks:
         raise NotFound(f"there is no service or task {text!r}; {_SERVICES}")
     if len(tasks) > 1:

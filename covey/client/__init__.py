@@ -7,10 +7,10 @@
     async with connect_daemon(host) as daemon:           # coveyd on this host
         info = await daemon.info()
 
-`host` says where: a socket of coveyd, with the manager's socket beside it. `cluster` wraps the control and
-log services of a manager, `daemon` those of coveyd, `views` are the answers that are no model object. All
-take and give structs of `covey.model`, never protobuf messages, and raise the errors of `covey.errors`:
-`Refused` kinds when the answer is no, `Unavailable` when there is no answer.
+`host` is the address: the socket of coveyd, with the manager's socket in the same directory. `cluster` wraps the control
+and log services of a manager, `daemon` those of coveyd; `views` has the responses that are not model objects. All
+take and return structs of `covey.model`, never protobuf messages, and raise the errors of `covey.errors`:
+subclasses of `Refused` if the request is refused, `Unavailable` if there is no response.
 
 Calls that are safe to repeat (reads, and changes that were certainly not made) are retried for the few seconds
 that an election may take (`retry`). If a change may or may not have been made, the caller decides. Nothing here

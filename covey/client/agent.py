@@ -25,11 +25,11 @@ async def audit_node(host: Host, *, repair: bool = False) -> AuditedNode:
         info = await daemon.info()
     if not info.node_id:
         raise FailedPrecondition(_no_node(info))
-    question = dispatcher_pb2.AuditQuestion(repair=repair)
+    request = dispatcher_pb2.AuditQuestion(repair=repair)
     report, unanswered = AuditReport(), ""
     try:
         async with open_socket(host, "agent") as channel:
-            answer = await channel.call(NodeAgentService.audit, question, limits.audit_wait_s)
+            answer = await channel.call(NodeAgentService.audit, request, limits.audit_wait_s)
         report, unanswered = from_message(answer.report, AuditReport), answer.refusal
     except CoveyError as error:
         unanswered = _why(host, info, error)

@@ -1,4 +1,4 @@
-"""Asks many nodes for the same thing, side by side."""
+"""Sends the same request to many nodes concurrently."""
 
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
@@ -39,7 +39,7 @@ async def ask_nodes(
     """Send a request to each node, a few at a time; return the answers in the order of the nodes.
 
     `done` is called with each answer as it comes. The errors of nodes are part of their answers, and so is that a node
-    has not answered within `most_s`.
+    has not answered within the timeout `most_s`.
     """
     slots = asyncio.Semaphore(_NODES_ASKED_AT_ONCE)
 

@@ -1,4 +1,4 @@
-"""What the node is that a client is connected to."""
+"""Describes the node that a client is connected to."""
 
 from .cluster import connect
 from .daemon import DaemonInfo, connect_daemon

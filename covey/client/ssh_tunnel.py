@@ -92,8 +92,8 @@ async def _wait_ready(
     except TimeoutError:
         raise Unavailable(f"{address}: ssh did not connect within {limits.ssh_login_timeout_s:g} s") from None
     await listening
-    said = words.decode(errors="replace").strip().removeprefix("Error: ")
-    problem = f"{address}: {said or f'ssh ended with exit code {code}'}"
+    message = words.decode(errors="replace").strip().removeprefix("Error: ")
+    problem = f"{address}: {message or f'ssh ended with exit code {code}'}"
     raise (FailedPrecondition if code == _REFUSED else Unavailable)(problem)
 
 

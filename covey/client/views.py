@@ -25,7 +25,7 @@ from covey.model.states import Affinity, EndpointMode, EndpointState
 
 
 class ServiceDetail(Part, frozen=True):
-    """A service with its current revision, and what its tasks amount to."""
+    """A service with its current revision, and the counts of its tasks."""
 
     service: Service = Service()
     revision: Revision = Revision()
@@ -44,7 +44,7 @@ class PlanAction(IntEnum):
 
 
 class PlanStep(Part, frozen=True):
-    """One thing that would happen. What would only then be made has no task id; `replaces` is a task's."""
+    """One step of a plan. A task that does not exist yet has no id; `replaces` is the id of a task."""
 
     action: PlanAction = PlanAction.CREATE
     task_id: str = ""
@@ -57,7 +57,7 @@ class PlanStep(Part, frozen=True):
 
 
 class Plan(Part, frozen=True):
-    """What would come of a request, in the order in which it would begin."""
+    """The steps that a request would cause, in the order in which they would begin."""
 
     steps: tuple[PlanStep, ...] = ()
     changes: tuple[FieldChange, ...] = ()
@@ -116,7 +116,7 @@ class RuledOut(Part, frozen=True):
 
 
 class TaskExplanation(Part, frozen=True):
-    """A task, and why it stands where it stands."""
+    """A task, and why it is in its state."""
 
     task: Task = Task()
     name: str = ""
@@ -153,7 +153,7 @@ class AuditedNode(Part, frozen=True):
 
 
 class ClusterAudit(Part, frozen=True):
-    """An audit of the cluster: its nodes, and what the managers keep (None if they did not come to say).
+    """An audit of the cluster: its nodes, and what the managers keep (None if that audit did not finish).
 
     `local`: a node was asked by itself, and the managers were not.
     """
@@ -222,7 +222,7 @@ class NetworkService(Part, frozen=True):
 
 
 class NetworkTruth(Part, frozen=True):
-    """What is true of a network now. `version` is that of its newest table, `removal` what that waits for."""
+    """The current state of a network. `version` is that of its newest table, `removal` what its removal waits for."""
 
     version: ClusterVersion = ClusterVersion()
     nodes: tuple[NetworkFollower, ...] = ()
@@ -290,7 +290,7 @@ class Reachability(IntEnum):
 
 
 class ManagerStatus(Part, frozen=True):
-    """One manager as another sees it. `behind_entries` counts the log's, -1 while unknown."""
+    """One manager as another sees it. `behind_entries` counts log entries; -1 while unknown."""
 
     node_id: str = ""
     hostname: str = ""
@@ -303,9 +303,9 @@ class ManagerStatus(Part, frozen=True):
 
 
 class ClusterStatus(Part, frozen=True):
-    """How the managers stand, as the one that was asked knows. `advice` says what is wrong and what to do.
+    """The status of the managers, as seen by the one that was called. `advice` says what is wrong and what to do.
 
-    `audit` is the leader's last of what the managers keep.
+    `audit` is the result of the leader's last audit of the store.
     """
 
     managers: tuple[ManagerStatus, ...] = ()

@@ -1,4 +1,4 @@
-"""Asks nodes about their volumes, side by side. One that does not answer delays the others no longer than a while."""
+"""Reads the volumes of nodes concurrently, with a timeout for each node."""
 
 from collections.abc import Iterable, Sequence
 
@@ -41,7 +41,7 @@ class NodeVolume(Struct, frozen=True):
 
 
 class NodeAnswers(Struct, frozen=True):
-    """What nodes answered to one question, and the errors of those that did not."""
+    """What nodes answered to one request, and the errors of those that did not."""
 
     answers: Sequence[tuple[Node, NodeCallResponse]]
     problems: Sequence[tuple[Node, CoveyError]]
@@ -76,7 +76,7 @@ async def ask_nodes(
     question: NodeCallRequest,
     most_s: float = limits.volume_node_answer_s,
 ) -> NodeAnswers:
-    """Ask nodes by the manager behind `channel`. What a node does not have (`NotFound`) is no problem."""
+    """Send the request `question` to nodes through a manager, with the timeout `most_s`. `NotFound` is ignored."""
     asked = await all_nodes.ask_nodes(channel, sorted(nodes, key=node_name), question, most_s=most_s)
     return NodeAnswers(
         [(each.node, response) for each in asked for response in each.responses],
@@ -92,7 +92,7 @@ async def find_volumes(
     sizes: bool = False,
     most_s: float = limits.volume_node_answer_s,
 ) -> NodeAnswers:
-    """Return the volumes of these nodes, or those with this name. `sizes` may take longer than `most_s`."""
+    """Return the volumes of these nodes, or those with this name. `sizes` may take longer than the timeout `most_s`."""
     most_s += limits.volume_size_timeout_s if sizes else 0
     request = NodeCallRequest(list_volumes=ListVolumes(name=name, sizes=sizes))
     return await ask_nodes(channel, nodes, request, most_s)

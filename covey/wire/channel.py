@@ -182,14 +182,14 @@ class _FirstStatus:
 
     def _note(self, call: Any) -> None:
         status = call.code(), call.initial_metadata(), call.trailing_metadata(), call.details()
-        self._error = grpc.aio.AioRpcError(*map(_at_once, status))
+        self._error = grpc.aio.AioRpcError(*map(_result_now, status))
 
     def of(self, error: Any) -> Any:
         """Return the status of the server as an error, in place of the one that grpc raises."""
         return self._error if error.details() == _SENDING_FAILED and self._error is not None else error
 
 
-def _at_once(known: Coroutine[Any, Any, Any]) -> Any:
+def _result_now(known: Coroutine[Any, Any, Any]) -> Any:
     """Return the result of a coroutine that does not wait. A task would run too late, after the status is replaced."""
     try:
         known.send(None)

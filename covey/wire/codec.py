@@ -1,8 +1,14 @@
 """Converts model structs to protobuf messages and back, by field name.
 
 A struct field and the message field of the same name mean the same, so no type needs its own converter. A test
-checks that every field of the model has one. Only values that differ from the default are sent, and a missing
-one is read as the default.
+checks that every field of the model has one.
+
+A field has two values that look alike: its *default* in the struct, and protobuf's *zero value* (0, "", an empty list).
+msgspec omits defaults when encoding, and protobuf omits zero values on the wire. So where the two differ:
+
+* A field with presence (`optional`, or a message) that was not sent is read as the struct's default.
+* A field without presence that was not sent is read as the zero value (`_zero_values`). Therefore a list with a non-empty
+  default is always sent (`_lists_with_defaults`).
 """
 
 import types
@@ -24,10 +30,10 @@ F = TypeVar("F", bound=Callable[..., Any])
 M = TypeVar("M", bound=Message)
 S = TypeVar("S", bound=msgspec.Struct)
 
-_KEPT = (bytes,)  # msgspec would make text of them
+_UNCONVERTED = (bytes,)  # msgspec would make text of them
 
 
-def _once(function: F) -> F:
+def _cached(function: F) -> F:
     """Cache results, like `functools.cache`, but keep the types of the arguments for type checkers."""
     return typing.cast(F, cache(function))
 
@@ -41,18 +47,18 @@ def to_message(value: msgspec.Struct, message_type: type[M]) -> M:
     try:
         return message_type(**message_fields(value))
     except ValueError as error:  # a number that is too large, or a text that is not valid
-        _blame_part(value, message_type)
+        _raise_for_nested(value, message_type)
         raise InvalidArgument(f"{type(value).__name__}: a value cannot be sent ({error})") from error
 
 
 def message_fields(value: msgspec.Struct) -> dict[str, Any]:
-    """Return the arguments for a struct's message, or what stands for it in those of a message that contains it.
+    """Return the keyword arguments for a struct's message. protobuf also accepts them in place of a nested message.
 
-    Structs within it are dicts, too: protobuf would copy a message, at each level again. msgspec makes them in a tenth of
+    Nested structs are dicts, too, because protobuf copies a message at each level. msgspec makes them in a tenth of
     the time that a loop over the fields takes.
     """
-    fields: dict[str, Any] = to_builtins(value, builtin_types=_KEPT)
-    for *owners, name in _filled_lists(type(value)):
+    fields: dict[str, Any] = to_builtins(value, builtin_types=_UNCONVERTED)
+    for *owners, name in _lists_with_defaults(type(value)):
         part, item = fields, value
         for owner in owners:
             part, item = part.setdefault(owner, {}), getattr(item, owner)
@@ -60,20 +66,20 @@ def message_fields(value: msgspec.Struct) -> dict[str, Any]:
     return fields
 
 
-@_once
-def _filled_lists(struct_type: type[msgspec.Struct]) -> tuple[tuple[str, ...], ...]:
+@_cached
+def _lists_with_defaults(struct_type: type[msgspec.Struct]) -> tuple[tuple[str, ...], ...]:
     """Find the lists whose default is not empty. msgspec leaves defaults out, and a missing list is read as empty."""
     found = list[tuple[str, ...]]()
     for field in msgspec.structs.fields(struct_type):
         element, shape = _element(field.type)
         if shape == "struct":
-            found += [(field.name, *path) for path in _filled_lists(element)]
+            found += [(field.name, *path) for path in _lists_with_defaults(element)]
         elif shape == "list" and not field.required and field.default:
             found.append((field.name,))
     return tuple(found)
 
 
-def _blame_part(value: msgspec.Struct, message_type: type[Message]) -> None:
+def _raise_for_nested(value: msgspec.Struct, message_type: type[Message]) -> None:
     """Raise the error of the struct within `value` that cannot be sent, if it is one of those."""
     for field in fields_of(type(value), message_type):
         if field.message_type is not None and (found := getattr(value, field.name)) is not None:
@@ -94,7 +100,6 @@ class _Field(msgspec.Struct, frozen=True):
     """How one field is converted."""
 
     name: str
-    default: Any
     element: type
     shape: str  # scalar, struct, list, map
     presence: bool
@@ -114,7 +119,7 @@ def _element(annotation: Any) -> tuple[type, str]:
     return annotation, "struct" if issubclass(annotation, msgspec.Struct) else "scalar"
 
 
-@_once
+@_cached
 def fields_of(struct_type: type[msgspec.Struct], message_type: type[Message]) -> tuple[_Field, ...]:
     """Match the fields of a struct with those of its message.
 
@@ -133,9 +138,7 @@ def fields_of(struct_type: type[msgspec.Struct], message_type: type[Message]) ->
         nested = None
         if issubclass(element, msgspec.Struct):
             nested = GetMessageClass(typing.cast(Descriptor, descriptor.message_type))
-        # protobuf does not distinguish a missing list from an empty one, so it is empty, whatever the default is.
-        default = {} if shape == "map" else () if shape == "list" else field.default
-        pairs.append(_Field(field.name, default, element, shape, descriptor.has_presence, nested))
+        pairs.append(_Field(field.name, element, shape, descriptor.has_presence, nested))
     return tuple(pairs)
 
 
@@ -163,29 +166,29 @@ def _decode_field(field: _Field) -> Callable[[Any], Any] | None:
     return dict if field.shape == "map" else one
 
 
-def _unset_values(struct_type: type[msgspec.Struct], message_type: type[Message]) -> dict[str, Any]:
-    """Return what is read where nothing was sent, for the fields whose default in the struct is another value."""
+def _zero_values(struct_type: type[msgspec.Struct], message_type: type[Message]) -> dict[str, Any]:
+    """Return protobuf's zero value for each field without presence whose default in the struct is another value."""
     defaults = {field.name: field.default for field in msgspec.structs.fields(struct_type)}
-    unset, empty = {}, message_type()
+    zeros, empty = {}, message_type()
     for field in fields_of(struct_type, message_type):
         if not field.presence and field.shape != "map":
             convert, value = _decode_field(field), getattr(empty, field.name)
             value = value if convert is None else convert(value)
             if value != defaults[field.name]:
-                unset[field.name] = value
-    return unset
+                zeros[field.name] = value
+    return zeros
 
 
-@_once
+@_cached
 def _decoder(
     struct_type: type[msgspec.Struct], message_type: type[Message]
 ) -> Callable[[Any], msgspec.Struct]:
     numbers = {descriptor.name: descriptor.number for descriptor in message_type.DESCRIPTOR.fields}
     plan = {numbers[f.name]: (f.name, _decode_field(f)) for f in fields_of(struct_type, message_type)}
-    unset = _unset_values(struct_type, message_type)
+    zeros = _zero_values(struct_type, message_type)
 
     def decode(message: Message) -> msgspec.Struct:
-        present = unset.copy()
+        present = zeros.copy()
         # Only what is set: most fields of most messages are not.
         for descriptor, value in message.ListFields():
             if (field := plan.get(descriptor.number)) is not None:

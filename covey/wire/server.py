@@ -207,7 +207,7 @@ async def _while_valid(
         await asyncio.gather(upcoming, return_exceptions=True)
 
 
-def _say_beside(context: Any, caller: Caller) -> None:
+def _set_response_metadata(context: Any, caller: Caller) -> None:
     if caller.response_metadata:
         context.set_trailing_metadata(tuple(caller.response_metadata.items()))
 
@@ -225,7 +225,7 @@ def _unary(binding: Binding, identify: Identify) -> Any:
                 response = await binding.handler(request, caller)
             if caller.role is Role.OPERATOR and binding.method.served_by is ServedBy.UP_TO_DATE:
                 identify(context, binding.method)  # this manager may only now know of a revocation
-            _say_beside(context, caller)
+            _set_response_metadata(context, caller)
             return response
         except Exception as error:  # noqa: BLE001  the one place where everything becomes a status
             await _fail(binding.method, context, error)
@@ -242,7 +242,7 @@ def _server_stream(binding: Binding, identify: Identify) -> Any:
                     responses = _while_valid(responses, partial(identify, context, binding.method))
                 async for response in responses:
                     yield response
-            _say_beside(context, caller)
+            _set_response_metadata(context, caller)
         except Exception as error:  # noqa: BLE001
             await _fail(binding.method, context, error)
 
@@ -254,7 +254,7 @@ def _client_stream(binding: Binding, identify: Identify) -> Any:
         try:
             caller = _admit(binding.method, identify, context, None)
             response = await binding.handler(requests, caller)
-            _say_beside(context, caller)
+            _set_response_metadata(context, caller)
             return response
         except Exception as error:  # noqa: BLE001
             await _fail(binding.method, context, error)
@@ -271,7 +271,7 @@ def _bidirectional(binding: Binding, identify: Identify) -> Any:
                     responses = _while_valid(responses, partial(identify, context, binding.method))
                 async for response in responses:
                     yield response
-            _say_beside(context, caller)
+            _set_response_metadata(context, caller)
         except Exception as error:  # noqa: BLE001
             await _fail(binding.method, context, error)
 

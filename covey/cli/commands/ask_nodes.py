@@ -56,5 +56,5 @@ def print_problem(answer: NodeAnswer) -> None:
 
 
 def _problem(answer: NodeAnswer) -> str:
-    said = str(answer.error)
-    return said if answer.name in said else f"{answer.name}: {said}"
+    message = str(answer.error)
+    return message if answer.name in message else f"{answer.name}: {message}"

@@ -24,15 +24,15 @@ class ChosenNodes:
     nodes: Sequence[Node]
 
     async def ask(
-        self, question: NodeCallRequest, most_s: float = limits.volume_node_answer_s
+        self, request: NodeCallRequest, timeout_s: float = limits.volume_node_answer_s
     ) -> NodeAnswers:
         """Ask the nodes. Raises the error if there is only one node, and it has one."""
-        return _checked(await ask_nodes(self.channel, self.nodes, question, most_s))
+        return _checked(await ask_nodes(self.channel, self.nodes, request, timeout_s))
 
-    async def ask_some(self, node_ids: Collection[str], question: NodeCallRequest) -> NodeAnswers:
+    async def ask_some(self, node_ids: Collection[str], request: NodeCallRequest) -> NodeAnswers:
         """Ask those of the nodes that have these ids."""
         nodes = [each for each in self.nodes if each.id in node_ids]
-        return await ask_nodes(self.channel, nodes, question)
+        return await ask_nodes(self.channel, nodes, request)
 
     async def find(self, name: str = "", *, sizes: bool = False) -> NodeAnswers:
         """Return the volumes of the nodes."""

@@ -1,4 +1,4 @@
-"""`covey system df` and `covey system prune`: what uses the disks of the nodes, and what they can do without."""
+"""`covey system df` and `covey system prune`: what uses the disks of the nodes, and what can be removed."""
 
 import time
 from collections.abc import Sequence

@@ -81,37 +81,37 @@ def gather(host: Host) -> tuple[Mapping[str, str], Sequence[str]]:
 
 
 async def _ask_cluster(host: Host) -> ReportFacts:
-    """Ask a manager for what the summary needs. Answers may be outdated, so most of it needs no quorum."""
+    """Read from a manager what the summary needs. Reads may be stale, so most of them need no quorum."""
     errors = list[str]()
     facts = ReportFacts(now_ns=time.time_ns(), version=version("covey"))
 
-    async def ask(what: str, question: Awaitable[T], otherwise: T) -> T:
+    async def read(what: str, call: Awaitable[T], otherwise: T) -> T:
         try:
-            return await question
+            return await call
         except CoveyError as error:
             errors.append(f"{what}: {error}")
             return otherwise
 
     async def explain(cluster: ClusterClient) -> dict[str, Explanation]:
         ids = [each.service.id for each in facts.services if _has_problem(facts, each)][:_EXPLAINED]
-        return {id: await ask(f"why {id}", cluster.explain(id), Explanation()) for id in ids}
+        return {id: await read(f"why {id}", cluster.explain(id), Explanation()) for id in ids}
 
     try:
         async with connect(replace_in(host, stale=Staleness())) as cluster:
             tasks = dict[str, list[Task]]()
-            for task in await ask("tasks", cluster.tasks(), []):
+            for task in await read("tasks", cluster.tasks(), []):
                 tasks.setdefault(task.service_id, []).append(task)
             facts = replace(
                 facts,
                 tasks=tasks,
-                status=await ask("managers", cluster.status(), None),
-                nodes=await ask("nodes", cluster.nodes(), []),
-                services=await ask("services", cluster.services(), []),
+                status=await read("managers", cluster.status(), None),
+                nodes=await read("nodes", cluster.nodes(), []),
+                services=await read("services", cluster.services(), []),
             )
             facts = replace(
                 facts,
                 explanations=await explain(cluster),
-                description=await ask("audit and logs of nodes", cluster.describe(), ClusterDescription()),
+                description=await read("audit and logs of nodes", cluster.describe(), ClusterDescription()),
             )
     except PermissionDenied:
         raise  # this user may not read this host's files either

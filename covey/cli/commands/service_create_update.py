@@ -81,10 +81,10 @@ def create(host: Host, /, **options: Any) -> None:
     other services on the same network. For a job, the command waits until the tasks are done.
     """
     chosen = flattened(given_options(options))
-    if (late := misplaced_option(create, options["args"])) is not None:
+    if (flag := misplaced_option(create, options["args"])) is not None:
         print_warnings(
             [
-                f"{late} comes after the image, so it is passed to the container; put options of covey before the image"
+                f"{flag} comes after the image, so it is passed to the container; put options of covey before the image"
             ]
         )
     from_files = as_usage_error(lambda: _from_files(chosen.get("env_file", ())))

@@ -158,8 +158,8 @@ class UsageWatch:
     def _problem(self, node: str) -> str:
         """Return why there are no figures of a node, if so."""
         silent_s = time.monotonic() - self._heard_s.get(node, 0)
-        late = f"it has sent none for {USAGE_FIRST_S:g} s" if silent_s > USAGE_FIRST_S else ""
-        return self._problems.get(node, late)
+        silence = f"it has sent none for {USAGE_FIRST_S:g} s" if silent_s > USAGE_FIRST_S else ""
+        return self._problems.get(node, silence)
 
     async def _list(self) -> None:
         """Find the running tasks, and follow each node that has some."""

@@ -1,4 +1,4 @@
-"""What displays of progress are drawn on: a part of the terminal that is redrawn, or nothing."""
+"""The output of progress displays: a part of the terminal that is redrawn, or nothing."""
 
 from types import TracebackType
 from typing import Protocol, Self
