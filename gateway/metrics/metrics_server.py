@@ -13,6 +13,7 @@ from aiohttp import web
 
 from covey import limits
 from covey.errors import Corrupt
+from covey.io import call_errors
 from covey.metrics.page_server import END
 from covey.model import node_config
 from covey.model.address import parse_listen_address
@@ -124,7 +125,13 @@ class MetricsServer:
         elif request.path != "/metrics":
             response = web.Response(status=404, text="The metrics are at /metrics.\n")
         else:
-            response = web.Response(body=await self._scrape(), headers={"Content-Type": _TEXT})
+            try:
+                response = web.Response(body=await self._scrape(), headers={"Content-Type": _TEXT})
+            except Exception as error:  # noqa: BLE001
+                call_errors.report("a scrape of the node", error)
+                response = web.Response(
+                    status=500, text=f"{call_errors.INTERNAL_ERROR}; see the log of coveyd\n"
+                )
         response.headers.update({"Cache-Control": "no-store", "Server": "Covey"})
         response.force_close()  # the limits are for each connection, so it serves one request
         return response

@@ -15,6 +15,7 @@ from covey import limits
 from covey.identity import create_request, new_key
 from covey.identity.certificates import create_root
 from covey.identity.remote_certificates import sign_server
+from covey.io import call_errors
 from covey.metrics.family import counter, gauge, histogram
 from covey.metrics.page import MetricsPage
 from covey.metrics.page_server import serving_metrics
@@ -23,6 +24,7 @@ from covey.model.node_config import NodeConfig
 from gateway.metrics import metrics_server
 from gateway.metrics.metrics_server import MetricsServer
 from gateway.metrics.page import join_pages
+from tests.support.injected_bug import bug
 from tests.support.waiting import TIMEOUT_S, wait_until_async
 
 Samples = dict[tuple[str, ...], float]
@@ -221,5 +223,18 @@ def test_a_slow_scraper_is_closed(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     async def test() -> None:
         async with serving(tmp_path) as (_, path):
             assert not await exchange(path, b"GET /metr")
+
+    asyncio.run(test())
+
+
+def test_a_bug_fails_only_that_scrape(tmp_path: Path) -> None:
+    async def test() -> None:
+        async with serving(tmp_path) as (port, _):
+            before = call_errors.count()
+            with pytest.MonkeyPatch.context() as patch:
+                patch.setattr(metrics_server, "join_pages", bug)
+                assert (await ask(port))[0] == "HTTP/1.1 500 Internal Server Error"
+            assert (await ask(port))[0] == "HTTP/1.1 200 OK"
+            assert call_errors.count() == before + 1
 
     asyncio.run(test())
