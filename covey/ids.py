@@ -23,13 +23,7 @@ _DIGITS = bytes(ord(ALPHABET[byte % len(ALPHABET)]) for byte in range(256))
 
 def new_id(rng: Random) -> str:
     """Create an identifier: two of them are equal as rarely as two numbers of 128 random bits."""
-    return new_ids(rng, 1)[0]
-
-
-def new_ids(rng: Random, number: int) -> list[str]:
-    """Create many identifiers, in a third of the time."""
-    text = rng.randbytes(LENGTH * number).translate(_DIGITS).decode("ascii")
-    return [text[start : start + LENGTH] for start in range(0, len(text), LENGTH)]
+    return rng.randbytes(LENGTH).translate(_DIGITS).decode("ascii")
 
 
 def is_id(text: str) -> bool:

@@ -31,9 +31,7 @@ class AssignmentTimes:
 
     def observe(self, commit: Commit, now_ns: int) -> None:
         """Note what a commit assigns, and forget what was reported or is gone."""
-        for new in commit.new_tasks:  # they are assigned
-            self.committed_at_ns |= dict.fromkeys(new.ids, now_ns)
-        for change in commit.other_changes:
+        for change in commit.changes:
             if change.kind is not Task:
                 continue
             if isinstance(change.after, Task) and change.after.status.state is S.ASSIGNED:

@@ -64,8 +64,6 @@ class AddressPools:
     def observe_service(self, id: str, service: Service | None) -> None:
         """Take note of a service's virtual addresses."""
         ips = service.virtual_ips if service is not None else ()
-        if not ips and id not in self._held:
-            return
         held = dict.fromkeys((ip.network_id, number_of(ip.address)) for ip in ips)  # one of both families
         self._set(id, tuple(held))
 

@@ -212,9 +212,6 @@ class Allocator:
         revision = draft.get(Revision, service.revision_id)
         assert revision is not None, f"the current revision of service {service.name} is there"
         self._incomplete_services.discard(service.id)
-        holds = service.ports or service.virtual_ips or service.allocation_error
-        if not (holds or revision.spec.endpoint.ports or revision.spec.task.networks):
-            return
         reserved = {(Protocol.UDP, _cluster(draft).spec.vxlan_port)}
         error, ports, wanted = "", service.ports, revision.spec.endpoint.ports
         try:

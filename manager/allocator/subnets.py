@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
+from functools import lru_cache
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
 from msgspec.structs import replace
@@ -14,6 +15,14 @@ from covey.model.objects import Cluster, Network, Node, Subnet
 from covey.model.specs import IpamConfig, NetworkSpec
 
 IPNetwork = IPv4Network | IPv6Network
+
+SUBNETS_CACHED = 4_096
+
+
+@lru_cache(maxsize=SUBNETS_CACHED)
+def _parse(cidr: str) -> IPNetwork:
+    """Parse a subnet. The result is cached, because each new network is compared with all others."""
+    return ip_network(cidr)
 
 
 def next_vni(used: Collection[int]) -> int:
@@ -65,7 +74,7 @@ def subnets_for(
     One that is chosen here holds none of the `hosts`; one that people give may, as far as this is concerned.
     """
     taken: list[tuple[IPNetwork, str]] = [
-        (ip_network(s.cidr), other.spec.name) for other in others for s in other.subnets
+        (_parse(s.cidr), other.spec.name) for other in others for s in other.subnets
     ]
     chosen: list[Subnet] = []
     for version in families(network.spec):
@@ -102,7 +111,7 @@ def _last_allocated(others: Sequence[Network], version: int) -> IPNetwork | None
     """Find the subnet that was allocated last; the next one comes behind it."""
     for network in sorted(others, key=lambda other: -other.vni):
         for subnet in network.subnets:
-            if (net := ip_network(subnet.cidr)).version == version:
+            if (net := _parse(subnet.cidr)).version == version:
                 return net
     return None
 
@@ -115,7 +124,7 @@ def _ingress_default(network: Network, others: Sequence[Network], cluster: Clust
     if not network.spec.ingress or cluster.spec.address_pools != (limits.address_pool_default,):
         return ""
     preset = IPv4Network(limits.ingress_subnet_default)
-    free = not any(preset.overlaps(ip_network(s.cidr)) for other in others for s in other.subnets)
+    free = not any(preset.overlaps(_parse(s.cidr)) for other in others for s in other.subnets)
     return str(preset) if free else ""
 
 

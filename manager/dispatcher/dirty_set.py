@@ -23,9 +23,7 @@ class DirtySet:
 
     def add(self, view: View, commit: Commit) -> None:
         """Add what a commit affects. It has been applied to `view`."""
-        for new in commit.new_tasks:
-            self.nodes.update(new.node_ids)
-        for change in commit.other_changes:
+        for change in commit.changes:
             for item in (change.before, change.after):
                 match item:
                     case Task(node_id=node_id) if node_id and not _is_own_report(change):

@@ -275,7 +275,7 @@ class Sessions:
         self.dirty_set.networks &= self.tables.keys()  # no agent has the others' tables
         self.withdrawals.committed(commit)
         effects: list[Effect] = self._start_waiting() if self.waiting else []
-        for change in commit.other_changes:
+        for change in commit.changes:
             if isinstance(change.before, Node) and isinstance(change.after, Node):
                 if change.before.role is not change.after.role:
                     effects.extend(self._send_membership((change.after.id,)))

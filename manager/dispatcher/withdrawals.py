@@ -92,7 +92,7 @@ class Withdrawals:
 
     def committed(self, commit: Commit) -> None:
         """Note which tasks a commit concerns. It has been applied to the view."""
-        for change in commit.other_changes:  # new tasks do not leave
+        for change in commit.changes:
             for item in (change.before, change.after):
                 match item:
                     case Task(id=id) if id in self.leaving or is_leaving(item):

@@ -16,7 +16,7 @@ pass writes a limited number of objects, and the next pass continues.
 * `planning_stats`: counts what happens, for metrics.
 * `invariants`: what is true in every state of the store. Tests check it after every step, audits on request.
 
-Heartbeats of managers and agents never wait for a long pass: other work runs after each planner that takes its time.
+Heartbeats of managers and agents never wait for a long pass: other work runs after each slow planner.
 With many tasks the planners run in another thread, and the store applies nothing meanwhile (`planning_loop`).
 
 What always holds:

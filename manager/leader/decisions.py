@@ -1,6 +1,6 @@
 """Says what the managers decided, and what happened to nodes and tasks, as lines for the leader's log. Pure.
 
-Tasks of one service with the same fate share a line, so that a large service does not fill the log.
+Tasks of one service with the same outcome share a line, so that a large service does not fill the log.
 """
 
 from collections import defaultdict
@@ -29,7 +29,7 @@ _ASSIGNED = "assigned"
 _NAMES = 3  # of tasks or nodes, in a line
 
 
-class _Fate(NamedTuple):
+class _TaskOutcome(NamedTuple):
     """What happened to tasks of one service for the same reason."""
 
     service_id: str
@@ -37,31 +37,17 @@ class _Fate(NamedTuple):
     reason: str = ""
 
 
-class _Tasks(NamedTuple):
-    ids: list[str]
-    node_ids: list[str]
-
-
 def describe_decisions(view: View, commit: Commit) -> Iterator[tuple[bool, str]]:
     """Return a line for each event of a commit that people ask about later, with its reason.
 
     Each comes with whether it is a problem: a failure, or a node that is gone.
     """
-    fates: defaultdict[_Fate, _Tasks] = defaultdict(lambda: _Tasks([], []))
-    for new in commit.new_tasks:
-        columns = new.ids, new.each(new.service_ids), new.each(new.node_ids)
-        for id, service_id, node_id in zip(*columns, strict=True):
-            ids, node_ids = fates[_Fate(service_id, _ASSIGNED)]
-            ids.append(id)
-            node_ids.append(node_id)
-    for change in commit.other_changes:
-        if change.kind is Task:  # there may be thousands
-            if isinstance(change.after, Task) and (fate := _fate(change.before, change.after)):
-                ids, node_ids = fates[fate]
-                ids.append(change.after.id)
-                node_ids.append(change.after.node_id)
-            continue
+    outcomes = defaultdict[_TaskOutcome, list[Task]](list)
+    for change in commit.changes:
         match change.before, change.after:
+            case _, Task() as task:
+                if outcome := _outcome(change.before, task):
+                    outcomes[outcome].append(task)
             case Node() as before, Node() as after if before.status.state is not after.status.state:
                 reason = f": {after.status.message}" if after.status.message else ""
                 state_name = after.status.state.name.lower()
@@ -74,28 +60,30 @@ def describe_decisions(view: View, commit: Commit) -> Iterator[tuple[bool, str]]
                     yield state in _FAILED_ROLLOUTS, f"service {after.name}: {_ROLLOUT[state]}{message}"
             case _:
                 pass
-    for (service_id, what, reason), (ids, node_ids) in fates.items():
-        who = f"service {name_of_service(view, service_id)}: task {_few(ids)}"
-        nodes = _few(filter(None, node_ids), lambda id: name_of_node(view, id))
+    for (service_id, what, reason), tasks in outcomes.items():
+        who = f"service {name_of_service(view, service_id)}: task {_abbreviate(task.id for task in tasks)}"
+        nodes = _abbreviate(
+            (task.node_id for task in tasks if task.node_id), lambda id: name_of_node(view, id)
+        )
         yield (
             what != _ASSIGNED,
             f"{who} {what}{f' on {nodes}' if nodes else ''}{f': {reason}' if reason else ''}",
         )
 
 
-def _fate(before: Object | None, after: Task) -> _Fate | None:
+def _outcome(before: Object | None, after: Task) -> _TaskOutcome | None:
     """Say what happened to a task, and why; None if it is nothing to write about."""
     status, known = after.status, before if isinstance(before, Task) else None
     if status.state in _FAILURES and (known is None or known.status.state is not status.state):
-        return _Fate(after.service_id, status.state.name.lower(), status.err or status.message)
+        return _TaskOutcome(after.service_id, status.state.name.lower(), status.err or status.message)
     if after.node_id and (known is None or not known.node_id):
-        return _Fate(after.service_id, _ASSIGNED)
+        return _TaskOutcome(after.service_id, _ASSIGNED)
     if status.err and status.state is TaskState.PENDING and (known is None or known.status.err != status.err):
-        return _Fate(after.service_id, "cannot be placed", status.err)
+        return _TaskOutcome(after.service_id, "cannot be placed", status.err)
     return None
 
 
-def _few(ids: Iterable[str], name: Callable[[str], str] = str) -> str:
+def _abbreviate(ids: Iterable[str], name: Callable[[str], str] = str) -> str:
     """List the names of the first ones, each once, and count the others."""
     different = list(dict.fromkeys(ids))
     return listed([*map(name, different[:_NAMES]), *different[_NAMES:]], _NAMES)

@@ -14,14 +14,11 @@ from manager.orchestrator.outage import BootIdOf
 from manager.scheduler.scheduler import Scheduler
 from manager.store.draft import Draft
 from manager.store.kinds import ObjectKind
-from manager.store.new_tasks import NewTasks
 from manager.store.transaction import Change, Commit, Transaction
 from manager.store.view import View
 
 PLANNER_DEBOUNCE_MS = 5
 PLANNER_PASS_OBJECTS_MAX = 2_000  # objects written by one planning pass: one transaction, and a short stall
-PLANNER_PASS_OBJECTS_MIN = 1_000
-PLANNER_TURN_MS = 200  # duration of one planner's share of a pass; it writes fewer objects if it takes longer
 PLANNER_READ_OBJECTS = 1_000  # objects that a new leader reads before it lets other work run
 PLANNER_RETRY_MS = 100  # after a transaction failed for another reason than a conflict; then doubled
 PLANNER_RETRY_MS_MAX = 5_000
@@ -53,13 +50,6 @@ class CommitPlan:
     transaction: Transaction
 
 
-@dataclass(frozen=True, slots=True)
-class PassTimed:
-    """The last `Tick` took so long. Nothing else ran meanwhile."""
-
-    ms: float
-
-
 class Leader:
     """Has the planners plan, and keeps one transaction in flight.
 
@@ -85,17 +75,18 @@ class Leader:
         self._in_turns = in_turns
         self._clock_ns = clock_ns
         self._scheduler = Scheduler(view)
-        self._orchestrator = Orchestrator(view, rng, boot_id_of, self._scheduler.place_new)
+        self._orchestrator = Orchestrator(view, rng, boot_id_of)
         self._allocator = Allocator(rng)
         self._in_flight: Transaction | None = None
+        # How many objects each planner may write in a pass. Smaller plans conflict less often, so this is halved after
+        # a refusal, and doubled again after a commit.
         self._objects_max = PLANNER_PASS_OBJECTS_MAX
-        self._halvings = 0  # of that: one more after a plan was refused, one less after one was committed
         self._now_ms = now_ms
         self._draft: Draft | None = None  # of a pass that is under way
         self._steps: list[Callable[[Draft], None]] = []  # what is left of it
         self._plan_at_ms: int | None = now_ms
         self._hold_until_ms = now_ms  # no pass before that
-        self._pause_ms = PLANNER_RETRY_MS
+        self._retry_ms = PLANNER_RETRY_MS
         if not in_turns:
             for kind in KINDS:
                 self._observe([Change(kind, None, obj) for obj in view.all(kind)])
@@ -113,21 +104,18 @@ class Leader:
                 self._observe(some)
                 yield
 
-    def step(self, event: Changed | PlanCommitted | PlanRefused | PassTimed | Tick) -> Sequence[CommitPlan]:
+    def step(self, event: Changed | PlanCommitted | PlanRefused | Tick) -> Sequence[CommitPlan]:
         """Take one event. At most one transaction comes out, and none while another is in flight."""
         match event:
             case Changed(commit):
-                known = all(map(self._is_as_planned, commit.new_tasks))
-                self._observe(commit.other_changes if known else commit.changes)
+                self._observe(commit.changes)
             case PlanCommitted():
                 assert self._in_flight is not None, "what is committed was in flight"
                 self._in_flight = None
-                self._pause_ms = PLANNER_RETRY_MS
-                self._halvings = max(self._halvings - 1, 0)
+                self._retry_ms = PLANNER_RETRY_MS
+                self._objects_max = min(2 * self._objects_max, PLANNER_PASS_OBJECTS_MAX)
             case PlanRefused(error):
                 self._undo_plan(error)
-            case PassTimed(ms):
-                self._adapt_pass_size(ms)
             case Tick(now_ms):
                 assert now_ms >= self._now_ms, "time runs forward"
                 self._now_ms = now_ms
@@ -150,19 +138,10 @@ class Leader:
             return self._now_ms
         return None if self._in_flight is not None else self._plan_at_ms
 
-    @property
-    def _room(self) -> int:
-        """How many objects each planner may write in a pass. The smaller a plan, the less often it is refused."""
-        return max(self._objects_max >> self._halvings, 1)
-
     def _observe(self, changes: Sequence[Change]) -> None:
         self._orchestrator.observe(changes)
         self._allocator.observe(changes)
         self._scheduler.observe(changes)
-
-    def _is_as_planned(self, new: NewTasks) -> bool:
-        """Tell whether no planner has to hear of new tasks: they got their nodes here, and those are still good."""
-        return self._scheduler.has_placed(new) and not self._orchestrator.has_news(new)
 
     def _is_due(self) -> bool:
         return self._plan_at_ms is not None and self._plan_at_ms <= self._now_ms
@@ -170,7 +149,7 @@ class Leader:
     def _set_next_pass(self) -> None:
         """Set the next pass a few milliseconds ahead, so that changes which come together are planned together."""
         if self._orchestrator.busy or self._allocator.busy or self._scheduler.busy:
-            # What a pass had no room for waits for nobody.
+            # Work left over from this pass starts the next one at once.
             debounce_ms = 0 if self._orchestrator.has_more else PLANNER_DEBOUNCE_MS
             soon = max(self._now_ms + debounce_ms, self._hold_until_ms)
             self._plan_at_ms = soon if self._plan_at_ms is None else min(self._plan_at_ms, soon)
@@ -182,7 +161,7 @@ class Leader:
     def _begin_pass(self) -> None:
         """Begin a pass. All planners write one draft; what one has written, the next ones observe like a commit.
 
-        What others commit meanwhile the planners hear of at once; where it is at odds with the draft, the
+        The planners observe other commits at once, also during a pass. If one conflicts with the draft, the
         transaction is refused.
         """
         self._plan_at_ms = None
@@ -190,16 +169,16 @@ class Leader:
         self._steps = [self._orchestrate, self._allocate, self._assign]
 
     def _orchestrate(self, draft: Draft) -> None:
-        self._orchestrator.plan(draft, self._now_ms, self._clock_ns(), self._room)
+        self._orchestrator.plan(draft, self._now_ms, self._clock_ns(), self._objects_max)
 
     def _allocate(self, draft: Draft) -> None:
         self._allocator.observe(draft.changes())
-        self._allocator.plan(draft, self._clock_ns(), self._room)
+        self._allocator.plan(draft, self._clock_ns(), self._objects_max)
 
     def _assign(self, draft: Draft) -> None:
         self._scheduler.observe(draft.changes(), draft)
         now_ns, blocked = self._clock_ns(), self._allocator.blocked
-        self._scheduler.plan(draft, self._now_ms, now_ns, self._room, blocked)
+        self._scheduler.plan(draft, self._now_ms, now_ns, self._objects_max, blocked)
 
     def _continue_pass(self, draft: Draft) -> Sequence[CommitPlan]:
         """Run the next planner; after the last one, return what they wrote."""
@@ -217,23 +196,11 @@ class Leader:
 
     def _written(self, transaction: Transaction) -> Iterator[Change]:
         """List what a transaction changes. Objects that others deleted meanwhile are left out: that was observed."""
-        new_tasks = [task for new in transaction.new_tasks for task in new.tasks()]
-        for obj in (*transaction.put, *new_tasks):
+        for obj in transaction.put:
             yield Change(type(obj), self._view.get(type(obj), obj.id), obj)
         for key in transaction.delete:
             if (present := self._view.get(key.kind, key.id)) is not None:
                 yield Change(key.kind, present, None)
-
-    def _adapt_pass_size(self, took_ms: float) -> None:
-        """Set how much a pass may write: as much as it can without making others wait.
-
-        A part of its time goes by whatever it writes (a look at all tasks of a service), so too small a bound
-        would make a large plan last for ever.
-        """
-        if took_ms > PLANNER_TURN_MS:
-            self._objects_max = max(self._objects_max // 2, PLANNER_PASS_OBJECTS_MIN)
-        elif took_ms > PLANNER_TURN_MS / 4 and self._objects_max < PLANNER_PASS_OBJECTS_MAX:
-            self._objects_max = min(self._objects_max * 5 // 4, PLANNER_PASS_OBJECTS_MAX)
 
     def _undo_plan(self, error: errors.Refused) -> None:
         """Have all planners observe what the store has, since nothing of the refused draft happened."""
@@ -249,14 +216,14 @@ class Leader:
                 self._orchestrator.recheck(drafted.service_id, drafted.node_id)
             elif isinstance(drafted, Service):
                 self._orchestrator.recheck(drafted.id)
-        self._halvings = min(self._halvings + 1, self._objects_max.bit_length())
+        self._objects_max = max(self._objects_max // 2, 1)
         if isinstance(error, errors.Conflict):
-            pause_ms = PLANNER_DEBOUNCE_MS
-        else:  # a full disk is not emptied by asking more often
-            pause_ms = self._pause_ms
-            self._pause_ms = min(2 * self._pause_ms, PLANNER_RETRY_MS_MAX)
+            delay_ms = PLANNER_DEBOUNCE_MS
+        else:  # such as a full disk: retry with exponential backoff
+            delay_ms = self._retry_ms
+            self._retry_ms = min(2 * self._retry_ms, PLANNER_RETRY_MS_MAX)
         self._plan_at_ms = None
-        self._hold_until_ms = self._now_ms + pause_ms
+        self._hold_until_ms = self._now_ms + delay_ms
 
 
-_: type[StateMachine[Changed | PlanCommitted | PlanRefused | PassTimed, CommitPlan]] = Leader
+_: type[StateMachine[Changed | PlanCommitted | PlanRefused, CommitPlan]] = Leader

@@ -17,7 +17,7 @@ from manager.store.store import PLANNER_THREAD_TASKS, Store, Watch
 from manager.store.watch_queue import Lagged
 
 from .decisions import describe_decisions
-from .leader import Changed, CommitPlan, Leader, PassTimed, PlanCommitted, PlanRefused
+from .leader import Changed, CommitPlan, Leader, PlanCommitted, PlanRefused
 from .planning_stats import PlanningStats
 
 PLANNER_QUICK_MS = 2  # a planner that takes longer lets other work run before the next
@@ -39,7 +39,7 @@ async def lead(
         watch = store.watch()
         try:
             leader = Leader(store, rng, now_ms(), time.time_ns, in_turns=True, boot_id_of=boot_id_of)
-            _index, objects = store.objects()  # as of the watch, which was opened in the same breath
+            _index, objects = store.objects()  # no await since the watch began, so there is no gap
             for _turn in leader.load(objects):
                 await asyncio.sleep(0)
             begun(leader)
@@ -52,16 +52,16 @@ async def lead(
 
 
 async def _plan(store: Store, watch: Watch, leader: Leader, stats: PlanningStats) -> None:
-    news = asyncio.ensure_future(watch.batch())
+    next_commits = asyncio.ensure_future(watch.batch())
     committing: asyncio.Task[int] | None = None
     try:
         while True:
             for effect in await _turn(store, leader, stats):
                 committing = asyncio.create_task(store.commit(effect.transaction), name="covey-plan")
-            waiting = {news} if committing is None else {news, committing}
-            await asyncio.wait(waiting, timeout=_pause_s(leader), return_when=asyncio.FIRST_COMPLETED)
-            if news.done():
-                commits = news.result()
+            waiting = {next_commits} if committing is None else {next_commits, committing}
+            await asyncio.wait(waiting, timeout=_timeout_s(leader), return_when=asyncio.FIRST_COMPLETED)
+            if next_commits.done():
+                commits = next_commits.result()
                 if not commits:
                     return
                 for commit in commits:
@@ -69,25 +69,24 @@ async def _plan(store: Store, watch: Watch, leader: Leader, stats: PlanningStats
                         _decisions_log.log(logging.WARNING if is_problem else logging.INFO, "%s", line)
                     leader.step(Changed(commit))
                     stats.observe(commit)
-                news = asyncio.ensure_future(watch.batch())
+                next_commits = asyncio.ensure_future(watch.batch())
             if committing is not None and committing.done():
                 leader.step(outcome := _outcome(committing))
                 stats.committed += isinstance(outcome, PlanCommitted)
                 stats.refused += isinstance(outcome, PlanRefused)
                 committing = None
     finally:
-        news.cancel()
+        next_commits.cancel()
         if committing is not None:
             committing.cancel()
 
 
 async def _turn(store: Store, leader: Leader, stats: PlanningStats) -> Sequence[CommitPlan]:
     """Run the next planner; in another thread if that may take long. As long as little time has passed, run the next."""
-    took_s = 0.0
     may_take_long = store.count(Task) >= PLANNER_THREAD_TASKS
 
     def plan() -> Sequence[CommitPlan]:
-        nonlocal took_s
+        took_s = 0.0
         while True:
             begun = time.monotonic()
             effects = leader.step(Tick(now_ms()))
@@ -96,10 +95,7 @@ async def _turn(store: Store, leader: Leader, stats: PlanningStats) -> Sequence[
             if may_take_long or not leader.in_pass or took_s * 1000 > PLANNER_QUICK_MS:
                 return effects
 
-    effects = await store.read(plan)
-    if may_take_long:
-        leader.step(PassTimed(took_s * 1000))
-    return effects
+    return await store.read(plan)
 
 
 def _outcome(committing: asyncio.Task[int]) -> PlanCommitted | PlanRefused:
@@ -112,6 +108,6 @@ def _outcome(committing: asyncio.Task[int]) -> PlanCommitted | PlanRefused:
     return PlanCommitted()
 
 
-def _pause_s(leader: Leader) -> float | None:
+def _timeout_s(leader: Leader) -> float | None:
     wake_at_ms = leader.wake_at_ms
     return None if wake_at_ms is None else max(wake_at_ms - now_ms(), 0) / 1000

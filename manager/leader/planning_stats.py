@@ -10,7 +10,6 @@ from covey.model.states import TaskState
 from manager.store.transaction import Commit
 
 _MINUTES_S = (0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0)
-_NEW = TaskState.NEW
 _STAGES = (TaskState.ASSIGNED, TaskState.PREPARING, TaskState.READY, TaskState.STARTING, TaskState.RUNNING)
 
 
@@ -31,12 +30,10 @@ class PlanningStats:
         """Note which tasks have come nearer to running. A report may skip states; then they count at the same time."""
         # By the states before and after, and the time of creation: thousands of tasks share all three.
         reached = Counter[tuple[TaskState, TaskState, int]]()
-        for new in commit.new_tasks:
-            reached[_NEW, new.like.status.state, commit.at_ns] += len(new)
-        for change in commit.other_changes:
+        for change in commit.changes:
             task, old = change.after, change.before
             if isinstance(task, Task):
-                before = old.status.state if isinstance(old, Task) else _NEW
+                before = old.status.state if isinstance(old, Task) else TaskState.NEW
                 reached[before, task.status.state, task.meta.created_at_ns] += 1
         for (before, state, created_at_ns), number in reached.items():
             if not before < state <= TaskState.COMPLETE:

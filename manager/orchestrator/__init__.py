@@ -7,8 +7,6 @@ What to know first:
   new task in the same slot.
 * The orchestrator compares, for every service of which something changed, its slots with its tasks. It writes what is
   missing into a draft of the store: new tasks, and higher desired states. It does nothing else. Agents carry it out.
-* The first tasks of new slots are written together, at the end of a pass. Those that need neither addresses nor ports
-  get their nodes from the scheduler before that (`first_tasks`).
 * It never waits, reads a clock or draws its own random numbers. The leader (`manager.leader`) is the only caller:
 
       orchestrator = Orchestrator(store, rng)

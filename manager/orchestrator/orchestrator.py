@@ -1,7 +1,6 @@
 """The orchestrator: remembers which services must be looked at, and looks at them one after another."""
 
-from collections.abc import Iterable, Iterator
-from itertools import islice
+from collections.abc import Iterable
 from random import Random
 
 from covey import limits
@@ -9,14 +8,11 @@ from covey.model.objects import Cluster, Network, Node, Object, Revision, Servic
 from covey.model.states import NodeState, TaskState
 from manager.allocator.allocator import differ_in_addresses
 from manager.store.draft import Draft
-from manager.store.new_tasks import NewTasks
 from manager.store.transaction import Change
 from manager.store.view import BY_NODE, BY_SERVICE, View
-from manager.timeline import can_store
 
 from . import backoff, deletion, drain, eviction, jobs, reaper, restart, rollout, start_order
 from .dependency_graph import WaitingServices
-from .first_tasks import PlaceNew, create_first_tasks, place_nothing
 from .outage import BootIdOf, OutageDetector
 from .plan_context import PlanContext, loses_tasks
 from .service_context import ServiceContext, build_service_context
@@ -32,28 +28,20 @@ class Orchestrator:
     and at services whose timer is due. So a pass costs what has changed, not what there is.
     """
 
-    def __init__(
-        self,
-        view: View,
-        rng: Random,
-        boot_id_of: BootIdOf | None = None,
-        place_new: PlaceNew = place_nothing,
-    ) -> None:
+    def __init__(self, view: View, rng: Random, boot_id_of: BootIdOf | None = None) -> None:
         self._view = view
-        self._place_new = place_new
         self._rng = rng
         self._dirty: dict[str, None] = {}  # services to look at, those that wait the longest first
         self._due_ms: dict[str, int] = {}  # when to look at a service though nothing happens to it
-        self._trackers: dict[str, ServiceTracker | None] = {}  # None while there is nothing to remember
+        self._trackers: dict[str, ServiceTracker] = {}
         self._to_open: dict[str, SlotsToOpen] = {}  # by service
         self._watched: set[str] = set()  # services in a rollout or a drain: every new state of a task matters
         self._global: set[str] = set()  # global services: every change of a node matters
         self._waiting = WaitingServices()  # every change of those that they wait for matters
         self._removed_networks: set[str] = set()  # to be deleted once nobody uses them
         self._check_networks = False
-        self._down_since_ms: dict[
-            str, int | None
-        ] = {}  # by node; None until the next pass, which has a clock
+        # By node; None until the next pass, which has a clock.
+        self._down_since_ms: dict[str, int | None] = {}
         self._given_up: set[str] = set()  # nodes that have been down for a day
         self._usable_nodes: set[str] = set()  # those that do not lose their tasks
         self._changed_nodes: set[str] = set()  # their tasks may have to leave
@@ -127,11 +115,6 @@ class Orchestrator:
         self._dirty |= dict.fromkeys(sorted(self._global))
         self._changed_nodes.add(id)
 
-    def has_news(self, new: NewTasks) -> bool:
-        """Tell whether anything follows from new tasks that have their nodes. It does not, unless something changed."""
-        lost = not self._usable_nodes.issuperset(new.node_ids)
-        return lost or bool(self._waiting) or not self._watched.isdisjoint(new.service_ids)
-
     @property
     def busy(self) -> bool:
         """Tell whether there is something to look at now."""
@@ -174,11 +157,11 @@ class Orchestrator:
             self._open_slots(plan)
             self._evictions.clear()
             self._remove_networks(draft)
-        create_first_tasks(plan, self._place_new)
 
     def _check_services(self, plan: PlanContext) -> bool:
         """Look at the dirty services, until the pass has written as much as it may. Tells whether it saw all of them."""
-        for service_id in self._take_dirty():
+        for service_id in list(self._dirty):
+            del self._dirty[service_id]
             self._check_service(plan, service_id)
             if plan.exhausted and self._dirty:
                 return False
@@ -189,7 +172,7 @@ class Orchestrator:
         for service_id, to_open in list(self._to_open.items()):
             if plan.draft.get(Service, service_id) == to_open.service:
                 to_open.open(plan)
-            else:  # word of its change is on its way
+            else:  # it has changed, and that commit has not been observed yet
                 self._dirty[service_id] = None
             if not to_open.missing or service_id in self._dirty:
                 del self._to_open[service_id]
@@ -204,16 +187,6 @@ class Orchestrator:
                 or deletion.finish_network_removal(draft, network)
             ):
                 self._removed_networks.discard(network_id)
-
-    def _take_dirty(self) -> Iterator[str]:
-        """Take the services to look at, one after another. Those that are marked meanwhile are left."""
-        left = len(self._dirty)
-        while left:
-            some = list(islice(self._dirty, min(left, 100)))  # of perhaps 100,000
-            left -= len(some)
-            for service_id in some:
-                del self._dirty[service_id]
-                yield service_id
 
     def _start_anew(self, draft: Draft) -> None:
         """After an outage, have services wait for those that they depend on."""
@@ -235,7 +208,6 @@ class Orchestrator:
             history,
             frozenset(self._given_up),
             outages=self._outages,
-            can_write_columns=can_store(draft),
         )
 
     def _give_up_nodes(self, now_ms: int) -> None:
@@ -275,7 +247,7 @@ class Orchestrator:
         if service_id not in self._trackers and not self._view.find(Task, BY_SERVICE, service_id):
             first = first_slots(plan, service)
             if first is not None:
-                self._trackers[service_id] = None
+                self._tracker_of(service_id).seen_before = True
                 first.open(plan)
                 if first.missing:
                     self._to_open[service_id] = first
@@ -288,10 +260,7 @@ class Orchestrator:
             if deletion.remove_service(plan, service, tasks):
                 self._forget(service_id)
         else:
-            ctx = build_service_context(plan, service, tracker, tasks)
-            self._reconcile(ctx)
-            while ctx.slots:
-                ctx.slots.popitem()  # Python lets no other thread run while it frees 100,000 at once
+            self._reconcile(build_service_context(plan, service, tracker, tasks))
         if plan.exhausted:
             plan.wake_at(plan.now_ms)
         wake_ms = plan.take_wake()
@@ -327,11 +296,9 @@ class Orchestrator:
 
     def _tracker_of(self, service_id: str) -> ServiceTracker:
         """Return what is remembered of a service."""
-        known = self._trackers.get(service_id)
-        if known is None:
-            known = ServiceTracker(seen_before=service_id in self._trackers)
-            self._trackers[service_id] = known
-        return known
+        if service_id not in self._trackers:
+            self._trackers[service_id] = ServiceTracker()
+        return self._trackers[service_id]
 
     def _forget(self, service_id: str) -> None:
         self._trackers.pop(service_id, None)

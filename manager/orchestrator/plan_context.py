@@ -1,11 +1,8 @@
 """One planning pass of the orchestrator: the draft it writes, the time, and how much it may still write."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from itertools import islice
-from math import ceil
 from random import Random
-from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -17,16 +14,6 @@ from manager.store.draft import Draft
 from manager.timeline import with_stage, with_stop
 
 from .outage import OutageDetector
-
-PLANNER_NEW_TASKS_PER_OBJECT = 4  # that need no address or port; they take a seventh of the time of others
-
-
-class OpenedSlots(NamedTuple):
-    """Slots of one service that get their first tasks at the end of the pass."""
-
-    revision: Revision
-    numbers: Sequence[int]
-    desired: TaskState
 
 
 def loses_tasks(node: Node) -> bool:
@@ -52,10 +39,6 @@ class PlanContext:
     drain_until_ms: Mapping[str, int] = field(default_factory=dict[str, int])
     """The deadlines of the drained nodes that may keep their tasks for now."""
     outages: OutageDetector = field(default_factory=OutageDetector)
-    can_write_columns: bool = False
-    """Whether all managers can read `NewTasks` and time lines."""
-    opened: list[OpenedSlots] = field(default_factory=list[OpenedSlots])
-    """See `first_tasks`."""
     wake_ms: int | None = None
     revisions: dict[str, Revision] = field(default_factory=dict[str, Revision])  # a cache
     lost_nodes: dict[str, bool] = field(default_factory=lambda: {"": False})  # a cache of `is_lost`
@@ -135,16 +118,6 @@ class PlanContext:
         self.draft.put(task)
         self.objects_left -= _objects_of(revision)
         return task
-
-    def open_slots(self, revision: Revision, slots: Iterator[int], number: int, desired: TaskState) -> int:
-        """Open the next slots, as many as this pass may fill, and at most `number`. Returns how many."""
-        objects: float = _objects_of(revision)  # for each
-        if self.can_write_columns and not (revision.spec.task.networks or revision.spec.endpoint.ports):
-            objects = 1 / PLANNER_NEW_TASKS_PER_OBJECT
-        number = min(number, ceil(self.objects_left / objects))
-        self.opened.append(OpenedSlots(revision, list(islice(slots, number)), desired))
-        self.objects_left -= ceil(number * objects)
-        return number
 
     def set_desired(self, task: Task, state: TaskState, why: str = "") -> Task:
         """Raise the desired state of a task, and say `why`. One that no agent knows of yet ends at once."""

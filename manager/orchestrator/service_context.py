@@ -179,13 +179,11 @@ def build_service_context(
         if slot is not None:
             slot.add(task)
         elif task.desired_state < TaskState.SHUTDOWN and task.status.state < TaskState.COMPLETE:
-            slots[key] = Slot(
-                key, alone := (task,), alone
-            )  # most slots are like this, thousands in each pass
+            slots[key] = Slot(key, (task,), (task,))  # one live task, as in most slots
         else:
             slots[key] = slot = Slot(key)
             slot.add(task)
-    # Numbers alone are sorted the quickest, and meanwhile no other thread runs.
+    # Sorting holds the GIL, so sort plain numbers or strings: that is several times faster than sorting tuples.
     if kind.everywhere:
         in_order = [(0, node_id) for node_id in sorted([key[1] for key in slots])]
     else:

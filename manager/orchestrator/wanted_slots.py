@@ -123,8 +123,9 @@ class SlotsToOpen:
     def open(self, plan: PlanContext) -> None:
         """Open as many as this pass may write."""
         desired = TaskState.READY if self.service.awaited else TaskState.RUNNING
-        if not plan.exhausted:
-            self.missing -= plan.open_slots(self.revision, self.numbers, self.missing, desired)
+        while self.missing and not plan.exhausted:
+            plan.create(self.revision, next(self.numbers), "", desired)
+            self.missing -= 1
 
 
 def first_slots(plan: PlanContext, service: Service) -> SlotsToOpen | None:

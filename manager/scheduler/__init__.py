@@ -7,7 +7,6 @@ so that every node ends up with as equal a number of the service's tasks as poss
     scheduler = Scheduler(store)
     scheduler.observe(changes)                     # of every commit, and of what a draft holds before planning
     scheduler.plan(draft, now_ms, now_ns, objects_max, blocked)
-    scheduler.place_new(draft, revision, new_tasks, now_ms)  # for the orchestrator, which creates them with their nodes
 
 | file | what it has |
 |---|---|
@@ -16,6 +15,7 @@ so that every node ends up with as equal a number of the service's tasks as poss
 | `preferences` | which of those nodes are filled first: one small class for each reason |
 | `placement` | filters, preferences and spreading together, for one group |
 | `capacities` | what the filters have said about all nodes |
+| `change_log` | which nodes have changed since the filters were last asked |
 | `spread` | spreading tasks over nodes, and over values of labels |
 | `task_group` | tasks that are alike, and what they ask for |
 | `demand` | what a task needs of a node, and what it reserves there |
@@ -29,7 +29,8 @@ What always holds:
 * A filter is a class and a line in `filters.FILTERS`. `prepare` reads what a group asks for, `capacity` says how many
   of its tasks a node can take, `explain` says why some nodes can take none, and what would help.
 * Of the nodes that can take a task, the first tier of `preferences.PREFERENCES` comes first, then the spread over
-  labels, then the fewest tasks of the service, then the fewest tasks in all.
+  labels, then the fewest tasks of the service, then the fewest tasks in all. Of nodes that are still equal,
+  the one where such a task failed last comes last.
 * A task that stays pending has the reason in `status.err`. It is tried again when something has become free or a node
   has changed, not otherwise.
 * A global service's task already has its node, which is only checked.

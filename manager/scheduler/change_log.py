@@ -6,47 +6,45 @@ from typing import NamedTuple
 _KEPT = 1_000  # changes, beyond two for each node
 
 
-class Seen(NamedTuple):
-    """Up to where somebody has followed the changes."""
+class Cursor(NamedTuple):
+    """How far a reader has followed the changes."""
 
-    layout: int
+    resets: int
     changes: int
 
 
-BEGIN = Seen(-1, 0)
-"""Nothing has been seen yet."""
+START = Cursor(-1, 0)
+"""The cursor of a reader that has seen nothing yet."""
 
 
 class ChangeLog:
-    """The places of nodes that changed, the newest last. Old ones are dropped: who needs them starts anew."""
+    """The indexes of nodes that changed, the newest last. A reader that needs dropped ones must look at all nodes."""
 
-    __slots__ = ("_dropped", "_layout", "_most", "_places")
+    __slots__ = ("_dropped", "_indexes", "_length_max", "_resets")
 
     def __init__(self) -> None:
-        self._layout = 0
-        self._places: list[int] = []
+        self._resets = 0
+        self._indexes: list[int] = []
         self._dropped = 0  # how many there were before those
-        self._most = 0
+        self._length_max = 0
 
-    def begin(self, nodes: int) -> None:
-        """Start anew, with this many nodes: some came or went, and the others may have changed their places."""
-        self._layout += 1
-        self._most = 2 * (nodes + _KEPT)
+    def reset(self, nodes: int) -> None:
+        """Start again with this many nodes: some were added or removed, so the others may have new indexes."""
+        self._resets += 1
+        self._length_max = 2 * (nodes + _KEPT)
 
-    def note(self, *places: int) -> None:
-        """Note a change of the nodes at some places."""
-        self._places += places
-        if len(self._places) > self._most:
-            dropped = len(self._places) // 2
-            del self._places[:dropped]
+    def note(self, index: int) -> None:
+        """Note that a node has changed."""
+        self._indexes.append(index)
+        if len(self._indexes) > self._length_max:
+            dropped = len(self._indexes) // 2
+            del self._indexes[:dropped]
             self._dropped += dropped
 
-    def since(self, seen: Seen) -> tuple[Iterable[int] | None, Seen]:
-        """Say which places have changed; None if all may have. The second value is for the next call."""
-        now = Seen(self._layout, self._dropped + len(self._places))
-        if now == seen:
-            return (), now
-        first = seen.changes - self._dropped
-        if seen.layout != self._layout or first < 0:
+    def since(self, cursor: Cursor) -> tuple[Iterable[int] | None, Cursor]:
+        """Return the indexes of the nodes that have changed (None if all may have), and the cursor for the next call."""
+        now = Cursor(self._resets, self._dropped + len(self._indexes))
+        first = cursor.changes - self._dropped
+        if cursor.resets != self._resets or first < 0:
             return None, now
-        return set(self._places[first:]), now
+        return set(self._indexes[first:]), now

@@ -5,7 +5,7 @@ from collections import Counter
 from msgspec import Struct
 
 from covey.model.objects import Revision, Service, Task
-from covey.model.specs import GenericResource, Resources
+from covey.model.specs import GenericResource
 from covey.model.states import Protocol, PublishMode, TaskState
 from manager.allocator.ports import with_numbers
 
@@ -27,9 +27,6 @@ class Demand(Struct, frozen=True, gc=False):
     generic: tuple[tuple[str, int], ...] = ()
 
 
-_NOTHING, _NO_DEMAND = Resources(), Demand()
-
-
 class Reservation(Struct, frozen=True, gc=False):
     """What one task has of its node. `active` tasks are meant to run; others still have to stop."""
 
@@ -44,8 +41,6 @@ class Reservation(Struct, frozen=True, gc=False):
 def demand_of(revision: Revision, service: Service | None) -> Demand:
     """Say what a task of `revision` needs. Ports without a number have the one the service was given."""
     reserved = revision.spec.task.resources.reservations
-    if reserved == _NOTHING and not revision.spec.endpoint.ports:
-        return _NO_DEMAND  # thousands of services are like this
     ports = [
         (port.protocol, port.published_port, port.published_address)
         for port in with_numbers(revision.spec.endpoint.ports, service)

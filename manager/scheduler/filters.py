@@ -391,7 +391,7 @@ class MaxReplicasFilter:
         return Reason(f"runs at most {self._most} per node", "add a node, or raise --replicas-max-per-node")
 
 
-OF_NODE_ALONE: tuple[type[Filter], ...] = (
+FILTERS: tuple[type[Filter], ...] = (
     ConstraintFilter,
     PlatformFilter,
     FeatureFilter,
@@ -399,11 +399,6 @@ OF_NODE_ALONE: tuple[type[Filter], ...] = (
     IPv6Filter,
     ParentInterfaceFilter,
     ReadyFilter,
-)
-"""The filters for which it does not matter what tasks a node has. Their answers serve many services."""
-
-FILTERS = (
-    *OF_NODE_ALONE,
     ResourceFilter,
     GenericResourceFilter,
     HostPortFilter,

@@ -1,7 +1,7 @@
 """All nodes, with what each has and what tasks reserve of it. A cache of the store."""
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable
 
 import numpy as np
 
@@ -9,10 +9,9 @@ from covey.model.names import node_name
 from covey.model.objects import Node
 from covey.model.specs import GenericResource
 from covey.model.states import Availability, NodeState, Protocol
-from manager.store.new_tasks import NewTasks
 
 from .change_log import ChangeLog
-from .demand import Demand, HostPort, Reservation
+from .demand import HostPort, Reservation
 from .spread import IntArray
 
 
@@ -21,10 +20,9 @@ class NodeInfo:
 
     __slots__ = (
         "active_tasks",
-        "changed_at",
         "generic_in_use",
+        "index",
         "node",
-        "place",
         "ports",
         "reserved_memory_bytes",
         "reserved_nano_cpus",
@@ -33,10 +31,8 @@ class NodeInfo:
 
     def __init__(self, node: Node) -> None:
         self.node = node
-        self.place = 0
+        self.index = 0
         """Its index in `NodeSet.sorted`."""
-        self.changed_at = 0
-        """When the node, or the number of its active tasks, last changed: the number of that change."""
         self.active_tasks = 0
         self.tasks_by_service: dict[str, int] = {}
         self.reserved_nano_cpus = 0
@@ -116,12 +112,6 @@ class NodeInfo:
             if not by_address:
                 del self.ports[protocol, number]
 
-    def count_new(self, service_id: str, number: int, demand: Demand) -> None:
-        """Add new tasks that are alike, and have neither ports nor generic resources."""
-        self._count_active(service_id, number)
-        self.reserved_nano_cpus += number * demand.nano_cpus
-        self.reserved_memory_bytes += number * demand.memory_bytes
-
     def _count_active(self, service_id: str, number: int) -> None:
         self.active_tasks += number
         left = self.tasks_by_service.get(service_id, 0) + number
@@ -138,9 +128,6 @@ class NodeInfo:
         return set[str]().union(*met)
 
 
-_TASK_SHIFT = 40  # there are fewer changes than 1 << 40
-
-
 class NodeSet:
     """All nodes. `version` rises whenever a pending task might find a node that it did not find before."""
 
@@ -149,47 +136,29 @@ class NodeSet:
         self.version = 0
         self.changes = ChangeLog()
         """Nodes that have changed, or what they run."""
-        self.own_changes = ChangeLog()
-        """Nodes that have changed themselves."""
-        self.ranks: IntArray = np.zeros(0, np.int64)
-        """A number for each node of `sorted`: the lower, the emptier it is. Of two that are as full, the one that
-        has not changed for longer comes first: so a task that failed is tried on another node."""
+        self.active_tasks: IntArray = np.zeros(0, np.int64)
+        """The number of active tasks of each node of `sorted`."""
         self._reservations: dict[str, Reservation] = {}
         self._slots: dict[str, dict[int, tuple[str, ...]]] = {}  # tasks by service and slot
         self._nodes_of_service: dict[str, set[NodeInfo]] = {}
         # Tasks on nodes that are not known (yet)
         self._of_unknown_nodes: defaultdict[str, set[str]] = defaultdict(set)
         self._sorted: list[NodeInfo] | None = None
-        self._last_change = 0
 
     def sorted(self) -> list[NodeInfo]:
         """All nodes in the order of their ids."""
         if self._sorted is None:
             self._sorted = [self.nodes[id] for id in sorted(self.nodes)]
-            for place, info in enumerate(self._sorted):
-                info.place = place
-            self.ranks = np.array([_rank(info) for info in self._sorted], np.int64)
-            self.changes.begin(len(self._sorted))
-            self.own_changes.begin(len(self._sorted))
+            for index, info in enumerate(self._sorted):
+                info.index = index
+            self.active_tasks = np.array([info.active_tasks for info in self._sorted], np.int64)
+            self.changes.reset(len(self._sorted))
         return self._sorted
 
-    @property
-    def totals(self) -> IntArray:
-        """The number of active tasks of each node of `sorted`."""
-        return self.ranks >> _TASK_SHIFT
-
-    def next_rank(self, rank: int, nth: int) -> int:
-        """Say which rank a node has after it got another task, the `nth` from now that nodes get."""
-        return ((rank >> _TASK_SHIFT) + 1 << _TASK_SHIFT) + self._last_change + nth
-
-    def _note_change(self, info: NodeInfo, *, moves_back: bool) -> None:
-        """Note a change. With `moves_back`, other nodes that are as full as this one come before it from now on."""
-        if moves_back:
-            self._last_change += 1
-            info.changed_at = self._last_change
-        if self._sorted is not None:  # else whoever follows the changes starts anew
-            self.changes.note(info.place)
-            self.ranks[info.place] = _rank(info)
+    def _note_change(self, info: NodeInfo) -> None:
+        if self._sorted is not None:  # else `sorted` resets the log, and its readers look at all nodes
+            self.changes.note(info.index)
+            self.active_tasks[info.index] = info.active_tasks
 
     def nodes_of_service(self, service_id: str) -> Collection[NodeInfo]:
         """List the nodes on which tasks of a service are meant to run."""
@@ -213,7 +182,6 @@ class NodeSet:
             for task_id in self._of_unknown_nodes.pop(id, ()):
                 self._count_reservation(info, task_id, self._reservations[task_id], 1)
             self._sorted = None
-            self._note_change(info, moves_back=True)
             self.version += 1
         else:
             if (info.node.spec, info.node.description, info.node.status, info.node.role) != (
@@ -224,13 +192,7 @@ class NodeSet:
             ):
                 self.version += 1
             info.node = node
-            self._note_change(info, moves_back=True)
-            if self._sorted is not None:
-                self.own_changes.note(info.place)
-
-    def has_reserved(self, task_id: str) -> bool:
-        """Tell whether a task is known to use a node."""
-        return task_id in self._reservations
+            self._note_change(info)
 
     def observe_reservation(self, task_id: str, reservation: Reservation | None) -> None:
         """Take note of what a task reserves now; None if it reserves nothing."""
@@ -257,30 +219,9 @@ class NodeSet:
             else:
                 self._of_unknown_nodes[reservation.node_id].add(task_id)
 
-    def reserve_new(self, new: NewTasks, infos: Sequence[NodeInfo], demand: Demand) -> None:
-        """Take note of the first new tasks, which get these nodes one after another; `demand` has no ports.
-
-        It is as `observe_reservation` for each, in a third of the time.
-        """
-        columns = new.ids, new.each(new.service_ids), new.each(new.slots), infos
-        for id, service_id, slot, info in zip(*columns, strict=False):
-            self._reservations[id] = Reservation(info.node.id, service_id, slot, True, demand)
-            self._slots.setdefault(service_id, {})[slot] = (id,)
-        placed = Counter(zip(new.each(new.service_ids), infos, strict=False))
-        for (service_id, info), number in placed.items():
-            info.count_new(service_id, number, demand)
-            self._nodes_of_service.setdefault(service_id, set()).add(info)
-        changed = dict.fromkeys(reversed(infos))
-        for info in reversed(changed):  # in the order in which they changed last
-            self._last_change += 1
-            info.changed_at = self._last_change
-        places = [info.place for info in changed]
-        self.changes.note(*places)
-        self.ranks[places] = [_rank(info) for info in changed]
-
     def _count_reservation(self, info: NodeInfo, task_id: str, reservation: Reservation, sign: int) -> None:
         info.count_reservation(task_id, reservation, sign)
-        self._note_change(info, moves_back=reservation.active)
+        self._note_change(info)
         if reservation.active:
             service_id = reservation.service_id
             if info.count_tasks(service_id):
@@ -306,7 +247,3 @@ class NodeSet:
             return Counter()
         tasks = (task_id for slot in held.keys() & set(slots) for task_id in held[slot])
         return Counter(self._reservations[task_id].node_id for task_id in tasks)
-
-
-def _rank(info: NodeInfo) -> int:
-    return (info.active_tasks << _TASK_SHIFT) + info.changed_at

@@ -1,21 +1,17 @@
 """Placement: which nodes can take tasks of a group, and in which order they get them."""
 
-from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from heapq import heappop, heapreplace
 from types import MappingProxyType
 from typing import NamedTuple
 
 import numpy as np
 
-from .capacities import CapacityCache, PreparedFilter, ServiceTasks
+from .capacities import CapacityCache
 from .filters import FILTERS, Filter
 from .node_set import NodeInfo, NodeSet
 from .preferences import Tiers
 from .spread import Bins, IntArray, fill_order, spread_by_label
 from .task_group import TaskGroup
-
-NODES_TRIED_PER_TASK = 16  # for a task that is placed alone; then all nodes are asked
 
 RejectedNodes = Mapping[Filter, Sequence[NodeInfo]]
 """Nodes by the filter that ruled them out, in the order of the filters."""
@@ -23,18 +19,9 @@ RejectedNodes = Mapping[Filter, Sequence[NodeInfo]]
 _NONE: Mapping[str, int] = MappingProxyType({})
 
 
-def _make_filters() -> list[Filter]:
-    return [make() for make in FILTERS]
-
-
-def _prepare(filters: Iterable[Filter], group: TaskGroup) -> list[PreparedFilter]:
-    """Prepare filters for a group, and list those that apply to it."""
-    return [PreparedFilter(filter, asks) for filter in filters if (asks := filter.prepare(group))]
-
-
 def reject(group: TaskGroup, nodes: Iterable[NodeInfo]) -> RejectedNodes:
     """Ask the filters about some nodes, and return those that cannot take a task of the group."""
-    filters = [each.filter for each in _prepare(_make_filters(), group)]
+    filters = [filter for make in FILTERS if (filter := make()).prepare(group)]
     ruled_out: dict[Filter, list[NodeInfo]] = {filter: [] for filter in filters}
     for info in nodes:
         by = next((filter for filter in filters if filter.capacity(info) <= 0), None)
@@ -55,60 +42,7 @@ class Placer:
 
     def __init__(self, nodes: NodeSet) -> None:
         self._nodes = nodes
-        self._filters = _make_filters()  # prepared anew for each group
-        self._last: TaskGroup | None = None  # for which they are prepared
-        self._prepared: list[PreparedFilter] = []
-        self._capacities = CapacityCache(nodes)
-        self._service_tasks = ServiceTasks("")  # of the last service, as a large one is placed in many passes
-
-    def place_each(self, group: TaskGroup, service_ids: Sequence[str]) -> list[NodeInfo]:
-        """Choose nodes for one task of each service: the emptiest that have none of it. Spreading would choose them, too.
-
-        `group` is that of the first service, and the others ask for the same. Returns nothing if they have tasks already,
-        and fewer nodes if there are no more, or too many had to be asked to find one.
-        """
-        infos = self._nodes.sorted()
-        taken, amount = self._nodes.nodes_of_service(group.service.id), len(service_ids)
-        if len(taken) >= len(infos) or group.placement.preferences:
-            return []
-        if amount > 1 and (
-            group.placement.max_replicas_per_node or any(map(self._nodes.nodes_of_service, service_ids))
-        ):
-            return []
-        prepared, tiers = self._prepare(group), Tiers(group)
-        # What tasks reserve differs from service to service, so those filters are only asked about the best nodes.
-        known = self._capacities.get([each for each in prepared if each.of_node_alone])
-        others = [each.filter for each in prepared if not each.of_node_alone]
-        places = known.places
-        if taken:
-            places = places[np.isin(places, [info.place for info in taken], invert=True)]
-        emptiest, chosen, given = self._emptiest(places, amount), list[NodeInfo](), Counter[NodeInfo]()
-        while emptiest and len(chosen) < amount:
-            rank, place = emptiest[0]
-            info = infos[place]
-            fits = not others or all(filter.capacity(info) > given[info] for filter in others)
-            if fits and tiers.is_first_choice(info):
-                chosen.append(info)
-                given[info] += 1
-                heapreplace(emptiest, (self._nodes.next_rank(rank, len(chosen)), place))
-            else:
-                heappop(emptiest)
-        return chosen
-
-    def _emptiest(self, places: IntArray, amount: int) -> list[tuple[int, int]]:
-        """Give a heap of the nodes that come first for so many tasks, and some more, as not all of them may fit."""
-        ranks, enough = self._nodes.ranks[places], amount + NODES_TRIED_PER_TASK
-        if enough < len(ranks):
-            first = ranks.argpartition(enough)[:enough]
-            ranks, places = ranks[first], places[first]
-        return sorted(zip(ranks.tolist(), places.tolist(), strict=True))
-
-    def _prepare(self, group: TaskGroup) -> list[PreparedFilter]:
-        """Prepare the filters for a group, unless the last one asked for the same, as many small services do."""
-        if self._last is None or not group.asks_like(self._last):
-            self._prepared = _prepare(self._filters, group)
-        self._last = group
-        return self._prepared
+        self._capacities = CapacityCache(nodes, [make() for make in FILTERS])
 
     def place(self, group: TaskGroup, amount: int, replaced: Mapping[str, int] = _NONE) -> NodeChoice:
         """Choose nodes for a number of tasks.
@@ -117,45 +51,45 @@ class Placer:
         capacity, but do not count for spreading: otherwise each rollout would leave the service less even.
         """
         infos = self._nodes.sorted()
-        known = self._capacities.get(self._prepare(group))
-        places = known.places
-        if self._service_tasks.service_id != group.service.id:
-            self._service_tasks = ServiceTasks(group.service.id)
-        self._service_tasks.update(self._nodes)
-        less = np.zeros(len(infos), np.int64)
+        capacities = self._capacities.get(group)
+        feasible = self._by_last_failure(np.flatnonzero(capacities), group.last_failure_ms)
+        of_service, total = np.zeros(len(infos), np.int64), self._nodes.active_tasks.copy()
+        for info in self._nodes.nodes_of_service(group.service.id):
+            of_service[info.index] = info.count_tasks(group.service.id)
         for node_id, number in replaced.items():
-            if (info := self._nodes.nodes.get(node_id)) is not None:  # else it was removed
-                less[info.place] = number
-        bins = Bins(self._service_tasks.numbers - less, self._nodes.totals - less, known.capacity).select(
-            places
-        )
-        order = _order(infos, places, bins, group, amount)
-        return NodeChoice([infos[place] for place in places[order].tolist()], len(places))
+            if (known := self._nodes.nodes.get(node_id)) is not None:  # else it was removed
+                of_service[known.index] -= number
+                total[known.index] -= number
+        bins, preferences = Bins(of_service, total, capacities), group.placement.preferences
+        chosen: list[NodeInfo] = []
+        for tier in _split_into_tiers(infos, feasible, Tiers(group)):
+            nodes = [infos[index].node for index in tier.tolist()] if preferences else ()
+            tier_bins = bins.select(tier)
+            given = spread_by_label(nodes, tier_bins, preferences, amount - len(chosen))
+            chosen += [infos[index] for index in tier[fill_order(tier_bins, given)].tolist()]
+        return NodeChoice(chosen, len(feasible))
+
+    def _by_last_failure(self, indexes: IntArray, last_failure_ms: Mapping[str, int]) -> IntArray:
+        """Sort nodes so that those where a task failed come last, the latest failure at the end.
+
+        Spreading breaks ties by this order. So a task that failed is retried on another node, if one is as empty.
+        """
+        if not last_failure_ms:
+            return indexes
+        failed_ms = np.full(len(self._nodes.nodes), np.iinfo(np.int64).min)
+        for node_id, at_ms in last_failure_ms.items():
+            if (info := self._nodes.nodes.get(node_id)) is not None:
+                failed_ms[info.index] = at_ms
+        return indexes[np.argsort(failed_ms[indexes], kind="stable")]
 
 
-def _order(
-    infos: Sequence[NodeInfo], places: IntArray, bins: Bins, group: TaskGroup, amount: int
-) -> IntArray:
-    """List the nodes at some places in the order in which they get a task.
-
-    That is tier by tier, and within a tier the emptiest first.
-    """
-    preferences = group.placement.preferences
-    order = np.zeros(0, np.int64)
-    for inside in _sort_into_tiers(infos, places, Tiers(group)):
-        nodes = [infos[place].node for place in places[inside].tolist()] if preferences else ()
-        tier = bins.select(inside)
-        given = spread_by_label(nodes, tier, preferences, amount - len(order))
-        order = np.concatenate((order, inside[fill_order(tier, given)]))
-    return order
-
-
-def _sort_into_tiers(infos: Sequence[NodeInfo], places: IntArray, tiers: Tiers) -> Iterable[IntArray]:
+def _split_into_tiers(infos: Sequence[NodeInfo], indexes: IntArray, tiers: Tiers) -> Iterable[IntArray]:
+    """Split the indexes of nodes by the tiers of the preferences, the best tier first."""
     if not tiers:
-        return (np.arange(len(places)),)  # almost always
+        return (indexes,)  # almost always
     by_tier: dict[tuple[int, ...], list[int]] = {}
-    for index, place in enumerate(places.tolist()):
-        by_tier.setdefault(tiers.tier_of(infos[place]), []).append(index)
+    for index in indexes.tolist():
+        by_tier.setdefault(tiers.tier_of(infos[index]), []).append(index)
     return [np.array(by_tier[tier], np.int64) for tier in sorted(by_tier)]
 
 

@@ -54,7 +54,3 @@ class Tiers:
     def tier_of(self, info: NodeInfo) -> tuple[int, ...]:
         """The tier of a node: smaller ones are filled first."""
         return tuple(preference.tier(info) for preference in self._preferences)
-
-    def is_first_choice(self, info: NodeInfo) -> bool:
-        """Tell whether a node is in the first tier of every preference."""
-        return not self._preferences or not any(self.tier_of(info))

@@ -39,6 +39,10 @@ class RecentFailures:
         """Forget a revision that was deleted."""
         self._at_ms.pop(revision_id, None)
 
+    def last_failure_ms(self, revision_id: str) -> dict[str, int]:
+        """Return when a task of a revision last failed on each node, for the nodes where one has."""
+        return {node_id: times[-1] for node_id, times in self._at_ms.get(revision_id, {}).items()}
+
     def failing_nodes(self, revision_id: str, now_ms: int) -> frozenset[str]:
         """Find the nodes on which many tasks of a revision failed recently."""
         if revision_id not in self._at_ms:

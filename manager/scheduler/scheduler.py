@@ -2,7 +2,6 @@
 
 from collections.abc import Container, Iterable, Sequence
 from itertools import islice
-from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -10,7 +9,6 @@ from covey.model.objects import Endpoint, Node, Revision, Service, Task, TaskSta
 from covey.model.reasons import with_reason
 from covey.model.states import TaskState
 from manager.store.draft import Draft
-from manager.store.new_tasks import NewTasks
 from manager.store.transaction import Change
 from manager.store.view import BY_TASK, View
 from manager.timeline import can_store, planned_timeline
@@ -26,14 +24,6 @@ NODES_ASKED_PER_OBJECT = 500  # choosing among this many nodes takes as long as 
 EXPLANATION_REFRESH_MS = 2_000  # how often the reason of a pending task is updated at most
 
 _PENDING = TaskState.PENDING  # looked up for thousands of tasks
-_ONLY_ONE = "it had no task of this service, and the fewest in all"
-
-
-class Placed(NamedTuple):
-    """The node of each new task, for as many as were placed, and why they got these."""
-
-    node_ids: tuple[str, ...] = ()
-    why: str = ""
 
 
 class Scheduler:
@@ -48,8 +38,8 @@ class Scheduler:
         # The tasks that wait for a node, each with the reason that it gives.
         self._pending: dict[GroupKey, dict[str, str]] = {}
         self._bound: dict[str, str] = {}  # pending tasks of global services, and their nodes
-        self._fresh: set[GroupKey] = set()  # to be tried in any case
-        self._fresh_bound: set[str] = set()
+        self._dirty: set[GroupKey] = set()  # to be tried in any case
+        self._dirty_bound: set[str] = set()
         self._tried: dict[GroupKey, int] = {}  # the version of `_nodes` at which a group was last tried
         self._tried_bound = -1
         self._explained_ms: dict[GroupKey, int] = {}  # when the reason was last written
@@ -77,7 +67,7 @@ class Scheduler:
             elif kind is Service and isinstance(after, Service):
                 key = (after.id, after.revision_id)
                 if key in self._pending:
-                    self._fresh.add(key)
+                    self._dirty.add(key)
 
     def _observe_task(self, task: Task, view: View) -> None:
         if task.status.state is not _PENDING:
@@ -95,12 +85,12 @@ class Scheduler:
             self._forget(task)
         elif task.node_id:
             self._bound[task.id] = task.node_id
-            self._fresh_bound.add(task.id)
+            self._dirty_bound.add(task.id)
         else:
             key, reason = (task.service_id, task.revision_id), task.status.err
             group = self._pending.setdefault(key, {})
             if not reason or task.id not in group:
-                self._fresh.add(key)
+                self._dirty.add(key)
             group[task.id] = reason
 
     def _demand(self, task: Task, view: View) -> Demand:
@@ -108,7 +98,7 @@ class Scheduler:
         if known is None:
             revision, service = view.get(Revision, task.revision_id), view.get(Service, task.service_id)
             if revision is None:
-                return Demand()  # it has gone meanwhile, and word that the task went too is on its way
+                return Demand()  # it was deleted meanwhile; the deletion of the task will be observed next
             known = demand_of(revision, service)
             if known.nano_cpus or known.memory_bytes or not revision.spec.endpoint.ports:
                 self._demands[task.revision_id] = known
@@ -118,7 +108,7 @@ class Scheduler:
         """Forget a task that waits no more, if it did."""
         if task.id in self._bound:
             del self._bound[task.id]
-            self._fresh_bound.discard(task.id)
+            self._dirty_bound.discard(task.id)
         key = (task.service_id, task.revision_id)
         group = self._pending.get(key)
         if group is not None and group.pop(task.id, None) is not None and not group:
@@ -126,14 +116,14 @@ class Scheduler:
 
     def _forget_group(self, key: GroupKey) -> None:
         del self._pending[key]
-        for memory in (self._tried, self._explained_ms, self._due_ms):
-            memory.pop(key, None)
-        self._fresh.discard(key)
+        for by_group in (self._tried, self._explained_ms, self._due_ms):
+            by_group.pop(key, None)
+        self._dirty.discard(key)
 
     @property
     def busy(self) -> bool:
         """Tell whether there is something to try now."""
-        if self._fresh or self._fresh_bound or (self._bound and self._tried_bound != self._nodes.version):
+        if self._dirty or self._dirty_bound or (self._bound and self._tried_bound != self._nodes.version):
             return True
         return any(version != self._nodes.version for version in self._tried.values())
 
@@ -142,33 +132,7 @@ class Scheduler:
         """Say when a reason may be written again."""
         return min(self._due_ms.values(), default=None)
 
-    def has_placed(self, new: NewTasks) -> bool:
-        """Tell whether these tasks got their nodes here. Then there is nothing to observe when they are committed."""
-        return self._nodes.has_reserved(new.ids[0])
-
     # --- planning ---
-
-    def place_new(self, view: View, revision: Revision, new: NewTasks, now_ms: int) -> Placed:
-        """Choose nodes for tasks while they are made, so that they are written once, and not in three states.
-
-        They are tasks of `revision`, or one of each of several services that ask for the same. Some get no node here, and
-        have their turn in `plan`: those that need an address or a port first, and all while others wait for a node.
-        """
-        if self._pending or self._bound or revision.spec.task.networks or revision.spec.endpoint.ports:
-            return Placed()
-        group = read_group(view, (revision.service_id, revision.id))
-        if group is None or group.demand.generic:
-            return Placed()
-        group.failing_nodes = self._failures.failing_nodes(revision.id, now_ms)
-        infos: Sequence[NodeInfo] = ()
-        why = _ONLY_ONE
-        if len(new) == len(new.service_ids):
-            infos = self._placer.place_each(group, new.service_ids)
-        if not infos and len(new.service_ids) == 1:
-            chosen = self._placer.place(group, len(new))
-            infos, why = chosen.nodes, describe_choice(group, chosen.feasible, len(self._nodes.nodes))
-        self._nodes.reserve_new(new, infos, group.demand)
-        return Placed(tuple([info.node.id for info in infos]), why)
 
     def plan(
         self, draft: Draft, now_ms: int, now_ns: int, objects_max: int, blocked: Container[str] = ()
@@ -182,24 +146,24 @@ class Scheduler:
         self._plan_bound(draft, writer, blocked)
         for key in list(self._pending):
             if writer.left <= 0:
-                self._fresh.update(key for key in self._pending if key not in self._tried)
+                self._dirty.update(key for key in self._pending if key not in self._tried)
                 return
             due = self._due_ms.get(key, now_ms + 1) <= now_ms
-            if key in self._fresh or due or self._tried.get(key) != self._nodes.version:
+            if key in self._dirty or due or self._tried.get(key) != self._nodes.version:
                 self._plan_group(draft, writer, key, now_ms, blocked)
 
     def _plan_bound(self, draft: Draft, writer: "_PlanWriter", blocked: Container[str]) -> None:
         """Check the nodes of global services' tasks."""
         again = self._tried_bound != self._nodes.version
-        todo = list(self._bound) if again else [id for id in self._bound if id in self._fresh_bound]
-        self._fresh_bound.clear()
+        todo = list(self._bound) if again else [id for id in self._bound if id in self._dirty_bound]
+        self._dirty_bound.clear()
         for task_id in todo:
             task = draft.get(Task, task_id)
             group = read_group(draft, (task.service_id, task.revision_id)) if task is not None else None
             if task is None or group is None or task_id in blocked:
                 continue
             if writer.left <= 0:
-                self._fresh_bound.add(task_id)
+                self._dirty_bound.add(task_id)
                 continue
             info = self._nodes.nodes.get(task.node_id)
             if info is None:
@@ -214,7 +178,7 @@ class Scheduler:
     def _plan_group(
         self, draft: Draft, writer: "_PlanWriter", key: GroupKey, now_ms: int, blocked: Container[str]
     ) -> None:
-        self._fresh.discard(key)
+        self._dirty.discard(key)
         self._due_ms.pop(key, None)
         group = read_group(draft, key)
         pending = (task for id in self._pending[key] if id not in blocked and (task := draft.get(Task, id)))
@@ -223,13 +187,9 @@ class Scheduler:
             self._tried[key] = self._nodes.version
             return
         group.failing_nodes = self._failures.failing_nodes(key[1], now_ms)
-        service_id = group.service.id
-        replaced = self._nodes.nodes_of_slots(service_id, [task.slot for task in tasks[: writer.left]])
-        if len(tasks) == 1 and not replaced and (infos := self._placer.place_each(group, (service_id,))):
-            writer.assign(tasks, infos, group, _ONLY_ONE)
-            self._forget(tasks[0])
-            return
+        group.last_failure_ms = self._failures.last_failure_ms(key[1])
         batch = tasks[: writer.left]
+        replaced = self._nodes.nodes_of_slots(group.service.id, [task.slot for task in batch])
         nodes = self._nodes.sorted()
         chosen = self._placer.place(group, len(batch), replaced)
         writer.left -= len(nodes) // NODES_ASKED_PER_OBJECT
@@ -242,7 +202,7 @@ class Scheduler:
             text = explain(reject(group, nodes), len(nodes))
             self._explain(draft, writer, key, text, now_ms, blocked)
         elif len(batch) < len(tasks):
-            self._fresh.add(key)
+            self._dirty.add(key)
 
     def _explain(
         self,
@@ -257,22 +217,17 @@ class Scheduler:
         stale = [id for id, reason in self._pending[key].items() if reason != text and id not in blocked]
         if not stale:
             return
-        fresh_at_ms = self._explained_ms.get(key, now_ms) + EXPLANATION_REFRESH_MS
-        if key in self._explained_ms and now_ms < fresh_at_ms:
+        refresh_at_ms = self._explained_ms.get(key, now_ms) + EXPLANATION_REFRESH_MS
+        if key in self._explained_ms and now_ms < refresh_at_ms:
             stale = [id for id in stale if not self._pending[key][id]]
-            self._due_ms[key] = fresh_at_ms
+            self._due_ms[key] = refresh_at_ms
         else:
             self._explained_ms[key] = now_ms
         if len(stale) > writer.left:
-            self._fresh.add(key)
+            self._dirty.add(key)
         for id in stale[: max(writer.left, 0)]:
             if (task := draft.get(Task, id)) is not None:
                 writer.explain(task, text)
-
-
-def assigned_status(now_ns: int) -> TaskStatus:
-    """Return the status of a task that gets its node now."""
-    return TaskStatus(TaskState.ASSIGNED, "assigned to a node", "", now_ns)
 
 
 class _PlanWriter:
@@ -281,7 +236,7 @@ class _PlanWriter:
     def __init__(self, draft: Draft, node_set: NodeSet, now_ns: int, objects_max: int) -> None:
         self._draft = draft
         self._has_timelines = can_store(draft)
-        self._status = assigned_status(now_ns)
+        self._status = TaskStatus(TaskState.ASSIGNED, "assigned to a node", "", now_ns)
         self._node_set = node_set
         self._now_ns = now_ns
         self.left = objects_max

@@ -43,22 +43,23 @@ def spread_by_label(
     if not preferences:
         return spread_evenly(bins, amount)
     labels = [_label_value(node, preferences[0].spread) for node in nodes]
-    place = {value: number for number, value in enumerate(sorted(set(labels)))}
-    places = np.array([place[value] for value in labels], np.int64)
+    bin_of_value = {value: number for number, value in enumerate(sorted(set(labels)))}
+    bin_of_node = np.array([bin_of_value[value] for value in labels], np.int64)
     given = np.zeros(len(nodes), np.int64)
-    for number, share in enumerate(spread_evenly(_combined(bins, places, len(place)), amount).tolist()):
+    shares = spread_evenly(_combined(bins, bin_of_node, len(bin_of_value)), amount)
+    for number, share in enumerate(shares.tolist()):
         if share:
-            indexes = np.flatnonzero(places == number)
+            indexes = np.flatnonzero(bin_of_node == number)
             inside = [nodes[index] for index in indexes.tolist()]
             given[indexes] = spread_by_label(inside, bins.select(indexes), preferences[1:], share)
     return given
 
 
-def _combined(bins: Bins, places: IntArray, count: int) -> Bins:
-    """Add up the bins that have the same place."""
+def _combined(bins: Bins, into: IntArray, count: int) -> Bins:
+    """Add bins up into `count` larger ones. `into` has, for each bin, the index of the larger one."""
     combined = Bins(*(np.zeros(count, np.int64) for _ in bins))
     for sums, numbers in zip(combined, bins, strict=True):
-        np.add.at(sums, places, numbers)
+        np.add.at(sums, into, numbers)
     return combined
 
 

@@ -1,8 +1,8 @@
 """A task group: pending tasks of one service and revision. They are alike, so a node can take any of them or none."""
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 
-from covey.feature_level import new_to_agents
 from covey.model.constraint import Constraint, parse_all
 from covey.model.names import place_name
 from covey.model.objects import Network, Revision, Service, Task
@@ -28,22 +28,14 @@ class TaskGroup:
     """The networks that the tasks are on, except predefined ones, which every node has."""
     view: View
     failing_nodes: frozenset[str] = frozenset()
-    """Nodes on which tasks of the group failed recently."""
+    """Nodes on which many tasks of the group failed recently."""
+    last_failure_ms: Mapping[str, int] = field(default_factory=dict[str, int])
+    """When a task of the group last failed, by node."""
 
     @property
     def placement(self) -> Placement:
         """Where the tasks may and should run."""
         return self.revision.spec.task.placement
-
-    def asks_like(self, other: "TaskGroup") -> bool:
-        """Tell whether no filter can tell the groups apart. What a filter reads of a group is compared here."""
-        return (
-            self.placement == other.placement
-            and not self.placement.max_replicas_per_node  # that is about the tasks of one service
-            and self.demand == other.demand
-            and self.networks == other.networks
-            and new_to_agents(self.revision.spec) == new_to_agents(other.revision.spec)
-        )
 
     def task_name(self, task_id: str) -> str:
         """The name of any task, for people: `web.3`."""

@@ -16,9 +16,6 @@ entry is durable it is applied, and only then does `commit` return. Applying is 
 entry, so all managers that apply the same log have the same tables. If an expected version has changed, every manager
 refuses the whole entry. So many transactions can be in flight, and none needs a lock.
 
-A leader writes thousands of new tasks at once. They are alike but for a few fields, so they go through the log and the
-planners as columns (`NewTasks`), and become objects when they are applied.
-
 Planners can be tested without a log or an event loop: `tables = Tables()`, `draft = Draft(tables)`, and
 `tables.commit(draft.transaction())`.
 

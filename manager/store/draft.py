@@ -6,10 +6,9 @@ from itertools import chain
 from msgspec.structs import replace
 
 from covey import errors
-from covey.model.objects import KINDS, Object, Task
+from covey.model.objects import KINDS, Object
 
 from .kinds import ObjectKind, T, kind_name
-from .new_tasks import NewTasks
 from .tables import Table
 from .transaction import Change, ExpectedVersion, Key, Transaction
 from .view import Index, View
@@ -27,11 +26,10 @@ class Draft:
         self._base = base
         self._written: dict[ObjectKind, Table] = {kind: Table(kind, lazy=True) for kind in KINDS}
         self._deleted: dict[ObjectKind, dict[str, int]] = {kind: {} for kind in KINDS}  # with their versions
-        # An object is expected in the version that the written one was made from. Those that were read in two versions
-        # are expected in the older one, so that the transaction conflicts.
+        # A transaction expects the version that the written object was made from. If an object was written twice, from
+        # different versions, the older one is noted here and expected, so that the transaction conflicts.
         self._older: dict[tuple[ObjectKind, str], int] = {}
         self._required: dict[tuple[ObjectKind, str], int] = {}
-        self._new_tasks: list[NewTasks] = []  # until somebody reads tasks
 
     @property
     def index(self) -> int:
@@ -43,30 +41,19 @@ class Draft:
         written: T | None = self._written[kind].rows.get(id)
         if written is not None or id in self._deleted[kind]:
             return written
-        found = self._base.get(kind, id)
-        if found is None and self._new_tasks:
-            found = self._table(kind).rows.get(id)
-        return found
+        return self._base.get(kind, id)
 
     def all(self, kind: type[T]) -> Iterable[T]:
         """Give all objects of a kind, ordered by id."""
-        written = self._table(kind)
+        written = self._written[kind]
         return self._merge(kind, self._base.all(kind), written.ids if written.rows else ())
 
     def find(self, kind: type[T], by: Index, value: Hashable) -> Sequence[T]:
         """Find the objects that the index `by` has under `value`, ordered by id."""
-        written = self._table(kind)
+        written = self._written[kind]
         return self._merge(
             kind, self._base.find(kind, by, value), written.find(by, value) if written.rows else ()
         )
-
-    def _table(self, kind: ObjectKind) -> Table:
-        """Give what is written of a kind, new tasks included."""
-        if self._new_tasks and kind is Task:
-            new_tasks, self._new_tasks = self._new_tasks, []
-            for new in new_tasks:
-                self.create(new.tasks())
-        return self._written[kind]
 
     def _merge(self, kind: type[T], base: Iterable[T], ids: Sequence[str]) -> Sequence[T]:
         written, deleted = self._written[kind], self._deleted[kind]
@@ -87,12 +74,7 @@ class Draft:
         assert id, f"a {kind_name(kind)} has an id"
         table, deleted = self._written[kind], self._deleted[kind]
         before = table.rows.get(id)
-        if before is not None and not before.meta.version and not obj.meta.version:
-            table.put(obj)  # created here, like most of what planners write
-            return
         present = self._base.get(kind, id)
-        if present is None and self._new_tasks:
-            before = self._table(kind).rows.get(id)
         if id in deleted:
             # Created again after it was deleted here: for everybody else that is an update.
             if present is not None and not obj.meta.version:
@@ -106,15 +88,6 @@ class Draft:
         self._older.pop((kind, id), None)
         if before is not None:
             table.delete(id)
-
-    def create(self, objects: Sequence[Object]) -> None:
-        """Put many new objects of one kind. They have ids that nobody has used."""
-        if objects:
-            self._written[type(objects[0])].insert(objects)
-
-    def create_tasks(self, new: NewTasks) -> None:
-        """Put new tasks that have all they need. So `changes` leaves them out, as long as nobody has read them here."""
-        self._new_tasks.append(new)
 
     def _expect_older(self, kind: ObjectKind, id: str, version: int, other: int) -> None:
         known = self._older.get((kind, id), version)
@@ -143,10 +116,7 @@ class Draft:
         self._written[type(obj)].put(obj)
 
     def changes(self) -> list[Change]:
-        """List what the draft changes, except what `create_tasks` put.
-
-        Objects that others deleted from the base meanwhile are left out.
-        """
+        """List what the draft changes. Objects that others deleted from the base meanwhile are left out."""
         found: list[Change] = []
         for kind, table in self._written.items():
             get = self._base.get
@@ -161,10 +131,10 @@ class Draft:
         return found
 
     def transaction(self) -> Transaction:
-        """Give the transaction; it is false in a condition if nothing was written."""
+        """Return the transaction; an empty one if nothing was written."""
         put = tuple(chain.from_iterable(table.rows.values() for table in self._written.values()))
         deleted = [(kind, id, ids[id]) for kind, ids in self._deleted.items() for id in sorted(ids)]
-        if not put and not deleted and not self._new_tasks:
+        if not put and not deleted:
             return Transaction()
         expected = {(type(obj), obj.id): obj.meta.version for obj in put}
         expected |= {(kind, id): version for kind, id, version in deleted}
@@ -173,5 +143,4 @@ class Draft:
             tuple([ExpectedVersion(kind, id, version) for (kind, id), version in expected.items()]),
             put,
             tuple([Key(kind, id) for kind, id, _version in deleted]),
-            tuple(self._new_tasks),
         )

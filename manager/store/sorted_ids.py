@@ -1,7 +1,7 @@
 """Ids in their order, also of 100,000 objects."""
 
 from bisect import bisect_left, insort
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from threading import Lock
 
 _FEW = 8  # so many new ids are put in one by one; to sort a long list takes longer, though most of it is in order
@@ -27,11 +27,12 @@ class SortedIds:
     def __len__(self) -> int:
         return len(self._ids) + len(self._added) - len(self._removed or ())
 
-    def add(self, ids: Collection[str]) -> None:
-        """Add ids that are not there."""
-        if self._removed and not self._removed.isdisjoint(ids):
-            self.read()
-        self._added += ids
+    def add(self, id: str) -> None:
+        """Add an id that is not there."""
+        if self._removed and id in self._removed:
+            self._removed.remove(id)  # it is still in one of the lists
+        else:
+            self._added.append(id)
 
     def remove(self, id: str) -> None:
         """Remove an id that is there."""

@@ -1,23 +1,60 @@
 """All objects in memory with their indexes, and the one function that changes them."""
 
-from collections import defaultdict
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from typing import Any
 
 from msgspec.structs import replace
 
 from covey import errors
-from covey.model.objects import KINDS, Meta, Object, Task
+from covey.model.objects import KINDS, Meta, Object
 
 from .kinds import ObjectKind, T, kind_name
 from .sorted_ids import SortedIds
 from .transaction import Change, Commit, Transaction
 from .view import BY_NAME, KEYS, Index, keys
 
-_ONCE = "a transaction may write each object once only; write what results"
 
-Filed = dict[Hashable, SortedIds | str]
-"""The ids that an index has under each value. Many values have a single one, and then the id itself is there."""
+class IndexEntries:
+    """The contents of one index: the ids of the objects that have each value.
+
+    Many values belong to one object only (a name, the task of an endpoint). Its id is then stored as it is, without a
+    `SortedIds` around it, which would take about 200 bytes more.
+    """
+
+    __slots__ = ("_ids",)
+
+    def __init__(self) -> None:
+        self._ids: dict[Hashable, SortedIds | str] = {}
+
+    def __iter__(self) -> Iterator[Hashable]:
+        return iter(self._ids)
+
+    def get(self, value: Hashable) -> Sequence[str]:
+        """Return the ids under a value, sorted."""
+        ids = self._ids.get(value)
+        if ids is None:
+            return ()
+        return (ids,) if isinstance(ids, str) else ids.read()
+
+    def add(self, values: Iterable[Hashable], id: str) -> None:
+        """Add an id under values that do not have it yet."""
+        for value in values:
+            ids = self._ids.get(value)
+            if ids is None:
+                self._ids[value] = id
+            elif isinstance(ids, str):
+                self._ids[value] = SortedIds((ids, id))
+            else:
+                ids.add(id)
+
+    def remove(self, values: Iterable[Hashable], id: str) -> None:
+        """Remove an id from values that have it."""
+        for value in values:
+            ids = self._ids[value]
+            if isinstance(ids, str) or len(ids) == 1:
+                del self._ids[value]
+            else:
+                ids.remove(id)
 
 
 class Table:
@@ -33,7 +70,7 @@ class Table:
         self.kind = kind
         self.rows: dict[str, Any] = {obj.id: obj for obj in objects}
         self._ids: SortedIds | None = None
-        self._indexes: dict[Index, Filed] = {}
+        self._indexes: dict[Index, IndexEntries] = {}
         if not lazy:
             self._ids = SortedIds(self.rows)
             for by in KEYS.get(kind, {}):
@@ -42,33 +79,25 @@ class Table:
     def put(self, obj: Object) -> None:
         """Insert or replace an object."""
         before = self.rows.get(obj.id)
-        if before is None:
-            self.insert((obj,))
-            return
         self.rows[obj.id] = obj
-        for by, filed in self._indexes.items():
+        if before is None and self._ids is not None:
+            self._ids.add(obj.id)
+        for by, entries in self._indexes.items():
             of = KEYS[self.kind][by]
-            if of(before) != of(obj):
+            if before is None:
+                entries.add(keys(by, of, obj), obj.id)
+            elif of(before) != of(obj):
                 old, new = keys(by, of, before), keys(by, of, obj)
-                _unfile(filed, old - new, obj.id)
-                _file(filed, [(key, obj.id) for key in new - old])
-
-    def insert(self, objects: Sequence[Object]) -> None:
-        """Add new objects."""
-        for obj in objects:
-            self.rows[obj.id] = obj
-        if self._ids is not None:
-            self._ids.add([obj.id for obj in objects])
-        for by, filed in self._indexes.items():
-            _file(filed, _pairs(self.kind, by, objects))
+                entries.remove(old - new, obj.id)
+                entries.add(new - old, obj.id)
 
     def delete(self, id: str) -> None:
         """Remove an object that is there."""
         before = self.rows.pop(id)
         if self._ids is not None:
             self._ids.remove(id)
-        for by, filed in self._indexes.items():
-            _unfile(filed, keys(by, KEYS[self.kind][by], before), id)
+        for by, entries in self._indexes.items():
+            entries.remove(keys(by, KEYS[self.kind][by], before), id)
 
     @property
     def ids(self) -> Sequence[str]:
@@ -79,65 +108,29 @@ class Table:
 
     def find(self, by: Index, value: Hashable) -> Sequence[str]:
         """Find the ids that the index `by` has under `value`, sorted. Do not change the list: it is the table's own."""
-        return _read(self._index(by).get(by.value(value), ()))
+        return self._index(by).get(by.value(value))
 
     @property
     def indexes(self) -> dict[Index, dict[Hashable, Sequence[str]]]:
         """What every index has. For tests and audits: it reads everything."""
         return {
-            by: {key: list(_read(ids)) for key, ids in self._index(by).items()}
+            by: {value: list(self._index(by).get(value)) for value in self._index(by)}
             for by in KEYS.get(self.kind, {})
         }
 
-    def _index(self, by: Index) -> Filed:
-        """Give an index; build it if nobody has asked for it yet."""
-        filed = self._indexes.get(by)
-        if filed is None:
-            if by not in KEYS.get(self.kind, {}):
+    def _index(self, by: Index) -> IndexEntries:
+        """Return an index; it is built on first use."""
+        entries = self._indexes.get(by)
+        if entries is None:
+            of = KEYS.get(self.kind, {}).get(by)
+            if of is None:
                 raise errors.Bug(
                     f"{kind_name(self.kind)} has no index {by!r}; add it to manager.store.view.KEYS"
                 )
-            filed = self._indexes[by] = {}
-            _file(filed, _pairs(self.kind, by, self.rows.values()))
-        return filed
-
-
-def _pairs(kind: ObjectKind, by: Index, objects: Iterable[Object]) -> list[tuple[Hashable, str]]:
-    """List all values that an index has objects under, each with the object's id."""
-    of = KEYS[kind][by]
-    if by.ignores_case:
-        return [(by.value(key), obj.id) for obj in objects for key in of(obj)]
-    return [(key, obj.id) for obj in objects for key in of(obj)]
-
-
-def _file(filed: Filed, pairs: Iterable[tuple[Hashable, str]]) -> None:
-    """File ids under their values; those of one value together, for there may be thousands."""
-    more: defaultdict[Hashable, list[str]] = defaultdict(list)
-    for key, id in pairs:
-        if key in filed:
-            more[key].append(id)
-        else:
-            filed[key] = id
-    for key, ids in more.items():
-        present = filed[key]
-        if isinstance(present, str):
-            present = filed[key] = SortedIds((present,))
-        present.add(ids)
-
-
-def _unfile(filed: Filed, values: Iterable[Hashable], id: str) -> None:
-    for key in values:
-        ids = filed[key]
-        if isinstance(ids, SortedIds):
-            ids.remove(id)
-        if ids == id or not ids:
-            del filed[key]
-
-
-def _read(ids: SortedIds | Sequence[str]) -> Sequence[str]:
-    if isinstance(ids, SortedIds):
-        return ids.read()
-    return (ids,) if isinstance(ids, str) else ids
+            entries = self._indexes[by] = IndexEntries()
+            for obj in self.rows.values():
+                entries.add(keys(by, of, obj), obj.id)
+        return entries
 
 
 class Tables:
@@ -188,11 +181,7 @@ class Tables:
         """
         assert index > self._index, f"entry {index} comes after {self._index}"
         self._index = index
-        refusal = (
-            self._check_versions(transaction)
-            or self._check_new_tasks(transaction)
-            or self._check_names(transaction)
-        )
+        refusal = self._check_versions(transaction) or self._check_names(transaction)
         if refusal is not None:
             return refusal
         changes = self._put(transaction.put, index, at_ns)
@@ -200,15 +189,10 @@ class Tables:
             table = self._tables[key.kind]
             changes.append(Change(key.kind, table.rows[key.id], None))
             table.delete(key.id)
-        for new in transaction.new_tasks:
-            tasks = new.tasks(Meta(index, at_ns, at_ns))
-            self._tables[Task].insert(tasks)
-            changes += [Change(Task, None, task) for task in tasks]
-        return Commit(index, at_ns, tuple(changes), transaction.new_tasks)
+        return Commit(index, at_ns, tuple(changes))
 
     def _put(self, objects: Sequence[Object], index: int, at_ns: int) -> list[Change]:
         changes: list[Change] = []
-        created: dict[ObjectKind, list[Object]] = {}
         of_new = Meta(version=index, created_at_ns=at_ns, updated_at_ns=at_ns)  # thousands share it
         for obj in objects:
             kind = type(obj)
@@ -218,15 +202,12 @@ class Tables:
                 # What is restored from a backup keeps its age: slots and addresses are given in order of age.
                 restored_ns = obj.meta.created_at_ns
                 meta = replace(of_new, created_at_ns=restored_ns) if restored_ns else of_new
-                after = replace(obj, meta=meta)
-                created.setdefault(kind, []).append(after)
             else:
                 assert before.meta.version < index, "versions only rise"
-                after = replace(obj, meta=replace(of_new, created_at_ns=before.meta.created_at_ns))
-                table.put(after)
+                meta = replace(of_new, created_at_ns=before.meta.created_at_ns)
+            after = replace(obj, meta=meta)
+            table.put(after)
             changes.append(Change(kind, before, after))
-        for kind, new in created.items():
-            self._tables[kind].insert(new)
         return changes
 
     def _check_versions(self, transaction: Transaction) -> errors.Refused | None:
@@ -235,13 +216,15 @@ class Tables:
             present = self._tables[expect.kind].rows.get(expect.id)
             version = 0 if present is None else present.meta.version
             if version != expect.version:
-                return errors.Conflict(_moved(kind_name(expect.kind), expect.id, expect.version, version))
+                return errors.Conflict(
+                    _conflict_message(kind_name(expect.kind), expect.id, expect.version, version)
+                )
             expected[expect.kind, expect.id] = version
         written = [(type(obj), obj.id) for obj in transaction.put]
         written += [(key.kind, key.id) for key in transaction.delete]
         different = set(written)
         if len(different) != len(written):
-            return errors.InvalidArgument(_ONCE)
+            return errors.InvalidArgument("a transaction may write each object once only; write what results")
         if not different <= expected.keys():
             kind, id = next(each for each in written if each not in expected)
             return errors.InvalidArgument(
@@ -250,19 +233,6 @@ class Tables:
         for key in transaction.delete:
             if not expected[key.kind, key.id]:
                 return errors.NotFound(f"there is no {kind_name(key.kind)} {key.id} to delete")
-        return None
-
-    def _check_new_tasks(self, transaction: Transaction) -> errors.Refused | None:
-        ids = [id for new in transaction.new_tasks for id in new.ids]
-        if not ids:
-            return None
-        present = self._tables[Task].rows
-        if not present.keys().isdisjoint(ids):
-            id = next(id for id in ids if id in present)
-            return errors.Conflict(_moved(kind_name(Task), id, 0, present[id].meta.version))
-        others = {obj.id for obj in transaction.put if type(obj) is Task}
-        if len(others.union(ids)) < len(others) + len(ids):
-            return errors.InvalidArgument(_ONCE)
         return None
 
     def _check_names(self, transaction: Transaction) -> errors.Refused | None:
@@ -305,7 +275,7 @@ def name_taken(kind: ObjectKind, name: Hashable) -> errors.AlreadyExists:
     )
 
 
-def _moved(what: str, id: str, expected: int, version: int) -> str:
+def _conflict_message(what: str, id: str, expected: int, version: int) -> str:
     again = "read it again and repeat the request"
     if not expected:
         return f"{what} {id} exists already (version {version}); {again}"

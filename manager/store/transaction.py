@@ -1,13 +1,10 @@
 """Changes to the store: a transaction before it is applied, a commit after."""
 
-from collections.abc import Sequence
-
 from msgspec import Struct
 
 from covey.model.objects import Object
 
 from .kinds import ObjectKind
-from .new_tasks import NewTasks
 
 
 class ExpectedVersion(Struct, frozen=True, gc=False):
@@ -29,16 +26,15 @@ class Transaction(Struct, frozen=True):
     """Objects to put, objects to delete, and the versions that are expected. All of it is applied, or nothing.
 
     `expect` has every object that is put or deleted, and may have others that were only read. Of the `meta` of a put
-    object only the time of creation counts, and only for a new object. `new_tasks` are put, too, and must not exist.
+    object only the time of creation counts, and only for a new object.
     """
 
     expect: tuple[ExpectedVersion, ...] = ()
     put: tuple[Object, ...] = ()
     delete: tuple[Key, ...] = ()
-    new_tasks: tuple[NewTasks, ...] = ()
 
     def __bool__(self) -> bool:
-        return bool(self.put or self.delete or self.new_tasks)
+        return bool(self.put or self.delete)
 
 
 class Change(Struct, frozen=True, gc=False):
@@ -57,17 +53,8 @@ class Change(Struct, frozen=True, gc=False):
 
 
 class Commit(Struct, frozen=True):
-    """An applied transaction: its log index, the proposer's time, and what it changed.
-
-    The last changes are those of the `new_tasks`. They are also given together, for whoever would look at thousands.
-    """
+    """An applied transaction: its log index, the proposer's time, and what it changed."""
 
     index: int
     at_ns: int
     changes: tuple[Change, ...]
-    new_tasks: tuple[NewTasks, ...] = ()
-
-    @property
-    def other_changes(self) -> Sequence[Change]:
-        """All changes but those of the new tasks."""
-        return self.changes[: len(self.changes) - sum(map(len, self.new_tasks))]

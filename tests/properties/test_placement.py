@@ -99,6 +99,7 @@ STEPS = st.lists(
     min_size=1,
     max_size=12,
 )
+LAST_FAILURES = st.dictionaries(st.sampled_from(IDS), st.integers(0, 3))
 
 
 def group_of(name: str, spec: ServiceSpec) -> TaskGroup:
@@ -110,11 +111,12 @@ def group_of(name: str, spec: ServiceSpec) -> TaskGroup:
     return group
 
 
-@given(st.lists(nodes, min_size=1, max_size=7), specs, specs, STEPS)
+@given(st.lists(nodes, min_size=1, max_size=7), specs, specs, STEPS, LAST_FAILURES)
 def test_nodes_are_chosen_as_by_the_plain_implementation(
-    first: list[Node], a: ServiceSpec, b: ServiceSpec, steps: list[object]
+    first: list[Node], a: ServiceSpec, b: ServiceSpec, steps: list[object], failed_ms: dict[str, int]
 ) -> None:
     groups = {"a": group_of("a", a), "b": group_of("b", b)}
+    groups["a"].last_failure_ms = failed_ms
     node_set = NodeSet()
     placer = Placer(node_set)
     held: dict[str, Reservation] = {}
@@ -147,15 +149,10 @@ def check(
     """Place tasks, compare, and have them take up room."""
     infos = node_set.sorted()
     expected = plain_placement.choose(group, infos, amount, replaced)
-    alone = placer.place_each(group, (group.service.id,))
     found = placer.place(group, amount, replaced)
     assert [info.node.id for info in found.nodes] == expected
     ruled_out = {info for rejected in reject(group, infos).values() for info in rejected}
     assert found.feasible == len(infos) - len(ruled_out)
-    if alone:
-        free = [info for info in infos if info not in ruled_out and not info.count_tasks(group.service.id)]
-        assert alone[0] in free
-        assert alone[0].active_tasks == min(info.active_tasks for info in free)
     for info in found.nodes:
         generic = info.pick_generic(group.demand.generic)
         reservation = Reservation(info.node.id, group.service.id, 0, True, group.demand, generic)

@@ -24,7 +24,6 @@ from covey.model.states import TaskState
 from manager.store import entry, snapshot
 from manager.store.draft import Draft
 from manager.store.kinds import ObjectKind
-from manager.store.new_tasks import NewTasks
 from manager.store.tables import Tables
 from manager.store.transaction import Commit, Transaction
 from manager.store.view import KEYS, View, keys
@@ -53,24 +52,8 @@ OBJECTS: st.SearchStrategy[Object] = st.one_of(
     st.builds(Revision, id=IDS, service_id=REFERENCES),
 )
 
-
-@st.composite
-def new_tasks(draw: st.DrawFn) -> NewTasks:
-    """Tasks that have a node each or the same, and so on."""
-    ids = draw(st.lists(IDS, min_size=1, max_size=4, unique=True))
-
-    def column(values: st.SearchStrategy[Any]) -> tuple[Any, ...]:
-        return tuple(
-            draw(st.lists(values, min_size=(size := draw(st.sampled_from((1, len(ids))))), max_size=size))
-        )
-
-    like = draw(st.builds(Task, status=st.builds(TaskStatus, state=st.sampled_from(TaskState))))
-    rest = [column(each) for each in (REFERENCES, REFERENCES, st.integers(1, 3), REFERENCES)]
-    return NewTasks(like, tuple(ids), *rest)
-
-
-# What a writer does to a draft: put an object, delete one that is there, or create several tasks.
-WRITES = st.lists(st.one_of(OBJECTS, st.tuples(st.sampled_from(KINDS), IDS), new_tasks()), max_size=5)
+# What a writer does to a draft: put an object, or delete one that is there.
+WRITES = st.lists(st.one_of(OBJECTS, st.tuples(st.sampled_from(KINDS), IDS)), max_size=5)
 # Which of several writers begins, writes, or commits next.
 STEPS = st.lists(st.tuples(st.integers(0, 2), st.one_of(st.none(), WRITES)), max_size=25)
 
@@ -81,10 +64,6 @@ def write(draft: Draft, writes: list[Any]) -> None:
             kind, id = step
             if draft.get(kind, id) is not None:
                 draft.delete(kind, id)
-        elif isinstance(step, NewTasks):
-            deleted = {id for _, id in filter(lambda each: isinstance(each, tuple), writes)}
-            if deleted.isdisjoint(step.ids) and not any(draft.get(Task, id) for id in step.ids):
-                draft.create_tasks(step)
         else:
             present = draft.get(type(step), step.id)
             draft.put(replace(step, meta=present.meta) if present is not None else step)
@@ -128,7 +107,7 @@ def test_tables_stay_sound_and_versions_rise(steps: list[Any]) -> None:
         if not isinstance(outcome, Commit):
             assert state(tables) == before, "a refused transaction changes nothing"
             return
-        for obj in (*transaction.put, *(task for new in transaction.new_tasks for task in new.tasks())):
+        for obj in transaction.put:
             after = tables.get(type(obj), obj.id)
             assert after is not None
             assert after.meta.version == tables.index > obj.meta.version

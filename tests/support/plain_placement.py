@@ -20,16 +20,17 @@ def choose(
     tasks = {info: info.count_tasks(group.service.id) - replaced.get(info.node.id, 0) for info in infos}
     total = {info: info.active_tasks - replaced.get(info.node.id, 0) for info in infos}
     tiers = Tiers(group)
+    infos = sorted(infos, key=lambda info: group.last_failure_ms.get(info.node.id, -1))  # breaks ties
     chosen = list[str]()
     for tier in sorted({tiers.tier_of(info) for info in infos if room[info] > 0}):
         inside = [info for info in infos if room[info] > 0 and tiers.tier_of(info) == tier]
         order = list[tuple[int, int, int, str]]()
         for _ in range(amount - len(chosen)):
-            place = inside
+            candidates = inside
             for preference in group.placement.preferences:
-                place = _emptiest_value(preference, place, room, tasks, total)
+                candidates = _emptiest_value(preference, candidates, room, tasks, total)
             best = min(
-                (info for info in place if room[info] > 0),
+                (info for info in candidates if room[info] > 0),
                 key=lambda info: (tasks[info], total[info], infos.index(info)),
                 default=None,
             )

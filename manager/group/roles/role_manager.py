@@ -69,7 +69,7 @@ async def _until_nodes_change(watch: Watch, most_s: float) -> bool:
     try:
         async with asyncio.timeout(most_s):
             while commits := await watch.batch():
-                if any(change.kind is Node for commit in commits for change in commit.other_changes):
+                if any(change.kind is Node for commit in commits for change in commit.changes):
                     return True
             return False
     except TimeoutError:

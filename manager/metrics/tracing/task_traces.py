@@ -32,11 +32,11 @@ class Trace(Struct, frozen=True):
 
 def traces_of(view: View, commit: Commit) -> Iterator[Trace]:
     """Yield the traces that a commit completes. It has been applied to `view`."""
-    started = dict.fromkeys(id for change in commit.other_changes if (id := _started_task(view, change)))
+    started = dict.fromkeys(id for change in commit.changes if (id := _started_task(view, change)))
     for task_id in started:
         if (task := view.get(Task, task_id)) is not None and not task.status.state.terminal:
             yield from _trace(view, "start", with_start_of_traffic(view, task))
-    for change in commit.other_changes:
+    for change in commit.changes:
         match change.before, change.after:
             case Task() as before, Task() as after if _has_ended(after) and not _has_ended(before):
                 if before.status.state < TaskState.RUNNING:

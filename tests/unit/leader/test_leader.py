@@ -16,11 +16,8 @@ from covey.model.states import EndpointState, TaskState
 from covey.statemachine import Tick
 from manager.leader.leader import (
     PLANNER_PASS_OBJECTS_MAX,
-    PLANNER_PASS_OBJECTS_MIN,
-    PLANNER_TURN_MS,
     Changed,
     Leader,
-    PassTimed,
     PlanCommitted,
     PlanRefused,
 )
@@ -210,20 +207,6 @@ def test_one_turn_is_one_planners() -> None:
     cluster.tell()
     now_ms = cluster.now_ms + 10
     assert [len(leader.step(Tick(now_ms))) for _ in range(4)] == [0, 0, 1, 0]
-
-
-def test_a_pass_that_takes_long_writes_less_the_next_time() -> None:
-    cluster = cluster_of(1)
-    leader = cluster.leader
-    most = leader._objects_max
-    for _ in range(20):
-        leader.step(PassTimed(PLANNER_TURN_MS * 2))
-    assert leader._objects_max == PLANNER_PASS_OBJECTS_MIN
-    for _ in range(20):
-        leader.step(PassTimed(PLANNER_TURN_MS / 2))
-    assert leader._objects_max == most
-    leader.step(PassTimed(0.1))
-    assert leader._objects_max == most
 
 
 def test_a_new_leader_with_nothing_to_do_does_nothing() -> None:

@@ -79,7 +79,6 @@ def test_scaled_away_tasks_are_forgotten_when_they_have_ended() -> None:
 
 def test_a_service_that_takes_many_passes_is_looked_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("manager.leader.leader.PLANNER_PASS_OBJECTS_MAX", 10)
-    monkeypatch.setattr("manager.orchestrator.plan_context.PLANNER_NEW_TASKS_PER_OBJECT", 1)
     looks, build = list[int](), orchestrator.build_service_context
     monkeypatch.setattr(
         orchestrator,
@@ -100,7 +99,6 @@ def test_a_service_that_changes_before_all_its_slots_are_open_gets_no_more(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("manager.leader.leader.PLANNER_PASS_OBJECTS_MAX", 10)
-    monkeypatch.setattr("manager.orchestrator.plan_context.PLANNER_NEW_TASKS_PER_OBJECT", 1)
     cluster, service_id = started(1, nodes=2)
     cluster.narrow = True
     cluster.scale(service_id, 30)

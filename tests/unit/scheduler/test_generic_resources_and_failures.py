@@ -133,6 +133,25 @@ def test_a_node_where_it_keeps_failing_is_asked_last() -> None:
     assert {task.node_id for task in failed} == {"a"}
 
 
+def test_a_task_that_failed_is_retried_on_each_of_equal_nodes_in_turn() -> None:
+    cluster = PlannerCluster()
+    for name in "abc":
+        cluster.node(name)
+    tried: list[str] = []
+
+    def fails(task: Task) -> TaskState | None:
+        if task.status.state is not TaskState.RUNNING or len(tried) == 6:
+            return None
+        tried.append(task.node_id)
+        return TaskState.FAILED
+
+    cluster.fails = fails
+    task = TaskSpec(container=ContainerSpec(image="web:1"), restart=RestartPolicy(delay_ns=0))
+    cluster.create(ServiceSpec(name="web", task=task))
+    cluster.run(120, step_ms=500)
+    assert tried == list("abcabc")
+
+
 def test_a_failing_node_is_taken_where_there_is_no_other_and_others_services_do_not_care() -> None:
     cluster = PlannerCluster()
     cluster.node("a")

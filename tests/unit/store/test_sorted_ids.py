@@ -17,7 +17,8 @@ def test_it_is_what_was_added_and_not_removed(monkeypatch: pytest.MonkeyPatch, l
     for _ in range(2_000):
         new = {str(rng.randrange(60)) for _ in range(rng.choice((1, 1, 20)))} - expected
         if rng.random() < 0.5:
-            ids.add(tuple(new))
+            for id in sorted(new):
+                ids.add(id)
             expected |= new
         elif expected:
             id = rng.choice(sorted(expected))
@@ -31,7 +32,8 @@ def test_it_is_what_was_added_and_not_removed(monkeypatch: pytest.MonkeyPatch, l
 def test_several_threads_read_the_same() -> None:
     for _ in range(50):
         ids, found = SortedIds(map(str, range(3_000))), list[object]()
-        ids.add([f"new {number}" for number in range(3_000)])
+        for number in range(3_000):
+            ids.add(f"new {number}")
         threads = [Thread(target=lambda: found.append(ids.read())) for _ in range(4)]  # noqa: B023  joined below
         for thread in threads:
             thread.start()

@@ -4,16 +4,10 @@ from msgspec.structs import replace
 from covey import errors
 from covey.model.objects import Endpoint, Network, Node, Revision, Service, StoredFile, Task
 from covey.model.specs import NetworkSpec, StoredFileSpec
-from manager.store import entry
 from manager.store.draft import Draft
-from manager.store.new_tasks import NewTasks
 from manager.store.tables import Tables
 from manager.store.transaction import Change, ExpectedVersion, Key, Transaction
 from manager.store.view import BY_NAME, BY_NETWORK, BY_NODE, BY_SERVICE
-
-
-def new_tasks(*ids: str) -> NewTasks:
-    return NewTasks(Task(), ids, ("web",), ("r1",), tuple(range(1, len(ids) + 1)), ("n1",))
 
 
 def with_objects(*objects: Service | Task | Node | Network | Endpoint | StoredFile) -> Tables:
@@ -174,32 +168,12 @@ def test_a_draft_over_a_draft_shows_what_would_be() -> None:
     assert [task.id for task in outer.all(Task)] == ["t1", "t2"]
 
 
-def test_new_tasks_are_read_like_others_and_must_not_exist() -> None:
-    tables = with_objects(Task(id="t1"))
-    draft = Draft(tables)
-    draft.create_tasks(new_tasks("t2", "t3"))
-    assert not draft.changes()
-    assert [task.id for task in draft.find(Task, BY_SERVICE, "web")] == ["t2", "t3"]
-    assert [change.id for change in draft.changes()] == ["t2", "t3"]
-    with pytest.raises(errors.Conflict, match="task t1 exists already"):
-        tables.commit(Transaction(new_tasks=(new_tasks("t0", "t1"),)))
-
-
-def test_new_tasks_of_which_something_is_missing_are_corrupt() -> None:
-    whole = entry.encode(entry.StoreEntry(Transaction(new_tasks=(new_tasks("t1", "t2"),))))
-    assert entry.decode(whole).transaction.new_tasks == (new_tasks("t1", "t2"),)
-    with pytest.raises(errors.Corrupt, match="2 values for 3 new tasks"):
-        entry.decode(whole.replace(b"\x92\xa2t1\xa2t2", b"\x93\xa2t1\xa2t2\xa2t3"))
-
-
 @pytest.mark.parametrize(
     ("transaction", "error"),
     [
         (Transaction(put=(Task(id="t"),)), "without the version it expects"),
         (Transaction((ExpectedVersion(Task, "t", 0),), (Task(id="t"),), (Key(Task, "t"),)), "once only"),
         (Transaction((ExpectedVersion(Task, "t", 0),), (), (Key(Task, "t"),)), "no task t to delete"),
-        (Transaction(new_tasks=(new_tasks("t", "t"),)), "once only"),
-        (Transaction(new_tasks=(new_tasks("t"), new_tasks("t"))), "once only"),
     ],
 )
 def test_a_malformed_transaction_is_refused(transaction: Transaction, error: str) -> None:
