@@ -76,7 +76,7 @@ def main() -> int:
         config = logs.start("agent", arguments.config)
         forbid_core_dumps()
         _raise_file_limit()
-        gc.freeze()  # else each search for garbage begins with 30 ms for modules that never go
+        gc.freeze()  # else each full garbage collection spends 30 ms on the loaded modules
         with _node_lock(config):
             asyncio.run(_stop(config) if arguments.stop_tasks else _serve(config))
     except* CoveyError as group:

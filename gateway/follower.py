@@ -33,7 +33,7 @@ class Follower:
 
     Reads are as fresh as those of `covey`: before a request is answered, the manager confirms with the others that it
     knows every change that was acknowledged, and the read model catches up with it. All requests that wait at the same
-    time share one such question.
+    time share one such call.
     """
 
     def __init__(self, host: Host) -> None:
@@ -46,7 +46,7 @@ class Follower:
         self._next: asyncio.Task[ClusterStatus] | None = None
 
     async def run(self) -> None:
-        """Follow until cancelled. If the manager is gone for a while, go on where it was."""
+        """Follow until cancelled. If the manager is gone for a while, resume where it was."""
         problem = ""
         while True:
             try:
@@ -110,7 +110,7 @@ class Follower:
             )
 
     async def _confirm(self, earlier: "asyncio.Task[ClusterStatus] | None") -> ClusterStatus:
-        """Wait for the earlier question, whose answer may be too old for these callers, then ask again."""
+        """Wait for the earlier call, whose answer may be too old for these callers, then ask again."""
         if earlier is not None:
             await asyncio.wait([earlier])
         self._asking, self._next = self._next, None

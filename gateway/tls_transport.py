@@ -1,6 +1,6 @@
-"""TLS for connections that end one direction before the other, which asyncio's own TLS closes as a whole.
+"""TLS with half-close, which asyncio's own TLS does not support.
 
-`docker exec -i` says that its input is over, and then reads on. So this puts `ssl.MemoryBIO` between the socket's
+`docker exec -i` closes its input, and then keeps reading. So this puts `ssl.MemoryBIO` between the socket's
 transport and the protocol, which sees a transport as any other.
 """
 
@@ -37,12 +37,12 @@ class TlsTransport(asyncio.Transport):
             self.flush()
 
     def flush(self) -> None:
-        """Send what TLS has to say."""
+        """Send the pending TLS records."""
         if self._outgoing.pending:
             self._below.write(self._outgoing.read())
 
     def close(self) -> None:
-        """Send what was written, say that this was all, and close the connection."""
+        """Send what was written and close_notify, and close the connection."""
         if not self._closing:
             self._closing = True
             with suppress(ssl.SSLError):  # the other side has not answered yet, and need not
@@ -60,11 +60,11 @@ class TlsTransport(asyncio.Transport):
         return self._closing or self._below.is_closing()
 
     def set_protocol(self, protocol: asyncio.BaseProtocol) -> None:
-        """Change who gets what comes."""
+        """Replace the protocol that receives the data."""
         self.protocol = protocol
 
     def get_protocol(self) -> asyncio.BaseProtocol:
-        """Return who gets what comes."""
+        """Return the protocol that receives the data."""
         assert self.protocol is not None, "set when the connection was made"
         return self.protocol
 
@@ -89,12 +89,12 @@ class TlsTransport(asyncio.Transport):
         return self._below.get_write_buffer_size()
 
     def can_write_eof(self) -> bool:
-        """Say that our side ends as a whole."""
+        """Return False: only the client can half-close."""
         return False
 
 
 class TlsConnection(asyncio.Protocol):
-    """Receives from the socket, and passes on what is in it. `make_protocol` makes who gets that."""
+    """Decrypts what the socket receives, and passes it to the protocol that `make_protocol` returns."""
 
     def __init__(self, context: ssl.SSLContext, make_protocol: Callable[[], asyncio.Protocol]) -> None:
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
@@ -102,26 +102,26 @@ class TlsConnection(asyncio.Protocol):
         self._make_protocol = make_protocol
         self._above: TlsTransport | None = None
         self._below: asyncio.Transport | None = None
-        self._input_over = False
-        self._too_late: asyncio.TimerHandle | None = None
+        self._received_eof = False
+        self._handshake_timeout: asyncio.TimerHandle | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Wait for the client's greeting, but not for ever."""
+        """Start the timeout of the handshake."""
         assert isinstance(transport, asyncio.Transport)
         self._below = transport
         loop = asyncio.get_running_loop()
-        self._too_late = loop.call_later(limits.handshake_timeout_ms / 1000, transport.abort)
+        self._handshake_timeout = loop.call_later(limits.handshake_timeout_ms / 1000, transport.abort)
 
     def data_received(self, data: bytes) -> None:
         """Decrypt."""
         assert self._below is not None
         self._incoming.write(data)
         try:
-            if self._above is None and not self._shake_hands():
+            if self._above is None and not self._continue_handshake():
                 return
             assert self._above is not None
             while (
-                not self._input_over
+                not self._received_eof
                 and not self._above.is_closing()
                 and (text := self._tls.read(_READ_BYTES))
             ):
@@ -138,7 +138,7 @@ class TlsConnection(asyncio.Protocol):
             return
         self._send()
 
-    def _shake_hands(self) -> bool:
+    def _continue_handshake(self) -> bool:
         """Go on with the handshake. Returns whether it is done."""
         assert self._below is not None
         try:
@@ -146,8 +146,8 @@ class TlsConnection(asyncio.Protocol):
         except ssl.SSLWantReadError:
             self._send()
             return False
-        assert self._too_late is not None
-        self._too_late.cancel()
+        assert self._handshake_timeout is not None
+        self._handshake_timeout.cancel()
         self._above = TlsTransport(self._below, self._tls, self._outgoing)
         self._above.protocol = self._make_protocol()
         self._above.protocol.connection_made(self._above)
@@ -166,9 +166,9 @@ class TlsConnection(asyncio.Protocol):
         return protocol
 
     def _end_input(self) -> None:
-        """The client says that it sends nothing more. Output goes on, if the protocol wants that."""
-        if not self._input_over:
-            self._input_over = True
+        """Handle the client's close_notify. Output continues, if the protocol wants that."""
+        if not self._received_eof:
+            self._received_eof = True
             if not self._protocol.eof_received() and self._above is not None:
                 self._above.close()
 
@@ -188,7 +188,7 @@ class TlsConnection(asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Pass it on."""
-        if self._too_late is not None:
-            self._too_late.cancel()
+        if self._handshake_timeout is not None:
+            self._handshake_timeout.cancel()
         if self._above is not None:
             self._protocol.connection_lost(exc)

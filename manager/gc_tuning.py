@@ -3,7 +3,7 @@
 To find reference cycles, the collector looks at all objects now and then. With 100,000 tasks in the store that takes half
 a second, which is as long as followers wait for their leader. So whenever a collection took too long, the objects that
 survived it are frozen (`gc.freeze`): the collector skips them from then on. What the process has loaded when it starts is
-frozen at once, since each search through everything would begin with 20 to 40 ms for it.
+frozen at once, since it would add 20 to 40 ms to each full collection.
 
 Frozen objects are still freed once nothing refers to them. Only reference cycles among them are never freed, and the
 manager makes hardly any.
@@ -17,7 +17,7 @@ from collections.abc import Callable
 from typing import Any
 
 # Processor time; what survives a longer garbage collection is excluded from later ones.
-GARBAGE_SEARCH_MS = 10
+SLOW_COLLECTION_MS = 10
 
 
 def freeze_survivors() -> Callable[[], None]:
@@ -28,7 +28,7 @@ def freeze_survivors() -> Callable[[], None]:
         nonlocal began
         if phase == "start":
             began = time.thread_time()
-        elif (time.thread_time() - began) * 1000 > GARBAGE_SEARCH_MS:
+        elif (time.thread_time() - began) * 1000 > SLOW_COLLECTION_MS:
             gc.freeze()
 
     gc.freeze()

@@ -125,21 +125,21 @@ async def _until(
     condition: Callable[[], Awaitable[bool]],
     what: str,
     processes: Processes,
-    bound_ms: int,
+    timeout_ms: int,
     starting_ms: int = 0,
 ) -> None:
     """Repeat a check until it succeeds. Raises `Unavailable` with `what` this waited for, and the last error.
 
-    After `bound_ms` it is repeated until `starting_ms` while the manager's first process lives.
+    After `timeout_ms` it is repeated until `starting_ms` while the manager's first process lives.
     """
     began, error_text, told = time.monotonic(), "", False
-    while (waited_ms := (time.monotonic() - began) * 1000) < max(bound_ms, starting_ms):
-        if waited_ms >= bound_ms:
+    while (waited_ms := (time.monotonic() - began) * 1000) < max(timeout_ms, starting_ms):
+        if waited_ms >= timeout_ms:
             if not _starts_slowly(processes):
                 break
             if not told:
                 log.warning(
-                    "the manager has not answered within %g s, but it runs: waiting for it", bound_ms / 1000
+                    "the manager has not answered within %g s, but it runs: waiting for it", timeout_ms / 1000
                 )
             told = True
         try:

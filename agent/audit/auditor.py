@@ -86,7 +86,7 @@ class Auditor:
             return findings.build_report(before, after, known, unused, time.time_ns())
 
     async def run_periodically(self, rng: Random, publish: Callable[[AuditReport], None]) -> None:
-        """Audit the node again and again, until cancelled.
+        """Audit the node periodically, until cancelled.
 
         The pauses are random, so that nodes do it at different times.
         """

@@ -39,7 +39,7 @@ _READ_BYTES = 64 * 1024
 class DnsFeed:
     """Implements `Names`: `async with DnsFeed(config.dns_socket, Random()) as names: ...`.
 
-    While there is no server, it tries to connect again and again, with growing pauses. Then it sends everything again.
+    While there is no server, it retries the connection with backoff. Then it sends everything again.
     """
 
     def __init__(self, socket: Path, rng: Random) -> None:
@@ -140,11 +140,6 @@ class DnsFeed:
             with contextlib.suppress(TimeoutError):  # not connected: it is asked again later
                 async with asyncio.timeout(limits.network_check_s):
                     await self.fetch_dropped()
-
-    async def wait_idle(self) -> None:
-        """Wait until the server has confirmed everything, however long that takes (for tests and demos)."""
-        while not self._outbox.idle:
-            await self._replied.wait()
 
     def _resolver_result(self, task_id: str) -> str | None:
         if task_id not in self._outbox.resolvers:

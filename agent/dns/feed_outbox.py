@@ -158,11 +158,6 @@ class FeedOutbox:
         """The result for a network's newest table: None if there is none yet, empty for success, else the error."""
         return self._table_results.get(network_id) if network_id in self.tables else ""
 
-    @property
-    def idle(self) -> bool:
-        """Whether everything was sent and answered."""
-        return not self._waiting and not self._in_flight
-
     def _answered_table(self, body: SetTable | ChangeTable, table: NetworkTable, error: str) -> None:
         network_id = table.network_id
         if error:

@@ -39,7 +39,7 @@ class Names(Protocol):
     async def wait_table(self, network_id: str, timeout_ms: int | None = None) -> None:
         """Wait until the server answers from the network's newest table, at most `timeout_ms` (1 s by default).
 
-        Raises Unavailable with the server's reason, or if the time is over. Returns at once if the table was dropped.
+        Raises Unavailable with the server's reason, or after the timeout. Returns at once if the table was dropped.
         """
         ...
 

@@ -223,13 +223,6 @@ class Zone:
         return (self._tasks[id] for id in sorted(self._active.get(service_id, ())))
 
 
-def build_zone(table: NetworkTable) -> Zone:
-    """The zone of a table."""
-    zone = Zone()
-    zone.set_table(table)
-    return zone
-
-
 def _owners_of_service(service: ServiceNames) -> Iterable[tuple[tuple[bytes, ...], NameOwner]]:
     service_id = service.row.service_id
     return (

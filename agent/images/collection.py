@@ -1,7 +1,7 @@
 """Decides which images a node does not need any more, as the kubelet of Kubernetes does. Pure.
 
-Above the high mark of the disk's use, images that nothing needs are removed until the use is at the low mark, beginning
-with the one that was used longest ago. One that was used a short time ago stays: the next task may need it. Images can
+Above the high watermark of disk usage, unused images are removed until usage is at the low watermark, least recently
+used first. One that was used a short time ago stays: the next task may need it. Images can
 also be removed by their age alone.
 """
 

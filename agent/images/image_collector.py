@@ -1,4 +1,4 @@
-"""Removes images that this node does not need any more: from time to time, and when there is no space for another one."""
+"""Garbage collection of images: runs periodically, and when there is no space for another image."""
 
 # shell: measures the disk, and removes images
 

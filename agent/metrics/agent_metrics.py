@@ -151,7 +151,7 @@ def _action_families(actions: ActionStats) -> Iterator[MetricFamily]:
     )
     yield counter(
         "covey_task_action_failures_total",
-        "Actions for tasks that failed. Most are tried again.",
+        "Actions for tasks that failed. Most are retried.",
         {kind.name.lower(): actions.failed[kind] for kind in ActionKind},
         ("action",),
     )

@@ -1,4 +1,4 @@
-"""What an audit says of a node's networks: each operation that would put something right names what is wrong. Pure."""
+"""What an audit says of a node's networks: each repair operation becomes a finding. Pure."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
@@ -18,7 +18,7 @@ _TABLE = {
 
 
 def audit_findings(steps: Sequence[NetworkOperation], have: Mapping[str, Netns]) -> Iterator[Finding]:
-    """One finding for each thing that the plan `steps` would put right; `have` is what it began with.
+    """One finding for each thing that the plan `steps` would repair; `have` is what it began with.
 
     Of a namespace or link that has to be created, only that is said, and nothing of its contents.
     """

@@ -1,7 +1,7 @@
 """Networks that this host refuses for now. Pure: the time comes in.
 
 A VNI may be taken by another program's VXLAN device (Docker's, say). The network cannot be built then, but the others
-can: it is blocked with its tasks, and tried again now and then.
+can: it is blocked with its tasks, and retried periodically.
 """
 
 from collections.abc import Iterable, Mapping

@@ -218,10 +218,10 @@ class NetlinkNetworks:
         return done
 
     def _attach(self, sandbox: Sandbox) -> None:
-        """Build what a task needs, and what those need whose turn comes later.
+        """Build a task's network, in one batch with those of the queued tasks.
 
-        Each change costs more with more tasks on the node, but little more for several at once. If it fails, each has a
-        turn of its own, so that one that cannot be built stops no other.
+        Each change costs more with more tasks on the node, but little more for several at once. If the batch fails,
+        each is built alone, so that one that cannot be built stops no other.
         """
         if self._arriving.pop(sandbox.task_id, None) is None:
             return  # it came with another one
@@ -265,7 +265,7 @@ class NetlinkNetworks:
             self._channels.close_routing(each.task_id)
 
     def _detach(self, task_id: str) -> None:
-        """Remove what a task has, and what those have whose turn comes later.
+        """Remove a task's network, in one batch with those of the queued tasks.
 
         One after the other, 100 tasks that leave would hold up those that come by 2 s.
         """

@@ -59,7 +59,7 @@ class Networks(Protocol):
     """
 
     async def learn(self, network: Network) -> None:
-        """Take up a new or changed network. The ingress network is built from this and its table."""
+        """Apply a new or changed network. The ingress network is built from this and its table."""
         ...
 
     async def attach(self, sandbox: Sandbox) -> str:
@@ -128,7 +128,7 @@ class Networks(Protocol):
     async def audit(
         self, *, repair: bool = False, processes: Mapping[str, PinnedProcess] = NO_PROCESSES
     ) -> AuditResult:
-        """Compare everything that is there with what should be; with `repair`, put it right first.
+        """Compare everything that is there with what should be; with `repair`, repair it first.
 
         `processes` are as in `reconcile`.
         """

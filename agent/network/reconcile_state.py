@@ -116,7 +116,7 @@ class ReconcileState:
     def take_node(
         self, host: NetworkHostInfo, node: Namespaces, unbound: tuple[str, ...], foreign_routes: Iterable[str]
     ) -> None:
-        """Take up what was read back: the host, each namespace, and which gateway addresses tasks have.
+        """Record what was read back: the host, each namespace, and which gateway addresses tasks have.
 
         Raises `FailedPrecondition` if the data address is gone; to remove everything, none is needed.
         """
@@ -180,7 +180,7 @@ class ReconcileState:
     def host_changed(
         self, interfaces: frozenset[str], bridge_filtered: frozenset[Family] | None, *, tables_gone: bool
     ) -> bool:
-        """Take up what the host is like now; tell whether the networks must follow.
+        """Record the host's current state; tell whether the networks must follow.
 
         They must if our firewall tables are gone, if the host began or ceased to filter bridged frames (None: not
         looked at), or if interfaces changed while a task is on a macvlan network.

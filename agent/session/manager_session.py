@@ -186,7 +186,7 @@ class ManagerSession:
         assert now_ms >= self.now_ms, "time runs forward"
         wake_ms = self._phase_wake_ms
         if self.manager_timeout_at_ms is not None and wake_ms is not None:
-            # If this agent was late, the manager is not to blame: its messages may be waiting in our inbox.
+            # If this agent was delayed, the manager may be fine: its messages may be waiting in our inbox.
             self.manager_timeout_at_ms += max(0, now_ms - wake_ms)
         self.now_ms = now_ms
         return (*self.membership_sync.tick(now_ms), *self._tick())
@@ -228,9 +228,9 @@ class ManagerSession:
         return (SendToManager(self.number, Register(self.description, self.last_seen, held)),)
 
     def _fail(self, reason: str) -> Sequence[Effect]:
-        """Give this manager up, and connect again after a pause.
+        """Disconnect from this manager, and reconnect after a backoff.
 
-        The pause grows once all managers have been tried. It is random, so that agents come back at different times.
+        The backoff grows once all managers have been tried. It has jitter, so that agents come back at different times.
         """
         several = len(self.managers) > 1
         most_ms = limits.search_pause_ms_max if several else limits.reconnect_backoff_ms_max

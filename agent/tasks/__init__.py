@@ -30,7 +30,7 @@ Rules:
 
 * A container is started at most once. STARTING is saved on disk before the start; and if the managers know a later
   state of a task than this node does, its container is lost, and no new one is created.
-* What fails for now (a registry that does not answer, a full disk) is tried again, with the reason in the task's
+* What fails for now (a registry that does not answer, a full disk) is retried, with the reason in the task's
   status. What can never work ends the task.
 * An ended container stays until the managers remove the task, with its log and the files that it wrote, but without its
   network, secrets and configs.

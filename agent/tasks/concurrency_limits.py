@@ -32,7 +32,7 @@ class ConcurrencyLimits:
     )
 
     def acquire(self, kind: ActionKind) -> bool:
-        """Take a place for an action of this kind; False if none is free."""
+        """Take a slot for an action of this kind; False if none is free."""
         pool = _pool(kind)
         if pool is None:
             return True
@@ -52,7 +52,7 @@ class ConcurrencyLimits:
             self.free[pool] += 1
 
     def next(self) -> str | None:
-        """Take the next task for which there is a place out of its queue; None if there is none."""
+        """Take the next task for which there is a free slot out of its queue; None if there is none."""
         for pool, free in self.free.items():
             if free:
                 for kind in pool:

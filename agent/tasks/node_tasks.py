@@ -387,7 +387,7 @@ class NodeTasks:
         self._advance(record)
 
     def _action_failed(self, record: TaskRecord, kind: ActionKind, failure: ActionFailure) -> None:
-        """Try the action again later, or let the lifecycle end the task."""
+        """Retry the action later, or let the lifecycle end the task."""
         missing = awaits_credentials(self.assignments, record)
         if record.apply_failure(kind, failure, awaits_credentials=missing):
             self._retry(record, failure)

@@ -152,13 +152,13 @@ class TaskRecord:
                 raise AssertionError(f"{event.kind} does not return {event.result!r}")
 
     def apply_failure(self, kind: ActionKind, failure: ActionFailure, *, awaits_credentials: bool) -> bool:
-        """Note that an action failed; returns whether to try it again.
+        """Note that an action failed; returns whether to retry it.
 
-        The actions that lead to the start are tried again a few times. After that the task has failed for good, and the
-        lifecycle ends it. A start is tried again only if it was not even begun: no container is started twice. With
-        `awaits_credentials`, what the registry denied is tried again for as long as it takes.
+        The actions that lead to the start are retried a few times. After that the task has failed for good, and the
+        lifecycle ends it. A start is retried only if it was not even begun: no container is started twice. With
+        `awaits_credentials`, what the registry denied is retried for as long as it takes.
 
-        A drain does not stop the task from ending: if it fails, it counts as done. All other actions are tried again
+        A drain does not stop the task from ending: if it fails, it counts as done. All other actions are retried
         until they succeed.
         """
         if kind in _DRAIN_ACTIONS:
@@ -246,8 +246,8 @@ def printable(text: str) -> str:
     It may contain output of a container, which can be anything.
     """
     text = "".join(_shown(each) for each in text)
-    bound = limits.task_error_chars_max
-    return text if len(text) <= bound else text[: bound - 1] + "…"
+    limit = limits.task_error_chars_max
+    return text if len(text) <= limit else text[: limit - 1] + "…"
 
 
 def _shown(char: str) -> str:

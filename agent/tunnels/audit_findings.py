@@ -1,4 +1,4 @@
-"""What an audit says of tunnels: each step that would put something right names what is wrong. Pure."""
+"""What an audit says of tunnels: each repair step becomes a finding. Pure."""
 
 from collections.abc import Iterable, Iterator
 
@@ -11,7 +11,7 @@ from .state import TunnelState
 
 
 def audit_findings(steps: Iterable[TunnelStep], have: TunnelState) -> Iterator[Finding]:
-    """One finding for each thing that `steps` would put right. Of a device that has to be made, only that is said."""
+    """One finding for each thing that `steps` would repair. Of a device that has to be made, only that is said."""
     made = set[str]()
     for step in steps:
         if not isinstance(step, plan.SetGuard | plan.RemoveGuard) and step.name in made:

@@ -59,7 +59,7 @@ class KeyRotation:
     ) -> tuple[KeyPair, ...]:
         """Decide which keys the node should have now. `keys` stays as it is: the caller sets it once they are saved.
 
-        With `replace_all` each key gives way to a new one of its generation. A new generation gets a key. Then keys that
+        With `replace_all` each key is replaced within its generation. A new generation gets a key. Then keys that
         nobody uses go, unless the peers are not known yet.
         """
         in_use = self.keys

@@ -39,7 +39,7 @@ from .tunnels import EncryptedNetwork, Tunnels
 from .unreachable_peers import UnreachablePeers
 
 TUNNEL_CHECK_S = 1.0  # how often a node checks its tunnels
-TUNNEL_RETRY_S_MAX = 8.0  # longest pause after repeated failures; it starts at `TUNNEL_CHECK_S` and doubles
+TUNNEL_RETRY_S_MAX = 8.0  # longest backoff after repeated failures; it starts at `TUNNEL_CHECK_S` and doubles
 TUNNEL_HANDSHAKE_CHECK_S = 0.05  # how often a node checks its tunnels while some peers have not responded yet
 
 R = TypeVar("R")
@@ -153,7 +153,7 @@ class NodeTunnels:
         self._thread.shutdown()
 
     async def _run(self, work: Callable[[], R]) -> R:
-        """Do something on the thread, after all that was asked for before; then wake who waits for new keys."""
+        """Do something on the thread, after all that was asked for before; then wake the waiters for new keys."""
         async with self._lock:
             try:
                 return await asyncio.get_running_loop().run_in_executor(self._thread, work)
@@ -291,7 +291,7 @@ class NodeTunnels:
         self._public_keys = tuple(key.public() for key in used)
 
     def _rotate_keys(self, have: TunnelState) -> str:
-        """Replace keys whose time has come. The new ones are used only once they are saved.
+        """Rotate the keys that are due. The new ones are used only once they are saved.
 
         If they cannot be saved, the old ones stay in use; returns the reason, "" if all is well.
         """

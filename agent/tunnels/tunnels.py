@@ -54,7 +54,7 @@ class Tunnels(Protocol):
         ...
 
     async def audit(self, *, repair: bool = False) -> AuditResult:
-        """Compare what is there with what should be; with `repair`, put it right first."""
+        """Compare what is there with what should be; with `repair`, repair it first."""
         ...
 
     async def close(self) -> None:

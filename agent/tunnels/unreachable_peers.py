@@ -19,7 +19,7 @@ _MOST_MS = int(limits.tunnel_unreachable_s * 1000)
 
 @dataclass(frozen=True, slots=True)
 class TrafficSample:
-    """The byte counters of a peer when it last sent something, and since when it owes us an answer."""
+    """The byte counters of a peer when it last sent something, and since when an answer is outstanding."""
 
     received_bytes: int
     sent_bytes: int
@@ -48,7 +48,7 @@ class UnreachablePeers:
     )
 
     def note(self, have: TunnelState, now_ms: int) -> None:
-        """Take up what was read. A peer answers if it does on any device, that is, with the key of any generation."""
+        """Record what was read. A peer answers if it does on any device, that is, with the key of any generation."""
         peers = {
             (name, key): peer for name, device in have.devices.items() for key, peer in device.peers.items()
         }

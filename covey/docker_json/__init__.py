@@ -2,7 +2,7 @@
 
 Each function takes structs of `covey.model` and `covey.client.views`, and returns a struct whose fields are named as
 in Docker. `encode` turns it into JSON, in which empty fields are left out where Docker leaves them out. Nothing here
-waits, reads or asks. Where Docker's JSON has no word for something of Covey, it is not in the result.
+does I/O. What Docker's JSON has no field for is left out.
 """
 
 import msgspec

@@ -18,7 +18,7 @@ T = TypeVar("T")
 
 
 class _Same:
-    """Something that only equals itself."""
+    """A cache key that compares by identity."""
 
     __slots__ = ("item",)
 
@@ -33,7 +33,7 @@ class _Same:
 
 
 def remembered(translate: Callable[Concatenate[A, P], T]) -> Callable[Concatenate[A, P], T]:
-    """Remember the last results of a function. Objects of the model never change, so the same one has the same result.
+    """Cache the last results of a function. Objects of the model never change, so the same one has the same result.
 
     Clients that wait for a service ask for the same objects several times a second.
     """

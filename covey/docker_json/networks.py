@@ -170,7 +170,7 @@ def swarm_network(network: Network) -> DockerSwarmNetwork:
 
 
 def with_prefix(address: str, network: Network | None) -> str:
-    """Return an address with the prefix length of its subnet: `10.0.1.5/24`. Without a subnet, it stands alone."""
+    """Return an address with the prefix length of its subnet: `10.0.1.5/24`. Without a subnet, it has none."""
     ip = ip_address(address)
     found = next((subnet for subnet in _parsed(network) if ip in subnet), None) if network else None
     return f"{address}/{found.prefixlen if found else ip.max_prefixlen}"

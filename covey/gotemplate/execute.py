@@ -26,7 +26,7 @@ _STEP = 100  # characters that are handled in the time of one part or item
 class Execution:
     """One execution. `functions` has at least those that the template names.
 
-    `work_max` bounds its time and memory: the number of characters that it may handle.
+    `work_max` limits its time and memory: the number of characters that it may handle.
     """
 
     def __init__(

@@ -1,6 +1,6 @@
-"""The template as its users see it.
+"""The public interface of templates.
 
-What reads and executes templates is imported only when there is one, because every command accepts them.
+The parser and the executor are imported lazily, because every command accepts them.
 """
 
 from collections.abc import Collection, Mapping

@@ -5,7 +5,7 @@
     a tag (16 bytes)                 an empty frame, by which a wrong passphrase is noticed at once
     frames                           64 KiB each, with a tag of 16 bytes; only the last one may be shorter
 
-Each frame is encrypted with AES-256-GCM and bound to all that stands before the frames. Its nonce is its number and
+Each frame is encrypted with AES-256-GCM, with the header as associated data. Its nonce is its number and
 whether it is the last one, so a file that was changed, cut off or put together anew is refused. A nonce is never used
 twice: each file has a salt of its own, and so a key of its own.
 """

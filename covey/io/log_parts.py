@@ -13,6 +13,7 @@ _ROOT = Path(__file__).parents[2]
 
 _MOVED = {
     "covey.cli.late_group": "covey.cli.lazy_group",
+    "covey.docker_json.parse.overlay": "covey.docker_json.parse.merge",
     "covey.io.tag_digests": "manager.api.registries.tag_digests",
     "manager.audit": "manager.api.audit",
     "manager.backup": "manager.api.backup",

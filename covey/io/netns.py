@@ -61,7 +61,7 @@ def delete(path: Path) -> None:
 
 @dataclass(frozen=True, slots=True)
 class PinnedProcess:
-    """A process that no later one of its number is taken for. `start_ticks` is in clock ticks since boot (proc(5))."""
+    """A pid with its start time, which detects reuse of the pid. `start_ticks` is in clock ticks since boot (proc(5))."""
 
     pid: int
     start_ticks: int
@@ -71,7 +71,7 @@ class PinnedProcess:
         """Open the process's network namespace. Raises OSError if the process has ended."""
         folder = os.open(f"/proc/{self.pid}", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:  # this directory belongs to one process, and is empty after its end
-            if _began(folder) != self.start_ticks:
+            if _start_ticks(folder) != self.start_ticks:
                 raise OSError(errno.ESRCH, f"process {self.pid} has ended, and its number is another's")
             fd = os.open("ns/net", os.O_RDONLY | os.O_CLOEXEC, dir_fd=folder)
         finally:
@@ -82,16 +82,7 @@ class PinnedProcess:
             os.close(fd)
 
 
-def pin_process(pid: int) -> PinnedProcess:
-    """Return the process that has this id now. Raises OSError if there is none."""
-    folder = os.open(f"/proc/{pid}", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        return PinnedProcess(pid, _began(folder))
-    finally:
-        os.close(folder)
-
-
-def _began(folder: int) -> int:
+def _start_ticks(folder: int) -> int:
     with open(os.open("stat", os.O_RDONLY | os.O_CLOEXEC, dir_fd=folder), "rb") as stat:
         return int(stat.read().rpartition(b")")[2].split()[19])
 

@@ -1,4 +1,4 @@
-"""Asking registries through skopeo: the registry protocol, token servers, mirrors and proxies are its trade.
+"""Asks registries through skopeo: it handles the registry protocol, token servers, mirrors and proxies.
 
 Shared by managers (which digest does a tag stand for now, and where does it run?) and agents (which copy images with it).
 Credentials go through a memory file that only the child process inherits: they are on no disk and in no
@@ -232,7 +232,7 @@ async def check_login(
 
 
 def _login_error(registry: str, said: str) -> CoveyError:
-    """Say why a registry has not accepted a login. One that has answered the first question does not know it."""
+    """Say why a registry has not accepted a login. If it answered the ping, the login is wrong."""
     if re.search(r"ping \S+/v2/ status \d", said):
         return Unauthenticated(f"registry {registry}: unauthorized: incorrect username or password")
     pings = "\n".join(line for line in said.splitlines() if "ping " in line).replace(registry.lower(), "")

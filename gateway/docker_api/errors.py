@@ -46,7 +46,7 @@ def http_status(error: CoveyError) -> int:
 def message(error: CoveyError) -> str:
     """Return what Docker's API says about such an error.
 
-    Programs that read an object again after somebody else has changed it know that case by Docker's words.
+    Programs that read an object again after somebody else has changed it recognize that case by Docker's message.
     """
     if isinstance(error, Conflict | Outdated):
         return "rpc error: code = Unknown desc = update out of sequence"

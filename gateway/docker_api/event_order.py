@@ -11,7 +11,7 @@ from covey import limits
 from .events import DockerEvent
 
 EventSource = AsyncGenerator[DockerEvent | None, None]
-"""Yields past events in their order, then None, and then new ones as they happen. Further None mean nothing."""
+"""Yields past events in their order, then None, and then new ones as they happen. Later None are ignored."""
 
 _Arrivals = asyncio.Queue[
     DockerEvent | Exception | None

@@ -20,7 +20,7 @@ from .filters import DockerFilters, labelled, one_of
 
 KINDS = ("service", "node", "network", "secret", "config")
 NODE_KINDS = ("container", "image", "volume")
-_OTHER_KINDS = ("daemon", "plugin")  # Covey tells nothing of them
+_OTHER_KINDS = ("daemon", "plugin")  # Covey has no events for them
 FILTERS = ("type", "event", "scope", "label", *KINDS, *NODE_KINDS, *_OTHER_KINDS)
 
 
@@ -59,7 +59,7 @@ def events_of(
 
 
 def node_event(event: ContainerEvent, filters: DockerFilters) -> DockerEvent | None:
-    """Return an event of this node, unless the filters hold it back."""
+    """Return an event of this node, unless the filters exclude it."""
     attributes = dict(event.attributes)
     older = ("", "", "")
     if event.kind in ("container", "image"):

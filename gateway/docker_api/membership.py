@@ -33,7 +33,7 @@ from .changes import DockerAnswer
 from .docker_request import TRUE, HostFacts
 
 PATHS = ("/swarm/init", "/swarm/join", "/swarm/leave")
-"""What is asked with POST, and served by `change`."""
+"""The paths of the POST requests that `change` serves."""
 
 
 def check_from_afar(method: str, path: str) -> None:

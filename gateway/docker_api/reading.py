@@ -131,7 +131,7 @@ def _shown_tasks(request: DockerRequest, tasks: Iterable[Task]) -> list[object]:
 
 
 def _shown_task(tables: StateTables, networks: Mapping[str, Network], task: Task) -> msgspec.Raw:
-    """Return the JSON of a task. It is kept until one of its parts changes: some clients ask for all tasks at once."""
+    """Return the JSON of a task. It is cached until one of its parts changes: some clients ask for all tasks at once."""
     revision, service = tables.revision.get(task.revision_id), tables.service.get(task.service_id)
     endpoints = tuple(tables.endpoints_of.get(task.id, {}).values())
     parts = (task, revision, service, *endpoints, *(networks.get(each.network_id) for each in endpoints))

@@ -144,7 +144,7 @@ class DockerServer:
         return json_answer(200, answer(path, asked))
 
     async def _info(self, request: web.BaseRequest) -> docker_json.DockerInfo:
-        """Describe this host, with its containers. If its agent does not answer, the managers' counts have to do."""
+        """Describe this host, with its containers. If its agent does not answer, the managers' counts are used."""
         info = await self._info_of_cluster(request)
         try:
             containers = await local.list_containers(self._host)

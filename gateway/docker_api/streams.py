@@ -74,7 +74,7 @@ async def _cluster_events(
 
 
 async def _node_events(host: Host, since_ns: int, filters: DockerFilters) -> EventSource:
-    """Yield the events of this node. If its agent restarts, go on where it was; if it has none, wait for one."""
+    """Yield the events of this node. If its agent restarts, resume where it was; if it has none, wait for one."""
     complete = False
     while True:
         request = NodeCallRequest(watch_containers=WatchContainers(since_ns=since_ns))
@@ -97,7 +97,7 @@ async def _node_events(host: Host, since_ns: int, filters: DockerFilters) -> Eve
 
 
 async def _changes(host: Host, since_ns: int) -> AsyncGenerator[StateChange, None]:
-    """Yield changes. If the manager is gone for a while, go on where it was."""
+    """Yield changes. If the manager is gone for a while, resume where it was."""
     after: ClusterVersion | None = None
     given_up_s = time.monotonic() + limits.events_reconnect_s
     while time.monotonic() < given_up_s:

@@ -6,12 +6,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from agent.dns.codec import wire_name
-from agent.dns.zone import Zone, build_zone
+from agent.dns.zone import Zone
 from covey.model.changes import table_delta
 from covey.model.objects import ClusterVersion, TunnelKey
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointMode, EndpointState
 from covey.model.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
+from tests.support.dns_zone import build_zone
 
 # Few of each, so that names and addresses are fought over.
 NAMES = st.sampled_from(["web", "db", "tasks.web", "h1", "a" * 64])

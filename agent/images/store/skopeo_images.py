@@ -109,7 +109,7 @@ class SkopeoImages:
         return done.stdout
 
     async def remove(self, image: PresentImage, name: str = "") -> bool:
-        """See `Images.remove`. Who asks for the image from now on waits for the end, and has it pulled again."""
+        """See `Images.remove`. Later requests for the image wait until it is removed, and pull it again."""
         gone = (
             {name}
             if name

@@ -1,4 +1,4 @@
-"""What was computed already, passed on from one version of `NetworkFacts` to the next. Only speed depends on it."""
+"""A cache of computed results, passed on from one version of `NetworkFacts` to the next. Only speed depends on it."""
 
 from dataclasses import dataclass, field
 

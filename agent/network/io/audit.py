@@ -1,4 +1,4 @@
-"""Audits a node's networks: the plan that would put everything right says what is wrong."""
+"""Audits a node's networks: the findings are derived from the plan that would repair them."""
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
@@ -39,7 +39,7 @@ def audit_namespaces(
     try:
         return _compare(channels, facts, excluded, processes)
     except OSError:
-        channels.close()  # a late answer must not be taken for that to the next request
+        channels.close()  # a late reply must not be mistaken for the reply to the next request
         raise
 
 

@@ -1,4 +1,4 @@
-"""Checks this host again and again for problems that keep networks from working.
+"""Checks this host periodically for problems that keep networks from working.
 
 Once is not enough: other programs start later (a container engine whose firewall drops forwarded packets, a VPN with its
 routes), and networks are added. What the kernel supports does not change, so it is tried out only once.

@@ -25,10 +25,10 @@ def raise_neighbour_limits(settings: Path = _SETTINGS) -> str:
     denied = []
     for family in ("ipv4", "ipv6"):
         for name, wanted in _LIMITS:
-            bound = settings / family / "neigh/default" / name
+            limit = settings / family / "neigh/default" / name
             try:
-                if bound.exists() and int(bound.read_text()) < wanted:
-                    bound.write_text(str(wanted))
+                if limit.exists() and int(limit.read_text()) < wanted:
+                    limit.write_text(str(wanted))
             except OSError as error:  # in a container, /proc may be read-only
                 denied.append(f"net.{family}.neigh.default.{name}={wanted} ({error.strerror})")
     return ", ".join(denied)

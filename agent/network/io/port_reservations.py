@@ -45,7 +45,7 @@ class HostPorts:
             )
 
     def reserve_forwarded(self, forwarded: Iterable[str]) -> None:
-        """Reserve exactly what is forwarded now. The mesh needs its ports on every node, so here programs give way."""
+        """Reserve exactly what is forwarded now. The mesh takes its ports on every node, even from a program."""
         problems = {
             key: port_taken(key, program)
             for key, program in self._reservations.reserve_exactly(forwarded).items()

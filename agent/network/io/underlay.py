@@ -1,6 +1,6 @@
 """Finds what is wrong with the network between the nodes.
 
-Some network cards spoil the checksums of packets inside a tunnel, which they are to compute. The receiving kernel drops
+Some network cards compute wrong checksums for packets inside a tunnel (checksum offload). The receiving kernel drops
 such packets and counts them, and nobody else notices.
 
 In clouds, the interface may have a larger MTU than the way to another node. The kernel learns that from the routers, if

@@ -1,7 +1,7 @@
 """The agent's database: assignments, task states and network tables, in one sqlite file.
 
 With it, a restarted agent can continue while no manager answers. Rows are replaced as a whole. They are collected for a
-few milliseconds, and a thread writes them in one transaction. If that fails (a full disk), it is tried again, together
+few milliseconds, and a thread writes them in one transaction. If that fails (a full disk), it is retried, together
 with newer rows. `wait_durable` waits until earlier rows are on disk. Registry credentials are never written
 (`agent.tasks.assignment_cache.redact_credentials`).
 """

@@ -62,10 +62,10 @@ def find_wireguard(
         if program := _taken(port):
             return None, f"UDP port {port} is taken by {program}; stop that program, and restart coveyd"
     for kind in IMPLEMENTATIONS:
-        make = kind()
-        if any(make.read(name) is not None for name in names.devices(node_id)):
-            return make, ""
-        make.close()
+        wireguard = kind()
+        if any(wireguard.read(name) is not None for name in names.devices(node_id)):
+            return wireguard, ""
+        wireguard.close()
     refusals = []
     for kind in IMPLEMENTATIONS:
         ends = kind(), kind()  # one for each namespace
@@ -108,23 +108,23 @@ def _is_free(port: int) -> bool:
     return True
 
 
-def _pass_a_packet(directory: Path, node_id: str, makes: tuple[WireGuard, WireGuard]) -> None:
+def _pass_a_packet(directory: Path, node_id: str, ends: tuple[WireGuard, WireGuard]) -> None:
     directory.mkdir(parents=True, exist_ok=True)
     channels = NetnsChannels(directory)
     # 15 bytes, the most there may be; all namespaces share the directory of wireguard-go's sockets
     devices = [f"{names.device(node_id, slot)}p" for slot in range(2)]
-    made = [keys.make(generation) for generation in (0, 1)]
+    pairs = [keys.make(generation) for generation in (0, 1)]
     try:
         for end in _ENDS:
             netns.delete(directory / end)
         apply_plan(channels, _underlay())
         for place in (0, 1):
-            netns.call_inside(directory / _ENDS[place], partial(_open, makes[place], devices, made, place))
+            netns.call_inside(directory / _ENDS[place], partial(_open, ends[place], devices, pairs, place))
         _exchange(directory)
     finally:
         for place in (0, 1):
             with suppress(CoveyError, OSError):
-                netns.call_inside(directory / _ENDS[place], partial(_close, makes[place], devices[place]))
+                netns.call_inside(directory / _ENDS[place], partial(_close, ends[place], devices[place]))
         channels.close()
         for end in _ENDS:
             netns.delete(directory / end)
@@ -142,23 +142,23 @@ def _underlay() -> list[ops.NetworkOperation]:
     ]
 
 
-def _open(make: WireGuard, devices: list[str], made: list[KeyPair], place: int) -> None:
+def _open(wireguard: WireGuard, devices: list[str], pairs: list[KeyPair], place: int) -> None:
     """Set up one end of the tunnel, in its namespace."""
     name, other = devices[place], 1 - place
     # the guard must let tunnels through
     guard_table.put(Guard((name,), _PREFIX, limits.vxlan_port, (1,)))
-    make.create(name)
-    make.set_key(name, made[place].private_key, limits.tunnel_port)
+    wireguard.create(name)
+    wireguard.set_key(name, pairs[place].private_key, limits.tunnel_port)
     endpoint = f"{IPv4Interface(_UNDERLAY[other]).ip}:{limits.tunnel_port}"
-    make.set_peers(name, [SetPeer(name, made[other].public_key, endpoint, _INSIDE[other], new=True)])
+    wireguard.set_peers(name, [SetPeer(name, pairs[other].public_key, endpoint, _INSIDE[other], new=True)])
     links.bring_up(name, 1280)
     links.set_address(name, _INSIDE[place], present=True)
     links.set_route(name, _INSIDE[other], present=True)
 
 
-def _close(make: WireGuard, name: str) -> None:
-    make.remove(name)
-    make.close()
+def _close(wireguard: WireGuard, name: str) -> None:
+    wireguard.remove(name)
+    wireguard.close()
 
 
 def _exchange(directory: Path) -> None:

@@ -49,7 +49,7 @@ def updated_file_spec(file: StoredFile, wanted: DockerFileSpec) -> StoredFileSpe
 
 
 def only_labels(file: StoredFile) -> InvalidArgument:
-    """Return the error for an update that would change more, which Docker does not have. Programs know its words."""
+    """Return the error for an update that would change more, which Docker does not have. Programs match its text."""
     noun, name = file.spec.kind.name.lower(), file.spec.name
     return InvalidArgument(
         f"only updates to Labels are allowed; to give {noun} {name} new data, use `covey {noun} update {name} FILE`"

@@ -50,7 +50,7 @@ from ..services import (
     service_spec,
 )
 from .containers import container_spec
-from .overlay import overlay
+from .merge import three_way_merge
 
 E = TypeVar("E", bound=IntEnum)
 
@@ -77,13 +77,15 @@ def new_service(spec: DockerServiceSpec, networks: Mapping[str, str]) -> Service
     )
 
 
-def updated_service(stands: ServiceSpec, spec: DockerServiceSpec, networks: Mapping[str, str]) -> ServiceSpec:
-    """Translate an update of a service. What Docker's JSON cannot say stays as it stands."""
-    own = {attachment.target: attachment.target for attachment in stands.task.networks}
-    said = new_service(service_spec(stands), own)
+def updated_service(
+    current: ServiceSpec, spec: DockerServiceSpec, networks: Mapping[str, str]
+) -> ServiceSpec:
+    """Translate an update of a service. Settings that Docker's JSON cannot express are kept."""
+    own = {attachment.target: attachment.target for attachment in current.task.networks}
+    base = new_service(service_spec(current), own)
     wanted = new_service(spec, networks)
-    result = overlay(stands, said, wanted)
-    asked, before = wanted.task.container, said.task.container
+    result = three_way_merge(current, base, wanted)
+    asked, before = wanted.task.container, base.task.container
     if (asked.image, asked.image_digest) == (before.image, before.image_digest):
         return result
     # An image and its digest belong together: the old digest must not stay with a new tag.

@@ -50,7 +50,7 @@ class DockerSwarmJoin(DockerPart, frozen=True):
 
 
 def availability(text: str) -> Availability:
-    """Return whether tasks may run on a node. Without a word, they may."""
+    """Return whether tasks may run on a node. By default, they may."""
     try:
         return Availability[text.upper()] if text else Availability.ACTIVE
     except KeyError:
@@ -58,7 +58,7 @@ def availability(text: str) -> Availability:
 
 
 def cluster_spec(wanted: DockerSwarmSpec, present: ClusterSpec) -> ClusterSpec:
-    """Lay Docker's settings over those of a cluster. What `wanted` does not have stays as it is.
+    """Merge Docker's settings into those of a cluster. What `wanted` does not have stays as it is.
 
     Raises `InvalidArgument` for settings that Covey does not have.
     """

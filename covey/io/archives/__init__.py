@@ -1,4 +1,4 @@
-"""Tar archives that are made and unpacked while they travel, in memory of a fixed size.
+"""Streaming tar archives: packed and unpacked in constant memory.
 
 Names are bytes, and sizes, times, owners, hard links, sparse files and extended attributes are kept. Neither side trusts
 the other: a folder can change while it is packed, and an archive can name any path. So both walk by descriptors of

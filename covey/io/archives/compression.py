@@ -20,7 +20,7 @@ class _Decompressor(Protocol):
 
 
 class Decompression:
-    """Takes the data of an archive in pieces, and yields what it is in plain. It never holds more than a piece of it."""
+    """Decompresses an archive as a stream. It never holds more than one piece."""
 
     def __init__(self) -> None:
         self._head = b""
@@ -28,7 +28,7 @@ class Decompression:
         self._decompressor: _Decompressor | None = None
 
     def pieces(self, data: bytes) -> Iterator[bytes]:
-        """Yield the next part of the plain archive. No data are the end."""
+        """Yield the next part of the uncompressed archive. Empty data means the end."""
         if not self._known:
             self._head += data
             if data and len(self._head) < _HEAD_BYTES:

@@ -15,7 +15,7 @@ _OCTAL_11_MAX = 0o77777777777
 
 
 def header(entry: ArchiveEntry) -> bytes:
-    """Return all that stands before an entry's data. For a sparse file, the list of its pieces is part of it."""
+    """Return the headers that precede an entry's data. For a sparse file, the list of its pieces is part of it."""
     records = dict[str, bytes]()
     name, target = _text(records, "path", entry.name), _text(records, "linkpath", entry.target)
     uid, gid = _number(records, "uid", entry.uid), _number(records, "gid", entry.gid)

@@ -1,6 +1,6 @@
 """Reads tar archives that come in pieces: POSIX ustar and pax, GNU tar's long names and sparse files.
 
-Whoever needs more data than there is yields, and goes on once `ArchiveInput.add` has brought some. So nothing waits in a
+The parsers are generators: they yield when they need data, and resume after `ArchiveInput.add`. So nothing waits in a
 thread for a slow sender.
 """
 
@@ -14,7 +14,7 @@ from .entry import BLOCK_BYTES, ArchivedKind, ArchiveEntry, padding, shown
 
 R = TypeVar("R")
 Steps = Generator[None, None, R]
-"""Work that yields whenever it needs more data, and returns R in the end."""
+"""A generator that yields when it needs more data, and returns R."""
 
 _ATTRIBUTE = "SCHILY.xattr."
 _KINDS = {kind.value: kind for kind in ArchivedKind} | {b"\0": ArchivedKind.FILE, b"7": ArchivedKind.FILE}
@@ -172,7 +172,7 @@ class TarReader:
         _set_pieces(entry, numbers, real_size)
 
     def _new_sparse(self, entry: ArchiveEntry, real_size: int) -> Steps[None]:
-        """Read the pieces that stand before the data: their number, then offsets and lengths, a line each."""
+        """Read the sparse map that precedes the data: their number, then offsets and lengths, a line each."""
         text, numbers, wanted, read = b"", list[int](), 1, 0
         while len(numbers) < wanted:
             if b"\n" not in text:
@@ -190,14 +190,14 @@ class TarReader:
 
 
 def _check_numbers(entry: ArchiveEntry) -> None:
-    """Raise `InvalidArgument` if the kernel has no such numbers."""
+    """Raise `InvalidArgument` if a number is out of the kernel's range."""
     owners, seconds = (entry.uid, entry.gid, *entry.device), abs(entry.modified_ns) // 1_000_000_000
     if min(*owners, entry.size) < 0 or max(owners) >= _OWNER_MAX or max(entry.size, seconds) >= _SIZE_MAX:
         raise InvalidArgument(f"the archive is damaged at {shown(entry.name)}; make it again")
 
 
 def _set_pieces(entry: ArchiveEntry, numbers: list[int], real_size: int) -> None:
-    """Make a file sparse. Raises `InvalidArgument` if its pieces are not what its data are."""
+    """Make a file sparse. Raises `InvalidArgument` if its sparse map does not match its data."""
     pieces = list(zip(numbers[::2], numbers[1::2], strict=False))
     end = 0
     for offset, length in pieces:

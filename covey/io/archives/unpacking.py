@@ -190,7 +190,7 @@ class Unpacking:
             except PermissionError:
                 if os.geteuid() == 0:
                     raise
-                # Others than root can give no files away, and `cp --archive` does not mind either.
+                # Only root can change a file's owner; `cp --archive` ignores that failure, too.
         kept = _FOLDER_PERMISSIONS if entry.kind is ArchivedKind.FOLDER else _PERMISSIONS
         os.fchmod(file, entry.mode if self._rules.privileged else entry.mode & kept)
         for name, value in entry.attributes.items():
@@ -280,7 +280,7 @@ class Unpacking:
                     os.close(file)
 
     def _real(self, parts: PathParts) -> PathParts:
-        """Return the path that something has until the end."""
+        """Return the temporary path of an entry."""
         return (self._staged.get(parts[0], parts[0]), *parts[1:]) if parts else ()
 
     def _shown(self, parts: PathParts) -> bytes:
@@ -299,7 +299,7 @@ def _parts(name: bytes) -> PathParts:
 
 
 def _require_no_mount(parent: int, name: bytes) -> None:
-    """Raise OSError if something is mounted here. The kernel minds only our own mounts, and would drop a container's."""
+    """Raise OSError for a mount point. The kernel checks only our namespace, and would detach a container's mount."""
     place = os.open(name, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=parent)
     try:
         if mount_id(place) != mount_id(parent):

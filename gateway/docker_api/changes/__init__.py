@@ -5,7 +5,7 @@ manager on this host for the change, as `covey` does.
 
 Rules:
 
-* What Docker's JSON has no word for stays as it is: an update is laid over what stands.
+* An update is a three-way merge, so settings that Docker's JSON cannot express are kept.
 * A request names objects by id, by name or by the beginning of their id (`..lookup`), as the read model has them.
 """
 

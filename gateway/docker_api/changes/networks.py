@@ -39,11 +39,11 @@ async def _create_after_removal(cluster: ClusterClient, spec: NetworkSpec) -> st
         try:
             return await cluster.create_network(spec)
         except AlreadyExists:
-            stands = any(
+            exists = any(
                 not each.pending_delete and each.spec.name.casefold() == spec.name.casefold()
                 for each in await cluster.networks()
             )
-            if stands or time.monotonic() > deadline_s:
+            if exists or time.monotonic() > deadline_s:
                 raise
         await asyncio.sleep(GATEWAY_RETRY_S)
 

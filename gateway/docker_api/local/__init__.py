@@ -1,8 +1,8 @@
 """Docker's API for what is on this node: its containers, images and volumes. The node's agent answers.
 
 Each module has the routes of one kind of object, in `ROUTES`: method, pattern of the path, and handler. `routes` finds
-the one for a request. `local_request` is a request as the handlers see it. `node_state` is what the containers tell of
-their node.
+the one for a request. `local_request` is a request as the handlers see it. `node_state` is what can be derived
+about a node from its containers.
 """
 
 from .local_request import LocalRequest, LocalRoute, list_containers

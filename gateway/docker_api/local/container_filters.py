@@ -27,7 +27,7 @@ def select(
 ) -> list[NodeContainer]:
     """Return the wanted containers, the newest first. Without `all`, those that run, as with Docker.
 
-    Raises `InvalidArgument` for a filter's value that is none, and `NotFound` for an unknown container in one.
+    Raises `InvalidArgument` for an invalid filter value, and `NotFound` for an unknown container in one.
     """
     check_values(filters, "status", _STATES)
     check_values(filters, "health", _HEALTH)

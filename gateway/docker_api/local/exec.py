@@ -134,7 +134,7 @@ async def _run(
             yield call, first
     finally:
         if instance.running:
-            instance.end(137)  # it was killed with the call, or nobody sees its end
+            instance.end(137)  # it was killed with the call, or its exit code is unknown
 
 
 async def _converse(

@@ -56,7 +56,7 @@ class HijackedStream(asyncio.Protocol):
         await self._writable.wait()
 
     async def watch(self) -> None:
-        """End the connection if the client is gone. After the end of its input, nothing else tells."""
+        """End the connection if the client is gone. After a half-close, only polling detects that."""
         poll = select.poll()
         poll.register(self._transport.get_extra_info("socket").fileno(), 0)  # POLLHUP always counts
         while True:
@@ -66,7 +66,7 @@ class HijackedStream(asyncio.Protocol):
             await asyncio.sleep(EXEC_HANG_UP_CHECK_S)
 
     def data_received(self, data: bytes) -> None:
-        """Keep the data, and let the client wait if nobody reads it."""
+        """Buffer the data, and pause reading if the buffer is full."""
         self._received.append(data)
         self._size += len(data)
         self._readable.set()

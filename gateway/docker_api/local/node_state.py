@@ -1,4 +1,4 @@
-"""What the containers of a node tell of it: how many there are, and which networks it has. Pure."""
+"""What can be derived about a node from its containers: how many there are, and which networks it has. Pure."""
 
 from collections.abc import Sequence
 

@@ -35,8 +35,8 @@ async def find_volumes(request: LocalRequest, name: str = "", *, sizes: bool = F
     return [volume_from(each) for each in answer.volumes.volumes]
 
 
-async def _ask(request: LocalRequest, question: NodeCallRequest) -> NodeCallResponse:
-    async with request.call(question) as call:
+async def _ask(request: LocalRequest, message: NodeCallRequest) -> NodeCallResponse:
+    async with request.call(message) as call:
         return await anext(call.responses)
 
 
@@ -68,10 +68,10 @@ async def _inspect(request: LocalRequest) -> web.Response:
 
 async def _create(request: LocalRequest) -> web.Response:
     wanted = decode(await request.body(), _VolumeWanted)
-    question = CreateVolume(
+    message = CreateVolume(
         name=wanted.Name, driver=wanted.Driver, labels=wanted.Labels or {}, options=wanted.DriverOpts or {}
     )
-    answer = await _ask(request, NodeCallRequest(create_volume=question))
+    answer = await _ask(request, NodeCallRequest(create_volume=message))
     return json_answer(201, docker_json.volume(volume_from(answer.volumes.volumes[0])))
 
 

@@ -157,7 +157,7 @@ def test_a_container_finds_names(node: Node) -> None:
         assert (node.run / "dns.sock").stat().st_mode & 0o777 == 0o600
         await asyncio.to_thread(look)
         feed.drop_resolver("two")
-        await feed.wait_idle()
+        await feed.fetch_dropped()  # the server answers requests in order
 
     def look() -> None:
         for path in (one, two):

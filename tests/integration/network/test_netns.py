@@ -11,6 +11,7 @@ import pytest
 
 from agent.network.io.netns_channels import NetnsChannels
 from covey.io import netns
+from tests.support.pinned_process import pin_process
 
 pytestmark = pytest.mark.root
 
@@ -49,6 +50,7 @@ def test_who_may_not_enter_is_told_so(path: Path) -> None:
 import os, sys, threading
 from pathlib import Path
 from covey.io import netns
+from tests.support.pinned_process import pin_process
 os.setuid(65534)
 for attempt in (lambda: netns._unshare_onto(Path("/nowhere")), lambda: netns.call_inside(Path(sys.argv[1]), os.getpid)):
     try:
@@ -104,9 +106,9 @@ def test_the_namespace_we_are_in_gets_no_name(path: Path) -> None:
     netns.create(path)
     inode = path.stat().st_ino
     with pytest.raises(PermissionError, match="the host's own network namespace"):
-        netns.bind(path, netns.pin_process(os.getpid()))
+        netns.bind(path, pin_process(os.getpid()))
     assert path.stat().st_ino == inode
-    assert list(NetnsChannels(path.parent).misplaced({path.name: netns.pin_process(os.getpid())})) == []
+    assert list(NetnsChannels(path.parent).misplaced({path.name: pin_process(os.getpid())})) == []
 
 
 def test_a_process_is_not_confused_with_a_later_one_of_the_same_pid(path: Path) -> None:
@@ -116,7 +118,7 @@ def test_a_process_is_not_confused_with_a_later_one_of_the_same_pid(path: Path) 
     netns.create(other)
     with subprocess.Popen(["nsenter", f"--net={other}", "sleep", "600"]) as later:
         try:
-            here = netns.pin_process(later.pid)
+            here = pin_process(later.pid)
             while not netns.contains(other, here):
                 pass
             gone = netns.PinnedProcess(here.pid, here.start_ticks - 1)

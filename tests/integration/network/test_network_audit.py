@@ -11,6 +11,7 @@ from covey.model.states import EndpointState
 from tests.support.kernel_view import read_netns, routes
 from tests.support.network_bed import NET, PUBLISHED, VIP, Bed, Host, run_in
 from tests.support.network_traffic import ask_tcp, eventually
+from tests.support.pinned_process import pin_process
 
 pytestmark = pytest.mark.root
 
@@ -211,7 +212,7 @@ def test_the_namespace_of_a_running_container_gets_its_name_back(bed: Bed) -> No
     path = first.task_path("t1")
     with subprocess.Popen(["nsenter", f"--net={path}", "sleep", "600"]) as container:
         try:
-            process = netns.pin_process(container.pid)
+            process = pin_process(container.pid)
             while not netns.contains(path, process):
                 pass
             netns.delete(path)

@@ -173,18 +173,18 @@ def test_the_kernels_wireguard_is_refused_in_words_or_works(tmp_path: Path) -> N
         netns.delete(path)
 
 
-def _tries(make: KernelWireGuard | WireGuardGo) -> None:
+def _tries(wireguard: KernelWireGuard | WireGuardGo) -> None:
     try:
-        make.create("covey_t0abcdef")
+        wireguard.create("covey_t0abcdef")
     except TunnelFault as fault:
         assert "WireGuard device covey_t0abcdef" in str(fault)  # noqa: PT017  this kernel has none
-        assert make.read("covey_t0abcdef") is None
+        assert wireguard.read("covey_t0abcdef") is None
         return
-    tuned = make.read("covey_t0abcdef")
+    tuned = wireguard.read("covey_t0abcdef")
     assert tuned is not None
     assert tuned.public_key == ""
-    make.remove("covey_t0abcdef")
-    make.close()
+    wireguard.remove("covey_t0abcdef")
+    wireguard.close()
 
 
 def test_a_host_with_a_new_node_id_removes_its_old_tunnels(tunnels: TunnelBed) -> None:

@@ -102,7 +102,7 @@ def test_only_a_delta_is_sent_of_a_known_table() -> None:
     assert (body.change.applies_to, body.change.version) == (tables[1].version, tables[3].version)
     assert [row.service_id for row in body.change.services] == ["s1", "s2"]
     outbox.handle_reply(FeedReply(1))
-    assert (outbox.table_result("n"), outbox.idle) == ("", True)
+    assert (outbox.table_result("n"), drain(outbox)) == ("", [])
     outbox.drop_table("n")
     outbox.set_table(tables[4])
     assert drain(outbox) == [ChangeTable(table_delta(tables[3], tables[4]))]  # nothing was sent in between

@@ -6,13 +6,14 @@ from msgspec import structs
 from agent.dns.codec import wire_name
 from agent.dns.feed import Resolver, ResolverNetwork
 from agent.dns.view import DnsView
-from agent.dns.zone import Zone, build_zone
+from agent.dns.zone import Zone
 from covey import limits
 from covey.errors import FailedPrecondition
 from covey.model.objects import ClusterVersion
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointMode, EndpointState, Protocol
 from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, ServiceRow
+from tests.support.dns_zone import build_zone
 
 ACTIVE, JOINING, DRAINING = EndpointState.ACTIVE, EndpointState.JOINING, EndpointState.DRAINING
 

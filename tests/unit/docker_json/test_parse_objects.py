@@ -72,27 +72,27 @@ def test_secrets_and_configs() -> None:
 
 
 def test_an_update_of_a_secret_changes_only_labels() -> None:
-    stands = StoredFile("f1", spec=StoredFileSpec(FileKind.SECRET, "db", {"a": "b"}, templated=True))
-    updated = updated_file_spec(stands, DockerFileSpec("db", {"c": "d"}))
+    current = StoredFile("f1", spec=StoredFileSpec(FileKind.SECRET, "db", {"a": "b"}, templated=True))
+    updated = updated_file_spec(current, DockerFileSpec("db", {"c": "d"}))
     assert updated == StoredFileSpec(FileKind.SECRET, "db", {"c": "d"}, templated=True)
     with pytest.raises(
         InvalidArgument, match=r"only updates to Labels are allowed.*covey secret update db FILE"
     ):
-        updated_file_spec(stands, DockerFileSpec("other"))
+        updated_file_spec(current, DockerFileSpec("other"))
 
 
 def test_nodes() -> None:
-    stands = Node("n1", spec=NodeSpec({"a": "b"}, drain_deadline_ns=5), description=NodeDescription("w1"))
+    current = Node("n1", spec=NodeSpec({"a": "b"}, drain_deadline_ns=5), description=NodeDescription("w1"))
     wanted = DockerNodeSpec("w1", {}, "manager", "Drain")
     drained = NodeSpec({}, NodeRole.MANAGER, Availability.DRAIN, drain_deadline_ns=5)
-    assert updated_node_spec(stands, wanted) == drained
+    assert updated_node_spec(current, wanted) == drained
     for wrong, problem in (
         (DockerNodeSpec(Availability="active"), 'invalid Role: ""; use one of worker, manager'),
         (DockerNodeSpec(Role="worker", Availability="x"), 'invalid Availability: "x"'),
         (DockerNodeSpec("db1", {}, "worker", "active"), "'db1'.*has the name of its host, 'w1'"),
     ):
         with pytest.raises(InvalidArgument, match=problem):
-            updated_node_spec(stands, wrong)
+            updated_node_spec(current, wrong)
 
 
 def header(**fields: str) -> str:

@@ -59,13 +59,13 @@ def test_names_in_any_case_and_null_are_read_as_go_does() -> None:
 
 def test_scaling_keeps_what_docker_cannot_say() -> None:
     port = PortConfig(target_port=80, published_port=8080, published_address="127.0.0.1")
-    stands = ServiceSpec(name="web", endpoint=EndpointSpec(ports=(port,), drain_ns=1))
-    sent = json.loads(docker_json.encode(docker_json.service_spec(stands)))
+    current = ServiceSpec(name="web", endpoint=EndpointSpec(ports=(port,), drain_ns=1))
+    sent = json.loads(docker_json.encode(docker_json.service_spec(current)))
     sent["Mode"] = {"Replicated": {"Replicas": 5}}
     sent["EndpointSpec"]["Ports"][0]["TargetPort"] = 81
-    moved = replace(stands.endpoint, ports=(replace(port, target_port=81),))
-    assert updated_service(stands, parsed(sent), {}) == replace(
-        stands, mode=ServiceMode(replicas=5), endpoint=moved
+    moved = replace(current.endpoint, ports=(replace(port, target_port=81),))
+    assert updated_service(current, parsed(sent), {}) == replace(
+        current, mode=ServiceMode(replicas=5), endpoint=moved
     )
 
 
@@ -77,8 +77,8 @@ def test_a_new_tag_has_no_old_digest() -> None:
         ("nginx:1@sha256:1", ("nginx:1", "sha256:1")),
         ("nginx@sha256:3", ("nginx@sha256:3", "")),
     ):
-        stands = ServiceSpec(name="web", task=TaskSpec(container=old))
-        found = updated_service(stands, parsed(container(Image=image)), {}).task.container
+        current = ServiceSpec(name="web", task=TaskSpec(container=old))
+        found = updated_service(current, parsed(container(Image=image)), {}).task.container
         assert (found.image, found.image_digest) == wanted
 
 

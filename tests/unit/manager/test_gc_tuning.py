@@ -9,7 +9,7 @@ from manager.gc_tuning import freeze_survivors
 
 def test_survivors_of_a_long_collection_are_frozen(monkeypatch: pytest.MonkeyPatch) -> None:
     gc.collect()
-    monkeypatch.setattr("manager.gc_tuning.GARBAGE_SEARCH_MS", 10_000)
+    monkeypatch.setattr("manager.gc_tuning.SLOW_COLLECTION_MS", 10_000)
     undo = freeze_survivors()
     before = gc.get_freeze_count()
     assert before > 10_000, "all modules"
@@ -17,7 +17,7 @@ def test_survivors_of_a_long_collection_are_frozen(monkeypatch: pytest.MonkeyPat
     try:
         gc.collect()
         assert gc.get_freeze_count() == before
-        monkeypatch.setattr("manager.gc_tuning.GARBAGE_SEARCH_MS", 0)
+        monkeypatch.setattr("manager.gc_tuning.SLOW_COLLECTION_MS", 0)
         gc.collect()
         assert gc.get_freeze_count() >= before + len(kept)
     finally:

@@ -1,4 +1,4 @@
-"""Sees whether the sources of bind mounts answer, before a container's start takes one of the node's few places.
+"""Checks that the sources of bind mounts respond, before a container's start takes one of the node's limited slots.
 
 A directory of a file server that is gone blocks whoever looks at it, and a thread cannot be killed. So each source is
 looked at in a thread of its own, which is left behind. While that waits, no other one is started for the same source.

@@ -6,7 +6,7 @@ the old content lives on under it. When `log` and `log.1` are found to be differ
 number, and the new file gets the second name.
 
 If conmon cannot open the new file, it exits, and the container loses its monitor and its output. So the file is made
-beforehand. On a full disk, an old log has to do.
+beforehand. On a full disk, an old log file is reused.
 """
 
 import asyncio
@@ -27,7 +27,7 @@ _REOPEN_PAUSE_S = 0.002
 
 
 async def rotate_logs(running: Callable[[], Iterable[tuple[Bundle, ContainerRecord]]]) -> None:
-    """Check the logs of the running containers again and again, until cancelled."""
+    """Check the logs of the running containers periodically, until cancelled."""
     while True:
         await asyncio.sleep(CONTAINER_LOG_CHECK_MS / 1000)
         for bundle, record in list(running()):

@@ -26,9 +26,9 @@ async def start_by_fifo(fifo: Path, pidfd: int) -> str:
         # Its process may also have ended after its start.
         return "" if os.read(reader, 1) else ENDED_BEFORE_START
     except TimeoutError:
-        bound = f"{limits.container_create_timeout_s:g} s"
+        timeout = f"{limits.container_create_timeout_s:g} s"
         raise Unavailable(
-            f"container {fifo.parent.name} did not start within {bound}; check the node's load"
+            f"container {fifo.parent.name} did not start within {timeout}; check the node's load"
         ) from None
     finally:
         os.close(reader)

@@ -82,7 +82,7 @@ def _tree() -> Iterator[tuple[str, os.stat_result]]:
 def _write_member(path: str, status: os.stat_result, links: dict[tuple[int, int], str], out: BinaryIO) -> int:
     """Write a file with its header; returns how many bytes that were."""
     kind = stat.S_IFMT(status.st_mode)
-    if kind == stat.S_IFSOCK:  # it is worth nothing without the process that has opened it
+    if kind == stat.S_IFSOCK:  # it is useless without the process that opened it
         return 0
     info = tarfile.TarInfo(path)
     info.mode, info.uid, info.gid = stat.S_IMODE(status.st_mode), status.st_uid, status.st_gid

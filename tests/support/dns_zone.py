@@ -1,0 +1,11 @@
+"""DNS zones for tests."""
+
+from agent.dns.zone import Zone
+from covey.model.tables import NetworkTable
+
+
+def build_zone(table: NetworkTable) -> Zone:
+    """Return a new zone with the names of a table."""
+    zone = Zone()
+    zone.set_table(table)
+    return zone
