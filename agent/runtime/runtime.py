@@ -12,7 +12,7 @@ from msgspec import Struct
 from agent.audit.audit_result import AuditResult
 from covey.errors import InvalidArgument
 from covey.model.log_limits import LogLimits
-from covey.model.specs import Mount, Resources, Ulimit
+from covey.model.specs import ContainerSpec, Mount, Resources
 
 from .capabilities import DEFAULT_CAPABILITIES
 from .node_volumes import NodeVolumes
@@ -38,49 +38,38 @@ class ContainerFile(Struct, frozen=True, gc=False):
 class Container(Struct, frozen=True, kw_only=True):
     """Everything that a runtime needs to run one container.
 
+    - `spec`: that of the service, with its templates filled in. Options that reach the runtime as they are (`tty`,
+      `ulimits`, `shm_bytes`, ...) are read from it. The other fields are what the agent made of spec, image and node;
+      where both have a name, such as `env`, the field here counts.
     - `layers`: directories, the topmost first, as overlayfs wants its `lowerdir`.
     - `args`: the whole command line.
     - `user`: as images write it (`name`, `uid`, `name:group`, `uid:gid`, or empty for root). Names are looked up in the
-      image's passwd and group files. `groups` are further groups.
+      image's passwd and group files.
     - `capabilities`: the final set (`agent.runtime.capabilities.resolve_capabilities`).
     - `netns`: the path of the network namespace to join, `HOST_NETNS`, or empty for a new one without interfaces.
     - `resolv_conf`, `hosts`: the contents of these files; empty leaves the image's own.
     - `stop_signal`: saved for the next agent (`ObservedContainer.stop_signal`).
-    - `tty`: the command has a terminal. Its output is then all stdout.
-    - `seccomp_profile`, `apparmor_profile`: see `ContainerSpec`.
-    - `shm_bytes`: the size of /dev/shm; 0 means 64 MiB.
     - `mounts`: an anonymous volume (kind volume, no source) is removed with the container.
     - `files`: secrets and configs. They are gone once the container has ended.
     - `labels`, `image_id`, `exposed_ports`, and `entrypoint`, which is how `args` begin: only for `Runtime.describe`.
     """
 
     id: str
+    spec: ContainerSpec = ContainerSpec()
     layers: tuple[str, ...]
     args: tuple[str, ...]
     env: tuple[str, ...] = ()
     cwd: str = "/"
     user: str = ""
-    groups: tuple[str, ...] = ()
     hostname: str = ""
     mounts: tuple[Mount, ...] = ()
     resources: Resources = Resources()
     capabilities: tuple[str, ...] = DEFAULT_CAPABILITIES
-    seccomp_unconfined: bool = False
-    seccomp_profile: str = ""
-    apparmor_profile: str = ""
-    no_new_privileges: bool = False
-    read_only: bool = False
-    init: bool = False
-    sysctls: dict[str, str] = {}
-    ulimits: tuple[Ulimit, ...] = ()
-    oom_score_adj: int = 0
     netns: str = ""
     resolv_conf: str = ""
     hosts: str = ""
     labels: dict[str, str] = {}
     stop_signal: str = ""
-    tty: bool = False
-    shm_bytes: int = 0
     log: LogLimits = LogLimits()
     files: tuple[ContainerFile, ...] = ()
     image_id: str = ""

@@ -18,7 +18,7 @@ from agent.runtime.oci.oci_runtime import OciRuntime
 from agent.runtime.runtime import Container
 from covey.io import process
 from covey.io.process import require_program
-from covey.model.specs import Mount
+from covey.model.specs import ContainerSpec, Mount
 from devcluster.images.oci_layout import LayerEntry, busybox_layer
 
 
@@ -58,7 +58,9 @@ class ContainerBed:
 
     def container(self, name: str, *args: str, mounts: tuple[Mount, ...] = (), **settings: Any) -> Container:
         layers = settings.pop("layers", self.layers)
-        return Container(id=name, layers=layers, args=args, mounts=mounts, **settings)
+        of_spec = {key: settings.pop(key) for key in settings.keys() - Container.__struct_fields__}
+        spec = ContainerSpec(**of_spec)
+        return Container(id=name, spec=spec, layers=layers, args=args, mounts=mounts, **settings)
 
     @property
     def runc(self) -> str:

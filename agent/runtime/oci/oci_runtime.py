@@ -196,7 +196,7 @@ class OciRuntime:
                     bundle,
                     record,
                     by_systemd=self._preparation.by_systemd,
-                    tty=container.tty,
+                    tty=container.spec.tty,
                 )
                 pid = await launch(argv, bundle.directory, self._place_conmon)
                 record = await asyncio.to_thread(_record_created, bundle, record, container, pid)

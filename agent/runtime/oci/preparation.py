@@ -81,7 +81,7 @@ class Preparation:
         Raises `AlreadyExists`, `InvalidArgument` for an error in the container's spec, and `Unavailable` for an error
         of the disk or the kernel.
         """
-        init = find_init() if container.init else ""
+        init = find_init() if container.spec.init else ""
         _check(container, init)
         mounts, links = replace_sockets(
             container.mounts, self._gateway, lambda: is_served(Path(DOCKER_SOCKET))
@@ -130,12 +130,12 @@ class Preparation:
             mounts=self._mounts(container, bundle),
             seccomp=self._seccomp(container),
             init=init,
-            apparmor=self.apparmor.profile(container.apparmor_profile),
+            apparmor=self.apparmor.profile(container.spec.apparmor_profile),
             by_systemd=self.by_systemd,
         )
         bundle.config.write_bytes(msgspec.json.encode(spec))
         bundle.notes.write_bytes(msgspec.json.encode(_notes(container)))
-        for what in clamped(container.ulimits, self._host.rlimit_hard):
+        for what in clamped(container.spec.ulimits, self._host.rlimit_hard):
             _log.warning("container %s: ulimit %s: this host allows no more", container.id, what)
         return record
 
@@ -148,17 +148,17 @@ class Preparation:
             link_in_root(rootfs, link.path, link.socket, group)
 
     def _seccomp(self, container: Container) -> Mapping[str, object] | None:
-        if container.seccomp_unconfined:
+        if container.spec.seccomp_unconfined:
             return None
-        if not container.seccomp_profile:
+        if not container.spec.seccomp_profile:
             return self._default_seccomp(container.capabilities)
-        profile = parse_profile(container.seccomp_profile)
+        profile = parse_profile(container.spec.seccomp_profile)
         return compile_profile(profile, container.capabilities, self._host.architecture, self._host.kernel)
 
     def _identity(self, container: Container, rootfs: Path) -> ContainerUser:
         passwd = read_in_root(rootfs, "/etc/passwd", _PASSWD_BYTES_MAX)
         group = read_in_root(rootfs, "/etc/group", _PASSWD_BYTES_MAX)
-        return resolve_user(container.user, container.groups, passwd, group)
+        return resolve_user(container.user, container.spec.groups, passwd, group)
 
     def _mounts(self, container: Container, bundle: Bundle) -> list[BoundMount]:
         taken = {mount.target for mount in container.mounts} | {file.target for file in container.files}
@@ -254,7 +254,7 @@ def _check(container: Container, init: str) -> None:
             f"the image has {len(container.layers)} layers, and the kernel mounts at most {LAYERS_MAX}; build it with "
             "fewer"
         )
-    if container.init and not init:
+    if container.spec.init and not init:
         raise InvalidArgument(
             "--init needs an init program, and this node has none; install catatonit on it, or leave --init out"
         )

@@ -93,7 +93,7 @@ def specification(
         "cgroupsPath": cgroup,
         "maskedPaths": _MASKED,
         "readonlyPaths": _READ_ONLY,
-        "sysctl": container.sysctls,
+        "sysctl": container.spec.sysctls,
     }
     if seccomp is not None:
         linux["seccomp"] = seccomp
@@ -103,7 +103,7 @@ def specification(
     return {
         "ociVersion": "1.0.2",
         "hostname": container.hostname or container.id[:12],
-        "root": {"path": rootfs, "readonly": container.read_only},
+        "root": {"path": rootfs, "readonly": container.spec.read_only},
         "process": _process(container, host, identity, init)
         | ({"apparmorProfile": apparmor} if apparmor else {}),
         "mounts": [*_standard_mounts(container), *own],
@@ -114,7 +114,7 @@ def specification(
 
 def _process(container: Container, host: HostInfo, identity: ContainerUser, init: str) -> dict[str, object]:
     return {
-        "terminal": container.tty,
+        "terminal": container.spec.tty,
         "user": {
             "uid": identity.uid,
             "gid": identity.gid,
@@ -126,16 +126,16 @@ def _process(container: Container, host: HostInfo, identity: ContainerUser, init
         "env": environment(container, identity),
         "cwd": container.cwd,
         "capabilities": _capabilities(container, identity),
-        "noNewPrivileges": container.no_new_privileges,
-        "rlimits": rlimits(container.ulimits, host.rlimit_hard),
-        "oomScoreAdj": container.oom_score_adj,
+        "noNewPrivileges": container.spec.no_new_privileges,
+        "rlimits": rlimits(container.spec.ulimits, host.rlimit_hard),
+        "oomScoreAdj": container.spec.oom_score_adj,
     }
 
 
 def environment(container: Container, identity: ContainerUser) -> list[str]:
     """The container's environment, with PATH, HOSTNAME and HOME. Later settings win."""
     settings = {"PATH": DEFAULT_PATH, "HOSTNAME": container.hostname or container.id[:12]}
-    if container.tty:
+    if container.spec.tty:
         settings["TERM"] = "xterm"
     for entry in container.env:
         name, _, value = entry.partition("=")
@@ -216,7 +216,7 @@ def _capabilities(container: Container, identity: ContainerUser) -> dict[str, Se
 
 def _standard_mounts(container: Container) -> list[BoundMount]:
     quiet = ("nosuid", "noexec", "nodev")
-    shm_size = f"size={container.shm_bytes or _SHM_BYTES}"
+    shm_size = f"size={container.spec.shm_bytes or _SHM_BYTES}"
     return [
         BoundMount("/proc", "proc", "proc", quiet),
         BoundMount("/dev", "tmpfs", "tmpfs", ("nosuid", "strictatime", "mode=755", "size=65536k")),
