@@ -1,6 +1,7 @@
 """The container of a service, as `docker stack deploy` would create it."""
 
 from collections.abc import Iterable, Mapping
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -10,6 +11,8 @@ from covey.model.stacks import NAMESPACE_LABEL
 from covey.model.states import MountKind, PullPolicy
 
 from .stack import (
+    PASS_THROUGH,
+    Bytes,
     ComposeBindOptions,
     ComposeFile,
     ComposeHealthCheck,
@@ -48,32 +51,28 @@ def container_spec(stack: Stack, service: ComposeService, name: str) -> model.Co
             sorted(key if value is None else f"{key}={value}" for key, value in service.environment.items())
         ),
         labels={**service.labels, NAMESPACE_LABEL: name},
-        user=service.user,
-        groups=service.group_add,
-        workdir=service.working_dir,
-        hostname=service.hostname,
-        stop_signal=service.stop_signal,
         stop_grace_ns=number_or(service.stop_grace_period, model.ContainerSpec().stop_grace_ns),
         mounts=tuple(_mount(stack, each, name) for each in service.volumes),
-        read_only=service.read_only,
         init=bool(service.init),
         capability_add=added,
         capability_drop=tuple(each for each in dropped if each not in added),
-        sysctls=service.sysctls,
         ulimits=tuple(
             model.Ulimit(key, each.soft, each.hard) for key, each in sorted(service.ulimits.items())
         ),
-        oom_score_adj=service.oom_score_adj,
         hosts=service.extra_hosts,
         dns=None if dns == model.DnsConfig() else dns,
         health=None if health == model.HealthCheck() else health,
         secrets=_references(service.secrets, stack.secrets, name),
         configs=_references(service.configs, stack.configs, name),
-        tty=service.tty,
         log=model.LogConfig(log.driver, log.options) if log and (log.driver or log.options) else None,
-        shm_bytes=int(service.shm_size),
         pull=PullPolicy[service.pull_policy.upper() or "MISSING"],
+        **{target.field: _plain(getattr(service, key)) for key, (_, target) in PASS_THROUGH.items()},
     )
+
+
+def _plain(value: Any) -> Any:
+    """Return a size as a plain number, because specs are encoded."""
+    return int(value) if isinstance(value, Bytes) else value
 
 
 def _image(text: str) -> tuple[str, str]:

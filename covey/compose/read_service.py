@@ -35,6 +35,7 @@ from .items import (
 from .read_deploy import cpus, deploy, generic
 from .read_mounts import file_of_service, published, tmpfs, volume
 from .stack import (
+    PASS_THROUGH,
     Bytes,
     ComposeDependency,
     ComposeDeploy,
@@ -294,16 +295,22 @@ def _pull_policy(item: StackItem) -> str:
     return "" if policy in ("missing", "if_not_present") else policy
 
 
+_READERS_BY_TYPE: Mapping[Any, Reader] = {
+    str: text,
+    bool: truth,
+    int: number,
+    Bytes: size,
+    tuple[str, ...]: texts,
+    dict[str, str]: pairs,
+}
+
 _OWN: Mapping[str, Reader] = {
+    **{key: _READERS_BY_TYPE[kind] for key, (kind, _) in PASS_THROUGH.items()},
     "image": checked(container.image),
     "command": _command,
     "entrypoint": _command,
     "environment": optional_pairs,
     "labels": pairs,
-    "hostname": text,
-    "user": text,
-    "group_add": texts,
-    "working_dir": text,
     "ports": published,
     "volumes": each(volume),
     "networks": _networks,
@@ -315,18 +322,12 @@ _OWN: Mapping[str, Reader] = {
     "logging": _logging,
     "restart": _restart,
     "stop_grace_period": duration,
-    "stop_signal": text,
-    "tty": truth,
-    "read_only": truth,
     "init": truth,
     "cap_add": texts,
     "cap_drop": texts,
     "security_opt": _security,
-    "sysctls": pairs,
     "ulimits": by_name(_ulimit),
-    "shm_size": size,
     "pull_policy": _pull_policy,
-    "oom_score_adj": number,
     "dns": _nameservers,
     "dns_search": texts,
     "dns_opt": texts,

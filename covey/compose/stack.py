@@ -6,6 +6,8 @@ Structs and fields are named as in the files, in their long form: a port is alwa
 an equal one.
 """
 
+from typing import Annotated, Any, get_args, get_origin, get_type_hints
+
 from msgspec import Struct
 
 
@@ -19,6 +21,15 @@ class Bytes(int):
 
 class FileMode(int):
     """Permissions, printed like `0440`."""
+
+
+class PassThrough(Struct, frozen=True):
+    """Marks a key of a service whose value goes unchanged into `field` of the `ContainerSpec`.
+
+    That is all the code such a key needs: its type chooses its reader.
+    """
+
+    field: str
 
 
 class ComposePart(Struct, frozen=True, omit_defaults=True):
@@ -202,10 +213,10 @@ class ComposeService(ComposePart, frozen=True):
     entrypoint: tuple[str, ...] = ()
     environment: dict[str, str | None] = {}
     labels: dict[str, str] = {}
-    hostname: str = ""
-    user: str = ""
-    group_add: tuple[str, ...] = ()
-    working_dir: str = ""
+    hostname: Annotated[str, PassThrough("hostname")] = ""
+    user: Annotated[str, PassThrough("user")] = ""
+    group_add: Annotated[tuple[str, ...], PassThrough("groups")] = ()
+    working_dir: Annotated[str, PassThrough("workdir")] = ""
     ports: tuple[ComposePort, ...] = ()
     volumes: tuple[ComposeServiceVolume, ...] = ()
     networks: dict[str, ComposeServiceNetwork] = {}
@@ -217,23 +228,31 @@ class ComposeService(ComposePart, frozen=True):
     logging: ComposeLogging | None = None
     restart: str = ""
     stop_grace_period: Nanoseconds | None = None
-    stop_signal: str = ""
-    tty: bool = False
-    read_only: bool = False
+    stop_signal: Annotated[str, PassThrough("stop_signal")] = ""
+    tty: Annotated[bool, PassThrough("tty")] = False
+    read_only: Annotated[bool, PassThrough("read_only")] = False
     init: bool | None = None
     cap_add: tuple[str, ...] = ()
     cap_drop: tuple[str, ...] = ()
     security_opt: tuple[str, ...] = ()
-    sysctls: dict[str, str] = {}
+    sysctls: Annotated[dict[str, str], PassThrough("sysctls")] = {}
     ulimits: dict[str, ComposeUlimit] = {}
-    shm_size: Bytes = Bytes(0)
+    shm_size: Annotated[Bytes, PassThrough("shm_bytes")] = Bytes(0)
     pull_policy: str = ""
-    oom_score_adj: int = 0
+    oom_score_adj: Annotated[int, PassThrough("oom_score_adj")] = 0
     dns: tuple[str, ...] = ()
     dns_search: tuple[str, ...] = ()
     dns_opt: tuple[str, ...] = ()
     extra_hosts: tuple[str, ...] = ()
     profiles: tuple[str, ...] = ()
+
+
+PASS_THROUGH: dict[str, tuple[Any, PassThrough]] = {
+    key: get_args(hint)
+    for key, hint in get_type_hints(ComposeService, include_extras=True).items()
+    if get_origin(hint) is Annotated
+}
+"""The type and the target of each pass-through key."""
 
 
 class ComposeSubnet(ComposePart, frozen=True):
