@@ -2,53 +2,113 @@
 
 An older manager cannot read stored objects with fields that it does not know. So each release has a level, and each
 cluster has one: the lowest of its managers (`Cluster.feature_level`, raised by `manager.api.status.feature_levels`). What
-needs a higher level is refused until all managers have been upgraded.
+needs a higher level is refused until all managers have been upgraded. A field that has its default is not stored, and
+needs no level.
 
-Raise `FEATURE_LEVEL` in the first release that stores new fields or kinds of objects:
+Fields declare their level (`covey.option.Option.since`). Raise `FEATURE_LEVEL` in the first release that stores a new
+field, member of an enumeration, kind of object, or format of the log:
 
-* 1: the first release.
-* 2: secrets, configs, client certificates, time lines of tasks, new tasks as columns in the log, and the fields of
-  services in `new_in_level_2`.
+* 1: release 0.1.0.
+* 2: release 0.2.0. Besides the fields with `since=2`: secrets and configs, and managers read log entries that have new
+  tasks as columns.
 """
 
-from collections.abc import Sequence
-from operator import attrgetter
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple, TypeVar
 
-from covey.model.specs import ContainerSpec, Mount, ServiceSpec
+from msgspec import Struct
+from msgspec.structs import replace
+
+from covey.model.objects import Cluster, FileContent, StoredFile, Task
+from covey.option import DeclaredField, Option, fields_of
+
+S = TypeVar("S", bound=Struct)
 
 FEATURE_LEVEL = 2
 """The level of this release."""
 
-_CONTAINER = ("secrets", "configs", "tty", "log", "shm_bytes", "seccomp_profile", "apparmor_profile", "pull")
-_MOUNT = ("volume_driver", "volume_options", "subpath", "not_recursive")
-_options_of_container, _options_of_mount = attrgetter(*_CONTAINER), attrgetter(*_MOUNT)
-_CONTAINER_DEFAULTS = _options_of_container(ContainerSpec())
-_MOUNT_DEFAULTS = _options_of_mount(Mount())
+KINDS_SINCE: dict[type[Struct], int] = {StoredFile: 2, FileContent: 2}
+"""The levels of the kinds of objects that the first release did not have."""
 
 
-def new_in_level_2(spec: ServiceSpec) -> str:
-    """Name an option of a service that managers of level 1 do not know; empty if it has none."""
-    return new_to_agents(spec) or ("depends-on" if spec.depends_on else "")
+class Feature(NamedTuple):
+    """Something that needs a feature level, and its name in messages."""
+
+    level: int
+    name: str
 
 
-def new_to_agents(spec: ServiceSpec) -> str:
-    """Name an option of a service that agents of level 1 do not know; empty if it has none."""
-    container = spec.task.container
-    if name := _first_different(_CONTAINER, _options_of_container(container), _CONTAINER_DEFAULTS):
-        return name
-    if not container.mounts:
-        return ""
-    options = (
-        _first_different(_MOUNT, _options_of_mount(mount), _MOUNT_DEFAULTS) for mount in container.mounts
-    )
-    name = next(filter(None, options), "")
-    return f"mount {name}" if name else ""
+def _feature(kind: type[Struct], field: str, name: str) -> Feature:
+    return Feature(next(each.option.since for each in fields_of(kind) if each.name == field), name)
 
 
-def _first_different(names: Sequence[str], values: Sequence[object], defaults: Sequence[object]) -> str:
-    if values == defaults:
-        return ""  # nearly always, and the scheduler asks for each service
-    different = (
-        name for name, value, default in zip(names, values, defaults, strict=True) if value != default
-    )
-    return next(different).replace("_", "-")
+BASELINE = Feature(1, "")
+FILES = Feature(KINDS_SINCE[StoredFile], "secrets and configs")
+STACKS = Feature(2, "covey stack")
+CLIENT_CERTIFICATES = _feature(Cluster, "client_certificates", "client certificates")
+REGISTRY_LOGINS = _feature(Cluster, "registry_logins", "logins at registries")
+TIMELINES = _feature(Task, "timeline", "time lines")
+
+
+def cluster_level(clusters: Iterable[Cluster]) -> int:
+    """Return the level of the cluster in a store; 1 while it is being created."""
+    return next((cluster.feature_level for cluster in clusters), 1)
+
+
+def newest(features: Iterable[Feature]) -> Feature:
+    """Return the first of the features with the highest level."""
+    return max(features, key=lambda feature: feature.level, default=BASELINE)
+
+
+def needed_by_managers(value: Struct) -> Feature:
+    """Return the newest option that is set in a spec; `BASELINE` if the first release knows them all."""
+    return _newest_option(value, fields_of(type(value), _is_new), BASELINE, for_agents=False)
+
+
+def needed_by_agents(value: Struct) -> Feature:
+    """Return the newest option in a spec that agents act on. An older agent would ignore it."""
+    return _newest_option(value, fields_of(type(value), _is_new), BASELINE, for_agents=True)
+
+
+def without_newer_fields(value: S, level: int) -> S:
+    """Return what an agent reported, with the defaults in the fields that managers of `level` cannot read."""
+    return _reset(value, fields_of(type(value), _is_new), level)
+
+
+def _is_new(option: Option) -> bool:
+    return option.since > 1 or bool(option.members_since)
+
+
+def _level(field: DeclaredField, value: object) -> int:
+    """Return the level of a field with a value other than its default, without the fields within it."""
+    values = value if isinstance(value, tuple) else (value,)
+    members = (level for member, level in field.option.members_since if member in values)
+    return max((field.option.since, *members))
+
+
+def _newest_option(
+    value: Struct, fields: Sequence[DeclaredField], found: Feature, *, for_agents: bool
+) -> Feature:
+    for field in fields:
+        item = getattr(value, field.name)
+        if item == field.default or (for_agents and field.option.managers_only):
+            continue
+        if _is_new(field.option) and (level := _level(field, item)) > found.level:
+            # The label of a list is that of one entry: `secret`.
+            found = Feature(level, field.name.replace("_", "-") if field.container else field.label)
+        if field.fields:
+            for part in field.values(value):
+                found = _newest_option(part, field.fields, found, for_agents=for_agents)
+    return found
+
+
+def _reset(value: S, fields: Sequence[DeclaredField], level: int) -> S:
+    changed = dict[str, object]()
+    for field in fields:
+        item = getattr(value, field.name)
+        if _level(field, item) > level:
+            changed[field.name] = field.default
+        elif field.fields and (parts := [_reset(part, field.fields, level) for part in field.values(value)]):
+            entries = dict(zip(item, parts, strict=True)) if field.container is dict else tuple(parts)
+            changed[field.name] = entries if field.container else parts[0]
+    return replace(value, **changed) if changed else value

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
+from covey.feature_level import TIMELINES, cluster_level
 from covey.model.assignments import TaskReport
 from covey.model.objects import Cluster, Endpoint, Task, Timeline
 from covey.model.states import EndpointState, HealthState, TaskState
@@ -124,7 +125,7 @@ def _times_of_state(task: Task, report: TaskReport, now_ms: int) -> dict[str, in
 
 def can_store(view: View) -> bool:
     """Tell whether all managers can read time lines. Elsewhere tasks keep the one that they have."""
-    return any(cluster.feature_level >= 2 for cluster in view.all(Cluster))
+    return cluster_level(view.all(Cluster)) >= TIMELINES.level
 
 
 def _since_creation_ms(task: Task, at_ns: int) -> int:

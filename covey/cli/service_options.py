@@ -1,7 +1,7 @@
 """The options of `service create` and `service update`, in one table for both.
 
 `create` has `--env`, `update` has `--env-add` and `--env-rm`. Options with one value are the same in both.
-Their names match those in `covey.cli.spec.fields`.
+Each sets the field of the spec that has its name as label (`covey.cli.spec.fields`).
 """
 
 import os
@@ -35,6 +35,7 @@ from covey.parse import (
 )
 
 from .options import BoundedInt, EnumChoice, ParsedType
+from .spec.fields import bounds_of
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -200,7 +201,7 @@ SINGLE_OPTIONS = (
     ),
     SingleOption(
         "--oom-score-adj",
-        BoundedInt(-1000, 1000),
+        BoundedInt(*bounds_of("oom_score_adj")),
         "How likely the kernel is to kill the container when memory runs out, from -1000 (never) to 1000.",
     ),
     SingleOption(

@@ -1,17 +1,18 @@
 """Compares two specs of a service, and names the fields like the flags of the command.
 
 A spec is first flattened to one text per field. Entries of lists and maps get their own (`env LEVEL`, `publish
-80/tcp`). A difference consists of two such texts. Names are derived from the fields by a rule, so that a new
-field is never missed; `_NAMES` has the exceptions.
+80/tcp`). A difference consists of two such texts. The names are the labels of the fields (`covey.option`).
 """
 
 import re
 import shlex
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from enum import IntEnum
 from typing import Any, Final
 
 import msgspec
+
+from covey.option import DeclaredField, fields_of
 
 from .objects import Part
 from .quantity import cpus_text, duration_text, size_text
@@ -33,62 +34,6 @@ _HIDDEN: Final = "(hidden)"
 _PASSWORD: Final = re.compile(r"\bpass(?:word)?=[^,]*")
 _CREDENTIALS: Final = "task.container.registry_auth"
 _IMAGE, _DIGEST = "image", "image-digest"
-
-_PREFIXES: Final = (
-    ("task.container.", ""),
-    ("task.resources.limits.", "limit-"),
-    ("task.resources.reservations.", "reserve-"),
-    ("task.placement.", ""),
-    ("task.", ""),
-    ("mode.", ""),
-    ("endpoint.", ""),
-)
-
-_NAMES: Final = {
-    "mode.kind": "mode",
-    "mode.total_completions": "replicas",
-    "endpoint.mode": "endpoint-mode",
-    "endpoint.drain_ns": "drain-time",
-    "endpoint.affinity": "affinity",
-    "endpoint.ports": "publish",
-    "labels": "label",
-    "task.force_update": "force",
-    "task.networks": "network",
-    "task.container.labels": "container-label",
-    "task.container.command": "entrypoint",
-    "task.container.stop_grace_ns": "stop-grace-period",
-    "task.container.mounts": "mount",
-    "task.container.sysctls": "sysctl",
-    "task.container.ulimits": "ulimit",
-    "task.container.groups": "group",
-    "task.container.hosts": "host",
-    "task.container.secrets": "secret",
-    "task.container.configs": "config",
-    "task.container.shm_bytes": "shm-size",
-    "task.container.log.driver": "log-driver",
-    "task.container.log.options": "log-opt",
-    "task.container.capability_add": "cap-add",
-    "task.container.capability_drop": "cap-drop",
-    "task.container.dns.nameservers": "dns",
-    "task.container.dns.options": "dns-option",
-    "task.container.health.test": "health-cmd",
-    _CREDENTIALS: "with-registry-auth",
-    "task.resources.reservations.generic": "generic-resource",
-    "task.placement.constraints": "constraint",
-    "task.placement.preferences": "placement-pref",
-    "task.placement.platforms": "platform",
-    "task.placement.max_replicas_per_node": "replicas-max-per-node",
-}
-
-# Fields in which 0 means that they are not set.
-_UNSET_AT_ZERO: Final = (
-    "task.resources.",
-    "task.container.shm_bytes",
-    "task.container.health.",
-    "task.placement.max_replicas_per_node",
-    "mode.max_concurrent",
-    "mode.total_completions",
-)
 
 
 class FieldChange(Part, frozen=True):
@@ -125,10 +70,10 @@ def flat(spec: ServiceSpec, networks: Mapping[str, str] | None = None) -> dict[s
     """Flatten a spec to texts by path. Fields that are not set are left out, and credentials have no value."""
     names = networks or {}
     found: dict[str, str] = {}
-    for path, value in _leaves(spec, ""):
-        if _applies(path, spec.mode.kind):
-            for key, text in _texts(path, value, names):
-                label = f"{_name(path)} {key}" if key else _name(path)
+    for field, value in _leaves(spec, fields_of(ServiceSpec)):
+        if _applies(field.path, spec.mode.kind):
+            for key, text in _texts(field, value, names):
+                label = f"{field.label} {key}" if key else field.label
                 found[label] = f"{found[label]}, {text}" if label in found else text
     return found
 
@@ -136,17 +81,17 @@ def flat(spec: ServiceSpec, networks: Mapping[str, str] | None = None) -> dict[s
 def _hidden(spec: ServiceSpec) -> dict[str, object]:
     """Return what has credentials, by path: those of the registry, and the options of volumes."""
     container = spec.task.container
-    mounts = {f"{_name('task.container.mounts')} {mount.target}": mount for mount in container.mounts}
-    return {_NAMES[_CREDENTIALS]: container.registry_auth, **mounts}
+    mounts = {f"mount {mount.target}": mount for mount in container.mounts}
+    return {"with-registry-auth": container.registry_auth, **mounts}
 
 
-def _leaves(value: msgspec.Struct, prefix: str) -> Iterator[tuple[str, Any]]:
-    for field in msgspec.structs.fields(value):
-        path, item = prefix + field.name, getattr(value, field.name)
-        if isinstance(item, msgspec.Struct) and path != _CREDENTIALS:
-            yield from _leaves(item, f"{path}.")
+def _leaves(value: msgspec.Struct, fields: Sequence[DeclaredField]) -> Iterator[tuple[DeclaredField, Any]]:
+    for field in fields:
+        item = getattr(value, field.name)
+        if isinstance(item, msgspec.Struct) and field.path != _CREDENTIALS:
+            yield from _leaves(item, field.fields)
         else:
-            yield path, item
+            yield field, item
 
 
 def _applies(path: str, kind: ServiceModeKind) -> bool:
@@ -156,20 +101,9 @@ def _applies(path: str, kind: ServiceModeKind) -> bool:
     return path != "mode.total_completions" or kind is ServiceModeKind.REPLICATED_JOB
 
 
-def _name(path: str) -> str:
-    if path in _NAMES:
-        return _NAMES[path]
-    for prefix, replacement in _PREFIXES:
-        if path.startswith(prefix):
-            path = replacement + path.removeprefix(prefix)
-            break
-    for unit in ("_ns", "_bytes"):
-        path = path.removesuffix(unit)
-    return path.replace("nano_cpus", "cpu").replace(".", "-").replace("_", "-")
-
-
-def _texts(path: str, value: Any, networks: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+def _texts(field: DeclaredField, value: Any, networks: Mapping[str, str]) -> Iterator[tuple[str, str]]:
     """Yield the texts of a field: a single one without a key, or one for each entry."""
+    path = field.path
     if value is None or value == "" or value == ():
         return
     if path == _CREDENTIALS:
@@ -186,7 +120,7 @@ def _texts(path: str, value: Any, networks: Mapping[str, str]) -> Iterator[tuple
             yield name, text or '""'
     elif isinstance(value, tuple):
         yield from _of_entries(path, value, networks)
-    elif value != 0 or not path.startswith(_UNSET_AT_ZERO):
+    elif value != 0 or not field.option.unset_at_zero:
         yield "", _plain(path, value)
 
 

@@ -5,6 +5,8 @@ name it. Times are UTC nanoseconds since 1970, and only for people: no decision 
 of two hosts.
 """
 
+from typing import Annotated
+
 from msgspec import Struct
 
 from covey.model.specs import (
@@ -21,6 +23,7 @@ from covey.model.specs import (
     StoredFileSpec,
 )
 from covey.model.states import EndpointState, HealthState, NodeRole, NodeState, TaskState, UpdateState
+from covey.option import Option
 
 
 class Part(Struct, frozen=True, gc=False, omit_defaults=True, forbid_unknown_fields=True):
@@ -100,8 +103,8 @@ class Cluster(Part, frozen=True):
     root_ca: RootCa = RootCa()
     join_secrets: JoinSecrets = JoinSecrets()
     tunnels: TunnelTurn = TunnelTurn()
-    client_certificates: tuple[ClientCertificate, ...] = ()
-    registry_logins: tuple[RegistryLogin, ...] = ()
+    client_certificates: Annotated[tuple[ClientCertificate, ...], Option(since=2)] = ()
+    registry_logins: Annotated[tuple[RegistryLogin, ...], Option(since=2)] = ()
 
 
 class TunnelKey(Part, frozen=True):
@@ -154,8 +157,7 @@ class AuditSummary(Part, frozen=True):
 class NodeDescription(Part, frozen=True):
     """What an agent reports about its node. `data_address` is the source address of its VXLAN packets.
 
-    `boot_id` changes when the host boots: then all its containers have ended. Like `feature_level`, it is stored once all
-    managers know the field.
+    `boot_id` changes when the host boots: then all its containers have ended.
     """
 
     hostname: str = ""
@@ -166,8 +168,8 @@ class NodeDescription(Part, frozen=True):
     data_address: str = ""
     networking: NodeNetworking = NodeNetworking()
     audit: AuditSummary = AuditSummary()
-    feature_level: int = 1
-    boot_id: str = ""
+    feature_level: Annotated[int, Option(since=2)] = 1
+    boot_id: Annotated[str, Option(since=2)] = ""
 
 
 class NodeStatus(Part, frozen=True):
@@ -228,7 +230,7 @@ class Service(Part, frozen=True):
     update_status: UpdateStatus = UpdateStatus()
     pending_delete: bool = False
     stopped: bool = False
-    awaited: tuple[Dependency, ...] = ()
+    awaited: Annotated[tuple[Dependency, ...], Option(since=2)] = ()
 
 
 class Revision(Part, frozen=True):
@@ -300,7 +302,7 @@ class Task(Part, frozen=True):
     status: TaskStatus = TaskStatus()
     generic: tuple[GenericResource, ...] = ()
     quick_ends: int = 0
-    timeline: Timeline = Timeline()
+    timeline: Annotated[Timeline, Option(since=2)] = Timeline()
 
 
 class Subnet(Part, frozen=True):

@@ -1,14 +1,16 @@
 """Specs: what people ask for. Covey stores them as they are and never changes them.
 
 Durations are in nanoseconds, sizes in bytes, CPUs in billionths of a CPU. The defaults are those of Docker
-Swarm, so that the same request means the same.
+Swarm, so that the same request means the same. An `Option` declares a field's feature level, label and bounds.
 """
 
 from collections.abc import Iterable
+from typing import Annotated
 
 from msgspec import Struct
 
 from covey import limits
+from covey.model.quantity import duration_text
 from covey.model.states import (
     Affinity,
     Availability,
@@ -26,6 +28,61 @@ from covey.model.states import (
     ServiceModeKind,
     UpdateOrder,
 )
+from covey.option import Bounds, Option, between, not_negative
+
+_SECOND_NS = 1_000_000_000
+_ROOT_CERTIFICATE_H = limits.root_certificate_days * 24
+
+_NO_PREFIX = Option(label="")
+_NO_LIMIT = not_negative("0 means no limit")
+_FILE_MODE = Bounds(0, 0o7777, "is not a file mode; write one like 1770", shown=oct)
+_HEALTH_DURATION = Option(
+    unset_at_zero=True,
+    bounds=Bounds(
+        limits.health_check_ns_min,
+        None,
+        "is below the minimum of 1ms; use 0 for the image's value or Docker's default",
+        or_zero=True,
+        shown=lambda ns: duration_text(ns) if ns > 0 else f"{ns} ns",
+    ),
+)
+_CPUS = Bounds(
+    limits.nano_cpus_min,
+    None,
+    "is below the minimum of 0.001 CPUs; use that or more, or leave it out",
+    or_zero=True,
+    shown=lambda nano_cpus: nano_cpus / 1e9,
+)
+_MEMORY = Bounds(
+    limits.memory_bytes_min,
+    None,
+    f"bytes are below the minimum of {limits.memory_bytes_min >> 20} MiB; use that or more, or leave it out",
+    or_zero=True,
+)
+_TARGET_PORT = Bounds(1, 65535, "is not a container port; use 1 to 65535")
+_PUBLISHED_PORT = Bounds(0, 65535, "is not a port; use 1 to 65535, or leave it out to have one chosen")
+_HEALTH_PORT = Bounds(0, 65535, "is not a port; use 1 to 65535, or leave it out")
+_TASK_HISTORY = Bounds(
+    -1,
+    limits.task_history_max,
+    f"is out of range; use 0 to {limits.task_history_max}, or -1 to keep all tasks",
+)
+_HEARTBEAT = Bounds(
+    limits.heartbeat_period_ms_min,
+    limits.heartbeat_period_ms_max,
+    f"is out of range; use {limits.heartbeat_period_ms_min / 1000:g}s to {limits.heartbeat_period_ms_max / 1000:g}s",
+    shown=lambda ms: duration_text(ms * 1_000_000),
+)
+
+
+def _up_to_root_certificate(least_s: int, least: str) -> Bounds:
+    """Return the bounds of a duration that cannot be longer than the root certificate is valid."""
+    problem = f"is out of range; use {least} to {_ROOT_CERTIFICATE_H}h"
+    return Bounds(least_s * _SECOND_NS, _ROOT_CERTIFICATE_H * 3600 * _SECOND_NS, problem, shown=duration_text)
+
+
+_CERTIFICATE_EXPIRY = _up_to_root_certificate(3600, "1h")
+_TUNNEL_ROTATION = _up_to_root_certificate(limits.tunnel_rotation_s_min, f"{limits.tunnel_rotation_s_min}s")
 
 
 class Spec(Struct, frozen=True, gc=False, omit_defaults=True, forbid_unknown_fields=True):
@@ -35,8 +92,8 @@ class Spec(Struct, frozen=True, gc=False, omit_defaults=True, forbid_unknown_fie
 class TmpfsOptions(Spec, frozen=True):
     """Options of a tmpfs mount. `size_bytes` 0 means no limit; `mode` is the permission mode."""
 
-    size_bytes: int = 0
-    mode: int = 0o1777
+    size_bytes: Annotated[int, Option(bounds=not_negative("0 means the default"))] = 0
+    mode: Annotated[int, Option(bounds=_FILE_MODE)] = 0o1777
 
 
 class Mount(Spec, frozen=True):
@@ -53,11 +110,11 @@ class Mount(Spec, frozen=True):
     propagation: str = ""
     no_copy: bool = False
     labels: dict[str, str] = {}
-    tmpfs: TmpfsOptions | None = None
-    volume_driver: str = ""
-    volume_options: dict[str, str] = {}
-    subpath: str = ""
-    not_recursive: bool = False
+    tmpfs: Annotated[TmpfsOptions | None, Option(label="tmpfs")] = None
+    volume_driver: Annotated[str, Option(since=2)] = ""
+    volume_options: Annotated[dict[str, str], Option(since=2)] = {}
+    subpath: Annotated[str, Option(since=2)] = ""
+    not_recursive: Annotated[bool, Option(since=2)] = False
 
 
 class Ulimit(Spec, frozen=True):
@@ -71,9 +128,9 @@ class Ulimit(Spec, frozen=True):
 class DnsConfig(Spec, frozen=True):
     """DNS settings of the container. Empty lists mean the settings of the node."""
 
-    nameservers: tuple[str, ...] = ()
+    nameservers: Annotated[tuple[str, ...], Option(label="dns")] = ()
     search: tuple[str, ...] = ()
-    options: tuple[str, ...] = ()
+    options: Annotated[tuple[str, ...], Option(label="dns-option")] = ()
 
 
 OAUTH_USER = "<token>"  # as credential helpers mark it: the password is an identity token
@@ -101,12 +158,14 @@ class HealthCheck(Spec, frozen=True):
     `start_period_ns`, failures do not count until a check has passed, and checks run every `start_interval_ns`.
     """
 
-    test: tuple[str, ...] = ()
-    interval_ns: int = 0
-    timeout_ns: int = 0
-    start_period_ns: int = 0
-    start_interval_ns: int = 0
-    retries: int = 0
+    test: Annotated[tuple[str, ...], Option(label="health-cmd")] = ()
+    interval_ns: Annotated[int, _HEALTH_DURATION] = 0
+    timeout_ns: Annotated[int, _HEALTH_DURATION] = 0
+    start_period_ns: Annotated[int, _HEALTH_DURATION] = 0
+    start_interval_ns: Annotated[int, _HEALTH_DURATION] = 0
+    retries: Annotated[
+        int, Option(unset_at_zero=True, bounds=not_negative("0 means the image's value, or 3"))
+    ] = 0
 
 
 class FileReference(Spec, frozen=True):
@@ -137,7 +196,7 @@ class LogConfig(Spec, frozen=True):
     """How the output of the container is stored on its node. An empty `driver` means `json-file`."""
 
     driver: str = ""
-    options: dict[str, str] = {}
+    options: Annotated[dict[str, str], Option(label="log-opt")] = {}
 
 
 class ContainerSpec(Spec, frozen=True):
@@ -145,45 +204,50 @@ class ContainerSpec(Spec, frozen=True):
 
     `image` is what the user wrote. `image_digest` is the digest (`sha256:...`) of that image when the service
     was created or updated, empty if the registry did not answer. `command` replaces the entrypoint of the image
-    and `args` its command, as in `docker service create`. `shm_bytes` is the size of /dev/shm, 0 the default of 64 MiB.
+    and `args` its command, as in `docker service create`. With `tty`, all output is stdout.
+    `shm_bytes` is the size of /dev/shm, 0 the default of 64 MiB.
     `seccomp_profile` is the text of a profile (JSON), and `apparmor_profile` the name of one that the node has, or
     `unconfined`; if empty, the default profile is used.
     """
 
     image: str = ""
     image_digest: str = ""
-    command: tuple[str, ...] = ()
+    command: Annotated[tuple[str, ...], Option(label="entrypoint")] = ()
     args: tuple[str, ...] = ()
     env: tuple[str, ...] = ()
-    labels: dict[str, str] = {}
+    labels: Annotated[dict[str, str], Option(label="container-label")] = {}
     user: str = ""
-    groups: tuple[str, ...] = ()
+    groups: Annotated[tuple[str, ...], Option(label="group")] = ()
     workdir: str = ""
     hostname: str = ""
     stop_signal: str = ""
-    stop_grace_ns: int = limits.stop_grace_ns
-    mounts: tuple[Mount, ...] = ()
+    stop_grace_ns: Annotated[
+        int, Option(label="stop-grace-period", bounds=not_negative("0 kills the task at once"))
+    ] = limits.stop_grace_ns
+    mounts: Annotated[tuple[Mount, ...], Option(label="mount")] = ()
     read_only: bool = False
     init: bool = False
-    capability_add: tuple[str, ...] = ()
-    capability_drop: tuple[str, ...] = ()
+    capability_add: Annotated[tuple[str, ...], Option(label="cap-add")] = ()
+    capability_drop: Annotated[tuple[str, ...], Option(label="cap-drop")] = ()
     seccomp_unconfined: bool = False
     no_new_privileges: bool = False
-    sysctls: dict[str, str] = {}
-    ulimits: tuple[Ulimit, ...] = ()
-    oom_score_adj: int = 0
-    hosts: tuple[str, ...] = ()
+    sysctls: Annotated[dict[str, str], Option(label="sysctl")] = {}
+    ulimits: Annotated[tuple[Ulimit, ...], Option(label="ulimit")] = ()
+    oom_score_adj: Annotated[int, Option(bounds=between(-1000, 1000))] = 0
+    hosts: Annotated[tuple[str, ...], Option(label="host")] = ()
     dns: DnsConfig | None = None
-    registry_auth: RegistryAuth | None = None
+    registry_auth: Annotated[RegistryAuth | None, Option(label="with-registry-auth")] = None
     health: HealthCheck | None = None
-    secrets: tuple[FileReference, ...] = ()
-    configs: tuple[FileReference, ...] = ()
-    tty: bool = False
-    log: LogConfig | None = None
-    shm_bytes: int = 0
-    seccomp_profile: str = ""
-    apparmor_profile: str = ""
-    pull: PullPolicy = PullPolicy.MISSING
+    secrets: Annotated[tuple[FileReference, ...], Option(since=2, label="secret")] = ()
+    configs: Annotated[tuple[FileReference, ...], Option(since=2, label="config")] = ()
+    tty: Annotated[bool, Option(since=2)] = False
+    log: Annotated[LogConfig | None, Option(since=2)] = None
+    shm_bytes: Annotated[
+        int, Option(since=2, label="shm-size", unset_at_zero=True, bounds=not_negative("0 means 64m"))
+    ] = 0
+    seccomp_profile: Annotated[str, Option(since=2)] = ""
+    apparmor_profile: Annotated[str, Option(since=2)] = ""
+    pull: Annotated[PullPolicy, Option(since=2)] = PullPolicy.MISSING
 
 
 class GenericResource(Spec, frozen=True):
@@ -200,26 +264,26 @@ class GenericResource(Spec, frozen=True):
 class Resources(Spec, frozen=True):
     """Amounts of resources. 0 means no reservation, or no limit."""
 
-    nano_cpus: int = 0
-    memory_bytes: int = 0
-    pids: int = 0
-    generic: tuple[GenericResource, ...] = ()
+    nano_cpus: Annotated[int, Option(unset_at_zero=True, bounds=_CPUS)] = 0
+    memory_bytes: Annotated[int, Option(unset_at_zero=True, bounds=_MEMORY)] = 0
+    pids: Annotated[int, Option(unset_at_zero=True, bounds=_NO_LIMIT)] = 0
+    generic: Annotated[tuple[GenericResource, ...], Option(label="generic-resource")] = ()
 
 
 class ResourceRequirements(Spec, frozen=True):
     """The limits for a task, and what the scheduler reserves for it."""
 
-    limits: Resources = Resources()
-    reservations: Resources = Resources()
+    limits: Annotated[Resources, Option(label="limit")] = Resources()
+    reservations: Annotated[Resources, Option(label="reserve")] = Resources()
 
 
 class RestartPolicy(Spec, frozen=True):
     """When a task that has ended is restarted. `max_attempts` 0 means no limit."""
 
     condition: RestartCondition = RestartCondition.ANY
-    delay_ns: int = limits.restart_delay_ns
-    max_attempts: int = 0
-    window_ns: int = 0
+    delay_ns: Annotated[int, Option(bounds=not_negative("0 restarts at once"))] = limits.restart_delay_ns
+    max_attempts: Annotated[int, Option(bounds=_NO_LIMIT)] = 0
+    window_ns: Annotated[int, Option(bounds=not_negative("0 counts all attempts"))] = 0
 
 
 class Platform(Spec, frozen=True):
@@ -238,10 +302,12 @@ class SpreadPreference(Spec, frozen=True):
 class Placement(Spec, frozen=True):
     """Where tasks may run, and where they should. `max_replicas_per_node` 0 means no limit."""
 
-    constraints: tuple[str, ...] = ()
-    preferences: tuple[SpreadPreference, ...] = ()
-    max_replicas_per_node: int = 0
-    platforms: tuple[Platform, ...] = ()
+    constraints: Annotated[tuple[str, ...], Option(label="constraint")] = ()
+    preferences: Annotated[tuple[SpreadPreference, ...], Option(label="placement-pref")] = ()
+    max_replicas_per_node: Annotated[
+        int, Option(label="replicas-max-per-node", unset_at_zero=True, bounds=_NO_LIMIT)
+    ] = 0
+    platforms: Annotated[tuple[Platform, ...], Option(label="platform")] = ()
 
 
 class NetworkAttachmentSpec(Spec, frozen=True):
@@ -254,12 +320,14 @@ class NetworkAttachmentSpec(Spec, frozen=True):
 class TaskSpec(Spec, frozen=True):
     """The tasks of a service. Increasing `force_update` replaces all of them."""
 
-    container: ContainerSpec = ContainerSpec()
-    resources: ResourceRequirements = ResourceRequirements()
+    container: Annotated[ContainerSpec, _NO_PREFIX] = ContainerSpec()
+    resources: Annotated[ResourceRequirements, _NO_PREFIX] = ResourceRequirements()
     restart: RestartPolicy = RestartPolicy()
-    placement: Placement = Placement()
-    networks: tuple[NetworkAttachmentSpec, ...] = ()
-    force_update: int = 0
+    placement: Annotated[Placement, _NO_PREFIX] = Placement()
+    networks: Annotated[tuple[NetworkAttachmentSpec, ...], Option(label="network")] = ()
+    force_update: Annotated[
+        int, Option(label="force", in_stack_files=False, bounds=not_negative("it counts forced updates"))
+    ] = 0
 
 
 class ServiceMode(Spec, frozen=True):
@@ -269,10 +337,10 @@ class ServiceMode(Spec, frozen=True):
     the same time; 0 means all.
     """
 
-    kind: ServiceModeKind = ServiceModeKind.REPLICATED
+    kind: Annotated[ServiceModeKind, Option(label="mode")] = ServiceModeKind.REPLICATED
     replicas: int = 1
-    total_completions: int = 0
-    max_concurrent: int = 0
+    total_completions: Annotated[int, Option(label="replicas", unset_at_zero=True)] = 0
+    max_concurrent: Annotated[int, Option(unset_at_zero=True)] = 0
 
 
 class UpdateConfig(Spec, frozen=True):
@@ -281,13 +349,19 @@ class UpdateConfig(Spec, frozen=True):
     A new task that is not running within `start_deadline_ns` has failed; 0 means no limit.
     """
 
-    parallelism: int = 1
-    delay_ns: int = 0
+    parallelism: Annotated[int, Option(bounds=not_negative("0 updates all tasks at once"))] = 1
+    delay_ns: Annotated[int, Option(bounds=not_negative("0 means no delay"))] = 0
     failure_action: FailureAction = FailureAction.PAUSE
-    monitor_ns: int = limits.update_monitor_ns
-    max_failure_ratio: float = 0.0
+    monitor_ns: Annotated[
+        int, Option(bounds=not_negative("0 watches new tasks only a little longer than the delay"))
+    ] = limits.update_monitor_ns
+    max_failure_ratio: Annotated[float, Option(bounds=between(0, 1, "0.1 tolerates one failure in ten"))] = (
+        0.0
+    )
     order: UpdateOrder = UpdateOrder.STOP_FIRST
-    start_deadline_ns: int = limits.update_start_deadline_ns
+    start_deadline_ns: Annotated[
+        int, Option(in_stack_files=False, bounds=not_negative("0 means no deadline"))
+    ] = limits.update_start_deadline_ns
 
 
 class PortConfig(Spec, frozen=True):
@@ -300,12 +374,12 @@ class PortConfig(Spec, frozen=True):
 
     name: str = ""
     protocol: Protocol = Protocol.TCP
-    target_port: int = 0
-    published_port: int = 0
+    target_port: Annotated[int, Option(label="publish", bounds=_TARGET_PORT)] = 0
+    published_port: Annotated[int, Option(label="publish", bounds=_PUBLISHED_PORT)] = 0
     publish_mode: PublishMode = PublishMode.INGRESS
     published_address: str = ""
-    mesh: MeshMode = MeshMode.PRESERVE
-    health_port: int = 0
+    mesh: Annotated[MeshMode, Option(in_stack_files=False)] = MeshMode.PRESERVE
+    health_port: Annotated[int, Option(in_stack_files=False, bounds=_HEALTH_PORT)] = 0
 
     def opened(self) -> "tuple[PortConfig, ...]":
         """Return the ports that this opens on nodes: itself, and its health port on every node and address."""
@@ -339,10 +413,17 @@ class EndpointSpec(Spec, frozen=True):
     it is told to stop; 0 means at once.
     """
 
-    mode: EndpointMode = EndpointMode.VIP
-    ports: tuple[PortConfig, ...] = ()
-    drain_ns: int = limits.drain_ns
-    affinity: Affinity = Affinity.NONE
+    mode: Annotated[EndpointMode, Option(label="endpoint-mode")] = EndpointMode.VIP
+    ports: Annotated[tuple[PortConfig, ...], Option(label="publish")] = ()
+    drain_ns: Annotated[
+        int,
+        Option(
+            label="drain-time",
+            in_stack_files=False,
+            bounds=not_negative("0 stops tasks without waiting for their connections"),
+        ),
+    ] = limits.drain_ns
+    affinity: Annotated[Affinity, Option(in_stack_files=False)] = Affinity.NONE
 
 
 class Dependency(Spec, frozen=True):
@@ -360,13 +441,13 @@ class ServiceSpec(Spec, frozen=True):
     """Everything that a user sets for a service. `name` and the kind of mode can never change."""
 
     name: str = ""
-    labels: dict[str, str] = {}
-    task: TaskSpec = TaskSpec()
-    mode: ServiceMode = ServiceMode()
+    labels: Annotated[dict[str, str], Option(label="label")] = {}
+    task: Annotated[TaskSpec, _NO_PREFIX] = TaskSpec()
+    mode: Annotated[ServiceMode, _NO_PREFIX] = ServiceMode()
     update: UpdateConfig = UpdateConfig()
     rollback: UpdateConfig = UpdateConfig()
-    endpoint: EndpointSpec = EndpointSpec()
-    depends_on: tuple[Dependency, ...] = ()
+    endpoint: Annotated[EndpointSpec, _NO_PREFIX] = EndpointSpec()
+    depends_on: Annotated[tuple[Dependency, ...], Option(since=2, managers_only=True)] = ()
 
 
 def files_of(spec: ServiceSpec) -> tuple[FileReference, ...]:
@@ -393,7 +474,9 @@ class NodeSpec(Spec, frozen=True):
     labels: dict[str, str] = {}
     role: NodeRole = NodeRole.WORKER
     availability: Availability = Availability.ACTIVE
-    drain_deadline_ns: int = limits.drain_deadline_ns
+    drain_deadline_ns: Annotated[int, Option(bounds=not_negative("0 stops all tasks at once"))] = (
+        limits.drain_deadline_ns
+    )
 
 
 class IpamConfig(Spec, frozen=True):
@@ -441,8 +524,16 @@ class ClusterSpec(Spec, frozen=True):
     address_pools: tuple[str, ...] = (limits.address_pool_default,)
     subnet_prefix_length: int = limits.subnet_prefix_length
     vxlan_port: int = limits.vxlan_port
-    task_history_per_slot: int = limits.task_history_per_slot
-    heartbeat_period_ms: int = limits.heartbeat_period_ms
-    node_certificate_ns: int = limits.node_certificate_days * 86_400 * 1_000_000_000
-    tunnel_rotation_ns: int = limits.tunnel_rotation_s * 1_000_000_000
+    task_history_per_slot: Annotated[int, Option(label="task-history-limit", bounds=_TASK_HISTORY)] = (
+        limits.task_history_per_slot
+    )
+    heartbeat_period_ms: Annotated[int, Option(label="dispatcher-heartbeat", bounds=_HEARTBEAT)] = (
+        limits.heartbeat_period_ms
+    )
+    node_certificate_ns: Annotated[int, Option(label="cert-expiry", bounds=_CERTIFICATE_EXPIRY)] = (
+        limits.node_certificate_days * 86_400 * 1_000_000_000
+    )
+    tunnel_rotation_ns: Annotated[int, Option(bounds=_TUNNEL_ROTATION)] = (
+        limits.tunnel_rotation_s * 1_000_000_000
+    )
     address_pools_ipv6: tuple[str, ...] = ()

@@ -108,6 +108,8 @@ class _Field(msgspec.Struct, frozen=True):
 
 def _element(annotation: Any) -> tuple[type, str]:
     """Split the annotation of a field into the type of its elements and their container (scalar, struct, list or map)."""
+    if typing.get_origin(annotation) is typing.Annotated:
+        annotation = typing.get_args(annotation)[0]
     origin = typing.get_origin(annotation)
     arguments = typing.get_args(annotation)
     if origin is tuple:

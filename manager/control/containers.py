@@ -9,7 +9,6 @@ from covey.model import expansion, reference
 from covey.model.address import HOST_GATEWAY
 from covey.model.capability import CAPABILITIES
 from covey.model.log_limits import log_limits
-from covey.model.quantity import duration_text
 from covey.model.seccomp import parse_profile
 from covey.model.signals import signal_number
 from covey.model.specs import ContainerSpec, HealthCheck, Mount, RegistryAuth, ServiceSpec
@@ -19,7 +18,6 @@ from covey.model.volumes import options_fault
 from .files.references import check_references
 from .validation_errors import (
     check_labels,
-    check_not_negative,
     check_unique,
     invalid,
     is_address,
@@ -54,7 +52,6 @@ def check_container(spec: ServiceSpec) -> None:
     if container.workdir and not container.workdir.startswith("/"):
         raise invalid("workdir", container.workdir, "is not an absolute path; start it with /")
     signal_number(container.stop_signal)
-    check_not_negative("stop-grace-period", container.stop_grace_ns, "0 kills the task at once")
     for mount in container.mounts:
         _check_mount(mount)
     targets = [expansion.mounted_at(mount.target) for mount in container.mounts]
@@ -76,7 +73,6 @@ def check_container(spec: ServiceSpec) -> None:
 
 
 def _check_isolation(container: ContainerSpec) -> None:
-    check_not_negative("shm-size", container.shm_bytes, "0 means 64m")
     profile = container.apparmor_profile
     if profile and not is_word(profile):
         raise invalid(
@@ -90,18 +86,6 @@ def _check_isolation(container: ContainerSpec) -> None:
 
 
 def _check_health(health: HealthCheck) -> None:
-    for field, value in (
-        ("health-interval", health.interval_ns),
-        ("health-timeout", health.timeout_ns),
-        ("health-start-period", health.start_period_ns),
-        ("health-start-interval", health.start_interval_ns),
-    ):
-        if value and value < limits.health_check_ns_min:
-            shown = duration_text(value) if value > 0 else f"{value} ns"
-            raise invalid(
-                field, shown, "is below the minimum of 1ms; use 0 for the image's value or Docker's default"
-            )
-    check_not_negative("health-retries", health.retries, "0 means the image's value, or 3")
     match health.test:
         case () | ("NONE",) | ("CMD", _, *_) | ("CMD-SHELL", _):
             pass
@@ -170,8 +154,6 @@ def _check_kernel_settings(container: ContainerSpec) -> None:
                 "is not a valid SOFT:HARD; the soft limit cannot exceed the hard one, and -1 means no limit",
             )
     check_unique("ulimit", [ulimit.name for ulimit in container.ulimits], "is given twice; give it once")
-    if not -1000 <= container.oom_score_adj <= 1000:
-        raise invalid("oom-score-adj", container.oom_score_adj, "is out of range; use -1000 to 1000")
 
 
 def _check_names(container: ContainerSpec) -> None:
@@ -234,12 +216,6 @@ def _check_mount(mount: Mount) -> None:
             mount.target,
             "has tmpfs options, which only work for a tmpfs; use type=tmpfs, or remove them",
         )
-    if mount.tmpfs is not None and mount.tmpfs.size_bytes < 0:
-        raise invalid(
-            "tmpfs-size", mount.tmpfs.size_bytes, "is negative; use 0 or more (0 means the default)"
-        )
-    if mount.tmpfs is not None and not 0 <= mount.tmpfs.mode <= 0o7777:
-        raise invalid("tmpfs-mode", oct(mount.tmpfs.mode), "is not a file mode; write one like 1770")
     if mount.propagation and mount.propagation not in _PROPAGATIONS:
         known = ", ".join(sorted(_PROPAGATIONS))
         raise invalid("bind-propagation", mount.propagation, f"is not a propagation mode; use one of {known}")

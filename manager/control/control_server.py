@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from random import Random
 
 from covey.errors import InvalidArgument, Unavailable
+from covey.feature_level import needed_by_managers
 from covey.model.objects import Cluster, Node, Task
 from covey.model.specs import ClusterSpec, NodeSpec
 from covey.model.states import NodeRole
@@ -61,9 +62,10 @@ class ControlServer:
         self._stacks = StackServer(
             store, rng, SpecChecker(store, resolve_image, require_feature), node_id, require_feature
         )
-        self._networks = NetworkServer(store, rng, applied_versions)
+        self._networks = NetworkServer(store, rng, applied_versions, require_feature)
         self._join_token = join_token
         self._group = group
+        self._require_feature = require_feature
 
     def bindings(self) -> list[Binding]:
         """List the methods this serves."""
@@ -91,6 +93,7 @@ class ControlServer:
         self, request: pb.UpdateClusterRequest, caller: Caller
     ) -> pb.UpdateClusterResponse:
         spec = from_message(request.spec, ClusterSpec)
+        self._require_feature(*needed_by_managers(spec))
         await self._store.update(lambda draft: clusters.update_cluster(draft, request.version, spec))
         log.info("%s changed the settings of the cluster", caller)
         return pb.UpdateClusterResponse()
@@ -125,6 +128,7 @@ class ControlServer:
     async def _update_node(self, request: pb.UpdateNodeRequest, caller: Caller) -> pb.UpdateNodeResponse:
         spec = from_message(request.spec, NodeSpec)
         validate.check_node(spec)
+        self._require_feature(*needed_by_managers(spec))
         group = group_state(self._group) if self._group is not None else None
         node = await self._store.update(
             lambda draft: nodes.update_node(draft, request.node_id, request.version, spec, group)

@@ -8,7 +8,7 @@ from covey.model.constraint import Constraint
 from covey.model.specs import Placement
 from covey.model.states import ServiceModeKind
 
-from .validation_errors import check_not_negative, check_unique, invalid, is_word
+from .validation_errors import check_unique, invalid, is_word
 
 _SPREAD = re.compile(r"(?:node|engine)\.labels\.[^\s=]+", re.IGNORECASE)
 
@@ -23,7 +23,6 @@ def check_placement(placement: Placement, kind: ServiceModeKind) -> None:
     spreads = [preference.spread for preference in placement.preferences]
     check_unique("placement-pref", spreads, "is given twice; remove one of them")
     most = placement.max_replicas_per_node
-    check_not_negative("replicas-max-per-node", most, "0 means no limit")
     if most and kind.everywhere:
         raise invalid(
             "replicas-max-per-node",

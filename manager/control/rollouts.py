@@ -3,13 +3,12 @@
 from collections.abc import Iterator
 from enum import IntEnum
 
-import msgspec
-
 from covey import limits
 from covey.model.specs import ServiceMode, ServiceSpec, UpdateConfig
 from covey.model.states import FailureAction, PublishMode, ServiceModeKind, UpdateOrder
+from covey.option import fields_of
 
-from .validation_errors import check_not_negative, invalid
+from .validation_errors import invalid
 
 
 def check_mode(mode: ServiceMode) -> None:
@@ -53,7 +52,6 @@ def _instead(kind: ServiceModeKind) -> str:
 def check_rollouts(spec: ServiceSpec) -> None:
     """Check the settings for updates and rollbacks, also against the service's mode and ports."""
     for prefix, update in (("update", spec.update), ("rollback", spec.rollback)):
-        _check_settings(prefix, update)
         if spec.mode.kind.job:
             _check_job(prefix, update, spec.mode.kind)
         elif update.order is UpdateOrder.START_FIRST:
@@ -61,19 +59,6 @@ def check_rollouts(spec: ServiceSpec) -> None:
     if spec.rollback.failure_action is FailureAction.ROLLBACK:
         problem = "is not possible, as a rollback cannot be rolled back; use pause or continue"
         raise invalid("rollback-failure-action", "rollback", problem)
-
-
-def _check_settings(prefix: str, update: UpdateConfig) -> None:
-    for field, value, meaning in (
-        ("parallelism", update.parallelism, "0 updates all tasks at once"),
-        ("delay", update.delay_ns, "0 means no delay"),
-        ("monitor", update.monitor_ns, "0 watches new tasks only a little longer than the delay"),
-        ("start-deadline", update.start_deadline_ns, "0 means no deadline"),
-    ):
-        check_not_negative(f"{prefix}-{field}", value, meaning)
-    if not 0 <= update.max_failure_ratio <= 1:
-        problem = "is out of range; use 0 to 1 (0.1 tolerates one failure in ten)"
-        raise invalid(f"{prefix}-max-failure-ratio", update.max_failure_ratio, problem)
 
 
 def _check_job(prefix: str, update: UpdateConfig, kind: ServiceModeKind) -> None:
@@ -85,12 +70,9 @@ def _check_job(prefix: str, update: UpdateConfig, kind: ServiceModeKind) -> None
 
 def _differing(update: UpdateConfig) -> Iterator[tuple[str, object]]:
     """Return the settings that differ from their defaults, with the names and values that people use."""
-    default = UpdateConfig()
-    for field in msgspec.structs.fields(UpdateConfig):
-        value = getattr(update, field.name)
-        if value != getattr(default, field.name):
-            name = field.name.removesuffix("_ns").replace("_", "-")
-            yield name, _word(value) if isinstance(value, IntEnum) else value
+    for field in fields_of(UpdateConfig):
+        if (value := getattr(update, field.name)) != field.default:
+            yield field.label, _word(value) if isinstance(value, IntEnum) else value
 
 
 def _check_start_first(prefix: str, spec: ServiceSpec) -> None:

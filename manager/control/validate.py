@@ -12,8 +12,6 @@ from covey.model.specs import (
     NodeSpec,
     PortConfig,
     ResourceRequirements,
-    Resources,
-    RestartPolicy,
     ServiceSpec,
     TaskSpec,
     published_twice,
@@ -25,9 +23,9 @@ from .placement import check_placement
 from .rollouts import check_mode, check_rollouts
 from .validation_errors import (
     check_alias,
+    check_bounds,
     check_labels,
     check_name,
-    check_not_negative,
     check_unique,
     invalid,
 )
@@ -41,6 +39,7 @@ def check_service(spec: ServiceSpec, vxlan_port: int = limits.vxlan_port) -> Non
         raise invalid("spec", size, problem)
     check_name("name", spec.name)
     check_labels("labels", spec.labels)
+    check_bounds(spec)
     check_mode(spec.mode)
     check_container(spec)
     _check_task(spec.task)
@@ -54,13 +53,11 @@ def check_service(spec: ServiceSpec, vxlan_port: int = limits.vxlan_port) -> Non
 def check_node(spec: NodeSpec) -> None:
     """Check a node's spec."""
     check_labels("labels", spec.labels)
-    check_not_negative("drain-deadline", spec.drain_deadline_ns, "0 stops all tasks at once")
+    check_bounds(spec)
 
 
 def _check_task(task: TaskSpec) -> None:
     _check_resources(task.resources)
-    _check_restart(task.restart)
-    check_not_negative("force", task.force_update, "it counts forced updates")
     targets = [network.target for network in task.networks]
     check_unique("network", targets, "is attached twice; give it once, with all its aliases")
     for network in task.networks:
@@ -71,8 +68,6 @@ def _check_task(task: TaskSpec) -> None:
 def _check_resources(resources: ResourceRequirements) -> None:
     """Check the limits and the reservations of a task, and that it reserves no more than its limits."""
     limit, reserved = resources.limits, resources.reservations
-    for prefix, amounts in (("limit", limit), ("reserve", reserved)):
-        _check_amounts(prefix, amounts)
     if limit.nano_cpus and reserved.nano_cpus > limit.nano_cpus:
         problem = f"is more than the limit of {limit.nano_cpus / 1e9}; reserve less, or raise the limit"
         raise invalid("reserve-cpu", reserved.nano_cpus / 1e9, problem)
@@ -92,17 +87,6 @@ def _check_resources(resources: ResourceRequirements) -> None:
     check_unique("generic-resource", reserved_kinds, "is reserved twice; reserve the total number once")
 
 
-def _check_amounts(prefix: str, amounts: Resources) -> None:
-    if amounts.nano_cpus and amounts.nano_cpus < limits.nano_cpus_min:
-        problem = "is below the minimum of 0.001 CPUs; use that or more, or leave it out"
-        raise invalid(f"{prefix}-cpu", amounts.nano_cpus / 1e9, problem)
-    if amounts.memory_bytes and amounts.memory_bytes < limits.memory_bytes_min:
-        least = limits.memory_bytes_min // 1024 // 1024
-        problem = f"bytes are below the minimum of {least} MiB; use that or more, or leave it out"
-        raise invalid(f"{prefix}-memory", amounts.memory_bytes, problem)
-    check_not_negative(f"{prefix}-pids", amounts.pids, "0 means no limit")
-
-
 def _check_reservation(reserved: GenericResource) -> None:
     if problem := generic.kind_fault(reserved.kind):
         raise invalid("generic-resource", reserved.kind, problem)
@@ -115,14 +99,7 @@ def _check_reservation(reserved: GenericResource) -> None:
         raise invalid("generic-resource", f"{reserved.kind}={reserved.count}", problem)
 
 
-def _check_restart(restart: RestartPolicy) -> None:
-    check_not_negative("restart-delay", restart.delay_ns, "0 restarts at once")
-    check_not_negative("restart-max-attempts", restart.max_attempts, "0 means no limit")
-    check_not_negative("restart-window", restart.window_ns, "0 counts all attempts")
-
-
 def _check_endpoint(endpoint: EndpointSpec) -> None:
-    check_not_negative("drain-time", endpoint.drain_ns, "0 stops tasks without waiting for their connections")
     if endpoint.mode is EndpointMode.DNSRR and endpoint.affinity is not Affinity.NONE:
         problem = (
             "does not work with endpoint-mode dnsrr, where clients choose the task; use endpoint-mode vip"
@@ -167,18 +144,9 @@ def _check_port(port: PortConfig) -> None:
         check_name("publish name", port.name)
     if port.protocol is Protocol.SCTP:
         raise invalid("publish", "sctp", "is not supported; use tcp or udp")
-    if not 0 < port.target_port <= 65535:
-        raise invalid("publish", port.target_port, "is not a container port; use 1 to 65535")
-    if not 0 <= port.published_port <= 65535:
-        problem = "is not a port; use 1 to 65535, or leave it out to have one chosen"
-        raise invalid("publish", port.published_port, problem)
     if port.publish_mode is PublishMode.HOST and port.mesh is not MeshMode.PRESERVE:
         problem = "does not work with mode=host, which does not use the routing mesh; remove one of them"
         raise invalid("publish mesh", port.mesh.name.lower(), problem)
-    if not 0 <= port.health_port <= 65535:
-        raise invalid(
-            "publish health-port", port.health_port, "is not a port; use 1 to 65535, or leave it out"
-        )
     if port.health_port and port.mesh is not MeshMode.LOCAL:
         problem = "only works with mesh=local, as otherwise every node answers; add mesh=local, or remove it"
         raise invalid("publish health-port", port.health_port, problem)

@@ -1,11 +1,14 @@
 """The form that all errors about invalid values have, and the checks that several specs share."""
 
 import ipaddress
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+
+from msgspec import Struct
 
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.names import name_fault
+from covey.option import DeclaredField, Option, fields_of
 
 
 def invalid(field: str, value: object, problem: str) -> InvalidArgument:
@@ -47,10 +50,23 @@ def check_labels(field: str, labels: Mapping[str, str]) -> None:
             raise invalid(field, key[:40], f"has more than {most} bytes with its value; use a shorter one")
 
 
-def check_not_negative(field: str, value: int, meaning: str) -> None:
-    """Refuse a number below 0. `meaning` says what 0 does."""
-    if value < 0:
-        raise invalid(field, value, f"is negative; use 0 or more ({meaning})")
+def check_bounds(spec: Struct) -> None:
+    """Refuse the first number in a spec that is outside the bounds that its field declares."""
+    _check_bounds(spec, fields_of(type(spec), _has_bounds))
+
+
+def _has_bounds(option: Option) -> bool:
+    return option.bounds is not None
+
+
+def _check_bounds(owner: Struct, fields: Sequence[DeclaredField]) -> None:
+    for field in fields:
+        bounds = field.option.bounds
+        for value in field.values(owner):
+            if bounds is None:
+                _check_bounds(value, field.fields)
+            elif not bounds.allow(value):
+                raise invalid(field.label, bounds.shown(value) if bounds.shown else value, bounds.problem)
 
 
 def check_unique(field: str, values: Iterable[object], problem: str) -> None:

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from covey.model.assignments import AssignmentSet
-from covey.model.objects import ClusterVersion
+from covey.model.objects import ClusterVersion, NodeDescription
 from covey.v1.dispatcher_pb2 import ManagerMessage
 
 _NEVER = ClusterVersion()
@@ -22,7 +22,7 @@ class AgentSession:
     """One agent's stream.
 
     It is `started` once this manager has applied the newest version that the agent has seen (`last_seen`); before that it
-    is sent nothing. `feature_level` and `boot_id` are the agent's. `version` is that of the assignments it was sent last.
+    is sent nothing. `description` is the agent's latest. `version` is that of the assignments it was sent last.
     Table versions are kept by network: `reported_tables` are those the agent had when it registered (dropped once the
     session has started), `sent_tables` those it was sent, and `applied_tables` those its kernel and DNS server follow.
     """
@@ -30,8 +30,7 @@ class AgentSession:
     id: str
     node_id: str
     last_seen: ClusterVersion
-    feature_level: int = 1
-    boot_id: str = ""
+    description: NodeDescription
     started: bool = False
     updated_at_ms: int = 0
     version: ClusterVersion = _NEVER

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from covey import limits
+from covey.feature_level import cluster_level, without_newer_fields
 from covey.model.assignments import TaskReport
 from covey.model.objects import Cluster, Node, NodeStatus, Task, TaskStatus
 from covey.model.reasons import with_reason
@@ -26,9 +27,7 @@ def write_node(draft: Draft, write: WriteNode) -> None:
     if write.state is NodeState.DOWN and node.status.state is NodeState.DOWN:
         status = node.status
     description = node.description if write.description is None else write.description
-    if all(cluster.feature_level == 1 for cluster in draft.all(Cluster)):
-        # a manager of that level could not read it
-        description = replace(description, feature_level=1, boot_id="")
+    description = without_newer_fields(description, cluster_level(draft.all(Cluster)))
     draft.put(replace(node, status=status, description=description))
 
 
@@ -36,11 +35,12 @@ def write_statuses(
     draft: Draft, reports: Iterable[tuple[str, TaskReport]], times: AssignmentTimes, now_ns: int
 ) -> None:
     """Write the statuses that agents report of their own tasks. A report that would lower a task's state is outdated."""
+    level = cluster_level(draft.all(Cluster))
     for node_id, report in reports:
         task = draft.get(Task, report.task_id)
         if task is None or task.node_id != node_id or report.status.state < task.status.state:
             continue
-        status = with_reason(task, _with_short_texts(report.status))
+        status = with_reason(task, _with_short_texts(without_newer_fields(report.status, level)))
         draft.put(replace(with_report(draft, task, report, times, now_ns), status=status))
 
 

@@ -8,8 +8,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-from msgspec.structs import replace
-
 from covey import limits
 from covey.model.addressing import is_ipv6
 from covey.model.assignments import TaskReport
@@ -129,7 +127,7 @@ class Sessions:
     def boot_id_of(self, node_id: str) -> str | None:
         """Return the boot id with which a node's agent registered here; None if it has no session."""
         session = self._session_of(node_id)
-        return session.boot_id if session is not None else None
+        return session.description.boot_id if session is not None else None
 
     def _session_of(self, node_id: str) -> AgentSession | None:
         session_id = self.by_node.get(node_id)
@@ -178,6 +176,7 @@ class Sessions:
             case HeartbeatReceived():
                 return [AnswerHeartbeat(session.id)]
             case NodeDescribed(_, description):
+                session.description = description
                 return [WriteNode(session.node_id, NodeState.READY, "", "", description)]
         return ()
 
@@ -240,8 +239,7 @@ class Sessions:
             event.session_id,
             event.node_id,
             event.last_seen,
-            event.description.feature_level,
-            event.description.boot_id,
+            event.description,
             reported_tables=dict(event.tables),
         )
         self.sessions[session.id] = session
@@ -285,7 +283,7 @@ class Sessions:
             elif _changes_heartbeat(change):
                 effects.extend(self._begin_anew("the heartbeat period has changed"))
             elif _raises_feature_level(change):
-                effects.extend(self._store_feature_levels())
+                effects.extend(self._store_descriptions())
         return effects
 
     def _begin_anew(self, reason: str) -> list[Effect]:
@@ -293,14 +291,10 @@ class Sessions:
         self.liveness.period_ms = heartbeat_period_ms(len(self.sessions), self._configured_period_ms())
         return [effect for node_id in list(self.by_node) for effect in self._end_session(node_id, reason)]
 
-    def _store_feature_levels(self) -> Iterator[Effect]:
-        """Write the feature levels and boot ids of all agents: until now, not every manager could have read them."""
+    def _store_descriptions(self) -> Iterator[Effect]:
+        """Write the descriptions of all agents again, with the fields that not every manager could read until now."""
         for session in self.sessions.values():
-            if (node := self.view.get(Node, session.node_id)) is not None:
-                description = replace(
-                    node.description, feature_level=session.feature_level, boot_id=session.boot_id
-                )
-                yield WriteNode(node.id, NodeState.READY, "", "", description)
+            yield WriteNode(session.node_id, NodeState.READY, "", "", session.description)
 
     def _send_membership(self, node_ids: Iterable[str]) -> list[Effect]:
         """Tell the agents of these nodes their role and the managers, if their sessions have started."""

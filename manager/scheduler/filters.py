@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Hashable, Sequence
 from typing import NamedTuple, Protocol
 
-from covey.feature_level import new_to_agents
+from covey.feature_level import needed_by_agents, newest
 from covey.model.constraint import Constraint
 from covey.model.network_options import MACVLAN, encrypted, parent
 from covey.model.platforms import made_for
@@ -194,22 +194,24 @@ class GenericResourceFilter:
 
 
 class FeatureFilter:
-    """The node's agent knows all options of the service."""
+    """The node's agent knows all options of the service and of its networks."""
 
     name = "release"
 
-    def prepare(self, group: TaskGroup) -> bool:
+    def prepare(self, group: TaskGroup) -> Hashable:
         """It applies to services with options that older agents would ignore."""
-        self._option = new_to_agents(group.revision.spec)
-        return bool(self._option)
+        self._feature = needed_by_agents(group.revision.spec)
+        for network in group.networks:
+            self._feature = newest((self._feature, needed_by_agents(network.spec)))
+        return self._feature.level > 1 and self._feature.level
 
     def capacity(self, info: NodeInfo) -> int:
         """All or nothing."""
-        return UNLIMITED if info.node.description.feature_level >= 2 else 0
+        return UNLIMITED if info.node.description.feature_level >= self._feature.level else 0
 
     def explain(self, nodes: Sequence[NodeInfo]) -> Reason:
         """Name the option."""
-        return Reason(f"an older release of Covey, without {self._option}", f"upgrade {nodes[0].name}")
+        return Reason(f"an older release of Covey, without {self._feature.name}", f"upgrade {nodes[0].name}")
 
 
 class ConstraintFilter:

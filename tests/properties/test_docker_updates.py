@@ -2,7 +2,7 @@
 
 from enum import IntEnum
 from types import UnionType
-from typing import Any, get_args, get_origin
+from typing import Any, get_args, get_origin, get_type_hints
 
 import msgspec
 from hypothesis import given
@@ -64,11 +64,11 @@ def values(kind: Any) -> st.SearchStrategy[Any]:
 
 def specs(kind: type[msgspec.Struct]) -> st.SearchStrategy[Any]:
     """Any struct, each of whose fields may also have its default."""
-    usual = kind()
+    usual, hints = kind(), get_type_hints(kind)
     fields = {
         each.name: FIXED[kind, each.name]
         if (kind, each.name) in FIXED
-        else st.just(getattr(usual, each.name)) | values(each.type)
+        else st.just(getattr(usual, each.name)) | values(hints[each.name])
         for each in msgspec.structs.fields(kind)
     }
     return st.builds(kind, **fields)

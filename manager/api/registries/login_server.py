@@ -7,6 +7,7 @@ import time
 from collections.abc import Awaitable, Callable
 
 from covey.errors import PermissionDenied
+from covey.feature_level import REGISTRY_LOGINS
 from covey.model.objects import RegistryLogin
 from covey.model.registries import registry_name
 from covey.model.specs import RegistryAuth
@@ -52,7 +53,7 @@ class LoginServer:
         return [bind(DispatcherService.fetch_registry_login, self._fetch)]
 
     async def _log_in(self, request: pb.LogInToRegistryRequest, caller: Caller) -> pb.LogInToRegistryResponse:
-        self._require_feature(2, "logins at registries")
+        self._require_feature(*REGISTRY_LOGINS)
         registry, auth = registry_name(request.registry), from_message(request.auth, RegistryAuth)
         check_credentials(registry, auth)
         await self._check_login(registry, auth)

@@ -7,6 +7,7 @@ import time
 
 from covey import limits
 from covey.errors import Bug
+from covey.feature_level import CLIENT_CERTIFICATES
 from covey.identity import RootAuthority
 from covey.identity.remote_certificates import find_operator, read_operator, sign_operator, sign_server
 from covey.model.objects import ClientCertificate, Cluster
@@ -48,7 +49,7 @@ class RemoteAccessServer:
     async def _issue_client(
         self, request: pb.IssueClientCertificateRequest, caller: Caller
     ) -> pb.IssueClientCertificateResponse:
-        self._require_feature(2, "client certificates")
+        self._require_feature(*CLIENT_CERTIFICATES)
         lifetime_ns = request.lifetime_ns or limits.client_certificate_days * _DAY_NS
         check_request(request.name, lifetime_ns)
         cluster, now_ns = get_cluster(self._store), time.time_ns()

@@ -4,15 +4,26 @@
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 
+from google.protobuf.message import Message
 from msgspec.structs import replace
 
 from covey.errors import CoveyError, FailedPrecondition
-from covey.feature_level import FEATURE_LEVEL, new_in_level_2
+from covey.feature_level import (
+    CLIENT_CERTIFICATES,
+    FEATURE_LEVEL,
+    FILES,
+    REGISTRY_LOGINS,
+    STACKS,
+    Feature,
+    cluster_level,
+    needed_by_managers,
+    newest,
+)
 from covey.model.objects import Cluster
-from covey.model.specs import ServiceSpec
+from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, ServiceSpec, StoredFileSpec
 from covey.v1 import control_pb2 as pb
 from covey.wire.codec import from_message
 from manager.ca.admission import get_cluster
@@ -23,6 +34,15 @@ from .cluster_facts import ManagerInfo
 from .status_server import AskStatus
 
 FEATURE_LEVEL_CHECK_S = 2.0  # how often the leader asks older managers whether they have been upgraded
+
+_FEATURES_OF_REQUESTS: Mapping[type[Message], Feature] = {
+    pb.CreateFileRequest: FILES,
+    pb.UpdateFileRequest: FILES,
+    pb.IssueClientCertificateRequest: CLIENT_CERTIFICATES,
+    pb.LogInToRegistryRequest: REGISTRY_LOGINS,
+    pb.DeployStackRequest: STACKS,
+}
+_SPECS = {kind.__name__: kind for kind in (ClusterSpec, NetworkSpec, NodeSpec, ServiceSpec, StoredFileSpec)}
 
 log = logging.getLogger(__name__)
 
@@ -37,28 +57,29 @@ class FeatureLevels:
         self._node_id = node_id
         self._managers = managers
         self._ask = ask
-        self._outdated: tuple[str, ...] = ()
+        self._levels: Sequence[tuple[int, str]] = ()  # of the other managers, with their names
 
     def require(self, level: int, what: str) -> None:
         """Raise `FailedPrecondition` if `what` needs a higher level than the cluster has. The hosts are named."""
-        if any(cluster.feature_level >= level for cluster in self._store.all(Cluster)):
+        if level <= cluster_level(self._store.all(Cluster)):
             return
-        if self._outdated:
-            remedy = f"upgrade {', '.join(self._outdated)} first"
+        if outdated := [name for has, name in self._levels if has < level]:
+            remedy = f"upgrade {', '.join(outdated)} first"
         else:
             remedy = "the managers are being asked for their releases; try again in a few seconds"
         raise FailedPrecondition(f"{what} can be used once all managers run this release; {remedy}")
 
-    async def check_forwarded(self, request: object) -> None:
+    async def check_forwarded(self, request: Message) -> None:
         """Do as `require` for a request that goes to the leader, which may be too old to refuse it.
 
         An older leader drops the fields that it does not know, and would create a service without them.
         """
-        if any(cluster.feature_level >= FEATURE_LEVEL for cluster in self._store.all(Cluster)):
+        if (level := cluster_level(self._store.all(Cluster))) >= FEATURE_LEVEL:
             return
-        if what := _new_in_request(request):
+        needed = newest(_features_in(request))
+        if needed.level > level:
             await self._find_lowest()
-            self.require(FEATURE_LEVEL, what)
+            self.require(*needed)
 
     async def run(self) -> None:
         """Raise the level as soon as all managers allow it, then return. For the leader."""
@@ -71,11 +92,10 @@ class FeatureLevels:
                 await asyncio.sleep(FEATURE_LEVEL_CHECK_S)
 
     async def _find_lowest(self) -> int:
-        """Ask all managers for their levels, and remember which ones are outdated."""
+        """Ask all managers for their levels, and remember them."""
         others = [manager for manager in self._managers() if manager.node_id != self._node_id]
-        levels = await asyncio.gather(*(self._level_of(manager) for manager in others))
-        self._outdated = tuple(name for level, name in levels if level < FEATURE_LEVEL)
-        return min((FEATURE_LEVEL, *(level for level, _ in levels)))
+        self._levels = await asyncio.gather(*(self._level_of(manager) for manager in others))
+        return min((FEATURE_LEVEL, *(level for level, _ in self._levels)))
 
     async def _level_of(self, manager: ManagerInfo) -> tuple[int, str]:
         """Give a manager's level, and its name for people. One that does not answer may have any release."""
@@ -87,19 +107,17 @@ class FeatureLevels:
         return 1, f"{manager.hostname or manager.node_id} (does not answer)"
 
 
-def _new_in_request(request: object) -> str:
-    """Name what managers of level 1 do not know in a request; empty if they know all of it."""
-    match request:
-        case pb.CreateFileRequest() | pb.UpdateFileRequest():
-            return "secrets and configs"
-        case pb.IssueClientCertificateRequest():
-            return "client certificates"
-        case pb.DeployStackRequest():
-            return "covey stack"
-        case pb.CreateServiceRequest(spec=spec) | pb.UpdateServiceRequest(spec=spec):
-            return new_in_level_2(from_message(spec, ServiceSpec))
-        case _:
-            return ""
+def _features_in(message: Message) -> Iterator[Feature]:
+    """Yield what a request needs itself, and what each spec in it needs."""
+    if type(message) in _FEATURES_OF_REQUESTS:
+        yield _FEATURES_OF_REQUESTS[type(message)]
+    if (kind := _SPECS.get(message.DESCRIPTOR.name)) is not None:
+        yield needed_by_managers(from_message(message, kind))
+        return
+    for field, value in message.ListFields():
+        for part in value if field.is_repeated and field.message_type else (value,):
+            if isinstance(part, Message):
+                yield from _features_in(part)
 
 
 def _raise_level(draft: Draft, *, level: int) -> None:

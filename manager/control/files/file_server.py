@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 from random import Random
 
 from covey.errors import NotFound, Refused
+from covey.feature_level import FILES, needed_by_managers
 from covey.model.objects import FileContent, StoredFile, content_id
 from covey.model.specs import StoredFileSpec
 from covey.model.states import FileKind
@@ -53,8 +54,9 @@ class FileServer:
         return [bind(DispatcherService.fetch_file, self._fetch_file)]
 
     async def _create_file(self, request: pb.CreateFileRequest, caller: Caller) -> pb.CreateFileResponse:
-        self._require_feature(2, "secrets and configs")
+        self._require_feature(*FILES)
         spec = from_message(request.spec, StoredFileSpec)
+        self._require_feature(*needed_by_managers(spec))
         check_file(spec, request.data)
         file = await self._store.update(
             lambda draft: create_file(draft, spec, request.data, self._rng, time.time_ns())
@@ -84,6 +86,7 @@ class FileServer:
 
     async def _update_file(self, request: pb.UpdateFileRequest, caller: Caller) -> pb.UpdateFileResponse:
         spec = from_message(request.spec, StoredFileSpec)
+        self._require_feature(*needed_by_managers(spec))
         data = request.data if request.HasField("data") else None
         check_file(spec, data)
 

@@ -10,6 +10,7 @@ from random import Random
 from covey import limits
 from covey.client.pages import paged
 from covey.errors import NotLeader
+from covey.feature_level import needed_by_managers
 from covey.model.objects import Endpoint, Network
 from covey.model.specs import NetworkSpec
 from covey.v1 import control_pb2 as pb
@@ -18,6 +19,7 @@ from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.paging import split_pages
+from manager.control.services.spec_checker import RequireFeature
 from manager.dispatcher.applied_versions import AppliedVersions
 from manager.store.io.store_copy_worker import IsCancelled, StoreCopyWorker
 from manager.store.lookup import find_network
@@ -38,10 +40,13 @@ GetAppliedVersions = Callable[[str], AppliedVersions | None]
 class NetworkServer:
     """Serves the methods of `covey.v1.Control` that are about networks."""
 
-    def __init__(self, store: Store, rng: Random, applied_versions: GetAppliedVersions) -> None:
+    def __init__(
+        self, store: Store, rng: Random, applied_versions: GetAppliedVersions, require_feature: RequireFeature
+    ) -> None:
         self._store = store
         self._rng = rng
         self._applied_versions = applied_versions
+        self._require_feature = require_feature
         self._copy_worker = StoreCopyWorker(store)
 
     def bindings(self) -> list[Binding]:
@@ -60,6 +65,7 @@ class NetworkServer:
         spec = from_message(request.spec, NetworkSpec)
         check_network(spec)
         check_settings(spec)
+        self._require_feature(*needed_by_managers(spec))
         network = await self._store.update(lambda draft: create_network(draft, spec, self._rng))
         log.info("%s created network %s (%s)", caller, spec.name, network.id)
         return pb.CreateNetworkResponse(network_id=network.id)

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import Refused, Unavailable
-from covey.feature_level import new_in_level_2
+from covey.feature_level import needed_by_managers
 from covey.io.registry import ResolvedImage
 from covey.model import reference
 from covey.model.objects import Cluster, Service
@@ -52,8 +52,7 @@ class SpecChecker:
         """Check a spec, except for what depends on other objects."""
         vxlan_ports = (cluster.spec.vxlan_port for cluster in self._store.all(Cluster))
         validate.check_service(spec, next(vxlan_ports, limits.vxlan_port))
-        if option := new_in_level_2(spec):
-            self._require_feature(2, option)
+        self._require_feature(*needed_by_managers(spec))
 
     async def checked(
         self, message: specs_pb2.ServiceSpec, resolve: bool, service_id: str = ""

@@ -1,39 +1,47 @@
 """What a service keeps when its stack is deployed again. Pure.
 
 As with `docker stack deploy`, the files decide what they can say: a service that was scaled by hand gets the number of
-replicas of its file again, or 1 if that has none. What no stack file can say stays as somebody set it.
+replicas of its file again, or 1 if that has none. Fields with `Option(in_stack_files=False)` stay as somebody set them.
 """
 
+from collections.abc import Callable, Hashable, Mapping, Sequence
+from typing import Any, TypeVar
+
+from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.model.specs import EndpointSpec, PortConfig, ServiceSpec, UpdateConfig
+from covey.model.specs import PortConfig, ServiceSpec
+from covey.option import DeclaredField, Option, fields_of
+
+S = TypeVar("S", bound=Struct)
+
+_KEYS: Mapping[type, Callable[[Any], Hashable]] = {
+    PortConfig: lambda port: (port.protocol, port.target_port, port.published_port, port.publish_mode),
+}
+"""What identifies an entry of a list, for the lists whose entries have fields that are kept."""
 
 
 def with_kept_settings(wanted: ServiceSpec, present: ServiceSpec) -> ServiceSpec:
-    """Return the wanted spec with the settings of the present one for which stack files have no word."""
-    return replace(
-        wanted,
-        task=replace(wanted.task, force_update=present.task.force_update),
-        update=_with_deadline(wanted.update, present.update),
-        rollback=_with_deadline(wanted.rollback, present.rollback),
-        endpoint=_with_traffic(wanted.endpoint, present.endpoint),
-    )
+    """Return the wanted spec with the settings of the present one for which stack files have no key."""
+    return _merged(wanted, present, fields_of(ServiceSpec, _is_kept))
 
 
-def _with_deadline(wanted: UpdateConfig, present: UpdateConfig) -> UpdateConfig:
-    return replace(wanted, start_deadline_ns=present.start_deadline_ns)
+def _is_kept(option: Option) -> bool:
+    return not option.in_stack_files
 
 
-def _with_traffic(wanted: EndpointSpec, present: EndpointSpec) -> EndpointSpec:
-    known = {_key(port): port for port in present.ports}
-    ports = (
-        replace(port, mesh=known[_key(port)].mesh, health_port=known[_key(port)].health_port)
-        if _key(port) in known
-        else port
-        for port in wanted.ports
-    )
-    return replace(wanted, ports=tuple(ports), drain_ns=present.drain_ns, affinity=present.affinity)
+def _merged(wanted: S, present: S, fields: Sequence[DeclaredField]) -> S:
+    values = {
+        each.name: _value(each, getattr(wanted, each.name), getattr(present, each.name)) for each in fields
+    }
+    return replace(wanted, **values)
 
 
-def _key(port: PortConfig) -> tuple[object, ...]:
-    return port.protocol, port.target_port, port.published_port, port.publish_mode
+def _value(field: DeclaredField, wanted: Any, present: Any) -> Any:
+    if _is_kept(field.option):
+        return present
+    if field.container is None:
+        return wanted if wanted is None or present is None else _merged(wanted, present, field.fields)
+    key = _KEYS[field.element]
+    known = {key(entry): entry for entry in present}
+    return tuple(_merged(entry, known.get(key(entry), entry), field.fields) for entry in wanted)

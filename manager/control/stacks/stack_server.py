@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, Refused
+from covey.feature_level import FILES, needed_by_managers
 from covey.io.registry import ResolvedImage
 from covey.model.specs import NetworkSpec, ServiceSpec, StoredFileSpec
 from covey.model.stacks import IMAGE_LABEL, NewFile
@@ -73,15 +74,17 @@ class StackServer:
     def _checked(self, request: pb.DeployStackRequest) -> WantedStack:
         """Read what a stack should consist of, and check it as far as it does not depend on other objects."""
         if request.files:
-            self._require_feature(2, "secrets and configs")
+            self._require_feature(*FILES)
         networks = tuple(from_message(each, NetworkSpec) for each in request.networks)
         files = tuple(NewFile(from_message(each.spec, StoredFileSpec), each.data) for each in request.files)
         services = tuple(from_message(each, ServiceSpec) for each in request.services)
         for network in networks:
             check_network(network)
             check_settings(network)
+            self._require_feature(*needed_by_managers(network))
         for file in files:
             check_file(file.spec, file.data)
+            self._require_feature(*needed_by_managers(file.spec))
         for service in services:
             try:
                 self._specs.check(service)

@@ -1,9 +1,11 @@
-from typing import Any, get_type_hints
+from typing import Any
 
+import click
 import msgspec
 import pytest
 from msgspec.structs import replace
 
+from covey.cli.commands.service_create_update import LEFT_TO_US, create, update
 from covey.cli.spec.apply_options import (
     create_spec,
     missing_removals,
@@ -12,7 +14,7 @@ from covey.cli.spec.apply_options import (
     update_node_spec,
     update_spec,
 )
-from covey.cli.spec.fields import CAPABILITIES, LISTS, MAPS, PORTS, SCALARS
+from covey.cli.spec.fields import LISTS, MAPS, SCALARS
 from covey.errors import InvalidArgument, NotFound
 from covey.model.specs import (
     ContainerSpec,
@@ -31,16 +33,14 @@ from covey.model.specs import (
 from covey.model.states import Availability, EndpointMode, Protocol, ServiceModeKind
 from covey.parse import mounts, ports
 
-PATHS = [PORTS, *SCALARS.values(), *MAPS.values(), *(listed.path for listed in LISTS.values()), *CAPABILITIES]
 
-
-@pytest.mark.parametrize("path", PATHS)
-def test_every_option_sets_an_existing_field(path: str) -> None:
-    kind: Any = ServiceSpec
-    for name in path.split("."):
-        kind = {DnsConfig | None: DnsConfig, HealthCheck | None: HealthCheck}.get(kind, kind)
-        assert name in {field.name for field in msgspec.structs.fields(kind)}
-        kind = get_type_hints(kind)[name]
+@pytest.mark.parametrize("command", [create, update])
+def test_every_flag_sets_the_field_with_its_label_or_has_code_of_its_own(command: click.Command) -> None:
+    with_code = {"publish", "cap_add", "cap_drop", "security_opt", "log_driver", "log_opt", "no_healthcheck"}
+    flags = {param.name or "" for param in command.params} - with_code - {*LEFT_TO_US, "service"}
+    unknown = {flag.removesuffix("_add").removesuffix("_rm") for flag in flags} - {*SCALARS, *MAPS, *LISTS}
+    assert unknown <= with_code, "give the field the flag's name as label, in covey/model/specs.py"
+    assert not {*SCALARS, *MAPS, *LISTS} & {*with_code, *LEFT_TO_US}
 
 
 def test_without_options_a_service_has_the_defaults() -> None:

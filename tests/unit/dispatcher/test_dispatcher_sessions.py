@@ -11,6 +11,7 @@ from covey.model.objects import (
     Meta,
     Node,
     NodeDescription,
+    NodeNetworking,
     Revision,
     Service,
     Task,
@@ -19,6 +20,7 @@ from covey.model.objects import (
 from covey.model.specs import ClusterSpec, EndpointSpec, PortConfig
 from covey.model.states import NodeRole, NodeState, PublishMode, TaskState
 from covey.model.tables import NetworkTable, NetworkTableDelta
+from covey.option import Option
 from covey.statemachine import Tick
 from manager.dispatcher.events import (
     AcknowledgeStatuses,
@@ -26,6 +28,7 @@ from manager.dispatcher.events import (
     Effect,
     EndSession,
     HeartbeatReceived,
+    NodeDescribed,
     Registered,
     SendMembership,
     SendUpdate,
@@ -38,11 +41,13 @@ from manager.dispatcher.events import (
     WriteNode,
     WriteStatuses,
 )
-from manager.dispatcher.node_writes import write_node
+from manager.dispatcher.node_writes import write_node, write_statuses
 from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
 from manager.store.tables import Tables
+from manager.timeline import AssignmentTimes
 from tests.support.cluster_objects import change, endpoint, task, two_nodes_one_service
+from tests.support.later_release import redeclared
 
 DESCRIPTION = NodeDescription(hostname="host1", data_address="192.0.2.1")
 
@@ -395,3 +400,35 @@ def test_newer_parts_of_a_description_are_stored_once_all_managers_can_read_them
     effects = commit(sessions, tables, replace(before, feature_level=2), now_ms=0)
     (written,) = (effect for effect in effects if isinstance(effect, WriteNode))
     assert stored() == (2, "b1")
+
+
+def test_each_field_that_an_agent_reports_is_stored_from_its_own_level_on() -> None:
+    tables = two_nodes_one_service()
+    sessions = Sessions(tables)
+    first = replace(DESCRIPTION, feature_level=4, boot_id="b1")
+    sessions.step(Registered("s", "n1", "192.0.2.9", first, ClusterVersion()))
+    latest = replace(
+        first, engine_version="4", networking=NodeNetworking(encryption="kernel", without_ipv6=True)
+    )
+    sessions.step(NodeDescribed("s", latest))
+    task = next(each for each in tables.all(Task) if each.node_id == "n1")
+    report = TaskReport(task.id, TaskStatus(TaskState.FAILED, pid=7))
+    stored = {}
+    with redeclared(
+        (NodeDescription, "engine_version", Option(since=3)),
+        (NodeNetworking, "without_ipv6", Option(since=4)),
+        (TaskStatus, "pid", Option(since=4)),
+    ):
+        for level in (2, 3, 4):
+            (cluster,) = tables.all(Cluster)
+            effects = commit(sessions, tables, replace(cluster, feature_level=level), now_ms=0)
+            (written,) = (effect for effect in effects if isinstance(effect, WriteNode))
+            draft = Draft(tables)
+            write_node(draft, written)
+            write_statuses(draft, [("n1", report)], AssignmentTimes(), 0)
+            node, reported = draft.get(Node, "n1"), draft.get(Task, task.id)
+            assert node is not None
+            assert reported is not None
+            stored[level] = node.description, reported.status.pid
+    at_3 = replace(latest, networking=NodeNetworking(encryption="kernel"))
+    assert stored == {2: (replace(at_3, engine_version=""), 0), 3: (at_3, 0), 4: (latest, 7)}

@@ -3,8 +3,6 @@
 from msgspec.structs import replace
 
 from covey.cli.spec.apply_options import update_spec
-from covey.cli.spec.fields import CAPABILITIES, LISTS, MAPS, SCALARS
-from covey.model import difference
 from covey.model.difference import FieldChange, changes, flat
 from covey.model.specs import (
     ContainerSpec,
@@ -167,17 +165,6 @@ def test_the_replicas_of_a_job_are_its_completions() -> None:
         ("max-concurrent", "", "2"),
     ]
     assert said(WEB, replace(WEB, mode=ServiceMode(replicas=0))) == [("replicas", "1", "0")]
-
-
-def test_every_field_has_the_name_of_its_flag() -> None:
-    words = {**SCALARS, **MAPS, **{option: listed.path for option, listed in LISTS.items()}}
-    words |= dict(zip(("cap_add", "cap_drop"), CAPABILITIES, strict=True))
-    wrong = {
-        option: difference._name(path)
-        for option, path in words.items()
-        if option != "registry_auth" and difference._name(path) != option.replace("_", "-")
-    }
-    assert not wrong
 
 
 def test_no_field_is_left_out() -> None:

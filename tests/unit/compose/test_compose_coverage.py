@@ -1,0 +1,128 @@
+"""Stack files can set every field of a service, except those that declare otherwise: a deployment resets the rest."""
+
+import json
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+import msgspec
+import pytest
+
+from covey.compose import convert
+from covey.compose.read_service import NO_EFFECT
+from covey.compose.stack import PASS_THROUGH, Bytes, ComposeService
+from covey.model.specs import ServiceSpec
+from covey.option import DeclaredField, fields_of
+from manager.control.stacks.kept_settings import with_kept_settings
+from tests.support.stack_files import load, reader
+
+EVERYTHING = """
+services:
+  web:
+    image: nginx:1.27@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    entrypoint: /run.sh
+    command: [a]
+    environment: {A: "1"}
+    ports: [{name: dns, target: 53, published: 53, protocol: udp, mode: host, host_ip: 127.0.0.1}]
+    volumes:
+      - {type: volume, source: data, target: /a, read_only: true, volume: {nocopy: true, subpath: s}}
+      - {type: bind, source: /b, target: /b, bind: {propagation: rshared, recursive: disabled}}
+      - {type: tmpfs, target: /c, tmpfs: {size: 1000, mode: 0700}}
+    secrets: [{source: key, uid: "5", gid: "5", mode: 0400}]
+    configs: [{source: conf, uid: "5", gid: "5", mode: 0400}]
+    depends_on: {job: {condition: service_completed_successfully}}
+    healthcheck: {test: "true", interval: 1s, timeout: 1s, start_period: 1s, start_interval: 1s, retries: 1}
+    logging: {driver: local, options: {max-size: 10m}}
+    stop_grace_period: 1s
+    init: true
+    cap_add: [NET_ADMIN]
+    cap_drop: [MKNOD]
+    security_opt: [no-new-privileges, apparmor=web, seccomp=profile.json]
+    ulimits: {nproc: 5}
+    pull_policy: always
+    dns: [10.0.0.53]
+    dns_search: [example.com]
+    dns_opt: [rotate]
+    extra_hosts: ["db:10.0.0.9"]
+    deploy:
+      replicas: 2
+      endpoint_mode: dnsrr
+      update_config: &rollout
+        {parallelism: 2, delay: 1s, failure_action: continue, monitor: 1s, max_failure_ratio: 0.5, order: start-first}
+      rollback_config: *rollout
+      restart_policy: {condition: on-failure, delay: 1s, max_attempts: 3, window: 1s}
+      placement: {constraints: [node.role==worker], preferences: [{spread: node.labels.a}], max_replicas_per_node: 1}
+      resources:
+        limits: {cpus: '0.5', memory: 64M, pids: 9}
+        reservations: {cpus: '0.5', memory: 32M, generic_resources: [{discrete_resource_spec: {kind: gpu, value: 1}}]}
+  job:
+    image: job:1
+    security_opt: [seccomp=unconfined]
+    deploy: {mode: replicated-job}
+volumes: {data: {driver: local, driver_opts: {type: tmpfs, device: tmpfs}}}
+secrets: {key: {content: x}}
+configs: {conf: {content: x}}
+"""
+
+NOT_SET_BY_PEOPLE = (
+    "task.container.registry_auth",  # the command adds it
+    "task.container.secrets.version",  # managers set these
+    "task.container.configs.version",
+    "task.placement.platforms",
+    "task.resources.limits.generic",  # managers refuse these
+    "task.resources.reservations.pids",
+    "task.resources.reservations.generic.value",
+)
+SAMPLES: dict[Any, Any] = {
+    str: "a",
+    bool: True,
+    int: 7,
+    Bytes: 4096,
+    tuple[str, ...]: ["a"],
+    dict[str, str]: {"a": "b"},
+}
+
+
+def services(text: str) -> Sequence[ServiceSpec]:
+    files = {"profile.json": '{"defaultAction": "SCMP_ACT_ALLOW", "syscalls": []}'}
+    return convert(load(text), "shop", reader(files)).services
+
+
+def unset(values: Sequence[msgspec.Struct], fields: Sequence[DeclaredField]) -> Iterator[DeclaredField]:
+    """Yield the fields that have their default in all of the values."""
+    for field in fields:
+        if field.fields and field.option.in_stack_files:
+            yield from unset([part for value in values for part in field.values(value)], field.fields)
+        elif all(getattr(value, field.name) == field.default for value in values):
+            yield field
+
+
+def kept(fields: Sequence[DeclaredField]) -> Iterator[DeclaredField]:
+    for field in fields:
+        yield from kept(field.fields) if field.option.in_stack_files else (field,)
+
+
+def test_a_field_has_a_key_in_stack_files_or_declares_that_it_has_none() -> None:
+    passed_through = {f"task.container.{target.field}" for _, target in PASS_THROUGH.values()}
+    without_key = {
+        field.path for field in unset(services(EVERYTHING), fields_of(ServiceSpec))
+    } - passed_through
+    declared = {field.path for field in kept(fields_of(ServiceSpec))}
+    assert {path for path in without_key if not path.startswith(NOT_SET_BY_PEOPLE)} == declared
+
+
+def test_kept_fields_can_be_merged_in_every_list_of_a_service() -> None:
+    """A kept field in the entries of a list needs a key for these entries, in `kept_settings`."""
+    for spec in services(EVERYTHING):
+        assert with_kept_settings(spec, spec) == spec
+
+
+@pytest.mark.parametrize("key", PASS_THROUGH)
+def test_a_pass_through_key_sets_its_field(key: str) -> None:
+    kind, target = PASS_THROUGH[key]
+    (spec,) = services(f"services: {{web: {{image: web, {key}: {json.dumps(SAMPLES[kind])}}}}}")
+    stored = msgspec.json.decode(msgspec.json.encode(spec))
+    assert stored["task"]["container"][target.field] == SAMPLES[kind]
+
+
+def test_no_key_with_an_effect_is_listed_as_having_none() -> None:
+    assert not NO_EFFECT.keys() & set(ComposeService.__struct_fields__)
