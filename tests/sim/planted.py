@@ -20,6 +20,9 @@ from tests.sim.__main__ import run_seed
 Plant = Callable[[pytest.MonkeyPatch], None]
 """Patches one bug into the product."""
 
+LOST_ENTRY = "without entry|applies an entry|but our log ends at"
+"""The failures by which the loss of a committed or acknowledged log entry shows."""
+
 _KNOWN_SEEDS = Path(__file__).with_name("known_seeds.json")
 _SEEDS_MAX = 400
 

@@ -14,7 +14,7 @@ from manager.raft.reads import ReadRound
 from manager.raft.ready import RaftRole
 from manager.raft.replication import Leadership
 from tests.sim.faults import Faults
-from tests.sim.planted import Plant, assert_detected
+from tests.sim.planted import LOST_ENTRY, Plant, assert_detected
 
 
 def vote_twice(patch: pytest.MonkeyPatch) -> None:
@@ -60,11 +60,11 @@ def read_without_a_majority(patch: pytest.MonkeyPatch) -> None:
 
 
 PLANTS = [
-    (vote_twice, "elections", ""),
-    (commit_an_old_term_by_counting, "elections", ""),
-    (acknowledge_without_a_sync, "raft", ""),
-    (truncate_applied_entries, "raft", ""),
-    (read_without_a_majority, "raft", ""),
+    (vote_twice, "elections", "both lead"),
+    (commit_an_old_term_by_counting, "elections", LOST_ENTRY),
+    (acknowledge_without_a_sync, "raft", LOST_ENTRY),
+    (truncate_applied_entries, "raft", LOST_ENTRY),
+    (read_without_a_majority, "raft", "a read of"),
 ]
 
 

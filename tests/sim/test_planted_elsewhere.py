@@ -11,7 +11,7 @@ from manager.raft.log import RaftLog
 from manager.raft.membership import Memberships
 from manager.raft.outbox import RaftOutbox
 from manager.store.tables import Tables
-from tests.sim.planted import Plant, assert_detected
+from tests.sim.planted import LOST_ENTRY, Plant, assert_detected
 
 
 def elect_any_log(patch: pytest.MonkeyPatch) -> None:
@@ -59,12 +59,12 @@ def mark_nodes_down_early(patch: pytest.MonkeyPatch) -> None:
 
 
 PLANTS = [
-    (elect_any_log, "raft", ""),
-    (reply_before_writing, "elections", ""),
-    (keep_a_truncated_membership, "members", ""),
-    (apply_nondeterministically, "raft", ""),
-    (forget_assigned_addresses, "cluster", ""),
-    (mark_nodes_down_early, "cluster", ""),
+    (elect_any_log, "raft", LOST_ENTRY),
+    (reply_before_writing, "elections", "not on disk"),
+    (keep_a_truncated_membership, "members", "a membership that is in no entry"),
+    (apply_nondeterministically, "raft", "different tables"),
+    (forget_assigned_addresses, "cluster", "is held 2 times"),
+    (mark_nodes_down_early, "cluster", "stopped for no reason"),
 ]
 
 
