@@ -1,6 +1,6 @@
 """A member's disk in memory: `MemoryDisk` for simulations without an event loop, `FakeDisk` as a `RaftDisk`.
 
-After a crash it may hold what the real disk may hold, and nothing else:
+After a crash it has one of the states that the real disk can have:
 
 * a write is one transaction: after a crash all of it is there or nothing;
 * everything before the last `sync` (what the real disk has acknowledged) is there;
@@ -41,18 +41,18 @@ class DiskContent:
         self.staged: FakeSnapshot | None = None
 
     def copied(self) -> "DiskContent":
-        """Give an independent copy."""
+        """Return an independent copy."""
         other = copy(self)
         other.entries, other.snapshots = list(self.entries), dict(self.snapshots)
         return other
 
     @property
     def last_index(self) -> int:
-        """Where the log ends."""
+        """The index of the last entry."""
         return self.kept_after.index + len(self.entries)
 
     def write(self, hard_state: HardState | None, entries: Sequence[RaftEntry]) -> None:
-        """Do what `Disk.write` says."""
+        """See `RaftDisk.write`."""
         if entries:
             first = entries[0].index
             if not self.kept_after.index < first <= self.last_index + 1:
@@ -107,8 +107,8 @@ DiskOperation = Callable[[DiskContent], None]
 class MemoryDisk:
     """One member's disk, without an event loop: operations take effect at once, and `sync` makes them durable.
 
-    `corrupt` has the indexes of snapshots that can no longer be read. With `syncs` unset, `sync` does nothing: a disk
-    that lies.
+    `corrupt` has the indexes of snapshots that can no longer be read. With `syncs` False, `sync` does nothing, like a
+    disk that ignores fsync.
     """
 
     def __init__(self, id: int, *, syncs: bool = True) -> None:
@@ -121,13 +121,13 @@ class MemoryDisk:
         self._writes: list[tuple[HardState | None, tuple[RaftEntry, ...]] | None] = []  # beside `_pending`
 
     def load(self) -> PersistentState:
-        """Give what `Disk.load` gives; raises `Corrupt` if no sound snapshot reaches the log's beginning."""
+        """See `RaftDisk.load`. Raises `Corrupt` if no readable snapshot reaches the start of the log."""
         content = self.content
         newest = self.newest_snapshot()
         mark = SnapshotMark() if newest is None else newest.mark
         if mark.index < content.kept_after.index:
             raise errors.Corrupt(
-                f"the log begins after {content.kept_after.index}, and the newest sound snapshot is of {mark.index}"
+                f"the log begins after {content.kept_after.index}, and the newest readable snapshot is of {mark.index}"
             )
         return PersistentState(self.id, content.hard_state, mark, content.kept_after, tuple(content.entries))
 
@@ -143,10 +143,10 @@ class MemoryDisk:
 
     def newest_snapshot(self) -> SavedSnapshot | None:
         """Find the newest snapshot that can be read."""
-        sound = [index for index in self.content.snapshots if index not in self.corrupt]
-        if not sound:
+        readable = [index for index in self.content.snapshots if index not in self.corrupt]
+        if not readable:
             return None
-        kept = self.content.snapshots[max(sound)]
+        kept = self.content.snapshots[max(readable)]
         return SavedSnapshot(kept.mark, kept.chunks)
 
     def stage_snapshot(self, mark: SnapshotMark, chunks: Iterable[bytes]) -> None:
@@ -193,7 +193,7 @@ class MemoryDisk:
     def _do(
         self, operation: DiskOperation, write: tuple[HardState | None, tuple[RaftEntry, ...]] | None = None
     ) -> None:
-        operation(self.content)  # first, for what it refuses
+        operation(self.content)  # first, because it may raise
         self._pending.append(operation)
         self._writes.append(write)
 
@@ -226,7 +226,7 @@ class FakeDisk:
         await self._sync()
 
     async def newest_snapshot(self) -> SavedSnapshot | None:
-        """Find the newest sound snapshot."""
+        """Find the newest readable snapshot."""
         return self.memory.newest_snapshot()
 
     async def stage_snapshot(self, mark: SnapshotMark, chunks: AsyncIterable[bytes]) -> None:
@@ -249,7 +249,7 @@ class FakeDisk:
         await self._sync()
 
     async def close(self) -> None:
-        """Stop; the memory stays."""
+        """Close the disk; its content stays."""
         self._closed = True
 
     async def _sync(self) -> None:

@@ -68,7 +68,7 @@ class FakeGroup:
             self.history.append(self.membership)
 
     async def transfer(self, to: int) -> None:
-        """Have another member lead."""
+        """Transfer leadership to another member."""
         if self.leader != self.id:
             raise NotLeader(f"member {self.id} does not lead")
         if to not in self.membership.voters or self.peers[to].silent_ticks:

@@ -86,4 +86,4 @@ class FakeImages:
         return True
 
     async def remove_leftovers(self) -> None:
-        """Nothing is ever left."""
+        """Do nothing: there are no leftovers."""

@@ -1,6 +1,6 @@
-"""A log in memory, for tests: what it holds outlives `close`, as a disk would, when opened again.
+"""A log in memory, for tests. Like a disk, its content survives `close` and can be opened again.
 
-Several logs may share one `FakeLogDisk`, as managers share what Raft keeps: then tests say who leads.
+Several logs may share one `FakeLogDisk`, as managers share the Raft log; the test then chooses the leader.
 """
 
 import asyncio
@@ -15,7 +15,7 @@ from manager.store.log.log import CommittedRecord, LeaderStatus, Snapshot
 
 
 class FakeLogDisk:
-    """What a fake log's disk holds. `corrupt` names snapshots whose checksum no longer holds."""
+    """The content of a fake log. `corrupt` names the snapshots with a wrong checksum."""
 
     def __init__(self) -> None:
         self.records: list[CommittedRecord] = []
@@ -28,7 +28,7 @@ class FakeLogDisk:
 class FakeLog:
     """A `Log` that keeps its entries on a `FakeLogDisk`, and acknowledges at once.
 
-    It leads from the start unless told otherwise; `lead`, `follow` and `part` change that.
+    It is the leader by default; `lead`, `follow` and `lose_majority` change that.
     """
 
     def __init__(
@@ -51,7 +51,7 @@ class FakeLog:
 
     @property
     def leader_status(self) -> LeaderStatus:
-        """Who leads now."""
+        """Return the current leader."""
         return self._status
 
     @property
@@ -67,7 +67,7 @@ class FakeLog:
         )
 
     def follow(self, leader: str, address: str = "") -> None:
-        """Have another manager lead."""
+        """Become a follower of another manager."""
         self._become(LeaderStatus(self._status.term + 1, leader, address))
 
     def lose_majority(self) -> None:
@@ -75,24 +75,24 @@ class FakeLog:
         self._become(replace(self._status, leader="", address="", leads=False, ready_index=0))
 
     def install(self, index: int, chunks: Iterable[bytes]) -> None:
-        """Give the reader a whole snapshot, as a manager gets that was away for long."""
+        """Deliver a whole snapshot to the reader, as to a manager that has fallen far behind."""
         self._installed = Snapshot(index, list(chunks))
         self.disk.last_index = max(index, self.disk.last_index)
-        self.tell()
+        self.notify()
 
     def _become(self, status: LeaderStatus) -> None:
         self._status = status
-        self.tell()
+        self.notify()
 
     async def leader_status_after(self, known: LeaderStatus) -> LeaderStatus:
-        """Wait until the leader is no longer as `known`."""
+        """Wait until the leader's status differs from `known`."""
         while self._status == known:
             self._refuse_if_closed()
             await self._changed.wait()
         return self._status
 
     async def confirm(self) -> int:
-        """Give the last index, unless nobody leads."""
+        """Return the last index; fail if there is no leader."""
         self._refuse_if_closed()
         await asyncio.sleep(0)
         if not self._status.leader:
@@ -108,11 +108,11 @@ class FakeLog:
             self.disk.last_index += 1
             self.disk.records.append(CommittedRecord(self.disk.last_index, data))
         for log in self.disk.logs:
-            log.tell()
+            log.notify()
         await asyncio.sleep(0)
 
     async def records(self, after: int) -> AsyncIterator[Sequence[CommittedRecord] | Snapshot]:
-        """Give every entry after `after`, and wait for more."""
+        """Yield every entry after `after`, and wait for more."""
         first = self.disk.last_index + 1 - len(self.disk.records)
         if not first - 1 <= after <= self.disk.last_index:
             raise errors.Corrupt(
@@ -151,10 +151,10 @@ class FakeLog:
     async def close(self) -> None:
         """Stop; the disk stays."""
         self._closed = True
-        self.tell()
+        self.notify()
 
-    def tell(self) -> None:
-        """Wake whoever waits for a change."""
+    def notify(self) -> None:
+        """Wake all tasks that wait for a change."""
         self._changed.set()
         self._changed = asyncio.Event()
 

@@ -1,4 +1,4 @@
-"""Names without a server, for the agent's tests."""
+"""DNS names in memory, without a server, for the agent's tests."""
 
 from collections.abc import Iterable
 
@@ -61,7 +61,7 @@ class FakeNames:
         return ()
 
     async def audit(self, *, repair: bool = False) -> AuditResult:
-        """Give what was planted in `findings`; a repair takes it away."""
+        """Return `findings`; a repair removes them."""
         if repair:
             self.findings.clear()
         return AuditResult(len(self.tables) + len(self.resolvers), tuple(self.findings))

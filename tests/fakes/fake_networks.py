@@ -38,12 +38,12 @@ class FakeNetworks:
 
     async def learn(self, network: Network) -> None:
         """See `Networks.learn`."""
-        self._trip(network.id)
+        self._raise_injected_error(network.id)
         self.networks[network.id] = network
 
     async def attach(self, sandbox: Sandbox) -> str:
         """See `Networks.attach`."""
-        self._trip(sandbox.task_id)
+        self._raise_injected_error(sandbox.task_id)
         check_sandbox(sandbox)
         for attachment in sandbox.attachments:
             self.networks[attachment.network.id] = attachment.network
@@ -52,12 +52,12 @@ class FakeNetworks:
 
     async def detach(self, task_id: str) -> None:
         """See `Networks.detach`."""
-        self._trip(task_id)
+        self._raise_injected_error(task_id)
         self.sandboxes.pop(task_id, None)
 
     async def close_ports(self, task_id: str) -> None:
         """See `Networks.close_ports`."""
-        self._trip(task_id)
+        self._raise_injected_error(task_id)
         if task_id in self.sandboxes:
             self.sandboxes[task_id] = replace(self.sandboxes[task_id], host_ports=())
 
@@ -68,12 +68,12 @@ class FakeNetworks:
 
     async def apply(self, table: NetworkTable) -> None:
         """See `Networks.apply`."""
-        self._trip(table.network_id)
+        self._raise_injected_error(table.network_id)
         self.tables[table.network_id] = table
 
     async def forget(self, network_id: str) -> None:
         """See `Networks.forget`."""
-        self._trip(network_id)
+        self._raise_injected_error(network_id)
         self.tables.pop(network_id, None)
         self.networks.pop(network_id, None)
 
@@ -117,7 +117,7 @@ class FakeNetworks:
         """See `Networks.close`."""
         self.closed = True
 
-    def _trip(self, key: str) -> None:
+    def _raise_injected_error(self, key: str) -> None:
         error = self.fail.pop(key, None)
         if error is not None:
             raise error

@@ -1,9 +1,8 @@
 """A runtime in memory, for tests of the code that uses one.
 
-A `FakeHost` stands for the machine: it outlives the `FakeRuntime` that works on it, so a test plays an
-agent's restart by making a second runtime on the same host, and a host's by `FakeHost.reboot`. What a
-command does is a `Behaviour`, looked up by the whole argv and then by its first word; a command nobody
-described is refused as one that is not in the image.
+A `FakeHost` is the machine, and outlives its `FakeRuntime`. To simulate an agent restart, create a second runtime on
+the same host; to simulate a reboot, call `FakeHost.reboot`. A `Behaviour` says what a command does. It is looked up by
+the whole argv, then by its first word; an unknown command fails as if the image lacked it.
 """
 
 import asyncio
@@ -104,7 +103,7 @@ class FakeHost:
             container.ended.set()
 
     def reboot(self) -> None:
-        """Restart the host: every container that ran has ended, and nobody saw how."""
+        """Reboot the host: all containers end, and their exit codes are lost."""
         for container_id in self.containers:
             self.end(container_id, None, reason="the host restarted while it ran")
 
@@ -180,7 +179,7 @@ class FakeRuntime:
         self._waiting: set[asyncio.Task[Exit]] = set()
 
     async def open(self) -> None:
-        """Nothing to take over: the host keeps it."""
+        """Do nothing: the host has all the state."""
 
     async def close(self) -> None:
         """Cancel pending waits."""
@@ -292,7 +291,7 @@ class FakeRuntime:
         return DetachedCommand(session.pid, end)
 
     async def processes(self, container_id: str) -> frozenset[int]:
-        """Only the first one."""
+        """List only the container's first process."""
         return frozenset({self._ready_for_commands(container_id).pid})
 
     def _behaviour(self, command: Command) -> Behaviour:
@@ -363,7 +362,7 @@ class FakeRuntime:
         return AuditResult(len(self.host.containers), tuple(left))
 
     async def remove_garbage(self, is_known: Callable[[str], bool]) -> None:
-        """Remove those."""
+        """Remove these findings from `FakeHost.garbage`."""
         self.host.garbage = [each for each in self.host.garbage if is_known(each.place)]
 
     def remarks(self) -> tuple[str, ...]:

@@ -19,7 +19,7 @@ class FakeVolume(Struct):
 
 
 class FakeVolumes:
-    """Implements `NodeVolumes`. A test plays containers that begin to use a volume by `used`."""
+    """Implements `NodeVolumes`. With `used`, a test simulates a container that starts to use a volume."""
 
     def __init__(self, stored: dict[str, FakeVolume]) -> None:
         self.stored = stored
@@ -31,7 +31,7 @@ class FakeVolumes:
         return [each.record for _, each in sorted(self.stored.items())]
 
     def mountpoint(self, volume: VolumeRecord) -> Path:
-        """Where it would be."""
+        """Return the path that the volume would have."""
         return Path("/volumes", volume.name, "data")
 
     async def sizes(self, names: Collection[str]) -> Mapping[str, int]:

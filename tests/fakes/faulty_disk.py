@@ -1,4 +1,4 @@
-"""A disk that fails on command, around any other implementation."""
+"""Fault injection for any implementation of `RaftDisk`."""
 
 import asyncio
 from collections.abc import AsyncIterable, Iterable, Sequence
@@ -10,7 +10,7 @@ from manager.raft.interfaces import RaftDisk, SavedSnapshot
 
 
 class FaultyDisk:
-    """Passes every call on, until a test sets a fault."""
+    """Delegates every call to the wrapped one, until a test sets a fault."""
 
     def __init__(self, disk: RaftDisk) -> None:
         self._disk = disk
@@ -20,11 +20,11 @@ class FaultyDisk:
         self.slow_s = 0.0  # each write takes this much longer
 
     async def load(self) -> PersistentState:
-        """Pass on."""
+        """Delegate."""
         return await self._disk.load()
 
     async def write(self, hard_state: HardState | None, entries: Sequence[RaftEntry]) -> None:
-        """Pass on, late or not at all."""
+        """Delegate, after any injected delay or error."""
         await self._inject_faults()
         await self._disk.write(hard_state, entries)
         if self.lose_acknowledgement:
@@ -32,31 +32,31 @@ class FaultyDisk:
             raise LogFailed("the log failed after writing (injected); restart the manager")
 
     async def save_snapshot(self, mark: SnapshotMark, chunks: Iterable[bytes]) -> None:
-        """Pass on, late or not at all."""
+        """Delegate, after any injected delay or error."""
         await self._inject_faults()
         await self._disk.save_snapshot(mark, chunks)
 
     async def newest_snapshot(self) -> SavedSnapshot | None:
-        """Pass on."""
+        """Delegate."""
         return await self._disk.newest_snapshot()
 
     async def stage_snapshot(self, mark: SnapshotMark, chunks: AsyncIterable[bytes]) -> None:
-        """Pass on, late or not at all."""
+        """Delegate, after any injected delay or error."""
         await self._inject_faults()
         await self._disk.stage_snapshot(mark, chunks)
 
     async def install_snapshot(self, mark: SnapshotMark, hard_state: HardState | None) -> None:
-        """Pass on, late or not at all."""
+        """Delegate, after any injected delay or error."""
         await self._inject_faults()
         await self._disk.install_snapshot(mark, hard_state)
 
     async def compact(self, through: int) -> None:
-        """Pass on, late or not at all."""
+        """Delegate, after any injected delay or error."""
         await self._inject_faults()
         await self._disk.compact(through)
 
     async def close(self) -> None:
-        """Pass on."""
+        """Delegate."""
         await self._disk.close()
 
     async def _inject_faults(self) -> None:

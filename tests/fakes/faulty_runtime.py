@@ -1,4 +1,4 @@
-"""A runtime that fails on demand. It wraps another one, to test how callers handle errors."""
+"""Fault injection for any implementation of `Runtime`, to test how callers handle errors."""
 
 import asyncio
 from collections import defaultdict, deque
@@ -44,7 +44,7 @@ class FaultyRuntime:
         self._gates[call] = asyncio.Event()
 
     def release(self, call: str) -> None:
-        """Stop that. Calls that wait continue."""
+        """Undo `hang`; waiting calls continue."""
         self._gates.pop(call).set()
 
     async def _before(self, call: str, container_id: str) -> Exception | None:

@@ -19,7 +19,7 @@ class LoopbackNetwork:
         self.snapshots_sent = 0
 
     def partition(self, *groups: Collection[int]) -> None:
-        """Let members reach only those of their own group, without telling them that connections broke."""
+        """Partition the members into groups, without reporting any connection as broken."""
         ids = [id for group in groups for id in group]
         together = {(a, b) for group in groups for a in group for b in group}
         self.cut = {(a, b) for a in ids for b in ids} - together
@@ -89,7 +89,7 @@ class LoopbackTransport:
             yield chunk
 
     async def close(self) -> None:
-        """Leave; the others notice that the connection broke."""
+        """Leave the network; the other members see their connections break."""
         if self.own is None:
             return
         if self._network.members.pop(self.own.id, None) is not None:

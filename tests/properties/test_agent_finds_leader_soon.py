@@ -1,4 +1,4 @@
-"""Whatever managers do, an agent soon finds the leader once they work again, and never asks without pauses."""
+"""After any failures of managers, an agent soon finds the leader, and always backs off between attempts."""
 
 from random import Random
 
@@ -21,10 +21,10 @@ from covey.statemachine import Tick
 
 ALL = ("m1", "m2", "m3")
 STEP_MS = 10
-# Between two pauses, the leader and as many redirects as are followed.
+# Attempts between two back-offs: the leader, and the most redirects that are followed.
 DIALS_PER_S_MAX = (REDIRECTS_IN_A_ROW_MAX + 1) * 1000 // LEADERLESS_PAUSE_MS_MIN
 
-# For each stretch of time: who leads, whom each manager takes for the leader, and who is dead or silent.
+# For each period: the leader, the leader that each manager names, and which managers are down or silent.
 STRETCH = st.fixed_dictionaries(
     {
         "leader": st.sampled_from(["", *ALL]),
@@ -37,7 +37,7 @@ STRETCH = st.fixed_dictionaries(
 
 
 class World:
-    """Managers that answer as they are told, and one agent."""
+    """One agent, and managers with scripted answers."""
 
     def __init__(self, seed: int) -> None:
         self.session = ManagerSession(NodeDescription(), ALL, Random(seed))

@@ -1,4 +1,4 @@
-"""Whatever fails, the newest status of every task is acknowledged in the end, and no older one after it."""
+"""After any failures, each task's newest status is eventually acknowledged, and no older one after it."""
 
 from random import Random
 
@@ -39,7 +39,7 @@ STEPS = st.lists(
 
 
 class Manager:
-    """Commits what it hears, in order; a cut loses what it has not heard."""
+    """Commits the statuses that it receives, in order. A broken stream loses the messages in flight."""
 
     def __init__(self, seed: int) -> None:
         self.session = ManagerSession(NodeDescription(), ("m1", "m2"), Random(seed))
@@ -64,7 +64,7 @@ class Manager:
                     pass
 
     def answer(self) -> None:
-        """Hear the next message and answer it."""
+        """Receive the next message and answer it."""
         number = self.session.number
         if not self.wire:
             return
@@ -112,7 +112,7 @@ def test_every_status_is_acknowledged_in_the_end(steps: list[tuple], seed: int) 
 
 
 @given(STEPS, st.integers(0, 1000))
-def test_it_never_needs_to_be_woken_in_the_past_for_ever(steps: list[tuple], seed: int) -> None:  # type: ignore[type-arg]
+def test_the_timer_does_not_stay_in_the_past(steps: list[tuple], seed: int) -> None:  # type: ignore[type-arg]
     manager = Manager(seed)
     for step in steps:
         manager.play(step)

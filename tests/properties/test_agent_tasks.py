@@ -1,4 +1,4 @@
-"""Whatever happens in whatever order, states only rise, no container starts twice, and every task ends."""
+"""For any order of events, task states only advance, no container starts twice, and every task ends."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -54,7 +54,7 @@ STEPS = st.lists(
 )
 
 
-class Story:
+class AgentModel:
     """A manager that raises desired states, and a host whose actions succeed or fail."""
 
     def __init__(self) -> None:
@@ -62,9 +62,9 @@ class Story:
         self.desired: dict[str, TaskState] = {}
         self.dropped: set[str] = set()
         self.seen: dict[str, TaskState] = {}
-        self.told_ms: dict[str, int] = {}  # when this agent heard, or found, that a task is to end
+        self.told_ms: dict[str, int] = {}  # when this agent learned that a task must stop
         self.withdrawn: set[str] = set()
-        self.waited: set[str] = set()  # whose connections have been waited for
+        self.waited: set[str] = set()  # tasks whose connections were drained
 
     def play(self, step: tuple) -> None:  # type: ignore[type-arg]
         host = self.host
@@ -113,15 +113,15 @@ class Story:
                 host.settle()
             case ("restart",) if not host.pending:
                 self.host = host.restart()
-                self.begin_anew()
+                self.restart_agent()
             case "kill", done:
                 for action in host.pending.values() if done else ():
                     host.perform(action)
                 self.host = host.restart()
-                self.begin_anew()
+                self.restart_agent()
             case ("reboot",) if not host.pending:
                 self.host = host.reboot()
-                self.begin_anew()
+                self.restart_agent()
             case _:
                 pass
         self.check()
@@ -130,8 +130,8 @@ class Story:
         if isinstance(self.host.pending[id], DrainConnections):
             self.waited.add(id)
 
-    def begin_anew(self) -> None:
-        """What an agent knows of leave-taking ends with it. Of tasks dropped before, so do the networks."""
+    def restart_agent(self) -> None:
+        """Restart the agent. It loses its draining state, and the networks of tasks that were already dropped."""
         self.withdrawn.clear()
         self.waited = set(self.dropped)
         self.told_ms = dict.fromkeys(self.told_ms, self.host.now_ms)
@@ -149,14 +149,14 @@ class Story:
         for report in self.host.reports:
             before = self.seen.get(report.task_id, TaskState.NEW)
             if report.task_id in self.desired:
-                assert report.status.state >= before, f"{report.task_id} fell from {before!r}"
+                assert report.status.state >= before, f"{report.task_id} went back from {before!r}"
                 self.seen[report.task_id] = report.status.state
         self.host.reports.clear()
         assert len(set(self.host.starts)) == len(self.host.starts)
         for record in self.host.tasks.records.values():
             checked = REVISIONS[record.task.id].spec.task.container.health is not None
             if checked and record.task.id in self.desired and record.status.state is TaskState.RUNNING:
-                assert record.health in (HealthState.HEALTHY, HealthState.UNHEALTHY), "it was asked before"
+                assert record.health in (HealthState.HEALTHY, HealthState.UNHEALTHY), "its check has run"
         for id, action in self.host.pending.items():
             if isinstance(action, SignalContainer):
                 self.check_signal(id)
@@ -165,7 +165,7 @@ class Story:
         )
 
     def check_signal(self, id: str) -> None:
-        """Whoever was in use and is asked to end has taken leave, or the time for that is over."""
+        """Check that a serving task gets its stop signal only after it was drained, or the drain timed out."""
         record, drains = self.host.tasks.records[id], REVISIONS[id].spec.endpoint.drain_ns > 0
         if not drains or record.status.state is not TaskState.RUNNING:
             return
@@ -175,14 +175,14 @@ class Story:
         assert id in self.waited
 
     def run(self) -> None:
-        """Carry out everything that is wanted, until nothing is."""
+        """Finish actions until none is pending."""
         while self.host.pending:
             self.play(("finish", next(iter(self.host.pending))))
             for id in sorted(self.host.watched & self.host.exits.keys()):
                 self.host.tell_exit(id)
 
     def finish(self) -> None:
-        """From here on everything works, and all tasks are told to end."""
+        """Stop all tasks, with no more failures."""
         for _ in range(2):
             for id in sorted(self.desired):
                 self.desired[id] = TaskState.SHUTDOWN
@@ -196,7 +196,7 @@ class Story:
                 self.host.tell_exit(id)
         for id in sorted(self.desired):
             assert self.host.state(id).terminal, f"{id} never ended: {self.host.tasks.records[id]}"
-            assert self.seen[id].terminal, f"the managers never heard how {id} ended"
+            assert self.seen[id].terminal, f"the managers were never told how {id} ended"
         assert self.host.attached == set()
         assert ContainerState.RUNNING not in self.host.containers.values()
         self.desired.clear()
@@ -213,8 +213,8 @@ class Story:
 
 @settings(max_examples=300, deadline=None)
 @given(STEPS)
-def test_tasks_end_well_after_any_sequence_of_events(steps: list[tuple]) -> None:  # type: ignore[type-arg]
-    story = Story()
+def test_tasks_end_cleanly_after_any_sequence_of_events(steps: list[tuple]) -> None:  # type: ignore[type-arg]
+    model = AgentModel()
     for step in steps:
-        story.play(step)
-    story.finish()
+        model.play(step)
+    model.finish()

@@ -1,4 +1,4 @@
-"""A backup that was changed in any way is refused; one that was not gives everything back."""
+"""A backup that was modified in any way is refused; an intact one restores everything."""
 
 import contextlib
 import tempfile
@@ -36,7 +36,7 @@ def opened(data: bytes, passphrase: str = "") -> list[Object]:
 
 @settings(max_examples=50, deadline=None)
 @given(st.dictionaries(NAMES, st.binary(max_size=20), max_size=30), st.sets(NAMES, max_size=5))
-def test_everything_comes_back(tasks: dict[str, bytes], nodes: set[str]) -> None:
+def test_a_backup_survives_a_round_trip(tasks: dict[str, bytes], nodes: set[str]) -> None:
     objects: list[Object] = [Cluster(id="c")]
     objects += [Node(id=id) for id in sorted(nodes)]
     objects += [Task(id=id, service_id=data.hex()) for id, data in tasks.items()]
@@ -52,7 +52,7 @@ WHOLE = file_of([Cluster(id="c"), *(Task(id=f"t{i}") for i in range(20))])
 
 @settings(max_examples=200, deadline=None)
 @given(st.integers(0, len(WHOLE)), st.integers(0, 40), st.binary(max_size=40))
-def test_whatever_is_cut_out_or_put_in_is_found(at: int, length: int, put_in: bytes) -> None:
+def test_removed_or_inserted_bytes_are_detected(at: int, length: int, put_in: bytes) -> None:
     damaged = WHOLE[:at] + put_in + WHOLE[at + length :]
     if damaged == WHOLE:
         return
@@ -66,7 +66,7 @@ ENCRYPTED = ENCRYPTOR.start() + ENCRYPTOR.add(WHOLE) + ENCRYPTOR.finish()
 
 @settings(max_examples=200, deadline=None)
 @given(st.integers(0, len(ENCRYPTED)), st.integers(0, 40), st.binary(max_size=40))
-def test_so_it_is_in_an_encrypted_one(at: int, length: int, put_in: bytes) -> None:
+def test_a_modified_encrypted_backup_is_detected(at: int, length: int, put_in: bytes) -> None:
     damaged = ENCRYPTED[:at] + put_in + ENCRYPTED[at + length :]
     if damaged == ENCRYPTED:
         return
@@ -76,7 +76,7 @@ def test_so_it_is_in_an_encrypted_one(at: int, length: int, put_in: bytes) -> No
 
 @settings(max_examples=200, deadline=None)
 @given(st.integers(15, len(WHOLE) - 33), st.integers(0, 40), st.binary(max_size=40))
-def test_a_right_sum_over_a_wrong_content_is_no_crash(at: int, length: int, put_in: bytes) -> None:
+def test_invalid_content_with_a_valid_checksum_does_not_crash(at: int, length: int, put_in: bytes) -> None:
     body = WHOLE[:-32]
     damaged = body[:at] + put_in + body[at + length :]
     with contextlib.suppress(Corrupt, InvalidArgument):

@@ -51,7 +51,7 @@ def options(command: click.Command, words: list[str]) -> dict[str, Any] | None:
     return None
 
 
-def judge(spec: ServiceSpec) -> None:
+def check_spec(spec: ServiceSpec) -> None:
     """Check that managers accept or refuse a spec, and that messages and plans do not change it."""
     with suppress(InvalidArgument):
         sent = to_message(spec, Message)
@@ -68,7 +68,7 @@ def test_service_create_gives_a_valid_spec_or_an_error(words: list[str]) -> None
     found = options(create, [*words, "demo/web:1"])
     if found is not None:
         with suppress(Refused):
-            judge(create_spec({"name": "web", **found}))
+            check_spec(create_spec({"name": "web", **found}))
 
 
 @settings(max_examples=300, deadline=None)
@@ -78,7 +78,7 @@ def test_service_update_gives_a_valid_spec_or_an_error(words: list[str]) -> None
     if found is not None:
         found.pop("service")
         with suppress(Refused):
-            judge(update_spec(SOUND, found))
+            check_spec(update_spec(SOUND, found))
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from covey.compose import Stack, load_stack, write_stack
 from covey.compose import stack as s
 
-# Any text, also what YAML or Compose could take for something else; no control characters, which YAML cannot hold all.
+# Any text, including what YAML or Compose could misread. No control characters: YAML cannot represent all of them.
 TEXT = st.one_of(
     st.text(st.characters(codec="utf-8", exclude_characters="\0"), max_size=20),
     st.sampled_from(

@@ -1,4 +1,4 @@
-"""Whatever stands where a value of a stack file should be, there is a stack, or a refusal that names the place."""
+"""With any value at any path of a stack file, the file is either accepted or refused with the error's location."""
 
 from typing import Any
 
@@ -91,7 +91,7 @@ def changed(path: tuple[Any, ...], value: Any) -> str:
 
 @given(st.sampled_from(PATHS), st.sampled_from(WRONG))
 @example(("name",), "shop")
-def test_a_wrong_value_is_refused_with_its_place(path: tuple[Any, ...], value: Any) -> None:
+def test_a_wrong_value_is_refused_with_its_location(path: tuple[Any, ...], value: Any) -> None:
     try:
         loaded = load(changed(path, value), shell={"CONF": "x"}, more_yml=MORE)
         convert(loaded, "shop", reader({}))

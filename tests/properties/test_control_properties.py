@@ -38,7 +38,7 @@ SCALARS: dict[Any, st.SearchStrategy[Any]] = {
 
 
 def of_type(annotation: Any) -> st.SearchStrategy[Any]:
-    """Anything that a field of this type may hold."""
+    """Generate any value of this type."""
     if annotation in SCALARS:
         return SCALARS[annotation]
     if isinstance(annotation, type) and issubclass(annotation, IntEnum):
@@ -57,29 +57,29 @@ def of_type(annotation: Any) -> st.SearchStrategy[Any]:
 
 
 @st.composite
-def spoiled(draw: st.DrawFn, value: Any, times: int = 3) -> Any:
-    """A sound struct with a few fields, deep within, that hold anything."""
+def mutated(draw: st.DrawFn, value: Any, times: int = 3) -> Any:
+    """Generate a valid struct in which a few nested fields have arbitrary values."""
     for _ in range(times):
-        value = draw(_spoiled_once(value))
+        value = draw(_mutated_once(value))
     return value
 
 
 @st.composite
-def _spoiled_once(draw: st.DrawFn, value: Any) -> Any:
+def _mutated_once(draw: st.DrawFn, value: Any) -> Any:
     hints = typing.get_type_hints(type(value))
     name = draw(st.sampled_from(sorted(hints)))
     inner: Any = getattr(value, name)
     if isinstance(inner, msgspec.Struct) and draw(st.integers(0, 9)):
-        return replace(value, **{name: draw(_spoiled_once(inner))})
+        return replace(value, **{name: draw(_mutated_once(inner))})
     if isinstance(inner, tuple) and inner and isinstance(inner[0], msgspec.Struct) and draw(st.booleans()):
         entries: list[Any] = [*inner]
         index = draw(st.integers(0, len(entries) - 1))
-        entries[index] = draw(_spoiled_once(entries[index]))
+        entries[index] = draw(_mutated_once(entries[index]))
         return replace(value, **{name: tuple(entries)})
     return replace(value, **{name: draw(of_type(hints[name]))})
 
 
-SPECS = st.one_of(of_type(ServiceSpec), spoiled(SOUND), spoiled(SOUND, 1))
+SPECS = st.one_of(of_type(ServiceSpec), mutated(SOUND), mutated(SOUND, 1))
 
 
 @settings(max_examples=300)
@@ -91,7 +91,7 @@ def test_any_service_is_valid_or_refused_with_a_message(spec: ServiceSpec) -> No
         refusal = str(error)
     else:
         refusal = ""
-        # What was taken can be filled in for every task: what comes of it may be refused, and nothing worse.
+        # The templates of an accepted service expand for every task. The result may be refused, but nothing crashes.
         task, node = Task(id="t" * 25, slot=1), Node(id="n1", description=NodeDescription(hostname="host1"))
         with suppress(InvalidArgument):
             expansion.expanded(spec.task.container, template.facts_of(spec, task, node))

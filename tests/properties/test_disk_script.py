@@ -1,4 +1,4 @@
-"""Whatever a member asks of its disk, the one in memory and the one in files hold the same."""
+"""After any sequence of operations, the in-memory Raft disk and the SQLite one have the same content."""
 
 import asyncio
 import tempfile
@@ -13,7 +13,7 @@ from tests.support.disk_script import CLUSTER, carry_out, look, script
 
 @settings(max_examples=15, deadline=None)
 @given(seed=st.integers(0, 2**32), reopen_at=st.integers(0, 60))
-def test_both_makes_hold_the_same(seed: int, reopen_at: int) -> None:
+def test_both_implementations_have_the_same_content(seed: int, reopen_at: int) -> None:
     async def test(directory: Path) -> None:
         operations, views = script(seed, 60)
         disk = await SqliteDisk.open(directory, CLUSTER)
@@ -22,7 +22,7 @@ def test_both_makes_hold_the_same(seed: int, reopen_at: int) -> None:
                 if place == reopen_at:
                     await disk.close()
                     disk = await SqliteDisk.open(directory, CLUSTER)
-                    if operation.kind == "install":  # what was staged does not outlive the process
+                    if operation.kind == "install":  # a staged snapshot does not survive a restart
                         await carry_out(disk, operations[place - 1])
                 await carry_out(disk, operation)
                 assert await look(disk) == views[place + 1], f"after operation {place}"

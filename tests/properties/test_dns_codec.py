@@ -103,7 +103,7 @@ def test_any_bytes_are_answered_forwarded_or_dropped(query: bytes, stream: bool)
     elif not isinstance(verdict, DropQuery):
         assert verdict[:2] == query[:2]
         assert verdict[2] & 0x80
-        if readable(query):  # dnslib is choosy about the bytes of labels, which we hand back as they came
+        if readable(query):  # dnslib rejects some bytes in labels, which we echo unchanged
             dnslib.DNSRecord.parse(verdict)
 
 
@@ -135,7 +135,7 @@ HOSTILE_RECORDS = st.lists(
 
 
 @given(st.integers(0, 65535) | st.integers(0, 5), st.integers(0, 1), HOSTILE_RECORDS, st.booleans())
-def test_pointers_that_loop_and_counts_that_lie_are_read_in_one_pass(
+def test_pointer_loops_and_wrong_counts_are_read_in_one_pass(
     additional: int, answers: int, records: bytes, known: bool
 ) -> None:
     head = b"\x12\x34\1\0\0\1" + answers.to_bytes(2, "big") + b"\0\0" + additional.to_bytes(2, "big")

@@ -14,7 +14,7 @@ from covey.model.states import EndpointMode, EndpointState
 from covey.model.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
 from tests.support.dns_zone import build_zone
 
-# Few of each, so that names and addresses are fought over.
+# Few of each, so that names and addresses collide.
 NAMES = st.sampled_from(["web", "db", "tasks.web", "h1", "a" * 64])
 SERVICE_IDS = st.sampled_from(["s1", "s2", "s3"])
 ADDRESSES = st.lists(st.sampled_from(["10.0.0.1", "10.0.0.2", "fd00::1"]), max_size=2, unique=True).map(tuple)

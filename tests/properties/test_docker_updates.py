@@ -1,4 +1,4 @@
-"""Services changed by Docker's clients: they read what they asked for, and what they cannot say stays."""
+"""Updates through Docker's API: clients read back what they set, and settings that the API lacks are kept."""
 
 from enum import IntEnum
 from types import UnionType

@@ -59,10 +59,10 @@ def test_a_token_with_one_character_changed_is_another_token_or_refused(
         assert changed.strip() == text or parse_token(changed) != token
 
 
-# What the library thinks old-fashioned about a damaged certificate is no failure of ours.
+# A corrupt certificate can cause deprecation warnings in the library; they are not failures.
 @pytest.mark.filterwarnings("ignore::cryptography.utils.CryptographyDeprecationWarning")
 @given(st.integers(0, len(CERTIFICATE) - 1), st.integers(0, 255))
-@example(44, 66)  # a version no standard knows
+@example(44, 66)  # an unknown X.509 version
 @settings(max_examples=200)
 def test_a_corrupt_certificate_is_read_or_refused(at: int, byte: int) -> None:
     damaged = CERTIFICATE[:at] + bytes([byte]) + CERTIFICATE[at + 1 :]

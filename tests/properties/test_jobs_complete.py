@@ -1,4 +1,4 @@
-"""Whatever is lost or fails, a job completes what was asked of it, once in each slot, and no more at a time."""
+"""Despite lost nodes and failed tasks, a job completes each slot once, and stays within its concurrency."""
 
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
@@ -116,7 +116,7 @@ def jobs(draw: st.DrawFn) -> ServiceSpec:
 
 @settings(max_examples=80, deadline=None, suppress_health_check=list(HealthCheck))
 @given(jobs(), st.lists(ACTIONS, max_size=25), st.integers(0, 3))
-def test_a_job_left_alone_completes_what_was_asked(
+def test_a_job_completes_once_faults_stop(
     spec: ServiceSpec, actions: list[tuple[object, ...]], seed: int
 ) -> None:
     cluster = PlannerCluster(seed)
@@ -136,7 +136,7 @@ def test_a_job_left_alone_completes_what_was_asked(
     assert cluster.service(ID).update_status.state is UpdateState.NONE
     commits = cluster.commits
     cluster.run(30, step_ms=1000)
-    assert cluster.commits == commits, "what is done is left alone"
+    assert cluster.commits == commits, "a completed job does not change"
 
 
 @settings(max_examples=40, deadline=None)

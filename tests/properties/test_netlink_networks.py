@@ -1,6 +1,6 @@
 """`NetlinkNetworks` while the kernel fails, VNIs are taken, and tables, tasks and networks change.
 
-Whatever has failed and was done again in the end stands as if nothing had, and nothing is left of what went.
+Once the failed calls are retried, the kernel's state is the same as without failures, and has no leftovers.
 """
 
 import asyncio
@@ -34,7 +34,7 @@ Call = Callable[[], Awaitable[object]]
 
 @pytest.fixture(autouse=True)
 def quiet() -> Any:
-    """Errors are logged at length."""
+    """Disable logging: the injected errors are logged with tracebacks."""
     logging.disable(logging.ERROR)
     yield
     logging.disable(logging.NOTSET)
@@ -44,7 +44,7 @@ def id_of(place: int) -> str:
     return NETWORKS[place - 1].id
 
 
-def box(task: str, *places: int, number: int = 10, ports: tuple[PortConfig, ...] = ()) -> Sandbox:
+def sandbox(task: str, *places: int, number: int = 10, ports: tuple[PortConfig, ...] = ()) -> Sandbox:
     attached = (Attachment(NETWORKS[each - 1], endpoint(each, number, task)) for each in places)
     return Sandbox(task, tuple(attached), ports)
 
@@ -76,7 +76,7 @@ def played(script: Callable[[Host, NetlinkNetworks], Coroutine[None, None, None]
 
 def test_a_network_that_could_not_be_built_is_built_when_it_is_learnt_again() -> None:
     async def script(host: Host, made: NetlinkNetworks) -> None:
-        await made.attach(box("t1", A))
+        await made.attach(sandbox("t1", A))
         host.failures = 2
         with pytest.raises(NetworkFault):
             await made.learn(NETWORKS[INGRESS - 1])
@@ -89,22 +89,26 @@ def test_networks_are_built_once_the_interface_with_the_data_address_is_up() -> 
     async def script(host: Host, made: NetlinkNetworks) -> None:
         host.mtu = 0
         await made.reconcile((), (), ())
-        for early in (made.learn(NETWORKS[INGRESS - 1]), made.attach(box("t1", A)), made.attach(box("t2"))):
+        for early in (
+            made.learn(NETWORKS[INGRESS - 1]),
+            made.attach(sandbox("t1", A)),
+            made.attach(sandbox("t2")),
+        ):
             with pytest.raises(
                 FailedPrecondition, match=f"no interface of this host has the data address {VTEP}"
             ):
                 await early
         host.mtu = 1400
-        await made.attach(box("t1", A))
+        await made.attach(sandbox("t1", A))
         await made.learn(NETWORKS[INGRESS - 1])
         assert host.kernel.node["t1"].links["eth0"].mtu == 1350
 
     played(script)
 
 
-def test_ports_that_could_not_be_closed_are_closed_when_that_is_asked_again() -> None:
+def test_ports_that_could_not_be_closed_are_closed_by_a_retry() -> None:
     async def script(host: Host, made: NetlinkNetworks) -> None:
-        await made.attach(box("t1", A, ports=(HOST_PORT,)))
+        await made.attach(sandbox("t1", A, ports=(HOST_PORT,)))
         host.failures = 2
         with pytest.raises(NetworkFault):
             await made.close_ports("t1")
@@ -115,7 +119,7 @@ def test_ports_that_could_not_be_closed_are_closed_when_that_is_asked_again() ->
 
 def test_stale_connections_are_deleted_though_the_table_needed_three_tries() -> None:
     async def script(host: Host, made: NetlinkNetworks) -> None:
-        await made.attach(box("t1", A))
+        await made.attach(sandbox("t1", A))
         await made.apply(table(A, row(A, 100), row(A, 101)))
         await made.apply(table(A, row(A, 100), row(A, 101), version=2))
         host.swept.clear()
@@ -130,10 +134,10 @@ def test_stale_connections_are_deleted_though_the_table_needed_three_tries() -> 
 
 
 def arrivals(count: int) -> list[Sandbox]:
-    return [box(f"t{number}", A, number=10 + number) for number in range(count)]
+    return [sandbox(f"t{number}", A, number=10 + number) for number in range(count)]
 
 
-def test_tasks_that_come_together_are_built_together() -> None:
+def test_concurrent_attachments_are_batched() -> None:
     async def script(host: Host, made: NetlinkNetworks) -> None:
         await asyncio.gather(*map(made.attach, arrivals(8)))
         assert host.plans <= 2
@@ -141,16 +145,16 @@ def test_tasks_that_come_together_are_built_together() -> None:
     played(script)
 
 
-def test_tasks_that_come_together_are_built_one_by_one_if_that_fails() -> None:
+def test_a_failed_batch_is_retried_task_by_task() -> None:
     async def script(host: Host, made: NetlinkNetworks) -> None:
-        await made.attach(box("t9", A))
+        await made.attach(sandbox("t9", A))
         host.failures = 2
         await asyncio.gather(*map(made.attach, arrivals(4)))
 
     played(script)
 
 
-def test_of_tasks_that_come_together_only_the_impossible_is_refused() -> None:
+def test_only_the_impossible_task_of_a_batch_is_refused() -> None:
     async def script(host: Host, made: NetlinkNetworks) -> None:
         impossible = Sandbox("t9", (Attachment(Network(id="x"), endpoint(A, 19, "t9")),))
         answers = await asyncio.gather(*map(made.attach, [*arrivals(4), impossible]), return_exceptions=True)
@@ -161,10 +165,10 @@ def test_of_tasks_that_come_together_only_the_impossible_is_refused() -> None:
 
 def test_a_task_that_is_refused_late_leaves_nothing() -> None:
     async def script(host: Host, made: NetlinkNetworks) -> None:
-        await made.attach(box("t1", A))
+        await made.attach(sandbox("t1", A))
         host.sockets_gone = True
         with pytest.raises(OSError, match="too many open files"):
-            await made.attach(box("t2", B, ports=(HOST_PORT,)))
+            await made.attach(sandbox("t2", B, ports=(HOST_PORT,)))
 
     played(script)
 
@@ -172,13 +176,13 @@ def test_a_task_that_is_refused_late_leaves_nothing() -> None:
 @pytest.mark.parametrize("way", ["attach", "forget"])
 def test_a_task_that_is_no_longer_blocked_has_all_its_networks(way: str) -> None:
     async def script(host: Host, made: NetlinkNetworks) -> None:
-        await made.attach(box("t1", A, B, INGRESS))
+        await made.attach(sandbox("t1", A, B, INGRESS))
         host.taken = {NETWORKS[C - 1].vni}
         if way == "attach":
             with pytest.raises(NetworkFault, match="taken"):
-                await made.attach(box("t1", A, B, INGRESS, C))
+                await made.attach(sandbox("t1", A, B, INGRESS, C))
         else:
-            await made.reconcile([], [], [box("t1", A, B, INGRESS, C)])
+            await made.reconcile([], [], [sandbox("t1", A, B, INGRESS, C)])
             host.taken = set()
             await made.forget(id_of(C))
         await made.apply(table(A, row(A, 100)))
@@ -188,17 +192,19 @@ def test_a_task_that_is_no_longer_blocked_has_all_its_networks(way: str) -> None
 
 def test_a_table_that_the_kernel_refuses_stops_no_other() -> None:
     async def script(host: Host, made: NetlinkNetworks) -> None:
-        await made.attach(box("t1", A))
+        await made.attach(sandbox("t1", A))
         await made.apply(table(A, row(A, 100)))
         host.refused = {"192.0.2.7"}
         for _ in range(2):
-            with pytest.raises(NetworkFault, match="never takes"):
+            with pytest.raises(NetworkFault, match="VTEP is refused"):
                 await made.apply(table(A, row(A, 100), row(A, 101, node=7), version=2))
-            await made.attach(box("t2", B))
+            await made.attach(sandbox("t2", B))
             await made.apply(table(B, row(B, 100)))
         check(host, made)
         both = table(A, row(A, 101, node=7), version=2), table(B, row(B, 101), version=2)
-        assert await made.reconcile([], both, [box("t1", A), box("t2", B)]) == {id_of(A)}, "nor at the start"
+        assert await made.reconcile([], both, [sandbox("t1", A), sandbox("t2", B)]) == {id_of(A)}, (
+            "nor at the start"
+        )
         assert made._state.tables[id_of(B)].version.index == 2
         check(host, made)
         await made.apply(table(A, row(A, 101), version=3))
@@ -206,21 +212,21 @@ def test_a_table_that_the_kernel_refuses_stops_no_other() -> None:
     played(script)
 
 
-def test_an_interface_that_is_back_is_so_for_all_tasks() -> None:
+def test_an_interface_that_returns_is_restored_for_all_tasks() -> None:
     async def script(host: Host, made: NetlinkNetworks) -> None:
-        await made.attach(box("t1", LAN))
+        await made.attach(sandbox("t1", LAN))
         host.interfaces = frozenset()
         host.kernel.step(ops.RemoveLink("t1", "eth0"))
         await made._run(made._monitor.check)
         host.interfaces = frozenset({"eth7"})
-        await made.attach(box("t2", LAN, number=11))
+        await made.attach(sandbox("t2", LAN, number=11))
         await made._run(made._monitor.check)
 
     played(script)
 
 
 class World:
-    """What managers have sent last, and which calls failed and must be repeated."""
+    """What managers sent last, and the failed calls that must be retried."""
 
     def __init__(self, host: Host, made: NetlinkNetworks) -> None:
         self.host, self.made, self.rng = host, made, host.rng
@@ -231,7 +237,7 @@ class World:
         self.number = 9
 
     async def turn(self) -> None:
-        """Something happens, and now and then something is wrong with the host."""
+        """Apply one random change, sometimes with a fault of the host."""
         rng, host = self.rng, self.host
         host.now_ms += rng.choice([0, 10, 1_000, 100_000])
         if rng.random() < 0.25:
@@ -243,10 +249,10 @@ class World:
             self.pending[key] = call
             await self.ask(key)
         if rng.random() < 0.5:
-            await self.ask_again()
+            await self.retry_failed()
 
     async def ask(self, key: str) -> None:
-        """Make a call; if it fails, it is repeated later."""
+        """Make a call; if it fails, keep it for a retry."""
         try:
             await self.pending[key]()
         except CoveyError:
@@ -255,13 +261,13 @@ class World:
         if not self.pending:
             check(self.host, self.made)
 
-    async def ask_again(self) -> None:
-        """Repeat the calls that failed."""
+    async def retry_failed(self) -> None:
+        """Retry the calls that failed."""
         for key in list(self.pending):
             await self.ask(key)
 
     async def grant(self, place: int) -> None:
-        """A network and its table, as the agent's `ActionRunner` applies them."""
+        """Apply a network and its table, as the agent's `ActionRunner` does."""
         if place in self.learnt:
             await self.made.learn(NETWORKS[place - 1])
         if id_of(place) in self.tables:
@@ -293,7 +299,7 @@ class World:
         return id_of(place), partial(self.grant, place)
 
     def attach(self) -> tuple[str, Call]:
-        """A task comes, or an existing one is attached again, perhaps to more networks."""
+        """Attach a new task, or an existing one again, perhaps to more networks."""
         task = self.rng.choice(["t1", "t2", "t3"])
         has = self.boxes.get(task, Sandbox(task))
         on = {each.network.id for each in has.attachments}
@@ -301,14 +307,14 @@ class World:
         more = self.rng.sample(free, self.rng.randint(0, min(len(free), 1 if on else 3)))
         self.number = 10 + (self.number + 1) % 80
         ports = (HOST_PORT,) * self.rng.randint(0, 1) if task not in self.boxes else has.host_ports
-        new = box(task, *more, number=self.number, ports=ports)
+        new = sandbox(task, *more, number=self.number, ports=ports)
         self.boxes[task] = with_(new, attachments=(*has.attachments, *new.attachments))
         return task, partial(self.made.attach, self.boxes[task])
 
     def end(self) -> tuple[str, Call]:
-        """A task ends, or its ports do."""
+        """Detach a task, or only close its ports."""
         if not self.boxes:
-            return "", self.ask_again
+            return "", self.retry_failed
         task = self.rng.choice(sorted(self.boxes))
         if task in self.pending or self.rng.random() < 0.7:
             del self.boxes[task]
@@ -320,7 +326,7 @@ class World:
         place = self.rng.randint(1, 5)
         used = {each.network.id for one in self.boxes.values() for each in one.attachments}
         if id_of(place) in used:
-            return "", self.ask_again
+            return "", self.retry_failed
         self.learnt.discard(place)
         self.tables.pop(id_of(place), None)
         return id_of(place), partial(self.made.forget, id_of(place))
@@ -328,7 +334,9 @@ class World:
 
 @settings(max_examples=60, deadline=None)
 @given(st.integers(0, 2**32), st.integers(1, 25), st.booleans(), st.booleans())
-def test_what_failed_and_was_repeated_is_there(seed: int, turns: int, ipv6: bool, keeps: bool) -> None:
+def test_the_kernel_converges_after_failed_calls_are_retried(
+    seed: int, turns: int, ipv6: bool, keeps: bool
+) -> None:
     host = Host(Random(seed), ipv6=ipv6)
 
     async def play(made: NetlinkNetworks) -> None:
@@ -338,7 +346,7 @@ def test_what_failed_and_was_repeated_is_there(seed: int, turns: int, ipv6: bool
         host.failures, host.taken = 0, set()
         for _ in range(4):
             host.now_ms += 1_000_000
-            await world.ask_again()
+            await world.retry_failed()
         assert not world.pending
         assert made._state.sandboxes == world.boxes
         assert made._state.tables == world.tables

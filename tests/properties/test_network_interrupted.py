@@ -1,7 +1,7 @@
-"""Plans that fail midway, again and again, on a model of the kernel: in the end the last desired state is reached.
+"""Plans fail midway, repeatedly, on a model of the kernel; it must still converge to the last desired state.
 
-The kernel goes on with a batch after one of its messages failed, so a fault leaves holes, not just an early end: what is
-made of a link that failed may stand half made, and what lies on one that is not there fails as well.
+The kernel continues a batch after one of its messages fails, so a fault leaves gaps, not just an early end: a link may
+be half configured, and operations on a missing link fail as well.
 """
 
 from collections.abc import Collection
@@ -15,7 +15,7 @@ from agent.network import ops
 from agent.network.ops import NetworkOperation
 from agent.network.plan import plan
 from agent.network.state import NODE, LinkKind, Namespaces, Netns
-from tests.properties.test_network_plan import EMPTY_NODE, Kernel, damage, settled, spoil, wanted_states
+from tests.properties.test_network_plan import EMPTY_NODE, Kernel, damage, settled, tamper, wanted_states
 
 
 def attempt(kernel: Kernel, steps: list[NetworkOperation], failing: Collection[int], *, half: bool) -> None:
@@ -36,7 +36,7 @@ def attempt(kernel: Kernel, steps: list[NetworkOperation], failing: Collection[i
                 before = dict(kernel.node)
                 try:
                     kernel.step(step)
-                except (AssertionError, KeyError):  # the kernel has nothing to do it to
+                except (AssertionError, KeyError):  # its target is missing, because of an earlier failure
                     kernel.node = before
             else:
                 kernel.step(step)
@@ -52,7 +52,7 @@ def test_the_last_desired_state_is_reached_whatever_failed_before(
     kernel = Kernel(EMPTY_NODE, set())
     wanted: Namespaces = {NODE: Netns()}
     for wanted, picks in tries:
-        spoil(kernel, picks)
+        tamper(kernel, picks)
         steps = plan(kernel.read(), wanted, kernel.broken)
         places = st.sets(st.integers(0, max(0, len(steps) - 1)), min_size=1, max_size=4)
         attempt(kernel, steps, data.draw(places, label="failing"), half=half)

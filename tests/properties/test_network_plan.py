@@ -119,7 +119,7 @@ class Kernel:
                 )
                 moved = now.master != link.master
                 statics = frozenset(each for each in here.bridge_fdb if not (moved and each[0] == link.name))
-                # whoever gives a MAC address loses the neighbours, even if it is the one that is there
+                # setting a MAC address flushes the neighbours, even if the address is the same
                 known = {
                     ip: mac for ip, mac in here.neighbours.items() if not (link.mac and ip[0] == link.name)
                 }
@@ -221,7 +221,7 @@ def settled(node: dict[str, Netns], like: dict[str, Netns]) -> dict[str, Netns]:
     return result
 
 
-# --- worlds: what managers could say --------------------------------------------------------------------
+# --- strategies for desired states ---
 
 
 def spec_of(letter: str) -> NetworkSpec:
@@ -350,8 +350,8 @@ def damage(draw: st.DrawFn) -> list[int]:
     return draw(st.lists(st.integers(0, 1000), max_size=8))
 
 
-def spoil(kernel: Kernel, picks: list[int]) -> None:
-    """What other programs may do: remove or change links, add entries, damage tables, unbind namespaces."""
+def tamper(kernel: Kernel, picks: list[int]) -> None:
+    """Simulate other programs: remove or change links, add entries, damage tables, unbind namespaces."""
     for pick in picks:
         spaces = sorted(kernel.node)
         name = spaces[pick % len(spaces)]
@@ -396,13 +396,13 @@ def test_any_state_leads_to_any_other_also_after_interruptions(
     kernel.run(plan(kernel.read(), first))
     assert settled(kernel.read(), first) == settled(first, first)
 
-    spoil(kernel, picks)
+    tamper(kernel, picks)
     steps = plan(kernel.read(), second, kernel.broken)
     stop = data.draw(st.integers(0, len(steps)), label="stopped after")
     kernel.run(steps[:stop])
     kernel.run(plan(kernel.read(), second, kernel.broken))
     assert settled(kernel.read(), second) == settled(second, second)
-    assert plan(kernel.read(), second, kernel.broken) == [], "what is so already needs nothing"
+    assert plan(kernel.read(), second, kernel.broken) == [], "a converged state needs an empty plan"
 
 
 @settings(max_examples=100, deadline=None)

@@ -1,4 +1,4 @@
-"""Whatever happens to a cluster, no invariant breaks on the way, and once it is left alone it comes right."""
+"""After any sequence of events no invariant is broken, and the cluster converges once the events stop."""
 
 from collections import Counter
 
@@ -189,14 +189,14 @@ def heal(cluster: PlannerCluster) -> None:
     cluster.run(200, step_ms=1000)
 
 
-def assert_settled(cluster: PlannerCluster) -> None:
+def assert_converged(cluster: PlannerCluster) -> None:
     for service in cluster.tables.all(Service):
         assert not service.pending_delete, "a removed service goes away"
         assert not service.allocation_error
         revision, live = cluster.revision(service.id), cluster.live(service.id)
         state = service.update_status.state
         stand_still = state in (UpdateState.PAUSED, UpdateState.ROLLBACK_PAUSED)
-        # Starting first beside tasks that hold all the host ports there are never ends; it says why.
+        # A start-first update cannot finish if old tasks hold all host ports; its status says why.
         stuck = any(task.status.err for task in live)
         if not stuck:
             assert state not in (UpdateState.UPDATING, UpdateState.ROLLBACK_STARTED), service.update_status
@@ -214,7 +214,7 @@ def assert_settled(cluster: PlannerCluster) -> None:
                 assert mine.restart_generation == revision.restart_generation
     for task in cluster.tables.all(Task):
         assert task.desired_state < TaskState.SHUTDOWN or task.status.state.terminal, (
-            "what is to stop has stopped"
+            "tasks that must stop have stopped"
         )
         for endpoint in cluster.tables.find(Endpoint, BY_TASK, task.id):
             running = task.status.state is TaskState.RUNNING
@@ -244,7 +244,7 @@ def assert_fits(cluster: PlannerCluster) -> None:
 
 @settings(max_examples=60, deadline=None, suppress_health_check=list(HealthCheck))
 @given(st.lists(ACTIONS, max_size=25), st.integers(0, 3))
-def test_a_cluster_left_alone_comes_right(actions: list[tuple[object, ...]], seed: int) -> None:
+def test_a_cluster_converges_once_events_stop(actions: list[tuple[object, ...]], seed: int) -> None:
     cluster = PlannerCluster(seed, ingress=True)
     cluster.network("a")
     cluster.network("b")
@@ -255,7 +255,7 @@ def test_a_cluster_left_alone_comes_right(actions: list[tuple[object, ...]], see
         cluster.plan()
         assert_fits(cluster)
     heal(cluster)
-    assert_settled(cluster)
+    assert_converged(cluster)
     commits = cluster.commits
     cluster.run(30, step_ms=1000)
-    assert cluster.commits == commits, "what is settled is left alone"
+    assert cluster.commits == commits, "a converged cluster does not change"

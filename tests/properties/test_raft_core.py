@@ -1,7 +1,7 @@
-"""Whatever happens to a few members, Raft's promises hold (figure 3), and in the end they agree.
+"""Under any schedule of faults, Raft's safety properties hold (figure 3), and the members converge in the end.
 
-The schedule decides everything: which message arrives next, late, twice or never, whose clock ticks, which
-disk is slow, who crashes with what it had not written. `RaftNetwork` checks the promises all the time.
+The schedule decides which message arrives next, late, twice or never, whose clock ticks, which disk is slow, and who
+crashes with unwritten entries. `RaftNetwork` checks the properties after every step.
 """
 
 from collections.abc import Iterator
@@ -19,7 +19,7 @@ from tests.support.raft_network import MemberOfNetwork, RaftNetwork, member_log
 
 @contextmanager
 def quick(narrow: bool) -> Iterator[None]:
-    """Impatient members; and messages of one entry, few under way, so that logs differ bit by bit."""
+    """Use short timeouts, one entry per message and few messages in flight, so that logs diverge gradually."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(limits, "raft_election_ticks", 6)
         patch.setattr("manager.raft.election.RAFT_RETRY_TICKS_MAX", 3)
@@ -30,14 +30,15 @@ def quick(narrow: bool) -> Iterator[None]:
 
 
 class Schedule:
-    """A run under fire, drawn from a seed: short to shrink, and quick."""
+    """A random sequence of events and faults. It is drawn from one seed, which hypothesis can shrink quickly."""
 
     def __init__(self, seed: int, count: int) -> None:
         self.rng = Random(seed)
         self.network = RaftNetwork(count, seed)
         self.next_id = count + 1
         self.proposed = 0
-        self.reads: dict[int, tuple[MemberOfNetwork, int, int]] = {}  # key: asker, its life, the least index
+        # By key: member, incarnation, minimum index.
+        self.reads: dict[int, tuple[MemberOfNetwork, int, int]] = {}
         self.actions = (
             [self.work] * 300
             + [self.deliver] * 450
@@ -46,8 +47,8 @@ class Schedule:
             + [self.read] * 20
             + [self.restart, self.speed_up] * 4
             + [self.duplicate, self.lose] * 6
-            + [self.blink] * 2
-            + [self.crash, self.slow_down, self.isolate, self.snapshot, self.alarm, self.heal]
+            + [self.crash_and_restart] * 2
+            + [self.crash, self.slow_down, self.isolate, self.snapshot, self.break_connections, self.heal]
             + [self.cut, self.change, self.transfer]
             + [self.heal] * 2
         )
@@ -58,20 +59,20 @@ class Schedule:
                 self.rng.choice(self.actions)()
                 if step % 50 == 0:
                     self.network.check_all()
-            self.calm_down()
+            self.converge()
 
-    def somebody(self) -> MemberOfNetwork:
+    def random_member(self) -> MemberOfNetwork:
         return self.rng.choice(list(self.network.members.values()))
 
     def victim(self) -> MemberOfNetwork:
-        """Somebody to be hit: often one that leads."""
+        """Choose the target of a fault, often a leader."""
         leading = [member for member in self.network.members.values() if member.leads]
-        return self.rng.choice(leading) if leading and self.rng.random() < 0.5 else self.somebody()
+        return self.rng.choice(leading) if leading and self.rng.random() < 0.5 else self.random_member()
 
-    # --- what may happen ---
+    # --- events and faults ---
 
     def work(self) -> None:
-        self.somebody().work()
+        self.random_member().work()
         self.note_reads()
 
     def deliver(self) -> None:
@@ -81,7 +82,7 @@ class Schedule:
             self.network.deliver(queue.pop(place))
 
     def tick(self) -> None:
-        member = self.somebody()
+        member = self.random_member()
         if member.alive:
             for _ in range(self.rng.choice((1, 1, 1, 3))):
                 member.core.tick()
@@ -100,18 +101,20 @@ class Schedule:
 
     def read(self) -> None:
         leading = [member for member in self.network.members.values() if member.leads]
-        for member in [*leading, self.somebody()]:
+        for member in [*leading, self.random_member()]:
             if member.alive:
                 key = len(self.reads) + 1
-                self.reads[key] = (member, member.lives, max(self.network.history, default=0))
+                self.reads[key] = (member, member.incarnation, max(self.network.history, default=0))
                 member.core.read(key)
 
     def note_reads(self) -> None:
         for member in list(self.network.members.values()):
             for answer in member.reads:
-                asker, life, least = self.reads[answer.key]
-                assert (asker, life) == (member, member.lives), "an answer to a former life"
-                assert answer.index is None or answer.index >= least, "a read in the past"
+                asker, incarnation, least = self.reads[answer.key]
+                assert (asker, incarnation) == (member, member.incarnation), (
+                    "an answer to a read from before a restart"
+                )
+                assert answer.index is None or answer.index >= least, "a stale read"
             member.reads.clear()
 
     def duplicate(self) -> None:
@@ -133,8 +136,8 @@ class Schedule:
     def crash(self) -> None:
         self.network.crash(self.victim().id)
 
-    def blink(self) -> None:
-        """Crash and come back at once, with what the disk has."""
+    def crash_and_restart(self) -> None:
+        """Crash a member and restart it immediately."""
         id = self.victim().id
         self.network.crash(id)
         self.network.restart(id)
@@ -148,16 +151,16 @@ class Schedule:
         gone = self.victim()
         self.network.isolate(gone.id)
         if self.rng.random() < 0.5:
-            self.alarm(gone.id)
+            self.break_connections(gone.id)
 
     def cut(self) -> None:
-        self.network.cut.add((self.somebody().id, self.somebody().id))
+        self.network.cut.add((self.random_member().id, self.random_member().id))
 
     def heal(self) -> None:
         self.network.heal()
 
     def snapshot(self) -> None:
-        member = self.somebody()
+        member = self.random_member()
         if (
             member.alive
             and member.pending is None
@@ -165,8 +168,8 @@ class Schedule:
         ):
             member.snapshot(keep_entries=self.rng.choice((0, 0, 3)))
 
-    def alarm(self, gone: int = NOBODY) -> None:
-        """All connections of a member break, or seem to."""
+    def break_connections(self, gone: int = NOBODY) -> None:
+        """Report all connections of a member as broken, whether they are or not."""
         gone = gone or self.victim().id
         for member in self.network.members.values():
             if member.alive and member.id != gone:
@@ -176,7 +179,7 @@ class Schedule:
         for member in list(self.network.members.values()):
             if member.leads:
                 try:
-                    member.core.transfer(self.somebody().id)
+                    member.core.transfer(self.random_member().id)
                 except errors.FailedPrecondition:
                     continue
 
@@ -201,10 +204,10 @@ class Schedule:
         self.network.add_empty(id)
         return RaftMembership((*now.members, Member(id, "", "", voter=self.rng.random() < 0.5)), now.removed)
 
-    # --- and how it ends ---
+    # --- convergence ---
 
-    def calm_down(self) -> None:
-        """With all alive and joined, and time, there is a leader, and the members apply all it has."""
+    def converge(self) -> None:
+        """Heal all faults, and check that a leader is elected and that all members apply its log."""
         network = self.network
         network.heal()
         for member in network.members.values():
@@ -227,12 +230,12 @@ class Schedule:
 
 @given(seed=st.integers(0, 2**32), count=st.sampled_from((3, 3, 4, 5)))
 @settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.too_slow])
-def test_promises_hold_under_any_schedule(seed: int, count: int) -> None:
+def test_safety_holds_under_any_schedule(seed: int, count: int) -> None:
     Schedule(seed, count).run(4000)
 
 
 @pytest.mark.parametrize("count", [1, 2])
-def test_they_hold_for_the_small_as_well(count: int) -> None:
+def test_safety_holds_in_small_groups(count: int) -> None:
     for seed in range(5):
         Schedule(seed, count).run(2000)
 

@@ -1,7 +1,7 @@
-"""Running members under random faults: killed, cut off, on full and slow disks, while people write and read.
+"""Running Raft members under random crashes, partitions, and full or slow disks, while clients write and read.
 
-Unlike the core's own tests these run the loop, the disks' interface and the snapshots' transfer for real, so they are not
-repeatable to the step; a seed repeats the faults.
+Unlike the tests of the core, these run the real event loop, disk interface and snapshot transfer. So a seed repeats the
+faults, but not the exact run.
 """
 
 import asyncio
@@ -17,7 +17,8 @@ from manager.raft.entry import EntryKind
 from manager.raft.interfaces import RaftDisk, SavedSnapshot
 from manager.raft.replica import Replica
 from tests.fakes.faulty_disk import FaultyDisk
-from tests.support.raft_group import Group, until
+from tests.support.raft_group import Group
+from tests.support.waiting import wait_until_async
 
 SEEDS = [int(os.environ["COVEY_TEST_SEED"])] if "COVEY_TEST_SEED" in os.environ else [1, 2, 3]
 STEPS = 60
@@ -41,8 +42,8 @@ def run(test: Awaitable[None]) -> None:
     asyncio.run(bounded())
 
 
-class Machine:
-    """What a member's reader makes of the log: the numbers written, in order. It makes snapshots, too."""
+class StateMachine:
+    """A member's replicated state machine: the list of the numbers written. It also saves snapshots."""
 
     def __init__(self, replica: Replica) -> None:
         self.replica = replica
@@ -53,17 +54,20 @@ class Machine:
     def __str__(self) -> str:
         return f"at {self.index} ({self.following.exception() if self.following.done() else 'runs'})"
 
+    def is_current(self) -> bool:
+        return self.index >= self.replica.last_data or bool(self.replica.ended)
+
     async def _follow(self) -> None:
         found = await self.replica.newest_snapshot()
         if found is not None:
-            self._take(found)
+            self._restore(found)
         since = 0
         try:
-            async for news in self.replica.committed_entries(self.index):
-                if isinstance(news, SavedSnapshot):
-                    self._take(news)
+            async for batch in self.replica.committed_entries(self.index):
+                if isinstance(batch, SavedSnapshot):
+                    self._restore(batch)
                     continue
-                data = [entry for entry in news if entry.kind is EntryKind.DATA]
+                data = [entry for entry in batch if entry.kind is EntryKind.DATA]
                 self.numbers += [int(entry.data) for entry in data]
                 self.index = data[-1].index if data else self.index
                 since += len(data)
@@ -73,7 +77,7 @@ class Machine:
         except errors.LogFailed:
             pass
 
-    def _take(self, found: SavedSnapshot) -> None:
+    def _restore(self, found: SavedSnapshot) -> None:
         self.numbers = msgspec.msgpack.decode(b"".join(found.chunks), type=list[int])
         self.index = found.mark.index
 
@@ -82,32 +86,32 @@ class Machine:
             await self.replica.save_snapshot(self.index, [msgspec.msgpack.encode(self.numbers)])
             await self.replica.compact(kept=5)
         except errors.ResourceExhausted:
-            pass  # the next one will do
+            pass  # the disk is full; a later snapshot replaces this one
 
 
 class World(Group):
-    """Three members with their machines, and what was acknowledged."""
+    """Three members with their state machines, and the acknowledged writes."""
 
     def __init__(self, rng: Random) -> None:
-        super().__init__(self._around)
+        super().__init__(self._wrap_disk)
         self.rng = rng
         self.disks: list[FaultyDisk] = []
-        self.machines: dict[int, Machine] = {}
+        self.machines: dict[int, StateMachine] = {}
         self.acknowledged: list[int] = []
         self.written = 0
-        self.over = False
+        self.stopped = False
 
-    def _around(self, disk: RaftDisk) -> RaftDisk:
+    def _wrap_disk(self, disk: RaftDisk) -> RaftDisk:
         self.disks.append(FaultyDisk(disk))
         return self.disks[-1]
 
-    async def live(self, id: int) -> None:
-        """Start a member and its machine."""
-        self.machines[id] = Machine(await self.start(id))
+    async def boot(self, id: int) -> None:
+        """Start a member and its state machine."""
+        self.machines[id] = StateMachine(await self.start(id))
 
     async def write(self) -> None:
-        """Propose numbers to whoever takes them; each once."""
-        while not self.over:
+        """Propose unique numbers, each to the first member that accepts it."""
+        while not self.stopped:
             number = self.written
             self.written += 1
             for replica in list(self.members.values()):
@@ -122,15 +126,15 @@ class World(Group):
             await asyncio.sleep(self.rng.uniform(0, 0.004))
 
     async def read(self) -> None:
-        """Read at any member; what was acknowledged before must be there."""
-        while not self.over:
+        """Read from random members, and check that every earlier acknowledged write is visible."""
+        while not self.stopped:
             known = list(self.acknowledged)
             id = self.rng.choice(list(self.members) or [0])
             replica, machine = self.members.get(id), self.machines.get(id)
             if replica is not None and machine is not None:
                 try:
                     await replica.read()
-                    await until(lambda m=machine, r=replica: m.index >= r.last_data or r.ended, 5)  # type: ignore[misc]
+                    await wait_until_async("the entries before a read", machine.is_current, 5)
                 except errors.CoveyError:
                     continue
                 if not replica.ended:
@@ -138,14 +142,14 @@ class World(Group):
                     assert not missing, f"member {id} has read at {replica.applied} without {missing}"
             await asyncio.sleep(0.01)
 
-    async def suffer(self) -> None:
-        """Let one thing go wrong, or right again."""
+    async def inject_fault(self) -> None:
+        """Inject or heal one random fault."""
         match self.rng.randrange(8):
             case 0 if len(self.members) > 1:
                 await self.kill(self.rng.choice(list(self.members)))
             case 1 | 2:
                 for id in {1, 2, 3} - self.members.keys():
-                    await self.live(id)
+                    await self.boot(id)
             case 3:
                 alone = self.rng.randrange(1, 4)
                 self.network.partition([alone], [id for id in (1, 2, 3) if id != alone])
@@ -158,23 +162,27 @@ class World(Group):
                     disk.full, disk.slow_s = False, self.rng.choice([0.0, 0.0, 0.01])
         await asyncio.sleep(self.rng.uniform(0, 0.15))
 
-    async def settle(self) -> None:
-        """Make everything right, and wait until all members agree."""
+    async def converge(self) -> None:
+        """Heal all faults, and wait until the members converge."""
         self.network.heal()
         for disk in self.disks:
             disk.full, disk.slow_s = False, 0.0
         for id in {1, 2, 3} - self.members.keys():
-            await self.live(id)
+            await self.boot(id)
         leader = await self.leader()
         await leader.propose([b"%d" % self.written])
-        try:
-            await until(lambda: all(m.applied == leader.applied for m in self.members.values()))
-            await until(lambda: len({tuple(m.numbers) for m in self.machines.values()}) == 1)
-        except TimeoutError:
-            raise AssertionError(f"they do not come to agree: {self.describe()}") from None
+        await wait_until_async(
+            "the members to converge",
+            lambda: (
+                all(m.applied == leader.applied for m in self.members.values())
+                and len({tuple(m.numbers) for m in self.machines.values()}) == 1
+            ),
+            20,
+            self.describe,
+        )
 
     def describe(self) -> str:
-        """Say how all stand."""
+        """Describe the state of each member, for failure messages."""
         return "; ".join(
             f"{id}: {m.status()} applied {m.applied} failure {m.failure} machine {self.machines[id]}"
             for id, m in self.members.items()
@@ -182,20 +190,20 @@ class World(Group):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_nothing_acknowledged_is_lost_and_nobody_reads_the_past(seed: int) -> None:
+def test_no_acknowledged_write_is_lost_and_no_read_is_stale(seed: int) -> None:
     async def test() -> None:
         world = World(Random(seed))
         await world.form(3)
-        world.machines = {id: Machine(replica) for id, replica in world.members.items()}
-        people = [asyncio.create_task(work) for work in (*(world.write() for _ in range(4)), world.read())]
+        world.machines = {id: StateMachine(replica) for id, replica in world.members.items()}
+        clients = [asyncio.create_task(work) for work in (*(world.write() for _ in range(4)), world.read())]
         for _ in range(STEPS):
-            await world.suffer()
-            for person in people:
-                if person.done():
-                    await person
-        world.over = True
-        await world.settle()
-        await asyncio.gather(*people)
+            await world.inject_fault()
+            for client in clients:
+                if client.done():
+                    await client
+        world.stopped = True
+        await world.converge()
+        await asyncio.gather(*clients)
         numbers = world.machines[1].numbers
         assert len(numbers) == len(set(numbers)), "a number was written twice"
         assert set(world.acknowledged) <= set(numbers)

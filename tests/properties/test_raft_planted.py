@@ -1,7 +1,6 @@
-"""The schedules of `test_raft_core` can fail: each of these bugs is found within some seeds.
+"""The schedules of `test_raft_core` must detect each of these planted bugs.
 
-Bugs that show only after a rare chain of events have a test of their own in `tests/unit/raft`, and the
-simulation of whole clusters.
+Bugs that need a rare chain of events are covered by `tests/unit/raft` and by the simulation in `tests/sim`.
 """
 
 from collections.abc import Callable, Sequence
@@ -27,12 +26,12 @@ Plant = Callable[[pytest.MonkeyPatch], None]
 def vote_twice(patch: pytest.MonkeyPatch) -> None:
     answer = Election.handle_request
 
-    def forgetful(self: Election, vote: RequestVote) -> None:
+    def patched(self: Election, vote: RequestVote) -> None:
         if not vote.pre and self._state.role is RaftRole.FOLLOWER:
             self._state.vote = NOBODY
         answer(self, vote)
 
-    patch.setattr(Election, "handle_request", forgetful)
+    patch.setattr(Election, "handle_request", patched)
 
 
 def elect_any_log(patch: pytest.MonkeyPatch) -> None:
@@ -43,37 +42,37 @@ def commit_without_a_majority(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Leadership, "commit_index", lambda self: self._state.log.durable)
 
 
-def acknowledge_before_the_disk(patch: pytest.MonkeyPatch) -> None:
+def reply_before_writing(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(RaftOutbox, "send_after_write", lambda self, message: self.send(message))
 
 
-def truncate_whatever_comes(patch: pytest.MonkeyPatch) -> None:
+def truncate_matching_entries(patch: pytest.MonkeyPatch) -> None:
     def first_new(self: RaftLog, entries: Sequence[RaftEntry]) -> int:
         return 0
 
     patch.setattr(RaftLog, "first_new", first_new)
 
 
-def take_entries_anywhere(patch: pytest.MonkeyPatch) -> None:
+def skip_the_consistency_check(patch: pytest.MonkeyPatch) -> None:
     take = roles.handle_append
 
-    def gullible(local: MemberState, message: AnyMessage) -> None:
+    def patched(local: MemberState, message: AnyMessage) -> None:
         term_at = local.log.term_at
         known = term_at(message.previous_index)  # type: ignore[union-attr]
         if known is not None and known != message.previous_term:  # type: ignore[union-attr]
             message = replace(message, previous_term=known)
         take(local, message)  # type: ignore[arg-type]
 
-    patch.setattr(roles, "handle_append", gullible)
+    patch.setattr(roles, "handle_append", patched)
 
 
 PLANTS = [
     vote_twice,
     elect_any_log,
     commit_without_a_majority,
-    acknowledge_before_the_disk,
-    truncate_whatever_comes,
-    take_entries_anywhere,
+    reply_before_writing,
+    truncate_matching_entries,
+    skip_the_consistency_check,
 ]
 
 
@@ -85,4 +84,4 @@ def test_a_planted_bug_is_found(plant: Plant, monkeypatch: pytest.MonkeyPatch) -
             Schedule(seed, (3, 4, 5)[seed % 3]).run(4000)
         except (AssertionError, errors.PeerFault):
             return
-    raise AssertionError(f"{plant.__name__} stays unnoticed")
+    raise AssertionError(f"{plant.__name__} is not detected")

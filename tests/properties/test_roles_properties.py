@@ -1,4 +1,4 @@
-"""Whatever roles people set and whatever fails: no step of ours leaves fewer voters that answer than a majority."""
+"""With any role changes and failures, no step of the role manager costs the quorum."""
 
 import asyncio
 
@@ -73,7 +73,7 @@ class World:
         return 2 * sum(self.answers(id) for id in voters) > len(voters)
 
     def refresh(self) -> None:
-        """Let the group know who answers, and give it a leader that does."""
+        """Update which members are reachable, and choose a reachable leader."""
         members = self.group.membership.members
         fit = [member.id for member in members if member.voter and self.answers(member.id)]
         if self.group.id not in fit and fit:
@@ -92,7 +92,7 @@ class World:
             case "promote":
                 self.write(id, wanted=M)
             case "demote":
-                self.write(id, wanted=W)  # whoever asked was not even warned
+                self.write(id, wanted=W)  # the request was accepted without a warning
             case "fail":
                 self.alive.discard(id)
             case "heal":
@@ -107,7 +107,7 @@ class World:
 
     def step(self) -> None:
         if not self.has_quorum():
-            return  # nobody leads, and nobody plans
+            return  # without a leader nothing is planned
         self.refresh()
         for id in NODES:
             self.join(id)
@@ -130,7 +130,7 @@ class World:
                 pass
 
     def join(self, id: str) -> None:
-        """What coveyd and the joining manager do: a node that is a manager and has no member asks."""
+        """Act as coveyd and a joining manager do: a node with the manager role that is not a member asks to join."""
         node = self.node(id)
         if id not in self.alive or node.role is not M or node.spec.role is not M:
             return
@@ -155,7 +155,7 @@ class World:
 
 @settings(max_examples=150, deadline=None)
 @given(NUMBERS, MOVES)
-def test_no_step_of_ours_costs_the_quorum(managers: int, moves: list[Move]) -> None:
+def test_no_step_of_the_role_manager_costs_the_quorum(managers: int, moves: list[Move]) -> None:
     world = World(managers)
     for move in moves:
         world.do(move)
@@ -163,9 +163,7 @@ def test_no_step_of_ours_costs_the_quorum(managers: int, moves: list[Move]) -> N
 
 @settings(max_examples=75, deadline=None)
 @given(NUMBERS, MOVES, st.sets(st.sampled_from(NODES), min_size=1))
-def test_once_all_answer_the_managers_are_those_wished_for(
-    managers: int, moves: list[Move], wished: set[str]
-) -> None:
+def test_roles_converge_once_all_nodes_answer(managers: int, moves: list[Move], wished: set[str]) -> None:
     world = World(managers)
     for move in moves:
         if move[0] not in {"fail", "lose disk"}:

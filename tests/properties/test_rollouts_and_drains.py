@@ -1,4 +1,4 @@
-"""One replicated service through updates, rollbacks and drains: what runs in a slot, and how it ends."""
+"""One replicated service through updates, rollbacks and drains: no slot runs twice, and the service converges."""
 
 import contextlib
 from collections import Counter
@@ -27,7 +27,7 @@ def configs(draw: st.DrawFn) -> UpdateConfig:
         failure_action=draw(st.sampled_from(FailureAction)),
         monitor_ns=SECOND_NS,
         max_failure_ratio=draw(st.sampled_from([0.0, 0.5])),
-        start_deadline_ns=draw(st.sampled_from([0, 10 * SECOND_NS])),  # to start takes 4 s here
+        start_deadline_ns=draw(st.sampled_from([0, 10 * SECOND_NS])),  # a task takes 4 s to start here
     )
 
 
@@ -61,7 +61,7 @@ class Cluster(PlannerCluster):
     def __init__(self, seed: int, order: UpdateOrder, config: UpdateConfig, replicas: int) -> None:
         super().__init__(seed)
         self.order = order
-        self.cut_off: set[str] = set()  # tasks whose node was down: it hears later that they are to stop
+        self.cut_off: set[str] = set()  # tasks on a node that was down, which stop late
         self.held: dict[str, TaskState] = {}
         self.rejected: set[str] = set()
         self.fails = self._rejects
@@ -135,7 +135,7 @@ def act(cluster: Cluster, action: tuple[object, ...]) -> None:
         case "stop", bool(stopped):
             cluster.stop(ID, stopped)
         case ("rollback",):
-            with contextlib.suppress(Refused):  # there is none before
+            with contextlib.suppress(Refused):  # there is no previous revision
                 cluster.roll_back(ID)
         case ("resume",):
             cluster.resume(ID)
@@ -173,7 +173,7 @@ def act(cluster: Cluster, action: tuple[object, ...]) -> None:
     st.integers(1, 5),
     st.lists(ACTIONS, max_size=20),
 )
-def test_a_place_has_one_task_and_all_comes_right(
+def test_a_slot_runs_one_task_and_the_service_converges(
     seed: int, order: UpdateOrder, config: UpdateConfig, replicas: int, actions: list[tuple[object, ...]]
 ) -> None:
     cluster = Cluster(seed, order, config, replicas)
@@ -190,9 +190,9 @@ def test_a_place_has_one_task_and_all_comes_right(
     running, placement = cluster.running(ID), cluster.revision(ID).spec.task.placement
     if most := placement.max_replicas_per_node:
         roomy = [n for n in NODES if not any(n in constraint for constraint in placement.constraints)]
-        both = int(order is UpdateOrder.START_FIRST)  # the new one stands beside the old one
+        both = int(order is UpdateOrder.START_FIRST)  # the new task waits beside the old one
         if most * len(roomy) < cluster.revision(ID).spec.mode.replicas + both:
-            return  # nobody could be satisfied
+            return  # the placement cannot be satisfied
         assert max(cluster.spread(ID).values(), default=0) <= most
     assert len(cluster.live(ID)) == len(running) == cluster.revision(ID).spec.mode.replicas
     assert len({task.slot for task in running}) == len(running)

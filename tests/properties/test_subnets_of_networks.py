@@ -1,4 +1,4 @@
-"""Subnets of both families: whatever networks come and go, none overlaps another, a node, or leaves its pool."""
+"""As networks come and go, no IPv4 or IPv6 subnet overlaps another or a node's address, or leaves its pool."""
 
 from ipaddress import ip_address, ip_network
 

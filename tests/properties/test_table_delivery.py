@@ -1,6 +1,6 @@
-"""Tables on their way from a leader to nodes: messages are lost, streams cut, agents and leaders killed.
+"""Delivery of network tables from leader to nodes, with lost messages, broken streams, and crashed agents and leaders.
 
-In the end each node has exactly the tables of the networks it has tasks on, as they are, and the leader knows it.
+In the end each node has the current tables of exactly the networks that it has tasks on, and the leader knows that.
 """
 
 from collections import deque
@@ -11,7 +11,7 @@ import msgspec
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-import agent.session.events as talk
+import agent.session.events as session_events
 from agent.session.manager_session import NEVER, ManagerSession
 from agent.session.messages import Alive, Heartbeat, IncomingMessage, Register, SessionStarted, TablesApplied
 from agent.tasks.io.table_journal import CHANGE, TABLE, TableJournal, replay
@@ -20,7 +20,7 @@ from covey.model.specs import NetworkSpec
 from covey.model.states import EndpointState
 from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.statemachine import Tick
-from manager.dispatcher import events as told
+from manager.dispatcher import events as dispatcher_events
 from manager.dispatcher.network_table import network_table
 from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
@@ -31,12 +31,12 @@ NETWORKS = ("net", "net2")
 
 @dataclass
 class Node:
-    """An agent's session and its disk, and what is under way to it."""
+    """An agent's session, its disk, and the messages in flight to it."""
 
     id: str
     disk: dict[tuple[str, str], msgspec.Struct] = field(default_factory=dict)
     last_seen: ClusterVersion = NEVER
-    under_way: deque[tuple[int, IncomingMessage]] = field(default_factory=deque)
+    in_flight: deque[tuple[int, IncomingMessage]] = field(default_factory=deque)
     to_apply: list[NetworkTable] = field(default_factory=list)
     served_as: str = ""
     streams: int = 0
@@ -45,14 +45,14 @@ class Node:
         self.begin(0)
 
     def put(self, kind: str, id: str, value: msgspec.Struct | None) -> None:
-        """A row of the agent's database."""
+        """Write a row of the agent's database."""
         if value is None:
             self.disk.pop((kind, id), None)
         else:
             self.disk[kind, id] = value
 
     def begin(self, now_ms: int) -> None:
-        """Another agent, with what the disk has."""
+        """Start a new agent from the disk."""
         tables = {id: row for (kind, id), row in self.disk.items() if kind == TABLE}
         changes = {id: row for (kind, id), row in self.disk.items() if kind == CHANGE}
         found = replay(
@@ -67,11 +67,11 @@ class Node:
             self.last_seen,
             found,
         )
-        self.streams += 1000  # those of the one before are another's
+        self.streams += 1000  # stream numbers of the previous agent are not reused
         self.session.number = self.streams
         self.session.now_ms = now_ms
-        self.under_way.clear()
-        self.to_apply = list(found.values())  # an agent that begins has the kernel follow what the disk has
+        self.in_flight.clear()
+        self.to_apply = list(found.values())  # a starting agent applies the tables on its disk to the kernel
 
 
 class World:
@@ -86,10 +86,10 @@ class World:
         self.now_ms = 1
         self.made = 0
 
-    # --- what happens ---------------------------------------------------------------------------------
+    # --- events and faults ---
 
     def commit(self) -> None:
-        """A task comes, changes or goes, on some network."""
+        """Add, change or remove a task on some network."""
         draft, rng = Draft(self.store), self.rng
         endpoints = self.store.all(Endpoint)
         kind = rng.random()
@@ -116,53 +116,61 @@ class World:
             one = rng.choice(list(endpoints))
             draft.delete(Endpoint, one.id)
             draft.delete(Task, one.task_id)
-        self.told(self.leader.step(told.CommitApplied(self.store.commit(draft.transaction()))))
+        self.perform_leader_effects(
+            self.leader.step(dispatcher_events.CommitApplied(self.store.commit(draft.transaction())))
+        )
 
-    def another_leader(self) -> None:
-        """Every stream breaks, and what the leader had in memory is lost."""
+    def change_leader(self) -> None:
+        """Change the leader: all streams break, and the leader's in-memory state is lost."""
         for node in self.nodes.values():
             self.cut(node)
         self.leader = Sessions(self.store)
         self.leader.step(Tick(self.now_ms))
 
     def cut(self, node: Node) -> None:
-        """The stream breaks; what was under way is lost."""
-        node.under_way.clear()
+        """Break a node's stream, and lose the messages in flight."""
+        node.in_flight.clear()
         served, node.served_as = node.served_as, ""
         if served:
-            self.told(self.leader.step(told.SessionClosed(served)))
-        self.does(node, node.session.step(talk.StreamClosed(node.session.number, "cut")))
+            self.perform_leader_effects(self.leader.step(dispatcher_events.SessionClosed(served)))
+        self.perform_agent_effects(
+            node, node.session.step(session_events.StreamClosed(node.session.number, "cut"))
+        )
 
     def kill(self, node: Node) -> None:
-        """The agent ends and another begins."""
+        """Crash and restart an agent."""
         served, node.served_as = node.served_as, ""
         if served:
-            self.told(self.leader.step(told.SessionClosed(served)))
+            self.perform_leader_effects(self.leader.step(dispatcher_events.SessionClosed(served)))
         node.begin(self.now_ms)
 
     def pass_time(self, ms: int) -> None:
-        """Let time pass for everybody."""
+        """Advance the time of the leader and all agents."""
         self.now_ms += ms
-        self.told(self.leader.step(Tick(self.now_ms)))
+        self.perform_leader_effects(self.leader.step(Tick(self.now_ms)))
         for node in self.nodes.values():
-            self.does(node, node.session.step(Tick(self.now_ms)))
+            self.perform_agent_effects(node, node.session.step(Tick(self.now_ms)))
 
     def deliver(self, node: Node) -> None:
-        """The next message arrives."""
-        if node.under_way:
-            number, message = node.under_way.popleft()
-            self.does(node, node.session.step(talk.MessageReceived(number, message)))
+        """Deliver the next message."""
+        if node.in_flight:
+            number, message = node.in_flight.popleft()
+            self.perform_agent_effects(
+                node, node.session.step(session_events.MessageReceived(number, message))
+            )
 
     def apply(self, node: Node) -> None:
-        """The kernel follows the table that came first of those it does not follow yet."""
+        """Apply the oldest pending table to the kernel."""
         if node.to_apply:
             table = node.to_apply.pop(0)
-            self.does(node, node.session.step(talk.TableInForce(table.network_id, table.version)))
+            self.perform_agent_effects(
+                node, node.session.step(session_events.TableInForce(table.network_id, table.version))
+            )
 
-    # --- what comes of it -----------------------------------------------------------------------------
+    # --- effects ---
 
-    def told(self, effects: object) -> None:
-        """What the leader says goes on its way; what it writes does not matter here."""
+    def perform_leader_effects(self, effects: object) -> None:
+        """Queue the leader's messages; ignore its writes."""
         for effect in list(effects):  # type: ignore[call-overload]
             session_id = getattr(effect, "session_id", "")
             node = next((each for each in self.nodes.values() if each.served_as == session_id), None)
@@ -170,55 +178,61 @@ class World:
                 continue
             number = int(session_id.partition("-")[2])
             match effect:
-                case told.StartSession(_, period_ms, version):
+                case dispatcher_events.StartSession(_, period_ms, version):
                     started = SessionStarted(session_id, period_ms, version, ("m1:2377",))
-                    node.under_way.append((number, started))
-                case told.SendUpdate(_, message):
-                    node.under_way.append((number, message))
-                case told.AnswerHeartbeat():
-                    node.under_way.append((number, Alive()))
-                case told.EndSession(_, reason):
+                    node.in_flight.append((number, started))
+                case dispatcher_events.SendUpdate(_, message):
+                    node.in_flight.append((number, message))
+                case dispatcher_events.AnswerHeartbeat():
+                    node.in_flight.append((number, Alive()))
+                case dispatcher_events.EndSession(_, reason):
                     node.served_as = ""
-                    self.does(node, node.session.step(talk.StreamClosed(number, reason)))
+                    self.perform_agent_effects(
+                        node, node.session.step(session_events.StreamClosed(number, reason))
+                    )
 
-    def does(self, node: Node, effects: object) -> None:
-        """What the agent does."""
+    def perform_agent_effects(self, node: Node, effects: object) -> None:
+        """Carry out the agent's effects."""
         for effect in list(effects):  # type: ignore[call-overload]
             match effect:
-                case talk.OpenStream(number):
-                    self.does(node, node.session.step(talk.StreamOpened(number)))
-                case talk.SendToManager(number, Register(description, last_seen, held)):
+                case session_events.OpenStream(number):
+                    self.perform_agent_effects(node, node.session.step(session_events.StreamOpened(number)))
+                case session_events.SendToManager(number, Register(description, last_seen, held)):
                     node.served_as = f"{node.id}-{number}"
                     versions = tuple((each.network_id, each.version) for each in held)
                     who = node.served_as, node.id, "192.0.2.9"
-                    known = told.Registered(*who, description, last_seen, versions)
-                    self.told(self.leader.step(known))
-                case talk.SendToManager(_, Heartbeat()) if node.served_as:
-                    self.told(self.leader.step(told.HeartbeatReceived(node.served_as)))
-                case talk.SendToManager(_, TablesApplied(versions)) if node.served_as:
+                    known = dispatcher_events.Registered(*who, description, last_seen, versions)
+                    self.perform_leader_effects(self.leader.step(known))
+                case session_events.SendToManager(_, Heartbeat()) if node.served_as:
+                    self.perform_leader_effects(
+                        self.leader.step(dispatcher_events.HeartbeatReceived(node.served_as))
+                    )
+                case session_events.SendToManager(_, TablesApplied(versions)) if node.served_as:
                     said = tuple((each.network_id, each.version) for each in versions)
-                    self.told(self.leader.step(told.TableVersionsApplied(node.served_as, said)))
-                case talk.CloseStream():
+                    self.perform_leader_effects(
+                        self.leader.step(dispatcher_events.TableVersionsApplied(node.served_as, said))
+                    )
+                case session_events.CloseStream():
                     served, node.served_as = node.served_as, ""
-                    node.under_way.clear()
+                    node.in_flight.clear()
                     if served:
-                        self.told(self.leader.step(told.SessionClosed(served)))
-                case talk.ApplyTable(table, changed):
+                        self.perform_leader_effects(self.leader.step(dispatcher_events.SessionClosed(served)))
+                case session_events.ApplyTable(table, changed):
                     node.journal.use(table, changed)
                     node.to_apply = [each for each in node.to_apply if each.network_id != table.network_id]
                     node.to_apply.append(table)
-                case talk.DropTable(network_id):
+                case session_events.DropTable(network_id):
                     node.journal.drop(network_id)
                     node.to_apply = [each for each in node.to_apply if each.network_id != network_id]
-                case talk.SaveSession(last_seen):
+                case session_events.SaveSession(last_seen):
                     node.last_seen = last_seen
 
     def settle(self) -> None:
-        """Let everything arrive."""
+        """Deliver all messages, and apply all tables."""
         for _ in range(200):
             self.pass_time(500)
             for node in self.nodes.values():
-                while node.under_way:
+                while node.in_flight:
                     self.deliver(node)
                 while node.to_apply:
                     self.apply(node)
@@ -235,26 +249,26 @@ def test_every_node_ends_up_with_exactly_the_tables_of_its_networks(seed: int, s
     world, broken = World(rng), set[str]()
     for _ in range(steps):
         node = rng.choice(list(world.nodes.values()))
-        lucky = rng.random()
-        if lucky < 0.3:
+        roll = rng.random()
+        if roll < 0.3:
             world.commit()
-        elif lucky < 0.6:
+        elif roll < 0.6:
             world.deliver(node)
-        elif lucky < 0.75:
+        elif roll < 0.75:
             world.pass_time(rng.choice([10, 100, 600]))
-        elif lucky < 0.85:
+        elif roll < 0.85:
             world.apply(node)
-        elif lucky < 0.9 and node.under_way:
-            node.under_way.popleft()  # lost, and nobody knows yet; a stream that loses something breaks later
+        elif roll < 0.9 and node.in_flight:
+            node.in_flight.popleft()  # the message is lost; the stream breaks later
             broken.add(node.id)
-        elif lucky < 0.94:
+        elif roll < 0.94:
             world.cut(node)
-        elif lucky < 0.98:
+        elif roll < 0.98:
             world.kill(node)
         else:
-            world.another_leader()
+            world.change_leader()
         for each in world.nodes.values():
-            assert set(each.session.in_force) <= set(each.session.tables), "of others it says nothing"
+            assert set(each.session.in_force) <= set(each.session.tables), "it reports no other tables"
     for id in sorted(broken):
         world.cut(world.nodes[id])
     world.settle()
@@ -269,7 +283,7 @@ def test_every_node_ends_up_with_exactly_the_tables_of_its_networks(seed: int, s
             held = node.session.tables[network_id].version
             assert node.session.in_force[network_id] == held
             assert world.leader.applied_on_nodes(network_id)[node.id] == held, (
-                "the leader knows that it follows"
+                "the leader knows the applied version"
             )
         on_disk = {id for kind, id in node.disk if kind == TABLE}
         assert on_disk == mine

@@ -126,7 +126,7 @@ def test_an_updated_index_equals_one_of_the_whole_table(seed: int, steps: int) -
         network = NETWORKS[place - 1].id
         facts = with_(facts, tables={**facts.tables, network: changed(rng, place, facts.tables[network])})
         if rng.random() < 0.2:
-            continue  # a table that nothing was made from: the next one follows it
+            continue  # a table that was skipped: the next one is based on it
         want, anew = desired_namespaces(facts), desired_namespaces(with_(facts, cache=DesiredStateCache()))
         assert want == anew
         assert facts.remote_vteps() == with_(facts, cache=DesiredStateCache()).remote_vteps()

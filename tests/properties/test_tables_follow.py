@@ -1,7 +1,7 @@
-"""Whatever is committed, and however late the dispatcher learns of it, nodes end up with the tables of the store.
+"""For any commits, and however far the dispatcher lags, the nodes' network tables converge to the store's.
 
-The planners make tasks and addresses as they do; services, nodes and keys change at random; agents hold what they were
-sent, applied strictly, and register anew now and then.
+The real planners create tasks and addresses; services, nodes and keys change at random. Agents apply what they are
+sent, strictly, and register again now and then.
 """
 
 from dataclasses import dataclass, field
@@ -27,7 +27,7 @@ from covey.model.specs import (
 from covey.model.states import Affinity, Availability, EndpointMode, MeshMode, NodeState, PublishMode
 from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.statemachine import Tick
-from manager.dispatcher import events as told
+from manager.dispatcher import events as dispatcher_events
 from manager.dispatcher.assignments import assignment_set
 from manager.dispatcher.network_table import network_table
 from manager.dispatcher.sessions import Sessions
@@ -42,14 +42,14 @@ HOSTNAMES = ("", "{{.Node.Hostname}}", "{{.Task.Slot}}-{{.Service.Name}}")
 
 @dataclass
 class Agent:
-    """What a node holds. `session` is empty once it was ended."""
+    """The tables of one node. `session` is empty after its session has ended."""
 
     session: str
     held: AssignmentCache = field(default_factory=AssignmentCache)
     tables: dict[str, NetworkTable] = field(default_factory=dict)
 
-    def hear(self, message: Assignments | NetworkTable | NetworkTableDelta) -> None:
-        """As an agent's session takes it."""
+    def receive(self, message: Assignments | NetworkTable | NetworkTableDelta) -> None:
+        """Apply a message as an agent's session does."""
         if isinstance(message, Assignments):
             self.held.apply(message)
             self.tables = {id: each for id, each in self.tables.items() if id in self.held.networks}
@@ -60,7 +60,7 @@ class Agent:
 
 
 class World:
-    """A cluster, and a dispatcher that hears of commits later than the store has them."""
+    """A cluster whose dispatcher lags behind the store."""
 
     def __init__(self, seed: int) -> None:
         self.rng = Random(seed)
@@ -73,20 +73,20 @@ class World:
             self.cluster.describe(name, data_address=f"192.0.2.{name[1]}", networking=CAN)
         self.cluster.plan()
         self.made, self.sessions, self.now_ms = 0, 0, 1
-        self.unheard: list[Commit] = []
+        self.undispatched: list[Commit] = []
         commit = self.cluster.tables.commit
 
         def kept(*given: object) -> Commit:
-            self.unheard.append(commit(*given))  # type: ignore[arg-type]
-            return self.unheard[-1]
+            self.undispatched.append(commit(*given))  # type: ignore[arg-type]
+            return self.undispatched[-1]
 
         self.cluster.tables.commit = kept  # type: ignore[method-assign,assignment]
         self.agents: dict[str, Agent] = {}
         self.begin()
 
     def begin(self) -> None:
-        """Another leader: it has the store, and no memory."""
-        self.unheard.clear()
+        """Start a new leader, which has only the store."""
+        self.undispatched.clear()
         self.dispatcher = Sessions(self.cluster.tables)
         self.dispatcher.step(Tick(self.now_ms))
         for name in NODES:
@@ -102,42 +102,45 @@ class World:
         self.agents[name] = Agent(f"{name}-{self.sessions}", tables=tables)
         versions = tuple((id, table.version) for id, table in tables.items())
         said = "192.0.2.9", node.description, ClusterVersion(), versions
-        self.told(told.Registered(f"{name}-{self.sessions}", name, *said))
+        self.dispatch(dispatcher_events.Registered(f"{name}-{self.sessions}", name, *said))
 
-    def told(self, event: told.Event | Tick) -> None:
-        """Feed the dispatcher, and the agents what comes of it."""
+    def dispatch(self, event: dispatcher_events.Event | Tick) -> None:
+        """Pass an event to the dispatcher, and its messages to the agents."""
         for effect in self.dispatcher.step(event):
             agent = next((each for each in self.agents.values() if each.session == _session(effect)), None)
             match effect:
-                case told.SendUpdate(_, message) if agent is not None:
-                    agent.hear(message)
-                case told.EndSession() if agent is not None:
+                case dispatcher_events.SendUpdate(_, message) if agent is not None:
+                    agent.receive(message)
+                case dispatcher_events.EndSession() if agent is not None:
                     agent.session = ""
 
     def turn(self) -> None:
-        """Something is committed, some of it is heard of, and time passes."""
+        """Commit a random change, pass some commits to the dispatcher, and advance the time."""
         rng = self.rng
-        services, others = (self.create, self.change, self.end), (self.describe, self.manage, self.turn_keys)
+        services, others = (
+            (self.create, self.change, self.end),
+            (self.describe, self.manage, self.rotate_keys),
+        )
         rng.choice([*services, *others, self.run, self.run])()
         if rng.random() < 0.05:
             self.begin()
         elif rng.random() < 0.05:
             self.register(rng.choice(NODES))
-        self.hear(rng.choice([0, 1, len(self.unheard)]))
+        self.receive(rng.choice([0, 1, len(self.undispatched)]))
         self.pass_time(rng.choice([1, 30, 200]))
 
-    def hear(self, number: int) -> None:
-        heard, self.unheard = self.unheard[:number], self.unheard[number:]
-        for commit in heard:
-            self.told(told.CommitApplied(commit))
+    def receive(self, number: int) -> None:
+        commits, self.undispatched = self.undispatched[:number], self.undispatched[number:]
+        for commit in commits:
+            self.dispatch(dispatcher_events.CommitApplied(commit))
 
     def pass_time(self, ms: int) -> None:
         self.now_ms += ms
         for agent in self.agents.values():
-            self.told(told.HeartbeatReceived(agent.session))
-        self.told(Tick(self.now_ms))
+            self.dispatch(dispatcher_events.HeartbeatReceived(agent.session))
+        self.dispatch(Tick(self.now_ms))
 
-    # --- what is committed ----------------------------------------------------------------------------
+    # --- random changes ---
 
     def spec(self) -> ServiceSpec:
         rng = self.rng
@@ -193,7 +196,7 @@ class World:
         availability = rng.choice(list(Availability))
         self.cluster.set_node(rng.choice(NODES), state, availability, zone=rng.choice("xy"))
 
-    def turn_keys(self) -> None:
+    def rotate_keys(self) -> None:
         (cluster,) = self.cluster.tables.all(Cluster)
         newer = replace(cluster.tunnels, generation=cluster.tunnels.generation + 1)
         self.cluster.write(lambda draft: draft.put(replace(cluster, tunnels=newer)))
@@ -201,11 +204,11 @@ class World:
     def run(self) -> None:
         self.cluster.run(self.rng.choice([0.1, 0.5, 3]))
 
-    # --- what must be ---------------------------------------------------------------------------------
+    # --- checks ---
 
     def check(self) -> None:
-        """Every agent with a session has what the store says, once all is heard of."""
-        self.hear(len(self.unheard))
+        """Check that, after all commits are dispatched, every agent with a session has the store's tables."""
+        self.receive(len(self.undispatched))
         for _ in range(3):
             self.pass_time(300)
         view = self.cluster.tables
@@ -222,7 +225,7 @@ class World:
                 assert table == network_table(view, network, table.version)
 
 
-def _session(effect: told.Effect) -> str:
+def _session(effect: dispatcher_events.Effect) -> str:
     return getattr(effect, "session_id", "")
 
 
@@ -232,6 +235,6 @@ def test_tables_follow_the_store(seed: int, turns: int) -> None:
     world = World(seed)
     for _ in range(turns):
         world.turn()
-        if not world.unheard:
+        if not world.undispatched:
             world.check()
     world.check()

@@ -36,7 +36,7 @@ class SimNode:
     def address(self) -> str:
         return f"fd00::{self.id}"
 
-    def look(self, now_ms: int) -> None:
+    def reconcile(self, now_ms: int) -> None:
         """What `NodeTunnels` does in one pass."""
         if (lacking := self.keeping.missing_generation(self.rows.values())) is not None:
             self.serial += 1
@@ -62,15 +62,15 @@ class SimCluster:
         self.generation = 0
         self.now_ms = 0
 
-    def hear(self, node: SimNode) -> None:
+    def receive_table(self, node: SimNode) -> None:
         """The node gets the current table."""
         node.rows = {
             each.id: PeerRow(each.id, f"192.0.2.{each.id}", each.address, each.said, self.generation)
             for each in self.nodes.values()
         }
 
-    def shake(self, one: SimNode, other: SimNode) -> None:
-        """Let two nodes shake hands in every mesh in which they know each other."""
+    def handshake(self, one: SimNode, other: SimNode) -> None:
+        """Do a WireGuard handshake in every mesh in which the two nodes are peers."""
         for key in one.keeping.keys:
             theirs = next((each for each in other.keeping.keys if each.generation == key.generation), None)
             if theirs is None or not (self.knows(one, key, theirs) and self.knows(other, theirs, key)):
@@ -93,7 +93,7 @@ class SimCluster:
         node.stands = replace(node.stands, devices=devices)
 
     def send(self, one: SimNode, other: SimNode) -> bool:
-        """Send a packet; tell whether it gets there. A first packet has the two shake hands."""
+        """Send a packet, and return whether it arrives. The first packet causes a handshake."""
         name = one.stands.routes.get(other.address)
         for key in one.keeping.keys:
             if names.device(one.id, key.generation) != name:
@@ -104,7 +104,7 @@ class SimCluster:
             device = other.stands.devices[names.device(other.id, theirs.generation)]
             if device.peers[key.public_key].address != one.address:
                 return False
-            self.shake(one, other)
+            self.handshake(one, other)
             self.change(other, theirs, key, received=100)
             return True
         return False
@@ -113,12 +113,12 @@ class SimCluster:
         """Let all nodes get tables and act until nothing changes any more."""
         for _ in range(8):
             for node in self.nodes.values():
-                self.hear(node)
-                node.look(self.now_ms)
+                self.receive_table(node)
+                node.reconcile(self.now_ms)
             for one in self.nodes.values():
                 for other in self.nodes.values():
                     if one is not other:
-                        self.shake(one, other)
+                        self.handshake(one, other)
 
     def all_reach(self) -> bool:
         pairs = [
@@ -144,11 +144,11 @@ def test_no_packet_is_lost_while_keys_change(count: int, moves: list[tuple[str, 
     for what, one, other in moves:
         node, peer = nodes[one % count], nodes[other % count]
         if what in ("hear", "both"):
-            cluster.hear(node)
+            cluster.receive_table(node)
         if what in ("look", "both"):
-            node.look(cluster.now_ms)
+            node.reconcile(cluster.now_ms)
         if what == "shake" and node is not peer:
-            cluster.shake(node, peer)
+            cluster.handshake(node, peer)
         cluster.now_ms += 1000
         assert cluster.all_reach(), (what, node.id, peer.id)
     cluster.settle()
@@ -156,7 +156,7 @@ def test_no_packet_is_lost_while_keys_change(count: int, moves: list[tuple[str, 
     for _ in range(3):
         cluster.now_ms += int(limits.tunnel_overlap_s * 1000)
         for node in nodes:
-            node.look(cluster.now_ms)
+            node.reconcile(cluster.now_ms)
         assert cluster.all_reach()
     for node in nodes:
         assert [key.generation for key in node.keeping.keys] == [1], "the old keys are gone"
@@ -173,8 +173,8 @@ def test_a_node_that_was_away_for_some_rotations_comes_back(rotations: int, away
         cluster.generation += 1
         for _ in range(8):
             for node in others:
-                cluster.hear(node)
-                node.look(cluster.now_ms)
+                cluster.receive_table(node)
+                node.reconcile(cluster.now_ms)
             assert cluster.send(others[0], others[1])
             assert cluster.send(others[1], others[0])
             cluster.now_ms += int(limits.tunnel_overlap_s * 1000)
@@ -192,7 +192,7 @@ def test_an_interrupted_plan_is_continued(cuts: list[tuple[int, int]]) -> None:
     cluster.generation += 1
     for number, most in cuts:
         node = nodes[number]
-        cluster.hear(node)
+        cluster.receive_table(node)
         if (lacking := node.keeping.missing_generation(node.rows.values())) is not None:
             node.serial += 1
             node.keeping.add(KeyPair(lacking, b"", f"{node.id}/{lacking}/{node.serial}"))

@@ -44,7 +44,7 @@ Step = tuple[str, int, int]
 steps = st.lists(
     st.tuples(
         st.sampled_from(
-            ["run", "run", "stop", "stop", "end", "join", "apply", "apply", "leave", "down", "lead"]
+            ["run", "run", "stop", "stop", "end", "join", "apply", "apply", "leave", "down", "change_leader"]
         ),
         st.integers(0, 2),
         st.integers(0, 3),
@@ -59,7 +59,7 @@ def described(node: int) -> NodeDescription:
 
 
 class World:
-    """A few nodes whose agents apply tables when it pleases them, one leader, and the truth."""
+    """One leader, a few nodes that apply tables late, and a reference model of who can reach which task."""
 
     def __init__(self) -> None:
         self.tables = Tables()
@@ -95,9 +95,9 @@ class World:
         self.now_ms += 50
         for event in (*events, Tick(self.now_ms)):
             for effect in self.core.step(event):
-                self.hear(effect)
+                self.receive(effect)
 
-    def hear(self, effect: Effect) -> None:
+    def receive(self, effect: Effect) -> None:
         if isinstance(effect, SendUpdate) and isinstance(effect.message, NetworkTable | NetworkTableDelta):
             node_id = next(id for id, session in self.sessions.items() if session == effect.session_id)
             self.sent[node_id][effect.message.network_id] = effect.message.version
@@ -108,10 +108,13 @@ class World:
         if isinstance(effect, SendWithdrawn):
             for task_id in effect.task_ids:
                 self.told.add((effect.session_id, task_id))
-                assert not self.holding(task_id), f"{self.holding(task_id)} may still send to {task_id}"
+                assert not self.senders_to(task_id), f"{self.senders_to(task_id)} may still send to {task_id}"
 
-    def holding(self, task_id: str) -> list[str]:
-        """Who of the nodes with a session, or thought alive, may still send to a task, and where."""
+    def senders_to(self, task_id: str) -> list[str]:
+        """Return the nodes that may still send to a task, with the network.
+
+        Only nodes that are ready or connected count.
+        """
         found = []
         for endpoint in self.tables.all(Endpoint):
             if endpoint.task_id != task_id:
@@ -129,10 +132,10 @@ class World:
                     found.append(f"{node.id} on {endpoint.network_id}")
         return found
 
-    # --- what happens ---
+    # --- events ---
 
     def run(self, node: int, where: int) -> None:
-        """A task begins on a node, on one network, on both, or on none."""
+        """Start a task on a node: on one network, on both, or on none."""
         self.count += 1
         status = TaskStatus(TaskState.RUNNING)
         task = Task(f"t{self.count}", service_id="web", revision_id="r", node_id=NODES[node], status=status)
@@ -177,7 +180,7 @@ class World:
                     del known[network_id]
 
     def join(self, node: int, _: int) -> None:
-        """An agent opens a session, and says what its host follows."""
+        """Open an agent's session, and report the tables that its host has applied."""
         id = NODES[node]
         self.count += 1
         self.sessions[id] = f"s{self.count}"
@@ -188,16 +191,16 @@ class World:
             Registered(self.sessions[id], id, "", described(node), ClusterVersion()),
             CommitApplied(self.put(ready)),
         )
-        self.say(id)
+        self.report(id)
 
     def apply(self, node: int, _: int) -> None:
         id = NODES[node]
         if id in self.sessions:
             for network_id, version in self.sent[id].items():
                 self.follows[id][network_id] = version.index
-            self.say(id)
+            self.report(id)
 
-    def say(self, id: str) -> None:
+    def report(self, id: str) -> None:
         versions = tuple(
             (network_id, ClusterVersion(1, index)) for network_id, index in self.follows[id].items()
         )
@@ -213,13 +216,13 @@ class World:
         assert known is not None
         self.feed(CommitApplied(self.put(replace(known, status=NodeStatus(NodeState.DOWN)))))
 
-    def lead(self, _: int, __: int) -> None:
-        """Another manager leads: it knows only what is in the store."""
+    def change_leader(self, _: int, __: int) -> None:
+        """Change the leader; the new one knows only the store."""
         self.sessions.clear()
         self.core = Sessions(self.tables)
 
     def settle(self) -> None:
-        """Everybody comes back and follows everything."""
+        """Reconnect all agents, and apply all tables."""
         for number in range(len(NODES)):
             self.join(number, 0)
         for number in range(len(NODES)):
@@ -235,6 +238,8 @@ def test_a_task_is_withdrawn_exactly_when_no_node_can_reach_it(script: list[Step
     world.settle()
     for task in world.tables.all(Task):
         if not task.desired_state.wants_up and not task.status.state.terminal:
-            assert (world.sessions[task.node_id], task.id) in world.told, f"nobody was told of {task.id}"
+            assert (world.sessions[task.node_id], task.id) in world.told, (
+                f"{task.id} was never reported as withdrawn"
+            )
     assert not world.core.withdrawals.blockers
     assert not world.core.withdrawals.withdrawn

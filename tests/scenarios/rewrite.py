@@ -1,4 +1,4 @@
-"""Write the transcripts of scenarios anew: `python -m tests.scenarios.rewrite [FILE...]`; then read the diff."""
+"""Regenerate the expected output of scenarios: `python -m tests.scenarios.rewrite [FILE...]`; then review the diff."""
 
 import sys
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Every scenario comes out as written down; when a change of it is meant, `rewrite.py` writes it anew."""
+"""Each scenario gives its recorded output. After an intended change, regenerate that with `rewrite.py`."""
 
 from pathlib import Path
 

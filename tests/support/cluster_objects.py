@@ -1,4 +1,4 @@
-"""Small clusters of objects for tests of what managers decide."""
+"""Small sets of cluster objects, for tests of the manager's planners."""
 
 from covey.model.objects import (
     Cluster,

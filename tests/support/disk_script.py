@@ -1,7 +1,7 @@
-"""A script of operations on a member's disk, drawn from a seed, and what the disk holds after each of them.
+"""A random sequence of operations on a Raft disk, drawn from a seed, with the expected content after each.
 
-Whoever carries it out and whoever looks afterwards draw the same one, so the question after a crash is
-simply: is what is there one of those states, and not an earlier one than was acknowledged?
+The writer and the checker draw the same sequence. After a crash, the disk must have one of these states, and no earlier
+one than the last that was acknowledged.
 """
 
 from random import Random
@@ -37,7 +37,7 @@ class Operation(Struct, frozen=True):
 
 
 class View(Struct, frozen=True):
-    """All that can be seen of a disk."""
+    """The observable content of a disk."""
 
     hard_state: HardState
     kept_after: SnapshotMark
@@ -47,12 +47,12 @@ class View(Struct, frozen=True):
 
 
 def view(stored: PersistentState, chunks: tuple[bytes, ...]) -> View:
-    """Put together what was loaded."""
+    """Build a view from a loaded state."""
     return View(stored.hard_state, stored.kept_after, stored.entries, stored.snapshot, chunks)
 
 
-class Author:
-    """Draws operations that a member might ask for."""
+class ScriptGenerator:
+    """Generates valid random operations, and applies them to an in-memory disk."""
 
     def __init__(self, seed: int) -> None:
         self._rng = Random(seed)
@@ -61,7 +61,7 @@ class Author:
         self._count = 0
 
     def view(self) -> View:
-        """Say what the disk holds now."""
+        """Return the disk's current content."""
         newest = self.disk.newest_snapshot()
         return view(self.disk.load(), tuple(newest.chunks) if newest else ())
 
@@ -70,7 +70,7 @@ class Author:
         rng, content = self._rng, self.disk.content
         self._count += 1
         last, floor = content.last_index, max([content.kept_after.index, *content.snapshots])
-        sort = rng.choices(
+        kind = rng.choices(
             ["append", "replace", "hard state", "save", "compact", "install"], [60, 10, 8, 10, 8, 4]
         )[0]
         if content.staged is not None:
@@ -81,32 +81,32 @@ class Author:
             )
             self._term = max(self._term, operation.mark.term)
             self.disk.install_snapshot(operation.mark, operation.hard_state)
-        elif sort == "save" and last > floor:
+        elif kind == "save" and last > floor:
             index = rng.randint(floor + 1, last)
             term = content.entries[index - content.kept_after.index - 1].term
             operation = Operation("save", mark=self._mark(index, term), chunks=self._chunks())
             self.disk.save_snapshot(operation.mark, operation.chunks)
-        elif sort == "compact":
+        elif kind == "compact":
             operation = Operation("compact", through=max(0, last - rng.randint(0, 9)))
             self.disk.compact(operation.through)
-        elif sort == "install":
+        elif kind == "install":
             index = floor + rng.randint(1, 40)
             operation = Operation("stage", mark=self._mark(index, self._term + 1), chunks=self._chunks())
             self.disk.stage_snapshot(operation.mark, operation.chunks)
         else:
-            operation = self._write(sort, last, floor)
+            operation = self._write(kind, last, floor)
             self.disk.write(operation.hard_state, operation.entries)
         return operation
 
-    def _write(self, sort: str, last: int, floor: int) -> Operation:
+    def _write(self, kind: str, last: int, floor: int) -> Operation:
         rng = self._rng
-        if sort == "hard state":
+        if kind == "hard state":
             return Operation("write", hard_state=self._hard_state())
-        if sort == "replace" and last > floor:
+        if kind == "replace" and last > floor:
             last = rng.randint(floor, last - 1)
             self._term += 1
         entries = tuple(self._entry(last + 1 + n) for n in range(rng.randint(1, 6)))
-        hard_state = self._hard_state() if rng.random() < 0.7 or sort == "replace" else None
+        hard_state = self._hard_state() if rng.random() < 0.7 or kind == "replace" else None
         return Operation("write", hard_state=hard_state, entries=entries)
 
     def _entry(self, index: int) -> RaftEntry:
@@ -129,17 +129,17 @@ class Author:
 
 
 def script(seed: int, count: int) -> tuple[list[Operation], list[View]]:
-    """Give so many operations, and what the disk holds before the first and after each."""
-    author = Author(seed)
-    views, operations = [author.view()], list[Operation]()
+    """Return `count` operations, and the disk's content before the first and after each."""
+    generator = ScriptGenerator(seed)
+    views, operations = [generator.view()], list[Operation]()
     for _ in range(count):
-        operations.append(author.draw())
-        views.append(author.view())
+        operations.append(generator.draw())
+        views.append(generator.view())
     return operations, views
 
 
 async def carry_out(disk: RaftDisk, operation: Operation) -> None:
-    """Ask a disk for one operation."""
+    """Apply one operation to a disk."""
     match operation.kind:
         case "write":
             await disk.write(operation.hard_state, operation.entries)
@@ -161,11 +161,11 @@ async def carry_out(disk: RaftDisk, operation: Operation) -> None:
 
 
 async def look(disk: SqliteDisk) -> View:
-    """Read all that can be seen of a disk."""
+    """Read the content of a disk."""
     newest = await disk.newest_snapshot()
     return view(await disk.load(), tuple(newest.chunks) if newest else ())
 
 
 def place_of(seen: View, views: list[View]) -> int:
-    """Say after which operation a disk looks like this, the latest such; -1 if after none."""
+    """Return the number of the last operation after which the disk has this content, or -1."""
     return max((place for place, one in enumerate(views) if one == seen), default=-1)

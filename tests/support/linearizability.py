@@ -1,16 +1,14 @@
-"""Whether a history of one register could have come from a single copy, asked one thing at a time.
+"""A linearizability checker for the history of one register.
 
     check([Operation("write", "a", 0, 5), Operation("read", "a", 3, 9)])    # raises NotLinearizable
 
-An operation takes effect at one moment between its beginning and its end. The search looks for an order of such
-moments in which every read gives what was written last (Wing and Gong, 1993), and remembers where it has been:
-the same operations done with the same value in the register need no second look (Lowe, 2017). Where there are but
-reads and writes of unique values, no search is needed.
+An operation takes effect at one instant between its start and its end. The search looks for an order of these instants
+in which every read returns the last write (Wing and Gong, 1993), and memoizes visited states: the same set of
+operations with the same register value is explored once (Lowe, 2017). Reads and writes of unique values need no search.
 
-What nobody knows the outcome of may have happened at any time after it began, or never: `ended` is NEVER. It is
-left out if nobody ever saw what it wrote, as then it makes no difference. What certainly did not happen does not
-belong into a history. Values are unique, or the check is weaker. Registers are checked one by one: linearizability
-is local (Herlihy and Wing, 1990).
+An operation with an unknown outcome has `ended` NEVER: it may take effect at any time after its start, or never. It is
+dropped if no one saw its value. Operations that certainly failed do not belong in a history. The check is weaker if
+values are not unique. Registers are checked separately, because linearizability is local (Herlihy and Wing, 1990).
 """
 
 import math
@@ -24,12 +22,12 @@ _STATES_MAX = 2_000_000
 
 
 class NotLinearizable(AssertionError):
-    """No single copy could have given these answers."""
+    """No sequential order of the operations explains their results."""
 
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """What somebody asked for and got. A swap writes `value` where it has found `found`."""
+    """One operation with its result. A swap is a compare-and-swap that replaces `found` by `value`."""
 
     kind: Literal["read", "write", "swap"]
     value: str
@@ -44,7 +42,7 @@ class Operation:
 
 
 def check(history: Sequence[Operation], initial: str = "") -> None:
-    """Raise `NotLinearizable`, with the part of the history that nothing can explain."""
+    """Raise `NotLinearizable`, with the offending part of the history, if it is not linearizable."""
     ops = sorted(_known(history), key=lambda op: op.began)
     written = [op.value for op in ops if op.kind == "write"]
     if all(op.kind != "swap" for op in ops) and len({initial, *written}) == 1 + len(written):
@@ -56,8 +54,8 @@ def check(history: Sequence[Operation], initial: str = "") -> None:
 def check_zones(ops: Sequence[Operation], initial: str) -> None:
     """Check reads and writes of unique values, in quadratic time (Gibbons and Korach, 1997).
 
-    A write and the reads that have seen it stand together in any order. So they come before others as soon as one of
-    them had ended before one of the others began; and no two may each come before the other.
+    A write and the reads of its value form a zone, which is contiguous in every valid order. A zone precedes another if
+    one of its operations ended before one of the other's began. No two zones may each precede the other.
     """
     together: dict[str, list[Operation]] = {initial: [Operation("write", initial, -NEVER, -NEVER)]}
     for op in sorted(ops, key=lambda op: op.kind != "write"):
@@ -70,7 +68,7 @@ def check_zones(ops: Sequence[Operation], initial: str) -> None:
     zones = [(min(op.ended for op in ops), max(op.began for op in ops), ops) for ops in together.values()]
     for ended, began, some in zones:
         if ended >= began:
-            continue  # all at once: then the others contradict themselves, if at all
+            continue  # its operations overlap, so a conflict shows at the other zone
         for other_ended, other_began, others in zones:
             if others is not some and ended < other_began and other_ended < began:
                 around = "\n  ".join(map(str, sorted(some + others, key=lambda op: op.began)))
@@ -91,7 +89,10 @@ def check_orders(ops: Sequence[Operation], initial: str) -> None:
 
 
 def _known(history: Sequence[Operation]) -> Iterator[Operation]:
-    """Leave out what makes no difference, and give what has no end the latest one: when somebody had seen it."""
+    """Drop unknown operations that no one observed.
+
+    An observed one ends, at the latest, when its value was first seen.
+    """
     seen: dict[str, float] = {}
     for op in history:
         if (value := op.value if op.kind == "read" else op.found if op.kind == "swap" else None) is not None:
@@ -105,14 +106,10 @@ def _known(history: Sequence[Operation]) -> Iterator[Operation]:
 
 
 def _search(ops: Sequence[Operation], initial: str) -> int:
-    """How many operations can be put into an order; all, if the history is linearizable."""
+    """Return how many operations can be linearized: all of them if the history is linearizable."""
     whole = (1 << len(ops)) - 1
     furthest = 0
-    beginning: tuple[int, int, str] = (
-        0,
-        0,
-        initial,
-    )  # which are done, the first that is not, what the register holds
+    beginning: tuple[int, int, str] = (0, 0, initial)  # (bit set of done, first not done, value)
     stack: list[tuple[int, int, str]] = [beginning]
     known: set[tuple[int, int, str]] = {beginning}
     while stack:
@@ -139,7 +136,7 @@ def _search(ops: Sequence[Operation], initial: str) -> int:
 
 
 def _next(ops: Sequence[Operation], done: int, first: int) -> list[int]:
-    """Which operations may be the next: those that began before any other one that is left had ended."""
+    """Return the candidates for the next operation: those that began before any remaining one ended."""
     found, soonest_end = [], NEVER
     for number in range(first, len(ops)):
         if ops[number].began > soonest_end:
@@ -152,7 +149,7 @@ def _next(ops: Sequence[Operation], done: int, first: int) -> list[int]:
 
 
 def _effect(op: Operation, value: str) -> str | None:
-    """What the register holds afterwards; None if that is not what the operation has seen."""
+    """Return the register's value after an operation, or None if the operation saw another value."""
     if op.kind == "read":
         return value if op.value == value else None
     if op.kind == "swap" and op.found != value:

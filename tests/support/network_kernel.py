@@ -1,4 +1,4 @@
-"""`NetlinkNetworks` on a model of the kernel, which can fail, and on which VNIs can be taken."""
+"""Runs `NetlinkNetworks` on a model of the kernel, with injected failures and VNIs that are already in use."""
 
 import errno
 from collections.abc import Callable, Collection, Iterable, Iterator
@@ -29,8 +29,10 @@ NODE_ID, VTEP = "n1", "192.0.2.1"
 
 @dataclass
 class Host:
-    """A kernel, and what is wrong with it. `plans` counts those carried out, `failures` is how many more fail,
-    `refused` are VTEPs that it accepts in no table, and with `sockets_gone` no port can be reserved.
+    """A model of a kernel, with its injected faults.
+
+    `plans` counts the plans applied, and `failures` is how many more will fail. `refused` are VTEPs that no FDB
+    accepts. With `sockets_gone`, no port can be reserved.
     """
 
     rng: Random = field(default_factory=lambda: Random(1))
@@ -46,7 +48,7 @@ class Host:
     swept: set[str] = field(default_factory=set)
     plans: int = 0
 
-    def carry_out(self, _places: NetnsChannels, steps: Iterable[NetworkOperation]) -> None:
+    def apply_plan(self, _places: NetnsChannels, steps: Iterable[NetworkOperation]) -> None:
         """As `apply_plan`: a batch continues after one of its operations failed, and the next one does not begin."""
         self.plans += 1
         steps = list(steps)
@@ -58,34 +60,34 @@ class Host:
             enumerate(steps), lambda each: (each[1].netns, isinstance(each[1], ops.UNBATCHED) and each[0])
         )
         for _, batch in batches:
-            wrong, vni = "", 0
+            error, vni = "", 0
             for place, step in batch:
                 if isinstance(step, ops.CreateLink) and step.link.vxlan and step.link.vxlan.vni in self.taken:
-                    wrong, vni = "its VNI is taken", step.link.vxlan.vni
+                    error, vni = "its VNI is taken", step.link.vxlan.vni
                 elif place in fails:
-                    wrong = "no memory"
+                    error = "no memory"
                 elif isinstance(step, ops.SetVxlanFdbEntry) and step.vtep in self.refused:
-                    wrong = "it never takes that"
+                    error = "the VTEP is refused"
                 else:
-                    wrong = self._step(step, wrong)
-            if wrong:
-                raise NetworkFault(wrong, vni)
+                    error = self._step(step, error)
+            if error:
+                raise NetworkFault(error, vni)
 
-    def _step(self, step: NetworkOperation, wrong: str) -> str:
+    def _step(self, step: NetworkOperation, error: str) -> str:
         before = dict(self.kernel.node)
         try:
             self.kernel.step(step)
         except (AssertionError, KeyError):
-            if not wrong:  # it is the plan that is wrong, then, and not the host
+            if not error:  # no fault was injected, so the plan itself is wrong
                 raise
             self.kernel.node = before
-        return wrong
+        return error
 
     def observe(self, _places: NetnsChannels) -> ObservedNode:
         """As `observe_node`."""
         return ObservedNode(self.kernel.read(), tuple(sorted(self.kernel.broken)), ())
 
-    def surroundings(self, _places: NetnsChannels, _vtep: str) -> HostConditions:
+    def observe_host(self, _places: NetnsChannels, _vtep: str) -> HostConditions:
         """As `observe_host`."""
         return HostConditions(self.mtu, self.ipv6, False, self.interfaces)
 
@@ -104,11 +106,11 @@ class Host:
 
 @contextmanager
 def networks(host: Host, *, keeps_client_address: bool = True) -> Iterator[NetlinkNetworks]:
-    """The networks of a node with this kernel. Nothing was read yet."""
+    """Create the networks of a node with this kernel, which has not been read yet."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(netlink_networks, "apply_plan", host.carry_out)
+        patch.setattr(netlink_networks, "apply_plan", host.apply_plan)
         patch.setattr(netlink_networks, "observe_node", host.observe)
-        patch.setattr(netlink_networks, "observe_host", host.surroundings)
+        patch.setattr(netlink_networks, "observe_host", host.observe_host)
         patch.setattr(netlink_networks, "macvlan_parents", lambda _places: host.interfaces)
         patch.setattr(netlink_networks, "now_ms", lambda: host.now_ms)
         patch.setattr(sysctl, "read", host.read)
@@ -133,16 +135,16 @@ def check(host: Host, made: NetlinkNetworks) -> None:
 
 @dataclass
 class _Ports:
-    """Ports of a host on which no program has any; a reservation needs a socket."""
+    """Fakes `HostPorts` on a host where no port is in use. A reservation needs a socket."""
 
     host: Host
     remarks = ()
 
     def reserve(self, keys: Iterable[str]) -> None:
-        """No program has them."""
+        """No port is in use."""
 
     def reserve_forwarded(self, forwarded: Iterable[str]) -> None:
-        """No program has them."""
+        """No port is in use."""
         if forwarded and self.host.sockets_gone:
             raise OSError(errno.EMFILE, "too many open files")
 
@@ -152,7 +154,7 @@ class _Ports:
 
 @dataclass
 class _HostMonitor:
-    """Reports the interfaces that there are, when it is asked to check."""
+    """Fakes `HostMonitor`: reports the host's interfaces whenever `check` is called."""
 
     host: Host
     seen: Callable[[frozenset[str]], None]

@@ -1,6 +1,5 @@
-"""Members of one group in one loop, on disks in memory, and a network that can be cut."""
+"""A Raft group in one event loop, with in-memory disks and a network that can be partitioned."""
 
-import asyncio
 from collections.abc import Callable
 from random import Random
 
@@ -11,12 +10,13 @@ from manager.raft.replica import Replica
 from manager.store.log.replicated_log import ReplicatedLog
 from tests.fakes.fake_disk import FakeDisk, MemoryDisk
 from tests.fakes.loopback import LoopbackNetwork, LoopbackTransport
+from tests.support.waiting import wait_until_async
 
 NOBODY_KNOWN = RaftMembership()
 
 
 class Group:
-    """Members by id; ids count from 1, and member 1 founds the group."""
+    """The members by id. Ids start at 1, and member 1 bootstraps the group."""
 
     def __init__(self, wrap: Callable[[RaftDisk], RaftDisk] = lambda disk: disk) -> None:
         self.network = LoopbackNetwork()
@@ -42,7 +42,7 @@ class Group:
         return replica
 
     async def form(self, size: int) -> Replica:
-        """Found a group and let others join, one by one; give the leader."""
+        """Bootstrap a group, add the other members one by one, and return the leader."""
         leader = await self.start(1, bootstrap=True)
         for id in range(2, size + 1):
             await self.add(leader, id)
@@ -56,7 +56,7 @@ class Group:
         replica = await self.start(id, known_members=wanted)
         await leader.change(wanted)
         if voter:
-            await until(lambda: replica.applied >= leader.applied)
+            await wait_until_async("a learner to catch up", lambda: replica.applied >= leader.applied)
             await leader.change(
                 RaftMembership(
                     tuple(Member(m.id, m.node_id, m.address) if m.id == id else m for m in members),
@@ -66,41 +66,32 @@ class Group:
         return replica
 
     async def leader(self, *, but: int = 0) -> Replica:
-        """Wait until a member (other than `but`) leads and can decide."""
-        found: list[Replica] = []
+        """Wait until a member other than `but` is the leader and has applied its first entry."""
 
-        def look() -> bool:
-            found[:] = [
+        def leaders() -> list[Replica]:
+            return [
                 member
                 for member in self.members.values()
                 if member.soft_state.role is RaftRole.LEADER
                 and member.applied >= member.soft_state.first_index
                 and member.own.id != but
             ]
-            return bool(found)
 
-        await until(look)
+        found = await wait_until_async("a leader", leaders)
         return max(found, key=lambda member: member.soft_state.term)
 
     async def kill(self, id: int) -> None:
-        """End a member without a word from it: no leadership is handed over."""
+        """Crash a member: it does not transfer leadership, and loses unsynced writes."""
         replica = self.members.pop(id)
         await replica._loop.stop()
         await replica._transport.close()
         self.memories[id].crash(Random(id))
 
     async def stop(self) -> None:
-        """Stop everybody."""
+        """Stop all members."""
         for replica in list(self.members.values()):
             await replica._loop.stop()
             await replica.stop()
-
-
-async def until(condition: Callable[[], bool], seconds: float = 20) -> None:
-    """Wait for a condition."""
-    async with asyncio.timeout(seconds):
-        while not condition():
-            await asyncio.sleep(0.005)
 
 
 async def applied(replica: Replica, after: int = 0) -> list[bytes]:
@@ -109,10 +100,10 @@ async def applied(replica: Replica, after: int = 0) -> list[bytes]:
     taken: list[bytes] = []
     position = after
     while position < replica.last_data:
-        async for news in log.records(position):
-            assert isinstance(news, list), f"{news} came instead of entries"
-            taken.extend(record.data for record in news)
-            position = news[-1].index
+        async for batch in log.records(position):
+            assert isinstance(batch, list), f"{batch} came instead of entries"
+            taken.extend(record.data for record in batch)
+            position = batch[-1].index
             if position >= replica.last_data:
                 break
     return taken

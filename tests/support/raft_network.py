@@ -1,13 +1,13 @@
-"""A few cores joined by an imaginary network, with a disk each: for tests of the core alone.
+"""Raft cores on an in-memory network, each with an in-memory disk, for tests of the core alone.
 
-    network = RaftNetwork(3)               # members 1, 2, 3, who know each other
+    network = RaftNetwork(3)               # a group of members 1, 2 and 3
     network.elect(1)
-    network.propose(1, b"x")               # and everything that comes of it
+    network.propose(1, b"x")               # also delivers all resulting messages
     network.members[2].applied             # the data it applied, in order
     network.isolate(1); network.crash(2); network.restart(2); network.tick(40)
 
-Messages wait in `network.queue` until they are delivered; `settle` delivers all. After each step of each
-member its invariants are checked, and the promises of Raft among all members (`check_all`).
+Messages wait in `network.queue` until they are delivered; `settle` delivers all. A member's invariants are checked
+after each of its steps, and Raft's safety properties across members by `check_all`.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -41,14 +41,14 @@ def members(*ids: int, learners: Iterable[int] = ()) -> RaftMembership:
 
 
 class MemoryDisk:
-    """What survives a crash. `write` happens at once; what the driver has not written is lost."""
+    """A member's durable state. `write` is synchronous; a crash loses whatever was not passed to it."""
 
     def __init__(self, id: int, membership: RaftMembership | None = None) -> None:
         self.id = id
         self.hard_state = HardState()
         self.snapshot = self.kept_after = EMPTY
         self.entries: list[RaftEntry] = []
-        if membership is not None:  # as if all had begun with the same snapshot of nothing
+        if membership is not None:  # as if all members started from the same empty snapshot
             self.snapshot = SnapshotMark(0, 0, membership)
 
     @property
@@ -77,20 +77,20 @@ class MemoryDisk:
 
 
 class MemberOfNetwork:
-    """A core with its disk, driven as `Ready` says."""
+    """One member: a core, its disk, and the loop that processes each `Ready`."""
 
     def __init__(
         self, network: "RaftNetwork", disk: MemoryDisk, bootstrap: RaftMembership | None = None
     ) -> None:
         self.network = network
         self.disk = disk
-        self.lives = 0
+        self.incarnation = 0
         self.bootstrap = bootstrap
         self.start()
 
     def start(self) -> None:
-        self.lives += 1
-        rng = Random(f"{self.network.seed} {self.disk.id} {self.lives}")
+        self.incarnation += 1
+        rng = Random(f"{self.network.seed} {self.disk.id} {self.incarnation}")
         self.core = Raft(self.disk.stored, rng, self.bootstrap)
         self.alive = True
         self.slow_disk = False
@@ -114,7 +114,7 @@ class MemberOfNetwork:
         return self.alive and self.core.status().soft_state.role is RaftRole.LEADER
 
     def work(self) -> bool:
-        """Do what is to be done; with a slow disk, only what needs none."""
+        """Process the next `Ready`; with a slow disk, only send messages. Return whether anything happened."""
         if not self.alive:
             return False
         if self.pending is not None or self.slow_disk:
@@ -133,7 +133,7 @@ class MemberOfNetwork:
 
     def finish(self, ready: Ready) -> None:
         self.readies.append(ready)
-        self.network.done(self, ready)
+        self.network.on_ready(self, ready)
         self.disk.write(ready)
         self.network.post(ready.replies)
         if ready.snapshot is not None:
@@ -151,7 +151,7 @@ class MemberOfNetwork:
         self.check()
 
     def disk_done(self) -> None:
-        """Let a slow disk finish what it was given, and be quick again."""
+        """Finish the pending write of a slow disk, and make the disk fast again."""
         self.slow_disk = False
         if self.pending is not None:
             ready, self.pending = self.pending, None
@@ -178,14 +178,14 @@ class MemberOfNetwork:
 
 
 class RaftNetwork:
-    """All members, what is under way between them, and what must be true of all together."""
+    """All members, the messages in flight, and the checks of Raft's safety properties."""
 
     def __init__(self, count: int = 3, seed: int = 1, learners: Iterable[int] = ()) -> None:
         self.seed = seed
         self.queue: list[AnyMessage] = []
-        self.sent: list[AnyMessage] = []  # everything, for tests that ask what was said
-        self.states: dict[int, tuple[bytes, ...]] = {0: ()}  # what applying up to an index gave
-        self.history: dict[int, RaftEntry] = {}  # what was applied anywhere at an index
+        self.sent: list[AnyMessage] = []  # every message ever sent
+        self.states: dict[int, tuple[bytes, ...]] = {0: ()}  # the state after each index
+        self.history: dict[int, RaftEntry] = {}  # the entry applied at each index
         self.leaders: dict[int, int] = {}  # by term
         self.cut: set[tuple[int, int]] = set()
         self.drop: Callable[[AnyMessage], bool] = lambda message: False
@@ -197,13 +197,13 @@ class RaftNetwork:
     def __getitem__(self, id: int) -> MemberOfNetwork:
         return self.members[id]
 
-    def found(self, id: int) -> MemberOfNetwork:
-        """A machine that makes a cluster of itself."""
+    def add_founder(self, id: int) -> MemberOfNetwork:
+        """Add a member that bootstraps a group of its own."""
         self.members[id] = MemberOfNetwork(self, MemoryDisk(id), members(id))
         return self.members[id]
 
     def add_empty(self, id: int) -> MemberOfNetwork:
-        """A machine with an empty log, which waits to be added."""
+        """Add a node with an empty log, which waits to become a member."""
         self.members[id] = MemberOfNetwork(self, MemoryDisk(id))
         return self.members[id]
 
@@ -214,7 +214,7 @@ class RaftNetwork:
         self.queue += decode(encode(list(messages)))
 
     def deliver(self, message: AnyMessage) -> None:
-        """Bring one message to where it belongs, if the way is free."""
+        """Deliver one message, or lose it if it cannot arrive."""
         if not self.arrives(message):
             self.lose(message)
             return
@@ -224,22 +224,22 @@ class RaftNetwork:
             sender.core.snapshot_sent(message.to, ok=True)
 
     def arrives(self, message: AnyMessage) -> bool:
-        """Whether the way is free, and there is somebody at its end."""
+        """Whether the link is up, the message is not dropped, and the receiver is running."""
         receiver = self.members.get(message.to)
         free = (message.sender, message.to) not in self.cut and not self.drop(message)
         return free and receiver is not None and receiver.alive
 
-    def done(self, member: MemberOfNetwork, ready: Ready) -> None:
-        """Hear what a member has done; for who wants to write it down."""
+    def on_ready(self, member: MemberOfNetwork, ready: Ready) -> None:
+        """Hook for subclasses: called for each `Ready` that a member processes."""
 
     def lose(self, message: AnyMessage) -> None:
-        """Lose a message; a transport tells its own member if that was a snapshot."""
+        """Drop a message. As with a real transport, the sender learns that a snapshot failed."""
         sender = self.members.get(message.sender)
         if isinstance(message, InstallSnapshot) and sender is not None and sender.alive:
             sender.core.snapshot_sent(message.to, ok=False)
 
     def settle(self, rounds: int = 1000) -> None:
-        """Work and deliver until nothing moves."""
+        """Process and deliver until all members are idle and no message is in flight."""
         for _ in range(rounds):
             busy = sum(member.work() for member in self.members.values()) > 0
             while self.queue:
@@ -248,12 +248,12 @@ class RaftNetwork:
             if not busy:
                 self.check_all()
                 return
-        raise AssertionError("they never stop talking")
+        raise AssertionError("the members never become idle")
 
-    # --- time and trouble ---
+    # --- time and faults ---
 
     def tick(self, ticks: int = 1, *ids: int) -> None:
-        """Let time pass for some or all, and everything come of it."""
+        """Tick the given members, or all, and settle after each tick."""
         for _ in range(ticks):
             for id in ids or tuple(self.members):
                 if self.members[id].alive:
@@ -262,7 +262,7 @@ class RaftNetwork:
             self.settle()
 
     def isolate(self, *ids: int) -> None:
-        """Cut some off from the rest, both ways."""
+        """Partition these members from the rest, in both directions."""
         rest = self.members.keys() - set(ids)
         self.cut |= {(a, b) for a in ids for b in rest} | {(b, a) for a in ids for b in rest}
 
@@ -270,7 +270,7 @@ class RaftNetwork:
         self.cut.clear()
 
     def crash(self, *ids: int) -> None:
-        """Stop members; what was not on disk is gone."""
+        """Crash members; they lose what is not on disk."""
         for id in ids:
             self.members[id].alive = False
             self.members[id].pending = None
@@ -285,11 +285,11 @@ class RaftNetwork:
     def leader(self) -> MemberOfNetwork:
         """The leader of the latest term."""
         leading = [member for member in self.members.values() if member.leads]
-        assert leading, "nobody leads"
+        assert leading, "there is no leader"
         return max(leading, key=lambda member: member.core.status().soft_state.term)
 
     def elect(self, id: int) -> None:
-        """Let time pass for one member until it leads."""
+        """Tick one member until it is the leader."""
         for _ in range(200):
             if self.members[id].leads:
                 return
@@ -301,7 +301,7 @@ class RaftNetwork:
             if any(member.leads for member in self.members.values()):
                 return self.leader
             self.tick()
-        raise AssertionError("nobody is elected")
+        raise AssertionError("no leader is elected")
 
     def propose(self, id: int, *datas: bytes) -> range:
         _, indexes = self.members[id].core.propose(datas)
@@ -313,7 +313,7 @@ class RaftNetwork:
         self.settle()
         return index
 
-    # --- what must be true ---
+    # --- safety properties ---
 
     def note_leader(self, member: MemberOfNetwork) -> None:
         """Election safety: at most one leader in a term (figure 3)."""
@@ -360,7 +360,7 @@ def check_matching(one: dict[int, RaftEntry], other: dict[int, RaftEntry]) -> No
 
 
 def check_complete(id: int, base: int, log: dict[int, RaftEntry], history: dict[int, RaftEntry]) -> None:
-    """A leader has everything that was ever applied anywhere; up to `base` in a snapshot."""
+    """Leader completeness: a leader has every applied entry; those up to `base` are in its snapshot."""
     for index, entry in history.items():
         if index > base:
             assert log.get(index) == entry, f"leader {id} lacks {entry}"
@@ -377,7 +377,7 @@ def member(
     hard_state: HardState | None = None,
     seed: int = 1,
 ) -> Raft:
-    """One member of several, alone with the test."""
+    """Create the core of one member of a group, without the others."""
     stored = PersistentState(
         id,
         hard_state or HardState(term),
@@ -388,21 +388,21 @@ def member(
 
 
 def drain(raft: Raft) -> list[AnyMessage]:
-    """Do all there is to do with a quick disk; gives what it says."""
-    said: list[AnyMessage] = []
+    """Process every `Ready` as if the disk were instant, and return the messages sent."""
+    sent: list[AnyMessage] = []
     while raft.has_ready():
         ready = raft.ready()
-        said += ready.messages + ready.replies
+        sent += ready.messages + ready.replies
         raft.advance()
         check(raft)
-    return said
+    return sent
 
 
 def whole_timeout(raft: Raft) -> None:
-    """Let time pass until it stands for election."""
+    """Tick until the election timeout expires."""
     before = raft.soft_state
     for _ in range(2 * limits.raft_election_ticks):
         raft.tick()
         if raft.soft_state != before:
             return
-    raise AssertionError("the group does not settle")
+    raise AssertionError("the election timeout never expires")

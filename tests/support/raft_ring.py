@@ -1,4 +1,4 @@
-"""Three members in three processes, over real ports and real disks."""
+"""A Raft group with each member in its own process, on real ports and disks."""
 
 import json
 import os
@@ -6,19 +6,20 @@ import select
 import signal
 import subprocess
 import sys
-import time
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from covey.identity import NodeIdentity
 from covey.model.states import NodeRole
 from tests.support.ports import free_port
+from tests.support.waiting import wait_until
 
 from .pki import Authority
 
 ROOT = Path(__file__).parents[2]
 MEMBER = Path(__file__).parent / "raft_process.py"
-ANSWER_S = 60.0
+ANSWER_TIMEOUT_S = 60.0
 
 
 class Failed(Exception):
@@ -26,7 +27,7 @@ class Failed(Exception):
 
 
 class RaftProcess:
-    """One member, its process and its files; both may end and begin anew."""
+    """One member: its process, which can be killed and restarted, and its files."""
 
     def __init__(self, directory: Path, authority: Authority, identity: NodeIdentity) -> None:
         self.directory = directory
@@ -37,7 +38,7 @@ class RaftProcess:
         self._process: subprocess.Popen[bytes] | None = None
 
     def start(self, *, bootstrap: bool = False, known_members: list[list[Any]] | None = None) -> None:
-        """Begin, and wait until it runs."""
+        """Start the process, and wait until it is ready."""
         self.directory.mkdir(exist_ok=True)
         config = {
             "cluster_id": self._authority.cluster_id,
@@ -59,35 +60,38 @@ class RaftProcess:
                 stderr=journal,
                 env={**os.environ, "PYTHONPATH": str(ROOT)},
             )
-        self.id, self.node_id, self.address = self.hear()["ready"]
+        self.id, self.node_id, self.address = self.receive()["ready"]
 
-    def order(self, do: str, **what: Any) -> None:
-        """Give an order; `hear` gives the answer."""
+    def send(self, do: str, **what: Any) -> None:
+        """Send a command; `receive` reads the answer."""
         assert self._process is not None
         assert self._process.stdin is not None
         self._process.stdin.write(json.dumps({"do": do, **what}).encode() + b"\n")
         self._process.stdin.flush()
 
-    def hear(self, seconds: float = ANSWER_S) -> dict[str, Any]:
-        """Read the next line."""
+    def receive(self, seconds: float = ANSWER_TIMEOUT_S) -> dict[str, Any]:
+        """Read the next answer."""
         assert self._process is not None
         assert self._process.stdout is not None
         if not select.select([self._process.stdout], [], [], seconds)[0]:
-            raise Failed(f"{self.directory.name} says nothing for {seconds:g} s")
+            raise Failed(f"{self.directory.name} did not answer within {seconds:g} s")
         line = self._process.stdout.readline()
         if not line:
             raise Failed(
                 f"{self.directory.name} has ended: {(self.directory / 'journal').read_text()[-2000:]}"
             )
-        word: dict[str, Any] = json.loads(line)
-        if "error" in word:
-            raise Failed(word["error"])
-        return word
+        answer: dict[str, Any] = json.loads(line)
+        if "error" in answer:
+            raise Failed(answer["error"])
+        return answer
 
     def ask(self, do: str, **what: Any) -> Any:
-        """Give an order and wait for the answer."""
-        self.order(do, **what)
-        return self.hear()["answer"]
+        """Send a command, and return its answer."""
+        self.send(do, **what)
+        return self.receive()["answer"]
+
+    def has_caught_up_with(self, leader: "RaftProcess") -> bool:
+        return bool(self.ask("look")["applied"] >= leader.ask("look")["applied"])
 
     def send_signal(self, number: signal.Signals) -> None:
         """Stop, continue or kill the process."""
@@ -96,25 +100,25 @@ class RaftProcess:
 
     @property
     def runs(self) -> bool:
-        """Whether it was started, and not ended since."""
+        """Whether the process was started, and not stopped or killed since."""
         return self._process is not None
 
     def kill(self) -> None:
-        """End it as a crash would."""
+        """Kill the process with SIGKILL."""
         if self._process is not None:
             self._process.kill()
             self._process.communicate()
             self._process = None
 
     def stop(self) -> None:
-        """End it in good order."""
+        """Shut the process down cleanly."""
         if self._process is not None:
             self._process.communicate(timeout=20)
             self._process = None
 
 
 class RaftRing:
-    """Members of one group; the first one founds it."""
+    """The members of one group; the first bootstraps it."""
 
     def __init__(self, directory: Path, size: int = 3) -> None:
         authority = Authority()
@@ -123,7 +127,7 @@ class RaftRing:
         ]
 
     def form(self) -> RaftProcess:
-        """Start all of them as voters of one group; give the leader."""
+        """Start all members as voters of one group, and return the leader."""
         first, *others = self.members
         first.start(bootstrap=True)
         known = [[first.id, first.node_id, first.address, True]]
@@ -132,33 +136,17 @@ class RaftRing:
             member.start(known_members=known)
             fields = [member.id, member.node_id, member.address]
             first.ask("change", member=[*fields, False])
-            wait(lambda member=member: member.ask("look")["applied"] >= first.ask("look")["applied"])  # type: ignore[misc]
+            wait_until("a learner to catch up", partial(member.has_caught_up_with, first), 30)
             first.ask("change", member=[*fields, True])
             known.append([*fields, True])
         return first
 
     def leader(self, *, but: RaftProcess | None = None) -> RaftProcess:
-        """Wait until one that runs leads."""
-        found: list[RaftProcess] = []
-
-        def look() -> bool:
-            running = [m for m in self.members if m.runs and m is not but]
-            found[:] = [member for member in running if member.ask("look")["leads"]]
-            return bool(found)
-
-        wait(look)
-        return found[0]
+        """Wait until a running member other than `but` is the leader, and return it."""
+        running = [member for member in self.members if member.runs and member is not but]
+        return wait_until("a leader", lambda: [m for m in running if m.ask("look")["leads"]], 30)[0]
 
     def close(self) -> None:
         """Kill what still runs."""
         for member in self.members:
             member.kill()
-
-
-def wait(condition: Any, seconds: float = 30.0) -> None:
-    """Wait for a condition."""
-    until = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > until:
-            raise Failed(f"it did not come so within {seconds:g} s")
-        time.sleep(0.01)

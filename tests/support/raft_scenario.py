@@ -1,7 +1,7 @@
-"""Scenario scripts for the Raft core: what happens to members, line by line, and what they say and do.
+"""Runs scenario scripts for the Raft core, and records the members' messages, writes and role changes.
 
-A file is a list of blocks, as in `tests/support/scenario.py`. After each line all messages are delivered and
-all disks are quick, unless told otherwise. Heartbeats are left out of what came of it, but for reads.
+A file is a list of blocks, as in `tests/support/scenario.py`. After each line all messages are delivered and all writes
+finish, unless a fault prevents it. Heartbeats are recorded only if they confirm a read.
 
     members 1 2 3 [learners 4]       founder 1                    joiner 4
     elect 1                          tick 20 [1 2]                propose 1 a b
@@ -45,7 +45,7 @@ KINDS = {
 
 
 def rewritten(text: str) -> str:
-    """The same scenario with the transcript that the code of today gives."""
+    """Run a scenario, and return its text with the current output."""
     world = World()
     blocks = []
     for block in text.strip().split("\n\n"):
@@ -56,7 +56,7 @@ def rewritten(text: str) -> str:
 
 
 class World(RaftNetwork):
-    """A network that notes what is said and done."""
+    """A Raft network that records a transcript."""
 
     def __init__(self) -> None:
         super().__init__(0)
@@ -83,7 +83,7 @@ class World(RaftNetwork):
                 for member in everyone.members:
                     self.members[member.id] = MemberOfNetwork(self, MemoryDisk(member.id, everyone))
             case "founder", [id]:
-                self.found(int(id))
+                self.add_founder(int(id))
             case "joiner", [id]:
                 self.add_empty(int(id))
             case "elect", [id]:
@@ -105,9 +105,9 @@ class World(RaftNetwork):
                     f"{id} has a snapshot of {mark.index}, and entries after {self[int(id)].core.log.base_index}"
                 )
             case _:
-                self._trouble(verb, rest)
+                self._do_fault(verb, rest)
 
-    def _trouble(self, verb: str, rest: list[str]) -> None:
+    def _do_fault(self, verb: str, rest: list[str]) -> None:
         match verb, rest:
             case "crash", ids:
                 self.crash(*map(int, ids))
@@ -128,7 +128,7 @@ class World(RaftNetwork):
             case "lose", [kind, to]:
                 self.drop = dropping(KINDS[kind], int(to))
             case "show", []:
-                self.notes += [self._shown(member) for member in self.members.values()]
+                self.notes += [self._describe(member) for member in self.members.values()]
             case _:
                 raise AssertionError(f"no such command: {verb} {' '.join(rest)}")
 
@@ -139,19 +139,19 @@ class World(RaftNetwork):
             others += (Member(who, f"node-{who}", f"10.0.0.{who}:2377", voter or verb == "promote"),)
         leader.core.change(replace(now, members=others))
 
-    # --- what is noted ---
+    # --- the transcript ---
 
-    def said(self, message: AnyMessage) -> None:
+    def _note_message(self, message: AnyMessage) -> None:
         text = message_text(message)
         if text:
             lost = "" if self.arrives(message) else "  (lost)"
             self.notes.append(f"{message.sender}→{message.to} {text}{lost}")
 
     def deliver(self, message: AnyMessage) -> None:
-        self.said(message)
+        self._note_message(message)
         super().deliver(message)
 
-    def done(self, member: MemberOfNetwork, ready: Ready) -> None:
+    def on_ready(self, member: MemberOfNetwork, ready: Ready) -> None:
         id = member.id
         if ready.soft_state is not None:
             soft_state = ready.soft_state
@@ -169,12 +169,14 @@ class World(RaftNetwork):
         if applied:
             self.notes.append(f"{id} applies {', '.join(applied)}")
         for read in ready.reads:
-            answer = f"may read at {read.index}" if read.index is not None else "cannot read: nobody can tell"
+            answer = (
+                f"may read at {read.index}" if read.index is not None else "cannot read: no confirmed leader"
+            )
             self.notes.append(f"{id} {answer}")
 
-    def _shown(self, member: MemberOfNetwork) -> str:
+    def _describe(self, member: MemberOfNetwork) -> str:
         if not member.alive:
-            return f"{member.id} is dead"
+            return f"{member.id} is down"
         status, log = member.core.status(), member.core.log
         entries = " ".join(f"{e.index}/{e.term}" for e in log.between(log.base_index, log.last_index))
         leader = (
@@ -197,7 +199,7 @@ def dropping(kind: type[AnyMessage], to: int) -> Callable[[AnyMessage], bool]:
 def entry_text(entry: RaftEntry) -> str:
     what = entry.data.decode(errors="replace")
     if entry.kind is EntryKind.NOTHING:
-        what = "nothing"
+        what = "no-op"
     elif entry.kind is EntryKind.MEMBERSHIP:
         now = decode_membership(entry.data).members
         what = "members " + "+".join(f"{m.id}{'' if m.voter else 'L'}" for m in now)
@@ -207,28 +209,28 @@ def entry_text(entry: RaftEntry) -> str:
 def message_text(message: AnyMessage) -> str:
     match message:
         case RequestVote():
-            kind = "would you elect me" if message.pre else "elect me"
-            return f"{kind} in term {message.term}? my log ends at {message.last_index}/{message.last_term}"
+            kind = "PreVote" if message.pre else "RequestVote"
+            return f"{kind} term {message.term}, last entry {message.last_index}/{message.last_term}"
         case VoteReply():
-            return f"{'yes' if message.granted else 'no'}, term {message.term}"
+            return f"vote {'granted' if message.granted else 'refused'}, term {message.term}"
         case AppendEntries(entries=()):
-            return f"committed {message.commit}; you hold {message.previous_index}/{message.previous_term}?"
+            return f"AppendEntries after {message.previous_index}/{message.previous_term}: empty, commit {message.commit}"
         case AppendEntries():
             entries = ", ".join(map(entry_text, message.entries))
-            return f"after {message.previous_index}/{message.previous_term}: {entries}"
+            return f"AppendEntries after {message.previous_index}/{message.previous_term}: {entries}"
         case AppendReply(rejected=True):
-            return f"not after {message.index}; look at {message.hint_index}/{message.hint_term}"
+            return f"append after {message.index} rejected, hint {message.hint_index}/{message.hint_term}"
         case AppendReply():
-            return f"hold {message.index}, term {message.term}"
+            return f"append accepted up to {message.index}, term {message.term}"
         case RaftHeartbeat():
             return f"heartbeat for read round {message.read}" if message.read else ""
         case HeartbeatReply():
             return f"confirms read round {message.read}" if message.read else ""
         case InstallSnapshot():
-            return f"snapshot of {message.mark.index}/{message.mark.term}"
+            return f"InstallSnapshot {message.mark.index}/{message.mark.term}"
         case TimeoutNow():
-            return "take over"
+            return "TimeoutNow"
         case ReadRequest():
-            return "may I read?"
+            return "ReadRequest"
         case ReadReply():
-            return f"read at {message.index}" if message.index is not None else "I cannot tell"
+            return f"ReadReply index {message.index}" if message.index is not None else "ReadReply failed"

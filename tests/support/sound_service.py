@@ -1,4 +1,4 @@
-"""A service with something sound in most of its fields, and ways to spoil it."""
+"""A valid service that sets most fields, and functions that return variants of it."""
 
 from typing import Any
 
@@ -96,5 +96,5 @@ def ports(*published: PortConfig, mode: EndpointMode = EndpointMode.VIP) -> Serv
 
 
 def of_mode(kind: ServiceModeKind, **changes: Any) -> ServiceSpec:
-    """The service, in another mode, and with no bound per node."""
+    """The service, in another mode, and without placement rules."""
     return replace(task(placement=Placement()), mode=ServiceMode(kind=kind, **changes))

@@ -1,4 +1,4 @@
-"""A host for tests of the agent's tasks: gives them assignments, and performs their actions."""
+"""A model of a host for tests of the agent's task state machine: it delivers assignments and performs actions."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -71,7 +71,7 @@ ACTIONS = (
 
 
 def revision(id: str = "r1", *, drain_ns: int = 0, **container: object) -> Revision:
-    """A revision on one network. Its tasks are asked to end at once, unless `drain_ns` is given."""
+    """A revision on one network. Its tasks get their stop signal without draining, unless `drain_ns` is given."""
     spec = TaskSpec(
         container=ContainerSpec(image="demo/web:1", **container),  # type: ignore[arg-type]
         networks=(NetworkAttachmentSpec(target="net"),),
@@ -115,11 +115,11 @@ def full(*tasks: Task, revisions: Sequence[Revision] = (revision(),), index: int
 
 @dataclass
 class TaskHost:
-    """A host with its tasks. `step` passes an event to the tasks and keeps the effects; `finish` performs one action."""
+    """A host with its tasks. `step` passes in an event and records the effects; `finish` completes one action."""
 
     tasks: NodeTasks = field(default_factory=lambda: NodeTasks(NODE))
     image: LocalImage = IMAGE
-    templated: bool = False  # its secrets and configs
+    templated: bool = False  # whether secrets and configs are templates
     containers: dict[str, ContainerState] = field(default_factory=dict)
     exits: dict[str, Exit] = field(default_factory=dict)
     attached: set[str] = field(default_factory=set)
@@ -149,7 +149,7 @@ class TaskHost:
                 assert isinstance(self.pending[task_id], PullImage | FetchFiles | DrainConnections)
                 self.cancelled.add(task_id)
             case Probe(task_id):
-                assert self.containers.get(task_id) is not None, "there is something to ask"
+                assert self.containers.get(task_id) is not None, "a health check needs a container"
                 self.probes[task_id] = effect
             case WatchContainer(task_id):
                 self.watched.add(task_id)
@@ -172,7 +172,7 @@ class TaskHost:
         self.step(Tick(self.now_ms))
 
     def finish(self, task_id: str, failure: ActionFailure | None = None, *, done: bool = True) -> None:
-        """End the action under way for a task; with a `failure`, it may have been `done` nevertheless."""
+        """Complete a task's pending action. With a `failure`, `done` says whether it took effect anyway."""
         action = self.pending.pop(task_id)
         self.cancelled.discard(task_id)
         result = self.perform(action) if failure is None or done else None
@@ -180,7 +180,7 @@ class TaskHost:
         self.step(ActionFinished(task_id, kind, None if failure else result, failure))
 
     def perform(self, action: Action) -> ActionResult:
-        """Change the host as the action does."""
+        """Apply an action to the model."""
         id = action.task_id
         match action:
             case PullImage():
@@ -219,13 +219,16 @@ class TaskHost:
         return None
 
     def answer(self, task_id: str, code: int | None = 0, output: str = "", *, trouble: str = "") -> None:
-        """End the health check under way for a task. Code None: it took too long."""
+        """Complete a task's pending health check.
+
+        Code None means a timeout; `trouble` is an error that kept it from running.
+        """
         del self.probes[task_id]
         result = ExecResult(code, output, "" if code is not None else "it took longer than 1 s")
         self.step(ProbeFinished(task_id, None if trouble else result, trouble))
 
     def end(self, task_id: str, code: int | None, *, told: bool = True) -> None:
-        """Let a running container end; `told`: the agent learns of it."""
+        """Make a running container exit. With `told` False, the agent is not notified yet."""
         self.containers[task_id] = ContainerState.EXITED
         self.exits[task_id] = Exit(code)
         if told:
@@ -237,7 +240,7 @@ class TaskHost:
             self.step(ContainerExited(task_id, self.exits[task_id]))
 
     def run(self, *task_ids: str) -> None:
-        """Carry out everything that is wanted, for these tasks or for all, until nothing is."""
+        """Complete actions, of these tasks or of all, until none is pending."""
         while ids := [id for id in self.pending if not task_ids or id in task_ids]:
             self.finish(ids[0])
             for id in list(self.watched):
@@ -248,7 +251,7 @@ class TaskHost:
         self.step(NetworkReady("net"))
 
     def restart(self) -> "TaskHost":
-        """A new agent on the same host, with what the former one had put on disk."""
+        """Restart the agent: return the same host with a new state machine, restored from the disk."""
         kinds = {kind: [v for (k, _), v in sorted(self.disk.items()) if k == kind] for kind in KINDS}
         stored = AssignmentSet(
             tasks=tuple(kinds["task"]),  # type: ignore[arg-type]
@@ -276,7 +279,7 @@ class TaskHost:
         return host
 
     def reboot(self) -> "TaskHost":
-        """The host starts anew: no container runs, and nobody saw how they ended."""
+        """Reboot the host: all containers end, and their exit codes are lost."""
         for id in self.containers:
             if self.containers[id] is not ContainerState.EXITED:
                 self.containers[id], self.exits[id] = (

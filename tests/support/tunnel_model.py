@@ -1,4 +1,4 @@
-"""A model of a host's tunnels: what is there after steps, if each does what it says."""
+"""A model of a host's WireGuard state, to test tunnel plans without a kernel."""
 
 from dataclasses import replace
 
@@ -21,7 +21,7 @@ from agent.tunnels.state import TunnelState, WireGuardDevice, WireGuardPeer
 
 
 def state_after(have: TunnelState, steps: list[TunnelStep], want: TunnelState) -> TunnelState:
-    """What is there after `steps`, if each does what it says: for tests."""
+    """Return the state after all `steps` have succeeded."""
     devices, routes, guard = dict(have.devices), dict(have.routes), have.guard
     for step in steps:
         match step:

@@ -9,7 +9,8 @@ from random import Random
 
 import pytest
 
-from tests.support.raft_ring import Failed, RaftRing, wait
+from tests.support.raft_ring import Failed, RaftRing
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
@@ -32,7 +33,7 @@ def all_agree(ring: RaftRing) -> list[str]:
     leader = ring.leader()
     applied = leader.ask("look")["applied"]
     for member in ring.members:
-        wait(lambda member=member: member.ask("look")["applied"] >= applied)  # type: ignore[misc]
+        wait_until("a member to catch up", lambda member=member: member.ask("look")["applied"] >= applied)
     logs = [member.ask("log") for member in ring.members]
     assert logs[0] == logs[1] == logs[2]
     told: list[str] = logs[0]
@@ -49,7 +50,7 @@ def test_leaders_are_killed_while_they_write(ring: RaftRing) -> None:
             leader.ask("propose", data=data.hex())
             acknowledged.append(data.hex())
         for n in range(20):  # killed amid these
-            leader.order("propose", data=(b"u%07d" % n).hex())
+            leader.send("propose", data=(b"u%07d" % n).hex())
         time.sleep(rng.uniform(0, 0.02))
         leader.kill()
         second = ring.leader()
@@ -65,13 +66,13 @@ def test_a_paused_leader_is_replaced_and_gives_way_when_it_wakes(ring: RaftRing)
     leader.ask("propose", data="01")
     leader.send_signal(signal.SIGSTOP)
     others = [member for member in ring.members if member is not leader]
-    wait(lambda: any(member.ask("look")["leads"] for member in others))
+    wait_until("a new leader", lambda: any(member.ask("look")["leads"] for member in others))
     second = next(member for member in others if member.ask("look")["leads"])
     second.ask("propose", data="02")
     leader.send_signal(signal.SIGCONT)
     with pytest.raises(Failed, match=r"NotLeader|Unavailable"):
         leader.ask("propose", data="03")
-    wait(lambda: leader.ask("look")["applied"] >= second.ask("look")["applied"])
+    wait_until("a member to catch up", lambda: leader.ask("look")["applied"] >= second.ask("look")["applied"])
     leader.ask("read")
     assert all_agree(ring) == ["01", "02"]
 

@@ -20,8 +20,9 @@ from manager.store.snapshot import SNAPSHOT_CHUNK_BYTES
 from tests.fakes.fake_disk import FakeDisk, MemoryDisk
 from tests.support.freezing_proxy import FreezingProxy
 from tests.support.pki import Authority
-from tests.support.raft_group import applied, until
+from tests.support.raft_group import applied
 from tests.support.raft_wire import Wired, joined, without
+from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root
 
@@ -66,7 +67,7 @@ class Ring:
         wanted = joined(leading.membership, Member(id, wired.node_id, wired.address, voter=False))
         await leading.change(wanted)
         new = await wired.start(FakeDisk(self.memories[id]), known_members=wanted)
-        await until(lambda: new.applied >= leading.applied)
+        await wait_until_async("a member to catch up", lambda: new.applied >= leading.applied)
         await leading.change(joined(wanted, Member(id, wired.node_id, wired.address)))
 
     async def listen(self, id: int, address: str = "127.0.0.1:0") -> Wired:
@@ -113,7 +114,9 @@ def test_three_members_keep_a_log_over_tls() -> None:
             for wired in made.members.values():
                 replica = wired.replica
                 assert replica is not None
-                await until(lambda replica=replica: replica.applied == leader.applied)  # type: ignore[misc]
+                await wait_until_async(
+                    "a member to catch up", lambda replica=replica: replica.applied == leader.applied
+                )
                 assert await applied(replica) == [b"%d" % n for n in range(200)]
                 assert await replica.read() >= leader.applied
 
@@ -129,12 +132,15 @@ def test_a_stopped_leader_is_followed_and_a_restarted_one_catches_up() -> None:
             address = first.address
             await first.stop()
             others = [made.members[2].replica, made.members[3].replica]
-            await until(lambda: any(r is not None and r.soft_state.role is RaftRole.LEADER for r in others))
+            await wait_until_async(
+                "a new leader",
+                lambda: any(r is not None and r.soft_state.role is RaftRole.LEADER for r in others),
+            )
             leader = next(r for r in others if r is not None and r.soft_state.role is RaftRole.LEADER)
             await leader.propose([b"two"])
             again = await made.listen(1, address)
             back = await again.start(FakeDisk(made.memories[1]))
-            await until(lambda: back.applied == leader.applied)
+            await wait_until_async("a member to catch up", lambda: back.applied == leader.applied)
             assert await applied(back) == [b"one", b"two"]
 
     run(test())
@@ -157,7 +163,7 @@ def test_a_large_snapshot_travels_beside_the_heartbeats() -> None:
             wanted = joined(leader.membership, Member(3, third.node_id, third.address, voter=False))
             await leader.change(wanted)
             replica = await third.start(FakeDisk(made.memories[3]), known_members=wanted)
-            await until(lambda: replica.applied == leader.applied)
+            await wait_until_async("a member to catch up", lambda: replica.applied == leader.applied)
             found = await replica.newest_snapshot()
             assert found is not None
             assert sum(map(len, found.chunks)) == 24 * SNAPSHOT_CHUNK_BYTES
@@ -176,10 +182,10 @@ def test_a_member_that_moved_is_found_again() -> None:
             moved = await made.listen(3)  # another port; the larger id is not the one that dials
             back = await moved.start(FakeDisk(made.memories[3]))
             await leader.propose([b"x"])
-            await until(lambda: back.applied == leader.applied)
+            await wait_until_async("a member to catch up", lambda: back.applied == leader.applied)
             member = Member(3, moved.node_id, moved.address)
             await leader.change(joined(leader.membership, member))
-            await until(lambda: back.membership.get(3) == member)
+            await wait_until_async("the new membership", lambda: back.membership.get(3) == member)
 
     run(test())
 
@@ -195,7 +201,7 @@ def test_a_member_removed_while_it_was_away_is_told_when_it_comes_back() -> None
             await leader.change(without(leader.membership, 3))
             again = await made.listen(3, address)
             back = await again.start(FakeDisk(made.memories[3]))
-            await until(lambda: back.ended)
+            await wait_until_async("the member to stop", lambda: back.ended)
             assert isinstance(back.failure, Removed)
 
     run(test())
@@ -269,17 +275,23 @@ def test_a_cut_cable_is_noticed_and_mended_connections_are_made_anew(monkeypatch
             # All ways to and from member 1: it dials the others, by their proxies, and they it.
             for proxy in made.proxies.values():
                 proxy.freeze()
-            await until(lambda: old.soft_state.role is not RaftRole.LEADER)
+            await wait_until_async(
+                "the leader to step down", lambda: old.soft_state.role is not RaftRole.LEADER
+            )
             with pytest.raises(errors.NotLeader):
                 await old.propose([b"meanwhile"])
             await asyncio.sleep(1)
             for proxy in made.proxies.values():
                 proxy.thaw()
             replicas = [wired.replica for wired in made.members.values() if wired.replica is not None]
-            await until(lambda: any(r.soft_state.role is RaftRole.LEADER for r in replicas))
+            await wait_until_async(
+                "a new leader", lambda: any(r.soft_state.role is RaftRole.LEADER for r in replicas)
+            )
             leader = max(replicas, key=lambda r: (r.soft_state.role is RaftRole.LEADER, r.soft_state.term))
             await leader.propose([b"after"])
-            await until(lambda: all(r.applied == leader.applied for r in replicas))
+            await wait_until_async(
+                "a member to catch up", lambda: all(r.applied == leader.applied for r in replicas)
+            )
             assert await applied(old) == [b"before", b"after"]
 
     run(test())

@@ -13,8 +13,8 @@ from manager.raft.interfaces import SavedSnapshot, Transport
 from manager.raft.messages import AnyMessage, AppendEntries, InstallSnapshot, RaftHeartbeat
 from tests.fakes.loopback import LoopbackNetwork, LoopbackTransport
 from tests.support.pki import Authority
-from tests.support.raft_group import until
 from tests.support.raft_wire import Wired
+from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root
 
@@ -59,7 +59,7 @@ class Party:
         """Make them each other's peers, and wait until both can be heard."""
         for n, transport in enumerate(self.transports):
             transport.set_peers([self.members[1 - n]])
-        await until(self._heard)
+        await wait_until_async("a first message", self._heard)
         await asyncio.sleep(0.05)
         for inbox in self.inboxes:
             inbox.received.clear()
@@ -126,7 +126,10 @@ def test_messages_arrive_whole(make: Make) -> None:
             )
             party.transports[0].send([large, party.beat(0, 7)])
             party.transports[1].send([party.beat(1, 9)])
-            await until(lambda: len(party.inboxes[1].received) == 2 and bool(party.inboxes[0].received))
+            await wait_until_async(
+                "the messages",
+                lambda: len(party.inboxes[1].received) == 2 and bool(party.inboxes[0].received),
+            )
             assert {type(message) for message in party.inboxes[1].received} == {AppendEntries, RaftHeartbeat}
             assert large in party.inboxes[1].received
             assert party.inboxes[0].received == [party.beat(1, 9)]
@@ -152,7 +155,9 @@ def test_the_other_one_hears_when_a_member_goes(make: Make) -> None:
         async with make() as party:
             await party.meet()
             await party.transports[0].close()
-            await until(lambda: party.inboxes[1].gone == [1])
+            await wait_until_async(
+                "the report of the broken connection", lambda: party.inboxes[1].gone == [1]
+            )
 
     run(test())
 
@@ -222,7 +227,7 @@ def test_a_removed_member_is_told(make: Make) -> None:
                 party.transports[0].send([party.beat(0)])
                 return bool(party.inboxes[0].told)
 
-            await until(told)
+            await wait_until_async("the report of the removal", told)
             assert "member 1" in party.inboxes[0].told[0]
 
     run(test())

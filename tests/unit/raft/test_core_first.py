@@ -12,7 +12,7 @@ def test_three_members_elect_one_and_apply_what_it_is_given() -> None:
 
 def test_a_founder_leads_at_once_and_others_join_as_learners_then_vote() -> None:
     network = RaftNetwork(0)
-    network.found(1)
+    network.add_founder(1)
     network.settle()
     assert network.leader.id == 1
     network.propose(1, b"a")

@@ -333,7 +333,7 @@ def test_a_member_that_lost_its_disk_comes_back_as_another() -> None:
 
 def test_a_cluster_grows_from_one_to_five_and_shrinks_back_under_writes() -> None:
     network = RaftNetwork(0)
-    network.found(1)
+    network.add_founder(1)
     network.settle()
     for id in range(2, 6):
         network.add_empty(id)

@@ -16,7 +16,8 @@ from manager.raft.ready import RaftRole
 from manager.store.log.replicated_log import ReplicatedLog
 from manager.store.store import Store
 from manager.store.watch_queue import Lagged
-from tests.support.raft_group import Group, applied, until
+from tests.support.raft_group import Group, applied
+from tests.support.waiting import wait_until_async
 
 EMPTY = b"\x90"  # a chunk of the store without objects
 
@@ -57,7 +58,9 @@ def test_what_the_leader_acknowledges_all_members_get() -> None:
         leader = await group.form(3)
         await asyncio.gather(*(leader.propose([b"%d" % n]) for n in range(100)))
         for member in group.members.values():
-            await until(lambda member=member: member.applied == leader.applied)  # type: ignore[misc]
+            await wait_until_async(
+                "a member to catch up", lambda member=member: member.applied == leader.applied
+            )
             assert await applied(member) == [b"%d" % n for n in range(100)]
         with pytest.raises(NotLeader):
             await group.members[2].propose([b"x"])
@@ -75,7 +78,7 @@ def test_a_killed_leader_is_replaced_and_comes_back() -> None:
         assert await applied(second) == [b"one"]
         await second.propose([b"two"])
         back = await group.start(1)
-        await until(lambda: back.applied == second.applied)
+        await wait_until_async("a member to catch up", lambda: back.applied == second.applied)
         assert await applied(back) == [b"one", b"two"]
         await group.stop()
 
@@ -99,7 +102,7 @@ def test_a_leader_that_is_cut_off_decides_and_answers_nothing(monkeypatch: pytes
         group.network.heal()
         with pytest.raises(NotLeader, match="nothing was written"):  # it hears what became of it
             await lost
-        await until(lambda: old.applied == new.applied)
+        await wait_until_async("a member to catch up", lambda: old.applied == new.applied)
         assert await applied(old) == [b"kept"]
         await group.stop()
 
@@ -147,7 +150,7 @@ def test_a_member_that_was_away_for_long_is_sent_a_snapshot() -> None:
             await leader.compact(kept=2)
         await leader.propose([b"after"])
         back = await group.start(3)
-        await until(lambda: back.applied == leader.applied)
+        await wait_until_async("a member to catch up", lambda: back.applied == leader.applied)
         assert group.network.snapshots_sent == 1
         news = back.committed_entries(back._loop.raft.log.base_index)
         found = await back.newest_snapshot()
@@ -166,7 +169,7 @@ def test_a_reader_is_given_the_snapshot_that_came() -> None:
         group = Group()
         leader = await group.form(3)
         slow = group.members[3]
-        await until(lambda: slow.applied == leader.applied)
+        await wait_until_async("a member to catch up", lambda: slow.applied == leader.applied)
         reader = slow.committed_entries(slow.applied)
         waiting = asyncio.ensure_future(anext(reader))
         group.network.partition([1, 2], [3])
@@ -192,7 +195,7 @@ def test_a_snapshot_that_is_outdated_when_it_arrives_is_followed_by_another() ->
         group = Group()
         leader = await group.form(3)
         slow = group.members[3]
-        await until(lambda: slow.applied == leader.applied)
+        await wait_until_async("a member to catch up", lambda: slow.applied == leader.applied)
 
         async def grow(chunks: int) -> None:
             for _ in range(2):
@@ -203,9 +206,9 @@ def test_a_snapshot_that_is_outdated_when_it_arrives_is_followed_by_another() ->
         group.network.partition([1, 2], [3])
         await grow(chunks=2_000)
         group.network.heal()
-        await until(lambda: slow._loop._arriving is not None)
+        await wait_until_async("a snapshot to start arriving", lambda: slow._loop._arriving is not None)
         await grow(chunks=1)  # the log no longer reaches back to the first one
-        await until(lambda: slow.applied == leader.applied)
+        await wait_until_async("a member to catch up", lambda: slow.applied == leader.applied)
         assert group.network.snapshots_sent == 2
         await group.stop()
 
@@ -271,7 +274,7 @@ def test_a_store_that_was_away_takes_over_the_leaders_state(monkeypatch: pytest.
             if n in (10, 15):
                 await leading.save_snapshot()
         group.network.heal()
-        await until(lambda: slow.index == leading.index)
+        await wait_until_async("a member to catch up", lambda: slow.index == leading.index)
         assert list(slow.all(Task)) == list(leading.all(Task))
         with pytest.raises(Lagged, match="replaced this manager's state"):
             [commit async for commit in watch]
@@ -309,7 +312,7 @@ def test_a_removed_member_ends() -> None:
         left = tuple(member for member in leader.membership.members if member.id != 3)
         await leader.change(RaftMembership(left, leader.membership.removed))
         third = group.members[3]
-        await until(lambda: third.ended)
+        await wait_until_async("the member to stop", lambda: third.ended)
         assert isinstance(third.failure, Removed)
         await leader.propose([b"on"])
         await group.stop()
@@ -323,7 +326,7 @@ def test_a_leader_that_removes_itself_ends_and_another_leads() -> None:
         leader = await group.form(3)
         left = tuple(member for member in leader.membership.members if member.id != 1)
         await leader.change(RaftMembership(left, leader.membership.removed))
-        await until(lambda: leader.ended)
+        await wait_until_async("the member to stop", lambda: leader.ended)
         await leader.stop()
         del group.members[1]
         await (await group.leader()).propose([b"on"])

@@ -11,7 +11,8 @@ from manager.raft.interfaces import RaftDisk
 from manager.raft.ready import RaftRole
 from tests.fakes.faulty_disk import FaultyDisk
 from tests.support.injected_bug import bug
-from tests.support.raft_group import Group, applied, until
+from tests.support.raft_group import Group, applied
+from tests.support.waiting import wait_until_async
 
 
 @pytest.fixture(autouse=True)
@@ -48,7 +49,7 @@ def test_a_leader_with_a_full_disk_hands_over_and_follows_once_there_is_room() -
         await old.propose([b"before"])
         group.disks[0].full = True
         in_flight = asyncio.create_task(old.propose([b"replicated by the others"]))
-        await until(lambda: old._loop.disk_full is not None)
+        await wait_until_async("the disk to be full", lambda: old._loop.disk_full is not None)
         with pytest.raises((errors.ResourceExhausted, NotLeader)):
             await old.propose([b"refused"])
         new = await group.leader(but=1)
@@ -56,7 +57,7 @@ def test_a_leader_with_a_full_disk_hands_over_and_follows_once_there_is_room() -
         outcome = (await asyncio.gather(in_flight, return_exceptions=True))[0]
         assert outcome is None or isinstance(outcome, errors.Unavailable)
         group.disks[0].full = False
-        await until(lambda: old.applied == new.applied)
+        await wait_until_async("a member to catch up", lambda: old.applied == new.applied)
         assert await applied(old) == [b"before", b"replicated by the others", b"after"]
         assert not old.ended
         await group.stop()
@@ -77,7 +78,7 @@ def test_alone_on_a_full_disk_it_refuses_reads_on_and_recovers() -> None:
         assert await alone.read() == alone.applied
         assert await applied(alone) == [b"one"]
         group.disks[0].full = False
-        await until(lambda: alone._loop.disk_full is None)
+        await wait_until_async("the disk to have room", lambda: alone._loop.disk_full is None)
         await alone.propose([b"four"])
         assert await applied(alone) == [b"one", b"two", b"four"]
         await group.stop()
@@ -94,7 +95,7 @@ def test_after_a_failed_fsync_a_leader_is_gone_for_good_and_the_others_go_on(fau
         setattr(group.disks[0], fault, True)
         outcome = (await asyncio.gather(old.propose([b"doubtful"]), return_exceptions=True))[0]
         assert outcome is None or isinstance(outcome, LogFailed)
-        await until(lambda: old.ended)
+        await wait_until_async("the member to stop", lambda: old.ended)
         assert isinstance(old.failure, LogFailed)
         with pytest.raises(LogFailed):
             await old.propose([b"late"])
@@ -152,7 +153,7 @@ def test_a_follower_with_a_full_disk_is_waited_for_by_nobody() -> None:
         group.disks[2].full = True
         await asyncio.gather(*(leader.propose([b"%d" % n]) for n in range(20)))
         group.disks[2].full = False
-        await until(lambda: group.members[3].applied == leader.applied)
+        await wait_until_async("a member to catch up", lambda: group.members[3].applied == leader.applied)
         await group.stop()
 
     run(test())
@@ -246,7 +247,7 @@ def test_a_member_whose_clock_meets_a_bug_ends_and_says_so(monkeypatch: pytest.M
         alone = await group.start(1, bootstrap=True)
         await alone.propose([b"one"])
         monkeypatch.setattr(alone._loop.raft, "tick", broken)
-        await until(lambda: alone.ended)
+        await wait_until_async("the member to stop", lambda: alone.ended)
         with pytest.raises(errors.CoveyError, match="replication failed"):
             await alone.propose([b"two"])
         await group.stop()
