@@ -24,7 +24,7 @@ class AddressPools:
         self._held: dict[str, tuple[HeldNumber, ...]] = {}
         self._newest: dict[str, tuple[int, int]] = {}
         self._nodes: dict[str, Node] = {}
-        # The numbers that their own IPv4 addresses would be; None after a change, as few networks need them.
+        # The nodes' own IPv4 addresses as numbers; computed lazily, because only macvlan networks need them.
         self._numbers_of_nodes: set[int] | None = None
 
     def observe_network(self, id: str, network: Network | None) -> None:

@@ -30,7 +30,7 @@ from . import endpoints, subnets
 from .addresses import AddressPools
 from .ports import PublishedPorts, ports_still_used
 
-# Looked up for thousands of tasks
+# Enum lookups are slow, and these are made for each task.
 _NEW, _PENDING, _ASSIGNED, _RUNNING = TaskState.NEW, TaskState.PENDING, TaskState.ASSIGNED, TaskState.RUNNING
 _NO_HEALTH = HealthState.NONE
 
@@ -43,7 +43,7 @@ class Allocator:
         self._addresses = AddressPools()
         self._ports = PublishedPorts()
         self._ingress_id = ""
-        self._networks: set[str] = set()  # all of them, to look for overlaps and to try again
+        self._networks: set[str] = set()  # all of them, to look for overlaps and to retry
         self._dirty_networks = False
         self._dirty_services: set[str] = set()
         # Services that lack something, or hold what they will give up.
@@ -52,10 +52,10 @@ class Allocator:
         # Nodes for which the ingress network had no address left.
         self._nodes_without_address: set[str] = set()
         self._dirty_tasks: dict[str, None] = {}  # in the order in which they came
-        self._leaving: dict[str, None] = {}  # tasks that are to stop: nobody may be sent to them any more
+        self._leaving: dict[str, None] = {}  # tasks that are to stop: they must get no new connections
         self._blocked: dict[str, None] = {}
         self._retry_blocked = False  # something changed that may help the blocked
-        self._retries: dict[str, None] = {}  # those of them that have yet to be tried again
+        self._retries: dict[str, None] = {}  # blocked tasks that are due for a retry
 
     @property
     def busy(self) -> bool:
@@ -114,7 +114,7 @@ class Allocator:
             if _may_help_blocked(before, service):
                 self._retry_blocked = True
             if service is not None and differ_in_addresses(before, service):
-                return  # it was given them here, and what it still lacks is known
+                return  # the allocator's own write; what the service still lacks is known
         self._dirty_services.add(id)
         self._incomplete_services.discard(id)
 
@@ -144,7 +144,7 @@ class Allocator:
     def plan(self, draft: Draft, now_ns: int, objects_max: int) -> None:
         """Give what is lacking, to about `objects_max` tasks at most; the next pass continues.
 
-        That includes blocked tasks that are tried again, for ten thousand may wait for one freed port. It does not
+        That includes blocked tasks that are retried, for ten thousand may wait for one freed port. It does not
         include tasks that are to stop: their endpoints must drain in the same draft that stops them.
         """
         if self._dirty_networks:

@@ -11,7 +11,7 @@ from covey.model.objects import Subnet
 class Pool:
     """A byte for each number: how many objects have it (0 or 1, except while a refused draft is undone).
 
-    The next number is the first free one after the last given, round and round; looking for it is one
+    The next number is the first free one after the last given, wrapping around; looking for it is one
     search for a zero byte. Those of network, broadcast, gateway and reserved addresses are never given, nor
     are 0 and 1 of an IPv6 subnet, nor what would make an address that is kept in one of the subnets `beside`.
     """
@@ -93,4 +93,4 @@ def reserved_numbers(subnet: Subnet) -> set[int]:
     kept = (
         int(ip_address(address)) - base for address in (subnet.gateway, *subnet.reserved.values()) if address
     )
-    return {number for number in kept if number < NUMBERS}  # those beyond are nobody's anyway
+    return {number for number in kept if number < NUMBERS}  # higher ones are never allocated

@@ -48,7 +48,7 @@ def ports_still_used(
 ) -> tuple[PortConfig, ...]:
     """List the host ports that a service does not ask for any more, but that tasks of `older` revisions still use.
 
-    Their numbers were given and stand nowhere else. They come before the `ports` of now.
+    Their numbers were allocated, and are stored nowhere else. They come before the current `ports`.
     """
     past = [port for each in older for port in each.spec.endpoint.ports]
     asked = {_identity(port) for port in past if not port.published_port}
@@ -73,7 +73,7 @@ class PublishedPorts:
     """Which service publishes which port: a cache of `Service.ports`. Observing the same thing twice changes nothing.
 
     Any number of services may publish the same port in host mode, since the scheduler keeps them on
-    different nodes; but an ingress port is open on every node, so it suffers no other.
+    different nodes; but an ingress port is open on every node, so it cannot be shared.
     """
 
     def __init__(self) -> None:

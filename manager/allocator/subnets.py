@@ -119,7 +119,7 @@ def _last_allocated(others: Sequence[Network], version: int) -> IPNetwork | None
 def _ingress_default(network: Network, others: Sequence[Network], cluster: Cluster) -> str:
     """The ingress network has a subnet of its own, large enough for every task and node, if it is free.
 
-    Where people have chosen the pools it lives in them: that subnet may be what they keep clear of.
+    Where people have chosen the pools, it is taken from them: they may have chosen them to avoid that subnet.
     """
     if not network.spec.ingress or cluster.spec.address_pools != (limits.address_pool_default,):
         return ""
@@ -151,7 +151,7 @@ def _pools(cluster: Cluster, version: int) -> list[IPNetwork]:
 
 
 def _length(network: Network, cluster: Cluster, version: int) -> int:
-    """How long the prefix of a subnet is. Every task that publishes ports stands on the ingress network, so
+    """How long the prefix of a subnet is. Every task that publishes ports is on the ingress network, so
     it gets a quarter of the first pool if that is more, but never more than its usual subnet."""
     if version == 6:
         usual = limits.subnet_prefix_length_ipv6

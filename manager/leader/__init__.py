@@ -1,6 +1,6 @@
 """The leader plans: all decisions about services and tasks are made and committed here.
 
-The `Leader` hears of every commit and tells the planners. A few milliseconds later they plan one after the other on
+The `Leader` passes every commit on to the planners. A few milliseconds later they plan one after the other on
 one draft of the store: orchestrator, allocator, scheduler. So a new service's tasks are created, get their addresses
 and get their nodes in one transaction. One transaction is in flight at a time. If it is refused, because something
 that it wrote has changed meanwhile, the planners observe what the store has and plan again.

@@ -18,7 +18,7 @@ from manager.store.transaction import Change, Commit, Transaction
 from manager.store.view import View
 
 PLANNER_DEBOUNCE_MS = 5
-PLANNER_PASS_OBJECTS_MAX = 2_000  # objects written by one planning pass: one transaction, and a short stall
+PLANNER_PASS_OBJECTS_MAX = 2_000  # objects written by one planning pass: one transaction, and a short delay
 PLANNER_READ_OBJECTS = 1_000  # objects that a new leader reads before it lets other work run
 PLANNER_RETRY_MS = 100  # after a transaction failed for another reason than a conflict; then doubled
 PLANNER_RETRY_MS_MAX = 5_000
@@ -128,7 +128,7 @@ class Leader:
 
     @property
     def in_pass(self) -> bool:
-        """Whether a pass has begun, and some planners have yet to take their turns."""
+        """Whether a pass has begun, and some planners have not run yet."""
         return self._draft is not None
 
     @property

@@ -32,14 +32,14 @@ Amounts = Counter[str]
 def stop_lost_tasks(ctx: ServiceContext) -> None:
     """Stop the tasks of a service that are on lost nodes.
 
-    A node that is down hears of it when it comes back. One that was removed, or has been down for a day, will never say
-    anything again: its tasks become orphaned.
+    A node that is down hears of it when it comes back. One that was removed, or has been down for a day, will never
+    report again: its tasks become orphaned.
     """
     plan = ctx.plan
     for number, task in enumerate(ctx.removing):
         if plan.is_orphaned(task):
             ctx.removing[number] = plan.orphan(task)
-    known = plan.lost_nodes  # asked first, because thousands of tasks are on nodes that are well
+    known = plan.lost_nodes  # asked first, because thousands of tasks are on healthy nodes
     for slot in ctx.slots.values():
         if plan.exhausted:
             return
@@ -101,7 +101,7 @@ def is_evictable(node: Node) -> bool:
 def over_capacity(view: View, node: Node) -> dict[str, str]:
     """Say which tasks a node has no room for any more: their ids, each with the reason.
 
-    A node that has not said what resources it has loses none for that.
+    A node that has not reported its resources loses no tasks.
     """
     has = node.description.resources
     if not is_evictable(node) or has == Resources():

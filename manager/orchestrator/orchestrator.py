@@ -32,7 +32,7 @@ class Orchestrator:
         self._view = view
         self._rng = rng
         self._dirty: dict[str, None] = {}  # services to look at, those that wait the longest first
-        self._due_ms: dict[str, int] = {}  # when to look at a service though nothing happens to it
+        self._due_ms: dict[str, int] = {}  # timers: when to look at a service again
         self._trackers: dict[str, ServiceTracker] = {}
         self._to_open: dict[str, SlotsToOpen] = {}  # by service
         self._watched: set[str] = set()  # services in a rollout or a drain: every new state of a task matters
@@ -122,7 +122,7 @@ class Orchestrator:
 
     @property
     def has_more(self) -> bool:
-        """Tell whether the last pass knew of more tasks to make than it might write."""
+        """Tell whether the last pass reached its limit before it had created all missing tasks."""
         return bool(self._to_open)
 
     @property

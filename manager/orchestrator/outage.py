@@ -23,10 +23,10 @@ class OutageDetector:
     def __init__(self, boot_id_of: BootIdOf | None = None) -> None:
         self._boot_id_of = boot_id_of
         self._unheard: dict[str, str] = {}  # nodes that were up before this leader began, with their boot ids
-        self._running_on: set[str] = set()  # nodes that have been up without a break since they are known
+        self._running_on: set[str] = set()  # nodes that have been up ever since they were first seen
         self._booted: dict[str, int] = {}  # nodes that have booted, and the version that says so
         self._back: set[str] = set()  # the same, until they are in `_running_on`
-        self._lost_some = False  # since the last question
+        self._lost_some = False  # since the last call of `happened`
 
     def observe(self, id: str, before: Node | None, after: Node | None) -> None:
         """Take note of a change of a node."""

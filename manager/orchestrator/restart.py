@@ -117,7 +117,7 @@ def _replacement_revision(ctx: ServiceContext, last: Task) -> Revision:
         return ctx.revision
     state = ctx.service.update_status.state
     if ctx.tracker.was_stopped and (state is UpdateState.ROLLBACK_STARTED or not state.unfinished):
-        return ctx.revision  # nobody wants the old one any more, so it is not started again first
+        return ctx.revision  # the old revision is being replaced, so it is not started again first
     return ctx.plan.revision(last.revision_id)
 
 

@@ -67,7 +67,7 @@ def config_of(ctx: ServiceContext) -> UpdateConfig:
     return spec.rollback if rollout_outcome.is_rollback(ctx) else spec.update
 
 
-# --- what restarts tell of ---
+# --- called by `restart` ---
 
 
 def note_exit(ctx: ServiceContext, slot: Slot, task: Task) -> None:
@@ -147,10 +147,10 @@ def _is_outdated(ctx: ServiceContext, slot: Slot, live: LiveTasks) -> bool:
 def _tracker_of(
     ctx: ServiceContext, slots: list[Slot], outdated: list[Slot], tasks: Mapping[SlotKey, LiveTasks]
 ) -> RolloutTracker:
-    """Find what is remembered of this rollout, or begin to remember.
+    """Return the tracker of this rollout; create it if there is none.
 
     A rollout that just begins takes over slots in which another one had got half way. New tasks that merely do not run
-    yet are not its business. A new leader, which did not see the rollout begin, watches all new tasks, and measures
+    yet are not monitored. A new leader, which did not see the rollout begin, watches all new tasks, and measures
     failures against all slots.
     """
     rollout, now_ms = ctx.tracker.rollout, ctx.plan.now_ms
@@ -207,7 +207,7 @@ def _start_next(
 ) -> None:
     """Give as many further slots their turn as the parallelism allows.
 
-    Slots whose new task was given up as late, and is ready after all, come before outdated ones.
+    Slots whose new task missed its start deadline, and is ready after all, come before outdated ones.
     """
     config, plan = config_of(ctx), ctx.plan
     free = len(tasks)

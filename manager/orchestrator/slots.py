@@ -23,8 +23,8 @@ class Slot:
     """The tasks of one slot, without those that are to be removed.
 
     `live` tasks run or are meant to. `unhandled` ones ended though they were meant to run, and nobody has decided yet
-    what follows them. Both are kept, because most slots of a large service are only passed by (and in tuples, which
-    cost the garbage collector nothing).
+    what follows them. Both are kept, because most slots of a large service are only read (they are tuples, which the
+    garbage collector stops tracking).
     """
 
     key: SlotKey

@@ -6,7 +6,7 @@ meanwhile, so that their images are there. Once nothing is awaited any more, all
 nothing holds them up: a database that is down must not keep the web servers from being restarted, updated or moved to
 another node.
 
-Nothing waits for ever, and nobody is held up for nothing:
+Every wait has a timeout, and none is needless:
 
 * A dependency counts as up as soon as one of its tasks is. A job must be complete.
 * A dependency that is stopped or has no replicas, or which itself depends on the service, is ignored. So is one that does
@@ -32,7 +32,7 @@ from .plan_context import PlanContext
 from .service_context import ServiceContext, fits
 from .slots import is_live, slot_key
 
-# How often a new leader looks who has registered, while services wait for others.
+# How often a new leader polls which agents have registered, while services wait for others.
 EXPECTED_NODE_CHECK_MS = 250
 
 

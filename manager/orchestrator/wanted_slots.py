@@ -72,7 +72,7 @@ def _adjust_replicated(ctx: ServiceContext) -> list[Slot]:
 
 
 def _removal_order(ctx: ServiceContext) -> list[Slot]:
-    """Sort slots by who goes first.
+    """Sort slots in the order in which they are removed.
 
     First those that are on no node or on a drained one. Then those on the nodes with the most tasks of the service, so
     that the rest is spread evenly; among equals those that do not run, then the highest numbers.
@@ -109,10 +109,10 @@ def _free_numbers(ctx: ServiceContext) -> Iterator[int]:
 
 @dataclass(slots=True)
 class SlotsToOpen:
-    """Slots that a service still lacks after it was looked at, and that nothing else in it waits for.
+    """Slots that a service still lacks after it was reconciled, and that no other step depends on.
 
-    The next passes open them without looking at the service again, of which each has more tasks. So the time for 100,000
-    tasks is ten times that for 10,000. When something happens to the service, it is looked at, and this is void.
+    The next passes open them without reading the service's tasks again, so the time grows linearly with their number.
+    When something happens to the service, this is discarded and the service is reconciled again.
     """
 
     service: Service

@@ -10,11 +10,11 @@ so that every node ends up with as equal a number of the service's tasks as poss
 
 | file | what it has |
 |---|---|
-| `scheduler` | which groups wait, when they are tried again, and what is written |
+| `scheduler` | which groups wait, when they are retried, and what is written |
 | `filters` | which nodes can take a task: one small class for each reason |
 | `preferences` | which of those nodes are filled first: one small class for each reason |
 | `placement` | filters, preferences and spreading together, for one group |
-| `capacities` | what the filters have said about all nodes |
+| `capacities` | a cache of the filters' answers about all nodes |
 | `change_log` | which nodes have changed since the filters were last asked |
 | `spread` | spreading tasks over nodes, and over values of labels |
 | `task_group` | tasks that are alike, and what they ask for |
@@ -31,7 +31,7 @@ What always holds:
 * Of the nodes that can take a task, the first tier of `preferences.PREFERENCES` comes first, then the spread over
   labels, then the fewest tasks of the service, then the fewest tasks in all. Of nodes that are still equal,
   the one where such a task failed last comes last.
-* A task that stays pending has the reason in `status.err`. It is tried again when something has become free or a node
+* A task that stays pending has the reason in `status.err`. It is retried when something has become free or a node
   has changed, not otherwise.
 * A global service's task already has its node, which is only checked.
 * `node_set` is a cache of the store. Observing the same thing twice does not change it.

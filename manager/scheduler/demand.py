@@ -9,7 +9,7 @@ from covey.model.specs import GenericResource
 from covey.model.states import Protocol, PublishMode, TaskState
 from manager.allocator.ports import with_numbers
 
-_ASSIGNED, _COMPLETE = TaskState.ASSIGNED, TaskState.COMPLETE  # looked up for thousands of tasks
+_ASSIGNED, _COMPLETE = TaskState.ASSIGNED, TaskState.COMPLETE  # enum lookups are slow
 
 HostPort = tuple[Protocol, int, str]
 """A port of a node: its protocol, its number, and the one address it is published on, or "" for all."""

@@ -39,7 +39,7 @@ class Filter(Protocol):
     def prepare(self, group: TaskGroup) -> Hashable:
         """Read what a group asks for, and return that; something false if this filter does not apply to it.
 
-        Whenever it returns the same, `capacity` must say the same of a node that has not changed: the answers are kept.
+        Whenever it returns the same, `capacity` must say the same of a node that has not changed: the answers are cached.
         """
         ...
 
@@ -408,7 +408,7 @@ FILTERS: tuple[type[Filter], ...] = (
 )
 """In the order in which they are asked. A node counts under the first one that rules it out.
 
-What a node is comes before its present state: nobody is told to free resources on a node that is excluded anyway.
+Permanent properties come first, so that no hint says to free resources on a node that is excluded anyway.
 """
 
 

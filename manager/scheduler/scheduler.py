@@ -23,7 +23,7 @@ from .task_group import GroupKey, TaskGroup, read_group
 NODES_ASKED_PER_OBJECT = 500  # choosing among this many nodes takes as long as writing one object
 EXPLANATION_REFRESH_MS = 2_000  # how often the reason of a pending task is updated at most
 
-_PENDING = TaskState.PENDING  # looked up for thousands of tasks
+_PENDING = TaskState.PENDING  # enum lookups are slow, and this one is made for each task
 
 
 class Scheduler:
@@ -45,7 +45,7 @@ class Scheduler:
         self._explained_ms: dict[GroupKey, int] = {}  # when the reason was last written
         self._due_ms: dict[GroupKey, int] = {}  # when it may be written again
 
-    # --- what is known ---
+    # --- observing ---
 
     def observe(self, changes: Iterable[Change], view: View | None = None) -> None:
         """Take note of changes; `view` is the draft they were written in, if they are not committed."""
@@ -105,7 +105,7 @@ class Scheduler:
         return known
 
     def _forget(self, task: Task) -> None:
-        """Forget a task that waits no more, if it did."""
+        """Remove a task from the pending ones, if it is among them."""
         if task.id in self._bound:
             del self._bound[task.id]
             self._dirty_bound.discard(task.id)

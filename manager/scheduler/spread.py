@@ -1,8 +1,8 @@
 """Spreading a number of tasks over nodes: evenly, or evenly over the values of a label first.
 
 `spread_evenly` finds the level up to which every node can be filled, fills all to it, and gives what is left, one task
-each, to the least loaded nodes at that level. It needs a few passes over the nodes, however many tasks there are, and
-these are numpy's: 100,000 nodes take milliseconds.
+each, to the least loaded nodes at that level. It needs a few passes over the nodes, however many tasks there are, done
+by numpy: 100,000 nodes take milliseconds.
 """
 
 from collections.abc import Sequence

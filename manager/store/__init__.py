@@ -9,7 +9,7 @@ take a `Draft`, read and write it like the store (it sees its own writes), and p
     draft.put(replace(service, pending_delete=True))
     await store.commit(draft.transaction())      # Conflict, if the service changed meanwhile
 
-    await store.update(lambda draft: ...)        # the same, tried again after a conflict
+    await store.update(lambda draft: ...)        # the same, retried after a conflict
 
 A transaction is data: the objects that result, and the versions it expects. It becomes one entry of the log. Once the
 entry is durable it is applied, and only then does `commit` return. Applying is a pure function of the tables and the

@@ -139,6 +139,7 @@ def decode(data: bytes) -> StoreEntry:
     put = [decode_object(tag, raw) for tag, raw in body.put]
     delete = [Key(_kind(tag), id) for tag, id in body.delete]
     if isinstance(body, _BodyWithColumns):
+        # As puts, they change the tables exactly as in 0.2.0. Only watchers see them before the deletions, not after.
         new_tasks = [task for columns in body.columns for task in columns.tasks()]
         expect += [ExpectedVersion(Task, task.id, 0) for task in new_tasks]
         put += new_tasks

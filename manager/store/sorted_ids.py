@@ -1,19 +1,19 @@
-"""Ids in their order, also of 100,000 objects."""
+"""A sorted set of ids that is cheap to change, also with 100,000 of them."""
 
 from bisect import bisect_left, insort
 from collections.abc import Iterable, Sequence
 from threading import Lock
 
-_FEW = 8  # so many new ids are put in one by one; to sort a long list takes longer, though most of it is in order
-_LONG = 2_000  # from here on it takes longer to close the gap in a list than to note that an id is gone
+_FEW = 8  # up to this many new ids are inserted one by one, which is faster than sorting a long list again
+_LONG = 2_000  # from this length on, removals are lazy too, because deleting from the list is slow
 
 _merging = Lock()
 
 
 class SortedIds:
-    """Ids without repetition, put in order when somebody reads them.
+    """A set of ids that is sorted lazily, when it is read.
 
-    Thousands of tasks may be stored before that, and to find the place of each would take a third of the time. Readers
+    Thousands of tasks may be stored before that, and inserting each in order would take a third of the time. Readers
     may be in several threads.
     """
 

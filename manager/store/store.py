@@ -96,7 +96,7 @@ class Store:
         # Numbers start at random: other managers' proposals, and our own from before a restart, are in the same log.
         self._proposals = itertools.count(secrets.randbits(62))
         self._waiting: dict[int, asyncio.Future[Commit | errors.Refused]] = {}
-        # What was decoded already, to see that it can be: that takes a third of the time of applying it.
+        # Own entries, decoded before they were proposed. Decoding them again would make applying a third slower.
         self._proposed: dict[bytes, entry.StoreEntry] = {}
         self._watches: set[Watch] = set()
         self._retrying = asyncio.Lock()
@@ -228,8 +228,7 @@ class Store:
     async def read(self, look: Callable[[], R]) -> R:
         """Let `look` read the tables; if there are many tasks, in another thread, so that heartbeats go on.
 
-        That one shares the interpreter, but lets go of it every few milliseconds (`sys.getswitchinterval`). Nothing is
-        applied meanwhile.
+        That thread releases the GIL every few milliseconds (`sys.getswitchinterval`). Nothing is applied meanwhile.
         """
         if self.count(Task) < PLANNER_THREAD_TASKS:
             return look()
@@ -322,7 +321,7 @@ class Store:
                 self._notify_applied()
         except errors.CoveyError as error:
             failure = error
-        except Exception as error:  # noqa: BLE001 -- whatever it is, nobody may be left waiting
+        except Exception as error:  # noqa: BLE001 -- any error must fail the calls that wait
             _log.exception("applying the log failed")
             failure = errors.Bug(f"applying the log failed: {error!r}")
         self._stop(failure)
@@ -331,7 +330,7 @@ class Store:
         decoded = self._proposed.pop(record.data, None) or entry.decode(record.data)
         outcome = self._tables.apply(decoded.transaction, record.index, decoded.at_ns)
         self._bytes_since_snapshot += len(record.data)
-        # Watchers also hear of an entry that was refused and changed nothing, as they follow the index.
+        # Watchers follow the index, so they also get an empty commit for a refused entry.
         commit = outcome if isinstance(outcome, Commit) else Commit(record.index, decoded.at_ns, ())
         for watch in self._watches:
             watch.offer(commit)

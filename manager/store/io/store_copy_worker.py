@@ -18,7 +18,7 @@ from manager.store.tables import Tables
 
 R = TypeVar("R")
 IsCancelled = Callable[[], bool]
-"""Whether to stop early: nobody waits for the result any more, or its time is up."""
+"""Whether to stop early: the caller was cancelled, or the work has timed out."""
 
 
 class StoreCopyWorker:
@@ -54,4 +54,4 @@ class StoreCopyWorker:
             tables = Tables(index, chain.from_iterable(rows.values() for rows in objects.values()))
             return what(tables, lambda: nobody_waits.is_set() or time.monotonic() > until_s)
 
-        return await run_to_end(in_thread, on_cancel=nobody_waits.set)  # it checks that often
+        return await run_to_end(in_thread, on_cancel=nobody_waits.set)  # the work checks the event often

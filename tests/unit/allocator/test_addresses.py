@@ -172,7 +172,7 @@ def test_subnets_are_chosen_from_the_pool_around_those_in_use() -> None:
     assert [n.subnets[0].gateway for n in networks] == ["10.0.0.1", "10.0.1.1", "10.0.2.1"]
 
 
-def test_a_subnet_comes_round_again_when_the_pools_are_through() -> None:
+def test_subnets_wrap_around_at_the_end_of_the_pools() -> None:
     spec = ClusterSpec(address_pools=("10.0.0.0/23", "10.9.0.0/24"))
     a, b, c, d = allocated(*(network(name) for name in "abcd"), spec=spec)
     assert [n.subnets[0].cidr for n in (a, b, c)] == ["10.0.0.0/24", "10.0.1.0/24", "10.9.0.0/24"]
@@ -192,7 +192,7 @@ def test_the_ingress_network_has_a_wide_subnet_of_its_own() -> None:
     assert ingress.subnets[0].cidr == "10.255.0.0/16"
 
 
-def test_vnis_come_round_when_the_range_is_through() -> None:
+def test_vnis_wrap_around_at_the_end_of_the_range() -> None:
     assert next_vni([]) == 4096
     assert next_vni([4096, 4099]) == 4100
     assert next_vni([4096, (1 << 24) - 1]) == 4097
@@ -205,7 +205,7 @@ def test_running_out_is_a_refusal_that_says_what_to_do() -> None:
 
 
 @pytest.mark.parametrize("subnet", ["nonsense", "10.0.0.1/24"])
-def test_a_subnet_that_is_none_is_refused(subnet: str) -> None:
+def test_an_invalid_subnet_is_refused(subnet: str) -> None:
     assert subnet in allocate_network(network("a", subnet), [], Cluster()).allocation_error
 
 

@@ -79,7 +79,7 @@ def test_an_endpoint_is_active_in_the_pass_that_sees_its_task_running() -> None:
     assert endpoints(cluster, service_id)[0].state is EndpointState.ACTIVE
 
 
-def test_who_takes_a_dead_tasks_place_has_another_address_whoever_ran_last() -> None:
+def test_a_replacement_never_gets_the_address_of_the_task_that_ended() -> None:
     for seed in range(5):  # ids are in another order
         cluster = PlannerCluster(seed)
         cluster.network("a")
@@ -199,7 +199,7 @@ def test_very_many_tasks_that_waited_for_one_port_are_freed_in_bounded_passes(
 
 
 class Watched(PlannerCluster):
-    """Looks after every commit whether somebody who is to stop would still be sent connections."""
+    """Checks after every commit that no task that is to stop would still get connections."""
 
     def check(self, *, at_rest: bool) -> None:
         for task in self.tables.all(Task):
@@ -208,7 +208,7 @@ class Watched(PlannerCluster):
                 assert all(each.state is EndpointState.DRAINING for each in on)
 
 
-def test_who_is_to_stop_gets_no_traffic_from_that_very_commit_on_however_small_a_pass_is(
+def test_endpoints_drain_in_the_commit_that_stops_their_task_however_small_a_pass_is(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("manager.leader.leader.PLANNER_PASS_OBJECTS_MAX", 3)
@@ -263,7 +263,7 @@ def test_a_given_host_port_does_not_stand_in_the_way_of_one_with_a_number() -> N
     assert cluster.service(service_id).ports == (chosen,)
 
 
-def test_a_node_gets_its_place_on_the_ingress_network_once_there_is_room() -> None:
+def test_a_node_gets_an_ingress_endpoint_once_an_address_is_free() -> None:
     cluster = PlannerCluster()
     cluster.network("ingress", "10.1.0.0/29", ingress=True)
     cluster.node("n1")

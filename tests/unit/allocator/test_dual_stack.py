@@ -38,7 +38,7 @@ def families(addresses: tuple[str, ...]) -> list[int]:
     return [6 if ":" in address else 4 for address in addresses]
 
 
-def test_everybody_has_an_address_of_each_family_and_tables_say_so() -> None:
+def test_tasks_and_services_have_an_address_of_each_family_also_in_tables() -> None:
     cluster = cluster_with(a=BOTH, b=ALONE, c={})
     service_id = cluster.create(spec("net-a", "net-b", "net-c", replicas=3))
     cluster.run(2)

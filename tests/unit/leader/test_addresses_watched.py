@@ -1,4 +1,4 @@
-"""The eye that campaigns keep on the history of commits sees an address that two hold."""
+"""The checker that campaigns run on the history of commits detects an address that is allocated twice."""
 
 from covey.model.objects import Endpoint, Service, VirtualIp
 from manager.store.tables import Tables
@@ -26,7 +26,7 @@ class History:
         self.held.observe(commit)
 
 
-def test_an_address_may_change_hands_even_within_one_commit() -> None:
+def test_an_address_may_be_reused_within_one_commit() -> None:
     history = History()
     history.commit(endpoint("e1", "t1"))
     history.commit(endpoint("e1", "t1"))
@@ -36,7 +36,7 @@ def test_an_address_may_change_hands_even_within_one_commit() -> None:
     assert history.held.network_of["t2", "10.0.0.5"] == NETWORK
 
 
-def test_an_address_of_two_is_seen() -> None:
+def test_an_address_allocated_twice_is_detected() -> None:
     history = History()
     history.commit(endpoint("e1", "t1"))
     history.commit(endpoint("e2", "t2"))

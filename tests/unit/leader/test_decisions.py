@@ -20,7 +20,7 @@ def lines(tables: Tables, *objects: Object) -> list[str]:
     return [f"!{line}" if is_problem else line for is_problem, line in said]
 
 
-def test_tasks_with_the_same_fate_share_a_line() -> None:
+def test_tasks_with_the_same_outcome_share_a_line() -> None:
     tables = two_nodes_one_service()
     why = TaskStatus(state=TaskState.PENDING, err="no node has disk=ssd")
     waiting = [replace(task(f"t{number}", ""), status=why) for number in range(2, 7)]

@@ -1,4 +1,4 @@
-"""The machine that plans: one transaction at a time, in bounded pieces, and never confused by a refusal."""
+"""The leader's state machine: one transaction at a time, of bounded size, and planned again after a refusal."""
 
 from msgspec.structs import replace
 
@@ -53,7 +53,7 @@ def test_a_new_service_is_placed_in_one_commit() -> None:
     assert len(cluster.service(service_id).virtual_ips) == 1
 
 
-def test_a_large_service_comes_in_pieces_that_are_each_whole() -> None:
+def test_a_large_service_is_created_and_placed_in_several_commits() -> None:
     cluster = cluster_of(3)
     cluster.checked = False
     before = cluster.commits
@@ -114,7 +114,7 @@ def test_after_a_refusal_the_plan_is_made_anew_and_nothing_leaks() -> None:
         assert mine == fresh._allocator._addresses.holds("net-a", number)
 
 
-def test_what_somebody_else_deleted_first_is_no_trouble() -> None:
+def test_a_plan_tolerates_objects_that_were_deleted_meanwhile() -> None:
     cluster = cluster_of(1)
     cluster.network("b", "10.4.0.0/16")
     cluster.plan()
@@ -132,7 +132,7 @@ def test_what_somebody_else_deleted_first_is_no_trouble() -> None:
     assert len(cluster.running("svc-web")) == 2
 
 
-def test_a_refusal_for_another_reason_is_not_repeated_at_once() -> None:
+def test_a_refusal_other_than_a_conflict_is_retried_after_a_delay() -> None:
     cluster = cluster_of(1)
     cluster.create(spec())
     cluster.tell()
@@ -163,7 +163,7 @@ def test_a_plan_survives_agents_that_report_all_the_time() -> None:
     assert len(cluster.running(service_id)) == 40
 
 
-def test_a_leader_whose_plans_were_refused_soon_plans_much_at_once_again() -> None:
+def test_the_size_of_plans_recovers_after_refusals() -> None:
     cluster = cluster_of(3)
     service_id = cluster.create(spec(1))
     cluster.run(1)
@@ -184,7 +184,7 @@ def test_a_leader_whose_plans_were_refused_soon_plans_much_at_once_again() -> No
     assert cluster.commits - before < 5
 
 
-def test_planners_take_turns_and_what_happens_in_between_confuses_none() -> None:
+def test_commits_between_the_planners_of_a_pass_do_no_harm() -> None:
     cluster = cluster_of(3, in_turns=True)
     service_id = cluster.create(spec(30))
     cluster.run(0.1)
@@ -200,7 +200,7 @@ def test_planners_take_turns_and_what_happens_in_between_confuses_none() -> None
     assert not [e for e in cluster.tables.all(Endpoint) if e.task_id]
 
 
-def test_one_turn_is_one_planners() -> None:
+def test_each_tick_runs_one_planner() -> None:
     cluster = cluster_of(1, in_turns=True)
     leader = cluster.leader
     cluster.create(spec())
@@ -231,7 +231,7 @@ def test_a_report_that_changes_nothing_for_planners_costs_no_commit() -> None:
     assert cluster.tables.all(Task)
 
 
-def test_a_leaders_own_plan_is_no_news_and_what_is_heard_with_it_is() -> None:
+def test_a_leader_plans_for_commits_that_arrive_with_its_own() -> None:
     cluster = cluster_of(1)
     for name, publishes in (("web", False), ("shop", True)):
         service_id = cluster.create(replace(spec(1, name), endpoint=EndpointSpec()))
@@ -251,7 +251,7 @@ def test_a_leaders_own_plan_is_no_news_and_what_is_heard_with_it_is() -> None:
         assert [bool(port.published_port) for port in cluster.service(service_id).ports] == [True] * publishes
 
 
-def test_changes_heard_twice_are_heard_once() -> None:
+def test_observing_a_change_twice_changes_nothing() -> None:
     cluster = cluster_of(2)
     cluster.create(spec())
     cluster.run(1)

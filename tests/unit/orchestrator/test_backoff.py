@@ -1,4 +1,4 @@
-"""Back-off: what keeps failing is started later and later, says so, and is forgiven once it runs."""
+"""Back-off: the restart delay of a task that keeps failing grows, is shown, and is reset once it runs."""
 
 import pytest
 from msgspec.structs import replace
@@ -89,7 +89,7 @@ def test_a_new_leader_goes_on_counting() -> None:
     assert fail(cluster, service_id).quick_ends == 6
 
 
-def test_one_that_ran_for_a_while_is_forgiven() -> None:
+def test_a_task_that_ran_for_a_while_resets_the_backoff() -> None:
     cluster, service_id = started(delay_ns=SECOND_NS)
     for _ in range(5):
         fail(cluster, service_id)
@@ -106,7 +106,7 @@ def test_one_that_completes_is_no_crash_loop() -> None:
         seconds_until_running(cluster, service_id)
 
 
-def test_an_update_begins_anew() -> None:
+def test_an_update_resets_the_backoff() -> None:
     cluster, service_id = started(delay_ns=SECOND_NS)
     for _ in range(6):
         fail(cluster, service_id)

@@ -1,4 +1,4 @@
-"""Drained nodes: a task leaves once another is ready to take over, or when its node's time is up."""
+"""Drained nodes: a task leaves once another is ready to take over, or at its node's drain deadline."""
 
 import pytest
 from msgspec.structs import replace
@@ -49,7 +49,7 @@ def drain(cluster: PlannerCluster, node: str = "n0", deadline_s: float | None = 
 
 
 def on(cluster: PlannerCluster, service_id: str, node: str) -> list[Task]:
-    """What may still be running on a node, whatever is wanted of it."""
+    """The tasks that may still run on a node, whatever their desired state."""
     return [t for t in cluster.tasks(service_id) if t.node_id == node and not t.status.state.terminal]
 
 
@@ -62,7 +62,7 @@ def release(cluster: PlannerCluster) -> None:
     cluster.holds = lambda task, state: False
 
 
-def test_with_stop_first_the_old_one_runs_until_the_follower_is_prepared() -> None:
+def test_with_stop_first_the_old_one_runs_until_the_replacement_is_prepared() -> None:
     cluster, service_id = started()
     hold(cluster, TaskState.PREPARING)
     drain(cluster)
@@ -78,7 +78,7 @@ def test_with_stop_first_the_old_one_runs_until_the_follower_is_prepared() -> No
     assert [t.id for t in cluster.running(service_id)] == [t.id for t in replacements]
 
 
-def test_with_start_first_it_runs_until_the_follower_does() -> None:
+def test_with_start_first_it_runs_until_the_replacement_does() -> None:
     cluster, service_id = started(order=UpdateOrder.START_FIRST)
     drain(cluster)
     for _ in range(30):
@@ -88,7 +88,7 @@ def test_with_start_first_it_runs_until_the_follower_does() -> None:
     assert on(cluster, service_id, "n0") == []
 
 
-def test_a_follower_that_is_unhealthy_takes_over_from_nobody() -> None:
+def test_an_unhealthy_replacement_stops_no_old_task() -> None:
     cluster, service_id = started(1, order=UpdateOrder.START_FIRST)
     hold(cluster, TaskState.STARTING)
     drain(cluster)
@@ -106,7 +106,7 @@ def test_a_follower_that_is_unhealthy_takes_over_from_nobody() -> None:
     assert cluster.spread(service_id) == {"n1": 1}
 
 
-def test_a_follower_without_a_place_keeps_the_old_one_until_the_deadline() -> None:
+def test_a_replacement_without_a_node_keeps_the_old_task_until_the_deadline() -> None:
     cluster, service_id = started(1, nodes=1)
     drain(cluster, deadline_s=20)
     cluster.run(19)
@@ -121,7 +121,7 @@ def test_a_follower_without_a_place_keeps_the_old_one_until_the_deadline() -> No
     assert cluster.running(service_id)[0].id == replacement.id
 
 
-def test_a_follower_that_fails_is_tried_again_after_a_while_and_nothing_stops() -> None:
+def test_a_replacement_that_fails_is_retried_after_a_while_and_nothing_stops() -> None:
     cluster, service_id = started(1)
     cluster.fails = lambda t: (
         TaskState.REJECTED if t.node_id == "n1" and t.status.state is TaskState.PREPARING else None
@@ -137,7 +137,7 @@ def test_a_follower_that_fails_is_tried_again_after_a_while_and_nothing_stops() 
 
 
 @pytest.mark.parametrize("how", ["no deadline", "down", "removed"])
-def test_what_waits_for_nothing(how: str) -> None:
+def test_tasks_stop_at_once_without_a_deadline_or_a_reachable_node(how: str) -> None:
     cluster, service_id = started()
     hold(cluster, TaskState.PREPARING)
     drain(cluster, deadline_s=0 if how == "no deadline" else None)
@@ -299,7 +299,7 @@ def test_scaling_down_while_a_node_is_drained() -> None:
     assert cluster.spread(service_id) == {"n1": 2}
 
 
-def test_a_task_that_ends_while_its_follower_is_prepared() -> None:
+def test_a_task_that_ends_while_its_replacement_is_prepared() -> None:
     cluster, service_id = started(1)
     hold(cluster, TaskState.PREPARING)
     drain(cluster)
@@ -311,7 +311,7 @@ def test_a_task_that_ends_while_its_follower_is_prepared() -> None:
     assert len(cluster.running(service_id)) == 1, "without the delay of restarts"
 
 
-def test_the_node_of_a_follower_is_drained_too() -> None:
+def test_the_node_of_a_replacement_is_drained_too() -> None:
     cluster, service_id = started(2, nodes=3)
     hold(cluster, TaskState.PREPARING)
     drain(cluster)
@@ -336,7 +336,7 @@ def test_scaling_down_takes_first_what_has_to_leave_anyway() -> None:
     assert len(cluster.running(service_id)) == 2
 
 
-def test_constraints_that_exclude_a_drained_node_bring_the_same_follower() -> None:
+def test_constraints_that_exclude_a_drained_node_bring_the_same_replacement() -> None:
     cluster, service_id = started(2)
     hold(cluster, TaskState.PREPARING)
     drain(cluster)
@@ -353,7 +353,7 @@ def test_constraints_that_exclude_a_drained_node_bring_the_same_follower() -> No
 
 
 @pytest.mark.parametrize("others", [0, 1])
-def test_the_last_that_serves_waits_for_a_follower_that_does(others: int) -> None:
+def test_the_last_that_serves_waits_for_a_replacement_that_does(others: int) -> None:
     cluster = PlannerCluster()
     cluster.node("n0")
     service_id = cluster.create(ServiceSpec(name="web", mode=ServiceMode(replicas=3)))

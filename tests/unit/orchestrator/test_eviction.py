@@ -110,7 +110,7 @@ def test_a_node_with_room_enough_keeps_everything() -> None:
     assert cluster.commits == commits
 
 
-def test_a_node_that_says_nothing_of_itself_keeps_everything() -> None:
+def test_a_node_that_reports_no_resources_keeps_its_tasks() -> None:
     cluster = two_nodes(web(resources=reserving(nano_cpus=CPU)))
     cluster.describe("w1", nano_cpus=0, memory_bytes=0)
     cluster.run(5)
@@ -193,7 +193,7 @@ def test_a_new_leader_finds_what_changed_before_it_led() -> None:
     assert cluster.spread("svc-web") == {"w2": 2}
 
 
-def test_a_refused_plan_forgets_nobody_who_has_to_leave() -> None:
+def test_evictions_are_planned_again_after_a_refusal() -> None:
     cluster = PlannerCluster()
     cluster.node("w1", cpus=4)
     service_id = cluster.create(web(replicas=4, resources=reserving(nano_cpus=CPU)))

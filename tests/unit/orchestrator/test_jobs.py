@@ -94,7 +94,7 @@ def end(cluster: PlannerCluster, service_id: str, slot: int, state: TaskState = 
 
 
 @pytest.mark.parametrize("condition", [RestartCondition.ANY, RestartCondition.ON_FAILURE])
-def test_what_failed_is_tried_again_and_what_completed_is_not(condition: RestartCondition) -> None:
+def test_what_failed_is_retried_and_what_completed_is_not(condition: RestartCondition) -> None:
     cluster, service_id = begun(job(total=2, condition=condition, delay_ns=SECOND_NS))
     cluster.fails = lambda task: TaskState.FAILED if task.slot == 1 and task.quick_ends < 2 else None
     cluster.run(30)
@@ -102,7 +102,7 @@ def test_what_failed_is_tried_again_and_what_completed_is_not(condition: Restart
     assert sorted(t.slot for t in cluster.tasks(service_id)) == [0, 1, 1, 1]
 
 
-def test_a_spent_slot_leaves_the_job_unfinished_and_in_sight() -> None:
+def test_a_spent_slot_leaves_the_job_visibly_unfinished() -> None:
     cluster, service_id = begun(job(total=3, at_once=1, max_attempts=2, delay_ns=0))
     cluster.fails = lambda task: TaskState.FAILED if task.slot == 0 else None
     cluster.run(60, step_ms=500)
@@ -230,7 +230,7 @@ def test_a_silent_task_holds_up_the_next_iteration_for_a_while_only() -> None:
     assert len(cluster.live(service_id)) == 1
 
 
-def test_done_tasks_are_never_forgotten_and_failed_ones_are_thinned() -> None:
+def test_completed_tasks_are_kept_and_old_failed_ones_are_deleted() -> None:
     cluster = PlannerCluster(spec=ClusterSpec(task_history_per_slot=2))
     cluster.node("n0")
     cluster.fails = lambda task: TaskState.FAILED if task.quick_ends < 5 else None
@@ -244,7 +244,7 @@ def test_done_tasks_are_never_forgotten_and_failed_ones_are_thinned() -> None:
     assert len(cluster.tasks(service_id)) == 6
 
 
-def test_a_large_job_keeps_one_task_of_each_place_that_is_done(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_large_job_keeps_one_task_of_each_slot_that_is_done(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "job_history_slots_max", 10)
     cluster, service_id = begun(job(total=20))
     for _ in range(3):

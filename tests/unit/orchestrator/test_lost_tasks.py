@@ -113,7 +113,7 @@ def test_a_node_lost_with_very_many_tasks_is_dealt_with_in_bounded_passes(
     assert cluster.spread(service_id) == {"n1": 200}
 
 
-def test_a_lost_task_that_ended_by_itself_before_it_had_a_follower() -> None:
+def test_a_lost_task_that_ended_by_itself_before_it_had_a_replacement() -> None:
     cluster = PlannerCluster()
     cluster.node("n0")
     service_id = cluster.create(web(1))

@@ -39,7 +39,9 @@ def end(cluster: PlannerCluster, service_id: str, state: TaskState = TaskState.F
         (RestartCondition.NONE, TaskState.FAILED, False),
     ],
 )
-def test_the_condition_decides(condition: RestartCondition, state: TaskState, follows: bool) -> None:
+def test_the_restart_condition_decides_whether_a_task_is_replaced(
+    condition: RestartCondition, state: TaskState, follows: bool
+) -> None:
     cluster, service_id = started(condition=condition)
     end(cluster, service_id, state)
     assert bool(cluster.live(service_id)) == follows
@@ -83,7 +85,7 @@ def test_with_a_window_only_recent_attempts_count() -> None:
     assert cluster.live(service_id) == []
 
 
-def test_a_more_generous_policy_revives_a_spent_place_without_an_update() -> None:
+def test_a_more_generous_policy_revives_a_spent_slot_without_an_update() -> None:
     cluster, service_id = started(condition=RestartCondition.NONE)
     end(cluster, service_id)
     assert cluster.live(service_id) == []
@@ -151,7 +153,7 @@ def test_a_removed_service_on_a_dead_node_goes_with_the_node() -> None:
 
 
 @pytest.mark.parametrize("history", [0, 1, 3])
-def test_a_place_keeps_its_newest_tasks(history: int) -> None:
+def test_a_slot_keeps_its_newest_tasks(history: int) -> None:
     cluster = PlannerCluster(spec=ClusterSpec(task_history_per_slot=history))
     cluster.node("n0")
     spec = ServiceSpec(name="web")
@@ -164,7 +166,7 @@ def test_a_place_keeps_its_newest_tasks(history: int) -> None:
     assert len(cluster.running(service_id)) == 1
 
 
-def test_the_last_word_on_a_spent_place_is_kept_while_an_older_task_still_stops() -> None:
+def test_the_last_task_of_a_spent_slot_is_kept_while_an_older_task_still_stops() -> None:
     cluster = PlannerCluster(spec=ClusterSpec(task_history_per_slot=1))
     cluster.node("n0")
     cluster.node("n1")

@@ -132,7 +132,7 @@ def test_people_name_a_revision_or_mean_the_one_before() -> None:
     assert find_rollback(labelled, [*revisions, labelled]) is current
 
 
-def test_a_revision_that_is_not_to_be_had_is_refused_with_those_that_are() -> None:
+def test_an_unknown_revision_is_refused_and_the_known_ones_are_listed() -> None:
     _, revisions = history()
     with pytest.raises(InvalidArgument, match=r"revision: 7 does not exist; choose one of: 1, 2$"):
         find_rollback(revisions[2], revisions, 7)
@@ -172,7 +172,7 @@ def test_a_job_that_is_rolled_back_runs_anew() -> None:
         (UpdateState.COMPLETED, UpdateState.COMPLETED),
     ],
 )
-def test_what_is_paused_goes_on_by_the_rules_it_went_by(paused: UpdateState, then: UpdateState) -> None:
+def test_a_paused_rollout_resumes_with_the_same_config(paused: UpdateState, then: UpdateState) -> None:
     service = Service(id="s", update_status=UpdateStatus(paused, 5, 0, "why"))
     after = resume(service).update_status
     assert (after.state, after.started_at_ns) == (then, 5)

@@ -1,4 +1,4 @@
-"""What an update that fails does if the revision before it needs a secret that is no more."""
+"""What an update that fails does if the revision before it needs a secret that was removed."""
 
 from collections.abc import Callable
 from random import Random

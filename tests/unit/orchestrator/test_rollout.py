@@ -79,7 +79,7 @@ def test_start_first_never_has_fewer_running_than_asked() -> None:
     assert images(cluster, service_id) == ["web:2"] * 4
 
 
-def test_between_two_places_the_delay_passes() -> None:
+def test_between_two_slots_the_delay_passes() -> None:
     cluster, service_id = started(2, delay_ns=10 * SECOND_NS)
     update(cluster, service_id, "web:2")
     cluster.run(9)
@@ -115,7 +115,7 @@ def test_a_task_that_ends_within_the_monitor_period_is_a_failure() -> None:
     assert cluster.service(service_id).update_status.state is UpdateState.PAUSED
 
 
-def test_a_task_that_ends_later_is_none() -> None:
+def test_a_task_that_ends_after_the_monitor_period_is_no_failure() -> None:
     cluster, service_id = started(2, monitor_ns=2 * SECOND_NS, delay_ns=SECOND_NS)
     update(cluster, service_id, "web:2")
     cluster.run(3)
@@ -126,7 +126,7 @@ def test_a_task_that_ends_later_is_none() -> None:
     assert cluster.service(service_id).update_status.state is UpdateState.COMPLETED
 
 
-def test_failures_up_to_the_ratio_are_borne() -> None:
+def test_failures_up_to_the_ratio_are_tolerated() -> None:
     cluster, service_id = started(4, max_failure_ratio=0.25, parallelism=4)
     update(cluster, service_id, "web:2")
     cluster.run(1)
@@ -136,7 +136,7 @@ def test_failures_up_to_the_ratio_are_borne() -> None:
     assert images(cluster, service_id) == ["web:2"] * 4
 
 
-def test_continue_goes_through_with_it() -> None:
+def test_with_continue_a_rollout_completes_despite_failures() -> None:
     cluster, service_id = started(3, failure_action=FailureAction.CONTINUE)
     break_image(cluster, "web:2")
     update(cluster, service_id, "web:2")

@@ -191,7 +191,7 @@ def test_late_ones_that_come_up_together_go_on_a_few_at_a_time() -> None:
     assert state_of(cluster, service_id) is UpdateState.COMPLETED
 
 
-def test_with_continue_a_place_that_fails_is_tried_again_after_the_others() -> None:
+def test_with_continue_a_slot_that_fails_is_retried_after_the_others() -> None:
     cluster, service_id = started(failure_action=FailureAction.CONTINUE, monitor_ns=SECOND_NS)
     cluster.fails = lambda task: (
         TaskState.REJECTED
@@ -212,7 +212,7 @@ def test_with_continue_a_place_that_fails_is_tried_again_after_the_others() -> N
     assert state_of(cluster, service_id) is UpdateState.COMPLETED
 
 
-def test_half_done_places_of_a_pause_are_put_in_order() -> None:
+def test_half_done_slots_of_a_pause_are_put_in_order() -> None:
     cluster, service_id = started(4, parallelism=2, start_deadline_ns=5 * SECOND_NS)
     hold(cluster, "web:2", TaskState.PREPARING, lambda slot: slot == 1)
     hold(cluster, "web:2", TaskState.STARTING, lambda slot: slot == 2)
@@ -225,7 +225,7 @@ def test_half_done_places_of_a_pause_are_put_in_order() -> None:
     assert images(cluster, service_id) == ["web:1", "web:2", "web:1", "web:1"], "what runs stays"
 
 
-def test_a_paused_one_is_let_go_on() -> None:
+def test_a_paused_rollout_can_be_resumed() -> None:
     cluster, service_id = started(start_deadline_ns=5 * SECOND_NS)
     hold(cluster, "web:2", TaskState.PREPARING, lambda slot: True)
     new_image(cluster, service_id)
@@ -283,7 +283,7 @@ def test_a_rollback_takes_over_a_running_update_and_leaves_alone_what_is_right()
     assert state_of(cluster, service_id) is UpdateState.ROLLBACK_COMPLETED
 
 
-def test_a_rollback_that_fails_pauses_and_is_let_go_on_as_a_rollback() -> None:
+def test_a_rollback_that_fails_pauses_and_resumes_as_a_rollback() -> None:
     cluster, service_id = started(2, start_deadline_ns=5 * SECOND_NS)
     new_image(cluster, service_id)
     cluster.run(15)
@@ -396,7 +396,7 @@ def test_the_old_one_is_waited_for_as_long_as_it_may_take_to_stop() -> None:
     assert state_of(cluster, service_id) is UpdateState.COMPLETED, "a long grace is no failure"
 
 
-def test_a_scale_down_takes_no_place_that_is_half_done_for_a_failure() -> None:
+def test_a_scale_down_takes_no_slot_that_is_half_done_for_a_failure() -> None:
     cluster, service_id = started(4, parallelism=2)
     hold(cluster, "web:2", TaskState.PREPARING, lambda slot: slot in (3, 4))
     new_image(cluster, service_id)
@@ -408,7 +408,7 @@ def test_a_scale_down_takes_no_place_that_is_half_done_for_a_failure() -> None:
 
 
 @pytest.mark.parametrize("action", [FailureAction.PAUSE, FailureAction.ROLLBACK])
-def test_a_verdict_that_is_refused_is_given_again(
+def test_the_outcome_of_a_rollout_is_written_again_after_a_refusal(
     monkeypatch: pytest.MonkeyPatch, action: FailureAction
 ) -> None:
     cluster, service_id = started(3, failure_action=action)

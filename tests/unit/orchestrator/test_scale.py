@@ -37,7 +37,7 @@ def test_a_slot_is_not_used_again_before_its_last_task_has_ended() -> None:
     assert slots(cluster.live(service_id)) == [1, 2, 4, 5]
 
 
-def test_the_fullest_nodes_give_first_and_the_highest_slots() -> None:
+def test_scaling_down_begins_with_the_fullest_nodes_and_the_highest_slots() -> None:
     cluster, service_id = started(5, nodes=2)
     assert cluster.spread(service_id) == {"n0": 3, "n1": 2}
     cluster.scale(service_id, 4)

@@ -111,7 +111,7 @@ def test_an_earlier_run_of_a_job_does_not_count() -> None:
     assert started(cluster, "web")
 
 
-def test_nobody_waits_for_what_will_not_come() -> None:
+def test_a_dependency_that_will_not_start_is_not_waited_for() -> None:
     cluster = cluster_where(db_held_back)
     cluster.create(of("db"))
     cluster.create(of("none", replicas=0))
@@ -134,7 +134,7 @@ def test_a_removed_service_is_one_that_does_not_exist() -> None:
     assert started(cluster, "web")
 
 
-def test_cycles_are_ignored_and_what_hangs_on_them_is_not() -> None:
+def test_cycles_are_ignored_but_dependencies_on_their_members_are_not() -> None:
     cluster = cluster_where(lambda task, state: False)
     cluster.create(of("self", Dependency("self")))
     cluster.create(of("a", Dependency("b"), Dependency("slow")))
@@ -195,7 +195,7 @@ def test_a_service_waits_no_more_once_it_has_started() -> None:
 
 
 class Hosts:
-    """Nodes a and b, which lose their power and boot, each when it wants to."""
+    """Nodes a and b, which lose their power and boot, independently."""
 
     def __init__(self) -> None:
         self.registered: dict[str, str] = {}

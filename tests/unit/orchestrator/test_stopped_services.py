@@ -1,4 +1,4 @@
-"""Stopped services: no tasks, but all that they are; started again they are filled at once."""
+"""Stopped services: they have no tasks but keep everything else; a start fills their slots at once."""
 
 import pytest
 from msgspec.structs import replace

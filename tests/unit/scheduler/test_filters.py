@@ -75,7 +75,7 @@ def host(node: Node = GOOD, *claims: Reservation) -> NodeInfo:
 
 
 def ask(spec: ServiceSpec, *hosts: NodeInfo) -> tuple[list[int], dict[Filter, list[NodeInfo]]]:
-    """How many tasks each host takes, and who rules out those that take none."""
+    """How many tasks each node can take, and which filter rules out those that can take none."""
     asked = [f for make in FILTERS if (f := make()).prepare(group(spec))]
     rooms, ruled_out = [], dict[Filter, list[NodeInfo]]()
     for one in hosts:
@@ -105,7 +105,7 @@ def down(name: str) -> NodeInfo:
         ),
     ],
 )
-def test_a_node_must_be_there_and_open(node: Node, says: str) -> None:
+def test_a_node_must_be_ready_and_active(node: Node, says: str) -> None:
     rooms, ruled_out = ask(SPEC, host(node))
     assert rooms == [0]
     assert explain(ruled_out, 1) == f"no suitable node (1 checked): {says}"
@@ -117,7 +117,7 @@ def test_reservations_bound_how_many_fit() -> None:
     assert rooms == [8, 2]
 
 
-def test_what_is_short_is_named_with_the_best_there_is() -> None:
+def test_the_reason_names_the_missing_resource_and_the_best_node() -> None:
     taken = Reservation("w1", "a", 1, True, Demand(nano_cpus=2_500_000_000))
     _, ruled_out = ask(reserving(cpus=2), host(GOOD, taken))
     assert explain(ruled_out, 1) == (
@@ -127,7 +127,7 @@ def test_what_is_short_is_named_with_the_best_there_is() -> None:
     assert "needs 16.0 GiB memory, best free is 8.0 GiB on w1" in explain(ruled_out, 1)
 
 
-def test_cpus_here_and_memory_there_is_said_to_be_no_room() -> None:
+def test_free_cpus_and_free_memory_on_different_nodes_are_explained() -> None:
     no_cpus = host(GOOD, Reservation("w1", "a", 1, True, Demand(nano_cpus=4_000_000_000)))
     no_memory = host(
         replace(GOOD, id="w2", description=replace(GOOD.description, hostname="w2")),
@@ -137,7 +137,7 @@ def test_cpus_here_and_memory_there_is_said_to_be_no_room() -> None:
     assert "no node has both free; hint: free 1.0 cpus on w1" in explain(ruled_out, 2)
 
 
-def test_nobody_is_told_to_free_more_than_a_node_has() -> None:
+def test_no_hint_says_to_free_more_than_a_node_has() -> None:
     small = host(replace(GOOD, description=replace(GOOD.description, resources=Resources(10**9, GIB))))
     _, ruled_out = ask(reserving(cpus=2), small)
     assert explain(ruled_out, 1).endswith(
@@ -203,7 +203,7 @@ def test_no_more_replicas_than_allowed_on_a_node() -> None:
     assert "runs at most 2 per node" in explain(ruled_out, 3)
 
 
-def test_what_a_node_is_comes_before_how_it_stands() -> None:
+def test_permanent_properties_of_a_node_are_reported_before_its_state() -> None:
     """To bring back or to free a node that a constraint rules out anyway would help nobody."""
     labelled = replace(GOOD, id="w3", spec=NodeSpec(labels={"disk": "ssd"}))
     away = host(replace(labelled, status=NodeStatus(state=NodeState.DOWN)))
@@ -265,7 +265,7 @@ def test_a_new_filter_and_a_new_preference_are_a_class_and_a_line_each(
     assert "quiet: name it otherwise" in explained.advice
 
 
-def test_a_task_bound_to_a_node_hears_of_that_node_alone() -> None:
+def test_the_reason_of_a_task_bound_to_a_node_is_about_that_node() -> None:
     _, ruled_out = ask(placed(constraints=("node.labels.a==b",)), host())
     assert explain_bound(ruled_out) == (
         "node w1 is not suitable: needs node.labels.a == b; hint: label a node a=b"
@@ -276,7 +276,7 @@ def test_an_empty_cluster_is_said_to_be_empty() -> None:
     assert explain({}, 0) == "no suitable node: the cluster has no nodes; hint: join one"
 
 
-def test_the_fleet_counts_each_claim_once_whatever_the_order() -> None:
+def test_the_node_set_counts_each_reservation_once_in_any_order() -> None:
     node_set = NodeSet()
     reservation = Reservation("w1", "s", 1, True, Demand(nano_cpus=1_000_000_000))
     node_set.observe_reservation("t", reservation)  # before its node is known
@@ -292,7 +292,7 @@ def test_the_fleet_counts_each_claim_once_whatever_the_order() -> None:
     assert node_set.version > version, "what waits may find room now"
 
 
-def test_one_number_on_two_addresses_is_two_claims() -> None:
+def test_one_port_number_on_two_addresses_is_two_reservations() -> None:
     ports = tuple(
         PortConfig(
             target_port=80,
@@ -309,7 +309,7 @@ def test_one_number_on_two_addresses_is_two_claims() -> None:
 
 
 @pytest.mark.parametrize(("asked", "room"), [("192.0.2.1", 0), ("", 0), ("127.0.0.1", 1), ("192.0.2.2", 1)])
-def test_host_ports_meet_on_the_same_address_or_on_all(asked: str, room: int) -> None:
+def test_host_ports_conflict_on_the_same_address_or_on_all(asked: str, room: int) -> None:
     node_set = NodeSet()
     node_set.observe_node("w1", GOOD)
     demand = Demand(ports=((Protocol.TCP, 8080, "192.0.2.1"),))

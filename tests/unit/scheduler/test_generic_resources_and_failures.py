@@ -67,7 +67,7 @@ def test_counted_ones_are_counted() -> None:
 
 
 def test_what_was_given_by_number_is_not_given_again_by_name() -> None:
-    """A host that names what it had counted has no more of it, and nobody is placed there to be evicted at once."""
+    """A node that begins to name resources which it only counted has no more of them, so it gets no further tasks."""
     cluster = equipped(a=(GenericResource(kind="gpu", count=2),))
     first = cluster.create(wanting("gpu", 1, replicas=1))
     cluster.run()
@@ -91,7 +91,7 @@ def test_a_new_leader_knows_what_was_given() -> None:
     assert given(cluster, first) + given(cluster, second) == ["GPU-a", "GPU-b"]
 
 
-def test_what_nobody_has_is_said() -> None:
+def test_a_resource_that_no_node_has_is_named() -> None:
     cluster = equipped(a=(SSD,))
     ml = cluster.create(wanting("gpu", 1))
     cluster.run(1)
@@ -111,7 +111,7 @@ def test_a_task_keeps_what_it_was_given_until_it_has_ended() -> None:
     assert given(cluster, ml) == ["GPU-b"]
 
 
-def test_a_node_where_it_keeps_failing_is_asked_last() -> None:
+def test_a_node_where_tasks_keep_failing_is_used_last() -> None:
     cluster = PlannerCluster()
     for name in "abc":
         cluster.node(name)
@@ -152,7 +152,7 @@ def test_a_task_that_failed_is_retried_on_each_of_equal_nodes_in_turn() -> None:
     assert tried == list("abcabc")
 
 
-def test_a_failing_node_is_taken_where_there_is_no_other_and_others_services_do_not_care() -> None:
+def test_a_failing_node_is_used_if_there_is_no_other_and_by_other_services() -> None:
     cluster = PlannerCluster()
     cluster.node("a")
     ends = iter(range(6))

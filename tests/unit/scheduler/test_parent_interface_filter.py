@@ -1,4 +1,4 @@
-"""Tasks on macvlan networks go where the interface is by which those go."""
+"""Tasks on macvlan networks go only to nodes that have the parent interface."""
 
 from covey.model.objects import Network, Node, NodeDescription, NodeNetworking, Revision, Service
 from covey.model.specs import NetworkAttachmentSpec, NetworkSpec, ServiceSpec, TaskSpec

@@ -30,7 +30,7 @@ def test_a_service_is_spread_then_the_cluster_is() -> None:
     assert cluster.spread(second) == {"n1": 1, "n2": 1}
 
 
-def test_nobody_goes_to_a_node_that_is_closed() -> None:
+def test_no_task_goes_to_an_unavailable_node() -> None:
     cluster = cluster_of(3)
     cluster.set_node("n0", NodeState.DISCONNECTED)
     cluster.set_node("n1", availability=Availability.PAUSE)
@@ -49,7 +49,7 @@ def test_as_many_as_fit_are_placed_and_the_rest_says_why() -> None:
     assert waiting[0].status.err.startswith("no suitable node (2 checked): needs 2.0 cpus")
 
 
-def test_what_ends_makes_room() -> None:
+def test_a_task_that_ends_frees_its_resources() -> None:
     cluster = cluster_of(1)
     big = cluster.create(spec("big", cpus=4))
     cluster.run(1)
@@ -70,7 +70,7 @@ def test_a_waiting_task_costs_nothing_while_nothing_changes() -> None:
     assert cluster.commits == before
 
 
-def test_an_explanation_is_not_rewritten_at_every_turn_but_comes_up_to_date() -> None:
+def test_updates_of_a_pending_reason_are_rate_limited() -> None:
     cluster = cluster_of(1)
     waiting = cluster.create(spec("waiting", cpus=9))
     cluster.plan()

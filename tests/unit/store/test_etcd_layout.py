@@ -1,4 +1,4 @@
-"""What lies where in etcd, and how it is sealed; and the settings that say where etcd is."""
+"""The keys in etcd, the encryption of their values, and the settings for etcd."""
 
 import struct
 from pathlib import Path
@@ -28,7 +28,7 @@ KEYS = EtcdKeys("/covey", "c1")
 KEY = b"k" * 32
 
 
-def test_keys_of_a_cluster_stand_under_its_id_and_in_order() -> None:
+def test_keys_of_a_cluster_are_below_its_id_and_in_order() -> None:
     assert KEYS.entry(7) == b"/covey/c1/entry/00000000000000000007"
     assert KEYS.entry(9) < KEYS.entry(10) < KEYS.entry(10**19)
     assert index_of(KEYS.entry(123)) == 123
@@ -47,7 +47,7 @@ def test_an_entry_is_cut_and_put_together_again(size: int) -> None:
     assert found == [CommittedRecord(4 + len(cut), data)]
 
 
-def test_what_was_never_finished_is_passed_over() -> None:
+def test_an_incomplete_entry_is_skipped() -> None:
     torn, whole = list(parts(b"x" * 30, 10))[:2], list(parts(b"whole", 10))
     middle = EntryPart(0, b"whose beginning is gone")
     assembler = EntryAssembler()
@@ -63,7 +63,7 @@ def test_a_head_comes_back_as_it_was() -> None:
         head(b"\xff", b"head")
 
 
-def test_what_is_sealed_opens_at_its_place_only() -> None:
+def test_an_encrypted_value_decrypts_only_at_its_own_key() -> None:
     one, other = ValueCipher(KEY, KEYS), ValueCipher(KEY, KEYS)
     part = EntryPart(BEGINS | ENDS, b"secret")
     value = one.encrypt(KEYS.entry(1), part)
@@ -115,12 +115,12 @@ def test_endpoints_are_read(text: str, endpoints: tuple[str, ...]) -> None:
     "text",
     ["", "h1:2379", "http://h1", "etcd://", "etcd://h1:x", "etcd://a,,b", "etcd://u:p@h", "etcd://h:99999"],
 )
-def test_what_is_no_etcd_is_refused(text: str) -> None:
+def test_an_invalid_etcd_endpoint_is_refused(text: str) -> None:
     with pytest.raises(InvalidArgument, match="--store"):
         parse_url(text)
 
 
-def test_settings_that_give_a_password_away_are_refused() -> None:
+def test_settings_that_would_leak_a_password_are_refused() -> None:
     password, file = Credential(contents=b"s3cret"), Credential(contents=b"pem")
     far = StoreAccess(endpoints=("10.0.0.1:2379",), username="u", password=password)
     with pytest.raises(InvalidArgument, match="sent unencrypted"):

@@ -1,4 +1,4 @@
-"""What every log owes the store, held against every make."""
+"""Contract tests for all implementations of the log."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -33,7 +33,7 @@ class OfThree(ReplicatedLog):
 
 
 async def of_three(group: Group) -> Log:
-    """Found a group, or start it anew."""
+    """Create a group, or restart it."""
     if not group.memories:
         return OfThree(group, await group.form(3))
     for id in (1, 2, 3):
@@ -140,7 +140,7 @@ def test_indexes_rise(open_log: Open) -> None:
     run(test())
 
 
-def test_a_reader_hears_of_what_is_appended_later(open_log: Open) -> None:
+def test_a_reader_gets_entries_that_are_appended_later(open_log: Open) -> None:
     async def test() -> None:
         async with opened(open_log) as log:
             await log.append([b"old"])
@@ -173,7 +173,7 @@ def test_what_is_acknowledged_is_confirmed(open_log: Open) -> None:
     run(test())
 
 
-def test_who_waits_for_another_leader_hears_of_the_end(open_log: Open) -> None:
+def test_waiting_for_a_new_leader_fails_when_the_log_closes(open_log: Open) -> None:
     async def test() -> None:
         async with opened(open_log) as log:
             assert await log.leader_status_after(LeaderStatus()) == log.leader_status

@@ -1,4 +1,4 @@
-"""The store in motion, over the fake log and the faulty one."""
+"""The running store, on a fake log and on one that injects faults."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable
@@ -277,6 +277,6 @@ def test_snapshots_are_made_by_themselves(monkeypatch: pytest.MonkeyPatch) -> No
     run(test())
 
 
-def test_a_change_reads_well() -> None:
+def test_a_change_has_the_id_of_its_object() -> None:
     task = Task(id="t")
     assert Change(Task, None, task).id == Change(Task, task, None).id == "t"

@@ -1,4 +1,4 @@
-"""Plans and explanations are made beside the manager's work: of a copy, in turn, and not for nobody."""
+"""Plans and explanations run on a copy of the store, one at a time, and stop when their caller is cancelled."""
 
 import asyncio
 import threading
@@ -58,7 +58,7 @@ def create(draft: Draft, rng: Random) -> str:
     return changes.create_service(draft, WEB, rng).id
 
 
-def test_a_plan_is_made_of_one_moment_while_all_goes_on() -> None:
+def test_a_plan_reads_one_snapshot_while_commits_continue() -> None:
     async def test() -> None:
         async with started(nodes=50) as store:
             rehearsals = DryRunner(StoreCopyWorker(store), Random(1))
@@ -78,7 +78,7 @@ def test_a_plan_is_made_of_one_moment_while_all_goes_on() -> None:
             await store.update(lambda draft: draft.delete(Node, "n49"))
             await store.update(lambda draft: changes.create_service(draft, WEB, Random(2)))
             changed.set()
-            while not planning.done():  # and on it goes while the planners run
+            while not planning.done():  # commits continue while the planners run
                 await store.update(lambda draft: _paint(draft, "n1"))
                 await asyncio.sleep(0)
             plan = planning.result()
@@ -97,18 +97,18 @@ def _paint(draft: Draft, id: str) -> None:
     draft.put(replace(node, spec=replace(node.spec, labels={"painted": str(node.meta.version)})))
 
 
-def test_explanations_are_made_while_all_goes_on_too() -> None:
+def test_commits_continue_during_an_explanation() -> None:
     async def test() -> None:
         async with started(nodes=50) as store:
             await store.update(lambda draft: changes.create_service(draft, WEB, Random(2)))
             explaining = asyncio.ensure_future(Explainer(StoreCopyWorker(store)).explain("web"))
             await store.update(lambda draft: draft.delete(Node, "n0"))
-            assert (await explaining).nodes in (49, 50)  # of before or after, and not of both
+            assert (await explaining).nodes in (49, 50)  # the state before or after the change, not a mix
 
     run(test())
 
 
-def test_one_is_made_at_a_time_and_who_waits_too_long_hears_why(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_one_runs_at_a_time_and_waiting_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "store_copy_wait_s", 0.01)
 
     async def test() -> None:
@@ -127,7 +127,7 @@ def test_one_is_made_at_a_time_and_who_waits_too_long_hears_why(monkeypatch: pyt
     run(test())
 
 
-def test_what_nobody_waits_for_ends_and_leaves_the_turn_to_others() -> None:
+def test_cancelled_work_stops_and_lets_the_next_run() -> None:
     async def test() -> None:
         async with started() as store:
             aside, begun, heard = StoreCopyWorker(store), threading.Event(), threading.Event()

@@ -78,7 +78,7 @@ def test_what_changes_nothing_leaves_an_empty_transaction() -> None:
     assert draft.transaction() == Transaction()
 
 
-def test_a_moved_version_is_a_conflict_and_nothing_is_applied() -> None:
+def test_a_changed_version_is_a_conflict_and_nothing_is_applied() -> None:
     tables = with_objects(Task(id="t1"))
     first, second = Draft(tables), Draft(tables)
     task = tables.get(Task, "t1")

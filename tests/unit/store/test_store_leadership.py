@@ -1,4 +1,4 @@
-"""The store and who leads: refused writes, linearizable reads, snapshots that arrive whole."""
+"""The store and leadership: refused writes, linearizable reads, snapshots that arrive whole."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable
@@ -52,7 +52,7 @@ def test_only_the_leader_takes_a_change() -> None:
     run(test())
 
 
-def test_whoever_waits_for_another_leader_hears_of_it() -> None:
+def test_waiting_for_a_new_leader_returns_when_it_changes() -> None:
     async def test() -> None:
         log = FakeLog(node_id="n1", address="a1:1")
         async with started(log) as store:
@@ -95,7 +95,7 @@ def test_nothing_is_read_where_no_majority_answers() -> None:
     run(test())
 
 
-def test_waiting_for_what_never_comes_ends() -> None:
+def test_waiting_for_an_index_times_out() -> None:
     async def test() -> None:
         async with started(FakeLog()) as store:
             with pytest.raises(errors.Unavailable, match="up to 0, not yet up to 7"):
@@ -125,9 +125,9 @@ def test_a_snapshot_that_arrives_replaces_everything() -> None:
     run(test())
 
 
-def test_after_a_snapshot_nobody_knows_of_what_was_under_way() -> None:
+def test_after_a_snapshot_commits_in_flight_have_an_unknown_outcome() -> None:
     class Losing(FakeLog):
-        """A log that takes an entry and never shows it."""
+        """A log that accepts an entry and never delivers it."""
 
         async def append(self, batch: object) -> None:
             """Take it."""

@@ -179,9 +179,9 @@ class TermWriter:
         return puts, LogHead(self._head.index + len(parts), record, self.won.term)
 
     async def _try_until_known(self, puts: Sequence[tuple[bytes, bytes]], head: LogHead) -> _Outcome:
-        """Try a transaction until its outcome is known, or this manager no longer leads.
+        """Retry a transaction until its outcome is known, or this manager no longer leads.
 
-        Trying again is safe: the same transaction expects the head that it replaces, so it can succeed only once. Raises
+        A retry is safe: the same transaction expects the head that it replaces, so it can succeed only once. Raises
         etcd's error if it was refused, and no earlier attempt can have succeeded.
         """
         etcd, keys = self._etcd, self._keys
