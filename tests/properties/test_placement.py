@@ -1,6 +1,4 @@
-"""Nodes are chosen as if every filter were asked about every node and tasks were placed one after the other, whatever the
-scheduler remembers from before; and every pending task says why.
-"""
+"""The scheduler, with its caches, chooses the same nodes as the reference implementation in `plain_placement.py`."""
 
 import itertools
 from collections import Counter
@@ -89,7 +87,7 @@ specs = st.builds(
     ),
     endpoint=st.builds(EndpointSpec, ports=st.sampled_from(((), (), (HOST_PORT,)))),
 )
-# A node changes or goes; a number of tasks of one of two services is placed, after some of those before have ended.
+# A step changes or removes a node, or ends some tasks and then places new ones of one of two services.
 STEPS = st.lists(
     st.one_of(
         nodes,
@@ -146,7 +144,7 @@ def check(
     replaced: Counter[str],
     held: dict[str, Reservation],
 ) -> None:
-    """Place tasks, compare, and have them take up room."""
+    """Place tasks, compare with the reference implementation, and reserve their resources."""
     infos = node_set.sorted()
     expected = plain_placement.choose(group, infos, amount, replaced)
     found = placer.place(group, amount, replaced)

@@ -70,7 +70,7 @@ def write(draft: Draft, writes: list[Any]) -> None:
 
 
 def interleave(steps: list[Any], apply: Callable[[Transaction], None], base: View) -> None:
-    """Let three writers write and commit drafts over each other."""
+    """Interleave the writes and commits of three writers."""
     drafts: dict[int, Draft] = {}
     for writer, step in steps:
         draft = drafts.setdefault(writer, Draft(base))
@@ -84,8 +84,8 @@ def state(view: View) -> dict[ObjectKind, list[Object]]:
     return {kind: list(view.all(kind)) for kind in KINDS}
 
 
-def assert_sound(view: View) -> None:
-    """Every index answers as a search through everything would."""
+def assert_indexes_match(view: View) -> None:
+    """Check that every index gives the same result as a full scan."""
     for kind in KINDS:
         everything: list[Object] = list(view.all(kind))
         assert [obj.id for obj in everything] == sorted({obj.id for obj in everything})
@@ -97,7 +97,7 @@ def assert_sound(view: View) -> None:
 
 
 @given(STEPS)
-def test_tables_stay_sound_and_versions_rise(steps: list[Any]) -> None:
+def test_indexes_stay_correct_and_versions_rise(steps: list[Any]) -> None:
     tables = Tables()
 
     def apply(transaction: Transaction) -> None:
@@ -114,7 +114,7 @@ def test_tables_stay_sound_and_versions_rise(steps: list[Any]) -> None:
             assert replace(after, meta=obj.meta) == obj
 
     interleave(steps, apply, tables)
-    assert_sound(tables)
+    assert_indexes_match(tables)
 
 
 @given(WRITES, WRITES)
@@ -123,7 +123,7 @@ def test_a_draft_shows_what_its_transaction_leads_to(first: list[Any], second: l
     for writes in (first, second):
         draft = Draft(tables)
         write(draft, writes)
-        assert_sound(draft)
+        assert_indexes_match(draft)
         promised = {
             kind: [replace(obj, meta=obj.meta.__class__()) for obj in draft.all(kind)] for kind in KINDS
         }
@@ -192,7 +192,7 @@ def test_indexes_of_entries_may_have_gaps(steps: list[Any], gaps: list[int]) -> 
 
 
 @given(st.binary(max_size=200))
-def test_junk_is_refused_in_a_sentence(data: bytes) -> None:
+def test_invalid_bytes_are_refused_with_a_message(data: bytes) -> None:
     for prefix in (b"", b"\x01", b"\x02"):
         try:
             entry.decode(prefix + data)

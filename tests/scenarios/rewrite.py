@@ -3,13 +3,13 @@
 import sys
 from pathlib import Path
 
-from tests.support.scenario import scenarios, written_anew
+from tests.support.scenario import regenerated, scenarios
 
 
 def main(names: list[str]) -> None:
     for path in [Path(name) for name in names] or scenarios():
         before = path.read_text()
-        after = written_anew(path)
+        after = regenerated(path)
         if after != before:
             path.write_text(after)
             print(f"{path.name} rewritten")

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.scenario import scenarios, written_anew
+from tests.support.scenario import regenerated, scenarios
 
 
 @pytest.mark.parametrize("path", scenarios(), ids=lambda path: path.stem)
 def test_scenario(path: Path) -> None:
-    assert written_anew(path) == path.read_text()
+    assert regenerated(path) == path.read_text()

@@ -1,6 +1,4 @@
-"""The scheduler's choice of nodes as it would be written without regard to speed: every filter is asked about every node,
-and tasks are placed one after the other.
-"""
+"""A slow reference implementation of placement: it runs every filter on every node, and places one task at a time."""
 
 from collections.abc import Mapping, Sequence
 
@@ -49,7 +47,7 @@ def _emptiest_value(
     tasks: Mapping[NodeInfo, int],
     total: Mapping[NodeInfo, int],
 ) -> list[NodeInfo]:
-    """Give the nodes with that value of a label which has room, and the fewest tasks on all its nodes."""
+    """Return the nodes of the label value that has room and the fewest tasks."""
     by_value = dict[str, list[NodeInfo]]()
     for info in infos:
         value = info.node.spec.labels.get(preference.spread.removeprefix("node.labels."), "")

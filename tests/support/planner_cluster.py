@@ -1,7 +1,7 @@
-"""A cluster for planners: a store without a log, the leader, and agents that do as they are told.
+"""A cluster for tests of the planners: a store without a log, the real leader, and a model of the agents.
 
-Time is virtual and moves only in `run`. `agents` is a model of what agents do: each step takes every task
-one state further towards what is desired of it. After every commit all invariants are checked.
+Time is virtual, and advances only in `run`. Each call of `agents` moves every task one state towards its desired state.
+All invariants are checked after every commit.
 """
 
 from collections import Counter, deque
@@ -38,7 +38,7 @@ from manager.store.tables import Tables
 from manager.store.transaction import Commit
 from manager.store.view import BY_SERVICE
 
-LIFE = (
+START_STATES = (
     TaskState.ASSIGNED,
     TaskState.ACCEPTED,
     TaskState.PREPARING,
@@ -62,18 +62,18 @@ class PlannerCluster:
     ) -> None:
         self.rng = Random(seed)
         self.in_turns = in_turns
-        self.between: Callable[[], None] | None = None  # what happens between two planners' turns
+        self.between: Callable[[], None] | None = None  # called between two planners' turns
         self.now_ms = 1_000
         self.tables = Tables()
         self.checked = True
         self.fails: Callable[[Task], TaskState | None] = lambda task: None  # which tasks end, and how
-        # Which never come to a state.
+        # Which tasks are held back from a state.
         self.holds: Callable[[Task, TaskState], bool] = lambda task, state: False
         self.finishes: Callable[[Task], bool] = lambda task: True  # which running tasks of jobs complete now
-        self.silent: set[str] = set()  # nodes whose agents say nothing
-        self.interfere: Callable[[], None] | None = None  # what happens while a plan is on its way
-        self.news: deque[Commit] = deque()  # committed, and the leader has not heard of it yet
-        self.narrow = False  # passes are made to have room for few objects
+        self.silent: set[str] = set()  # nodes whose agents do not report
+        self.interfere: Callable[[], None] | None = None  # called before a plan is committed
+        self.news: deque[Commit] = deque()  # commits not yet passed to the leader
+        self.narrow = False  # the test limits the objects per pass
         self.commits = 0
         self.refusals = 0
         cluster = Cluster(id=new_id(self.rng), spec=spec or ClusterSpec(), feature_level=feature_level)
@@ -85,7 +85,7 @@ class PlannerCluster:
     def now_ns(self) -> int:
         return self.now_ms * 1_000_000
 
-    # --- what others write ---
+    # --- writes of clients and agents ---
 
     def write(self, change: Callable[[Draft], object]) -> None:
         draft = Draft(self.tables)
@@ -182,16 +182,16 @@ class PlannerCluster:
         self.write(lambda draft: draft.put(node))
 
     def describe(self, id: str, **changes: object) -> None:
-        """Have a node say something else: a field of its description, or of its `Resources`."""
+        """Change fields of a node's description, or of its `Resources`."""
         node = self.tables.get(Node, id)
         assert node is not None
-        said = node.description
+        description = node.description
         for name in ("platform", "data_address", "networking", "feature_level", "boot_id"):
             if name in changes:
-                said = replace(said, **{name: changes.pop(name)})
+                description = replace(description, **{name: changes.pop(name)})
         if changes:
-            said = replace(said, resources=replace(said.resources, **changes))
-        self.write(lambda draft: draft.put(replace(node, description=said)))
+            description = replace(description, resources=replace(description.resources, **changes))
+        self.write(lambda draft: draft.put(replace(node, description=description)))
 
     def report(self, task: Task, state: TaskState, err: str = "") -> None:
         present = self.tables.get(Task, task.id)
@@ -201,10 +201,10 @@ class PlannerCluster:
         after = replace(present, status=with_reason(present, status))
         self.write(lambda draft: draft.put(after))
 
-    # --- what happens by itself ---
+    # --- the leader and the agents ---
 
     def plan(self) -> None:
-        """Run every pass that is due now, and those that follow from them without time passing."""
+        """Run the planning passes that are due, and those that they trigger immediately."""
         for _ in range(1000):
             self.tell()
             wake_at_ms = self.leader.wake_at_ms
@@ -213,10 +213,10 @@ class PlannerCluster:
                 return
             self.now_ms = max(self.now_ms, wake_at_ms)
             self._tick()
-        raise AssertionError("the planners never come to rest")
+        raise AssertionError("the planners never become idle")
 
     def tell(self) -> None:
-        """Have the leader hear of every commit it has not heard of."""
+        """Pass all new commits to the leader."""
         while self.news:
             self.leader.step(Changed(self.news.popleft()))
 
@@ -237,17 +237,17 @@ class PlannerCluster:
                 self.leader.step(PlanCommitted())
                 wake_at_ms = self.leader.wake_at_ms
                 more = wake_at_ms is not None and wake_at_ms <= self.now_ms + PLANNER_DEBOUNCE_MS
-                # after a refusal a pass has room for fewer objects, and may have left some
+                # after a conflict the batch size shrinks, so work may be left over
                 small = self.narrow or self.refusals > 0
                 self.check(at_rest=self.interfere is None and not (more and small))
 
     def check(self, *, at_rest: bool) -> None:
         if self.checked:
-            wrong = validate(self.tables, at_rest=at_rest)
-            assert not wrong, "\n".join(wrong)
+            problems = validate(self.tables, at_rest=at_rest)
+            assert not problems, "\n".join(problems)
 
     def agents(self) -> None:
-        """Let every agent that can be heard take each of its tasks one step further."""
+        """Move each task of every reporting agent one state further."""
 
         def change(draft: Draft) -> None:
             for task in draft.all(Task):
@@ -270,13 +270,13 @@ class PlannerCluster:
         if (end := self.fails(task)) is not None:
             return end
         if state < TaskState.RUNNING and state < task.desired_state:
-            return LIFE[LIFE.index(state) + 1]
+            return START_STATES[START_STATES.index(state) + 1]
         if task.desired_state is TaskState.COMPLETE and self.finishes(task):
             return TaskState.COMPLETE
         return None
 
     def run(self, seconds: float = 1.0, step_ms: int = 100) -> None:
-        """Let time pass: planners plan, agents act."""
+        """Advance the time, running planners and agents."""
         until_ms = self.now_ms + int(seconds * 1000)
         while True:
             self.plan()
@@ -289,14 +289,14 @@ class PlannerCluster:
             self._tick()
 
     def new_leader(self, boot_id_of: BootIdOf | None = None) -> None:
-        """Have another machine take over, with nothing but the store, and who has registered with it."""
+        """Start a new leader, which knows only the store and the boot ids of registered agents."""
         self.news.clear()
         self.leader = Leader(self.tables, self.rng, self.now_ms, self.now_ns, self.in_turns, boot_id_of)
         if self.in_turns:
             for _turn in self.leader.load(self.tables.objects()):
                 pass
 
-    # --- what there is ---
+    # --- queries ---
 
     def service(self, service_id: str) -> Service:
         service = self.tables.get(Service, service_id)

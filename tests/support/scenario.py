@@ -1,7 +1,7 @@
-"""Scenario scripts: what happens to a cluster, line by line, and what its leader makes of it.
+"""Runs scenario scripts: commands that change a cluster, and a transcript of what its leader commits.
 
-A file is a list of blocks, separated by empty lines. A block is some commands, then `----`, then what came
-of them, in the order in which it was committed. `tests/scenarios/rewrite.py` writes that part anew.
+A file is a list of blocks, separated by empty lines. A block is some commands, then `----`, then their expected output
+in commit order. `tests/scenarios/rewrite.py` regenerates the output.
 
     nodes a b c [zone=x]        network back [10.9.0.0/24]      create web replicas=3 image=web:1 ...
     update web image=web:2      scale web 5                     remove web
@@ -12,9 +12,9 @@ of them, in the order in which it was committed. `tests/scenarios/rewrite.py` wr
     hold web:2 preparing        release web:2               ask-network back [ingress]
     drop-network back
 
-A network may be `ipv6`, or `ipv6-only`. `ask-network` and `drop-network` are what people ask of the control API,
-which may refuse it.
-A job's task completes after it has run for a second, unless its image is one to `keep`.
+A network may be `ipv6` or `ipv6-only`. `ask-network` and `drop-network` go through the control API, which may refuse
+them. Tasks of an image fail at their start after `break`, and are rejected after `lose`. `silence` turns an agent's
+reports off or on. A job's task completes after one second, unless its image was given to `keep`.
 """
 
 from collections.abc import Callable, Iterator
@@ -60,7 +60,7 @@ FRESH = ServiceSpec(task=replace(ServiceSpec().task, container=ContainerSpec(ima
 
 
 def rewritten(text: str) -> str:
-    """The same scenario with the transcript that the code of today gives."""
+    """Run a scenario, and return its text with the current output."""
     world = World()
     blocks = []
     for block in text.strip().split("\n\n"):
@@ -70,8 +70,8 @@ def rewritten(text: str) -> str:
     return "\n\n".join(blocks) + "\n"
 
 
-def written_anew(path: Path) -> str:
-    """What the code of today makes of a scenario; those of the Raft core have a language of their own."""
+def regenerated(path: Path) -> str:
+    """Run a scenario file, and return its text with the current output. Raft scenarios have their own commands."""
     play = raft_scenario.rewritten if path.name.startswith("raft_") else rewritten
     return play(path.read_text())
 
@@ -81,16 +81,16 @@ def scenarios() -> list[Path]:
 
 
 class World(PlannerCluster):
-    """A cluster that notes what is committed."""
+    """A cluster that records a transcript of its commits."""
 
     def __init__(self) -> None:
         self.notes: list[str] = []
         self.numbers: dict[str, int] = {}
-        self.slot_names: dict[str, str] = {}  # of tasks, also once their revision is gone
+        self.slot_names: dict[str, str] = {}  # by task; kept after its revision is deleted
         self.broken: set[str] = set()
         self.lost: set[str] = set()
         self.kept: set[str] = set()
-        self.held: dict[str, TaskState] = {}  # how far tasks of an image come
+        self.held: dict[str, TaskState] = {}  # by image: the furthest state that its tasks reach
         self.started_ms = 0
         super().__init__(ingress=True)
         self.fails = self._breaks
@@ -183,14 +183,14 @@ class World(PlannerCluster):
             self.notes.append(f"refused: {refusal}")
 
     def _drop_network(self, name: str) -> None:
-        """Remove a network as the server does: marked first, then gone if nothing is on it."""
+        """Remove a network as the server does: mark it, then delete it if nothing uses it."""
         network = find_network(self.tables, name)
         self._ask(lambda draft: remove_network(draft, network.id))
         if (marked := self.tables.get(Network, network.id)) is not None and marked.pending_delete:
             self._ask(lambda draft: finish_removal(draft, network.id))
 
     def _breaks(self, task: Task) -> TaskState | None:
-        """Tasks of a broken image end as soon as they should start, those of a lost one on the way there."""
+        """Tasks of a broken image fail at their start; those of a lost image are rejected while preparing."""
         image = self._spec(task).task.container.image
         if image in self.lost and TaskState.ASSIGNED < task.status.state < TaskState.READY:
             return TaskState.REJECTED
@@ -217,7 +217,7 @@ class World(PlannerCluster):
     def _slot_name(self, task: Task) -> str:
         return place_name(self._spec(task).mode.kind, task)
 
-    # --- what is noted ---
+    # --- the transcript ---
 
     def tell(self) -> None:
         for commit in self.news:
@@ -232,7 +232,7 @@ class World(PlannerCluster):
         elif isinstance(after, Service):
             was = before if isinstance(before, Service) else Service()
             if after.update_status != was.update_status and after.update_status.state is not UpdateState.NONE:
-                yield f"{after.name}: {self._legible(after.update_status.message)}"
+                yield f"{after.name}: {self._with_task_names(after.update_status.message)}"
             if after.allocation_error and after.allocation_error != was.allocation_error:
                 yield f"{after.name}: {after.allocation_error}"
             if after.awaited != was.awaited:
@@ -281,8 +281,8 @@ class World(PlannerCluster):
             self.numbers[f"{slot} {task.id}"] = 0
         return f"{slot}#{self.numbers[task.id]}"
 
-    def _legible(self, message: str) -> str:
-        """Task ids are random; names are not."""
+    def _with_task_names(self, message: str) -> str:
+        """Replace the random task ids in a message by stable names."""
         for task in self.tables.all(Task):
             message = message.replace(task.id, self._name(task))
         return message
@@ -303,12 +303,14 @@ def port_text(port: PortConfig) -> str:
 
 
 def network_spec(name: str, words: list[str]) -> NetworkSpec:
-    alone = "ipv6-only" in words
-    return NetworkSpec(name=name, ingress="ingress" in words, ipv4=not alone, ipv6=alone or "ipv6" in words)
+    ipv6_only = "ipv6-only" in words
+    return NetworkSpec(
+        name=name, ingress="ingress" in words, ipv4=not ipv6_only, ipv6=ipv6_only or "ipv6" in words
+    )
 
 
 def spec_with(spec: ServiceSpec, words: list[str]) -> ServiceSpec:
-    """Change a spec as the words say."""
+    """Apply `key=value` words to a spec."""
     task, mode, update = spec.task, spec.mode, spec.update
     ports, depends_on = spec.endpoint.ports, spec.depends_on
     for word in words:
@@ -397,21 +399,21 @@ def dependency(text: str) -> Dependency:
 
 
 def resources_of(words: list[str]) -> dict[str, object]:
-    """What a node says that it has: `cpus=2`, `memory=4` (GiB), `gpu=x,y` by name, `ssd=3` by number."""
-    said: dict[str, object] = {}
+    """Parse a node's resources: `cpus=2`, `memory=4` (GiB), `gpu=x,y` (named), `ssd=3` (counted)."""
+    resources: dict[str, object] = {}
     generic: list[GenericResource] = []
     for word in words:
         key, _, value = word.partition("=")
         match key:
             case "cpus":
-                said["nano_cpus"] = int(float(value) * 1e9)
+                resources["nano_cpus"] = int(float(value) * 1e9)
             case "memory":
-                said["memory_bytes"] = int(value) << 30
+                resources["memory_bytes"] = int(value) << 30
             case _ if value.isdigit():
                 generic.append(GenericResource(key, "", int(value)))
             case _:
                 generic.extend(GenericResource(key, name, 1) for name in value.split(","))
-    return {**said, "generic": tuple(generic)} if generic else said
+    return {**resources, "generic": tuple(generic)} if generic else resources
 
 
 def duration_ns(text: str) -> int:
