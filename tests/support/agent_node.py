@@ -112,9 +112,3 @@ def play(tmp_path: Path, story: Callable[[Node, FakeManager], Awaitable[None]]) 
 
 async def registered(manager: FakeManager, times: int = 1) -> None:
     await manager.until(lambda: len(manager.registers) >= times)
-
-
-async def holds(condition: Callable[[], bool]) -> None:
-    async with asyncio.timeout(TIMEOUT_S):
-        while not condition():
-            await asyncio.sleep(0.01)

@@ -1,6 +1,5 @@
 """A bed for real containers: layers unpacked from our own layout entries, a cgroup and directories of its own."""
 
-import asyncio
 import os
 import shutil
 import signal
@@ -20,6 +19,7 @@ from covey.io import process
 from covey.io.process import require_program
 from covey.model.specs import ContainerSpec, Mount
 from devcluster.images.oci_layout import LayerEntry, busybox_layer
+from tests.support.waiting import wait_until, wait_until_async
 
 
 def unpack(entries: Sequence[LayerEntry], directory: Path) -> str:
@@ -96,9 +96,10 @@ class ContainerBed:
 
     async def settled(self, name: str) -> None:
         pid = self.file(name, "pid").read_text()
-        async with asyncio.timeout(30):
-            while Path(f"/proc/{pid}/exe").readlink() != Path("/bin/busybox"):  # noqa: ASYNC240
-                await asyncio.sleep(0.005)
+        await wait_until_async(
+            "the container's program to run",
+            lambda: Path(f"/proc/{pid}/exe").readlink() == Path("/bin/busybox"),
+        )
 
     def kill(self, name: str) -> None:
         os.kill(int(self.file(name, "pid").read_text()), signal.SIGKILL)
@@ -126,6 +127,10 @@ class ContainerBed:
             if each.name != "conmon"
         ]
         return mounts + groups + [str(pid) for pid in cgroups.processes(self.host.trees, self.cgroup)]
+
+    def wait_for_no_traces(self) -> None:
+        """Conmon ends a moment after its container."""
+        wait_until("nothing to be left", lambda: not self.traces(), details=lambda: "\n".join(self.traces()))
 
     def clear(self) -> None:
         """Remove everything, whatever state the test left it in."""

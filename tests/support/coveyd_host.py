@@ -7,7 +7,6 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Self, TypeVar
@@ -20,6 +19,7 @@ from covey.wire.channel import connect_unix
 from covey.wire.method import Unary
 from covey.wire.services import NodeDaemonService
 from node import orphans
+from tests.support.waiting import wait_until
 
 HERE = Path(__file__).parent
 TIMEOUT_S = 30.0
@@ -120,11 +120,13 @@ class Host:
         return None
 
     def until(self, holds: Callable[[], bool]) -> None:
-        deadline = time.monotonic() + TIMEOUT_S
-        while not holds():
-            assert time.monotonic() < deadline, self.log()
+        """Wait for a condition, and fail at once if coveyd has ended."""
+
+        def check() -> bool:
             assert not self.died(), self.log()
-            time.sleep(0.03)
+            return holds()
+
+        wait_until("the condition", check, details=self.log)
 
     def process(self, name: str) -> node_pb2.ProcessInfo:
         return next((p for p in self.info().processes if p.name == name), node_pb2.ProcessInfo(name=name))

@@ -9,7 +9,6 @@ import signal
 import socket
 import subprocess
 import tempfile
-import time
 from collections.abc import Awaitable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -25,6 +24,7 @@ from manager.store.log.etcd.io.etcd_client import EtcdClient
 from manager.store.log.log import LeaderStatus
 from tests.support.leftovers import prefix
 from tests.support.ports import free_port
+from tests.support.waiting import wait_until
 
 KEY = b"k" * 32
 
@@ -66,15 +66,13 @@ class Server:
         log.close()
 
     def wait(self) -> None:
-        deadline = time.monotonic() + 30
-        while True:
-            assert self._process is not None
-            assert self._process.poll() is None, (self.directory / "etcd.log").read_text()
-            with socket.socket() as probe:
-                if probe.connect_ex(("127.0.0.1", self.client)) == 0:
-                    return
-            assert time.monotonic() < deadline, "etcd does not listen"
-            time.sleep(0.02)
+        wait_until("etcd to listen", self._listens)
+
+    def _listens(self) -> bool:
+        assert self._process is not None
+        assert self._process.poll() is None, (self.directory / "etcd.log").read_text()
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", self.client)) == 0
 
     def kill(self) -> None:
         assert self._process is not None

@@ -2,7 +2,6 @@
 
 import subprocess
 import sys
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -12,6 +11,7 @@ import msgspec
 from covey.model.node_config import NodeConfig
 from tests.support.fake_cluster import FakeCluster
 from tests.support.unix_http import ask
+from tests.support.waiting import wait_until
 
 ROOT = Path(__file__).parents[2]
 TIMEOUT_S = 60.0
@@ -28,11 +28,8 @@ def gateway(cluster: FakeCluster, launcher: Sequence[str] = ()) -> Iterator[tupl
     path.write_bytes(msgspec.json.encode(config))
     process = subprocess.Popen([*launcher, sys.executable, "-m", "gateway", "--config", str(path)], cwd=ROOT)
     try:
-        deadline = time.monotonic() + TIMEOUT_S
-        while not _answers(api):
-            assert process.poll() is None, "the gateway has ended"
-            assert time.monotonic() < deadline, "the gateway does not answer"
-            time.sleep(0.05)
+        wait_until("the gateway to answer or to end", lambda: process.poll() is not None or _answers(api))
+        assert process.poll() is None, "the gateway has ended"
         yield api, process.pid
     finally:
         process.terminate()

@@ -10,18 +10,17 @@ import re
 import shutil
 import signal
 import sys
-import time
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
 from devcluster import cgroups, mounts
+from tests.support.waiting import wait_until
 
 _RUN = re.compile(r"cvt(\d+)\D.*|cvt(\d+)")
 _PLACES = (Path("/tmp"), Path("/run"))
 _FOLDER = re.compile(r"(?:/tmp|/run)/(cvt\d+[^/\0]*)")
 RUN = "COVEY_TEST_RUN"
-_END_S = 10.0  # for a process that was killed to be gone
 
 
 def prefix() -> str:
@@ -68,9 +67,7 @@ def _run_of(process: Path) -> str:
 def _end(pid: int) -> None:
     with suppress(ProcessLookupError):
         os.kill(pid, signal.SIGKILL)
-        end = time.monotonic() + _END_S
-        while Path(f"/proc/{pid}/exe").exists() and time.monotonic() < end:
-            time.sleep(0.01)
+        wait_until(f"process {pid} to end", lambda: not Path(f"/proc/{pid}/exe").exists())
 
 
 def sweep() -> list[str]:

@@ -4,9 +4,8 @@ import os
 import select
 import socket
 import threading
-import time
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from pathlib import Path
 
 from covey.io import netns
@@ -147,10 +146,3 @@ def large_both_ways(path: Path, to: str, port: int = 80, size_bytes: int = 2_000
             got += some
         sender.join(30)
     assert got == sent
-
-
-def eventually(check: Callable[[], bool], what: str, seconds: float = 5.0) -> None:
-    deadline = time.monotonic() + seconds
-    while not check():
-        assert time.monotonic() < deadline, what
-        time.sleep(0.02)

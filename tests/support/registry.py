@@ -3,7 +3,6 @@
 import os
 import socket
 import subprocess
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -14,6 +13,7 @@ from covey.io import netns
 from devcluster import namespaces
 from devcluster.images.oci_layout import Image, write
 from tests.support.ports import free_port
+from tests.support.waiting import wait_until
 
 PATIENCE_S = 30
 # bcrypt of "secret" with a made-up salt, as htpasswd writes it.
@@ -115,7 +115,9 @@ def registry(
         env={**os.environ, "OTEL_TRACES_EXPORTER": "none"},
     )
     try:
-        netns.call_inside(inside, lambda: _wait_for(host, port, child))
+        netns.call_inside(
+            inside, lambda: wait_until("docker-registry to listen", lambda: _listens(host, port, child))
+        )
         credentials = ["--dest-creds=covey:secret"] if password else []
         yield Registry(f"{host}:{port}", directory, credentials, enter)
     finally:
@@ -123,14 +125,7 @@ def registry(
         child.wait()
 
 
-def _wait_for(host: str, port: int, child: "subprocess.Popen[bytes]") -> None:
-    deadline = time.monotonic() + PATIENCE_S
-    while time.monotonic() < deadline:
-        assert child.poll() is None, "docker-registry ended"
-        try:
-            socket.create_connection((host, port), timeout=1).close()
-        except OSError:
-            time.sleep(0.02)
-        else:
-            return
-    raise TimeoutError("docker-registry does not listen")
+def _listens(host: str, port: int, child: "subprocess.Popen[bytes]") -> bool:
+    assert child.poll() is None, "docker-registry ended"
+    with socket.create_connection((host, port), timeout=1):
+        return True

@@ -27,6 +27,7 @@ from covey import limits
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
 from covey.model.specs import Mount
 from covey.model.states import MountKind
+from tests.support.waiting import wait_until_async
 
 EXITS_7 = ("sh", "-c", "exit 7")
 OBEYS_TERM = ("sh", "-c", "trap 'exit 5' TERM; while :; do sleep 0.05; done")
@@ -237,9 +238,9 @@ async def secrets_outlive_the_agent_and_go_with_the_end(bed: Bed) -> None:
     assert await run_in(bed, "runs", ("cat", file.target)) == ExecResult(0, "sesame")
     await end_of(bed, "dies")
     await bed.runtime.remove("waits")
-    async with asyncio.timeout(PATIENCE_S):
-        while bed.with_files() != {"runs"}:
-            await asyncio.sleep(0.01)
+    await wait_until_async(
+        "the files of ended containers to be removed", lambda: bed.with_files() == {"runs"}
+    )
     with pytest.raises(InvalidArgument):
         await bed.runtime.create(bed.container("fails", "no-such-command", files=(file,)))
     assert bed.with_files() == {"runs"}
@@ -301,9 +302,7 @@ async def run_in(bed: Bed, name: str, argv: tuple[str, ...], timeout_s: float = 
 async def hanging(bed: Bed, name: str) -> "asyncio.Task[ExecResult]":
     """A command that runs on in the container, until something is done about it."""
     task = asyncio.create_task(run_in(bed, name, HANGS_DEAF))
-    async with asyncio.timeout(PATIENCE_S):
-        while bed.processes(name) == 1:
-            await asyncio.sleep(0.01)
+    await wait_until_async("the command to start", lambda: bed.processes(name) != 1)
     return task
 
 

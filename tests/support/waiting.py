@@ -55,6 +55,11 @@ async def wait_until_async(
         await asyncio.sleep(wait.next_pause_s())
 
 
+async def until(condition: Callable[[], T | Awaitable[T]], timeout_s: float = TIMEOUT_S) -> T:
+    """Short for `wait_until_async`, where the condition needs no words: the traceback of a failure shows it."""
+    return await wait_until_async("the condition", condition, timeout_s)
+
+
 class _Wait:
     """The deadline of one wait. As a context manager, it keeps the error of an attempt that came too early."""
 

@@ -1,11 +1,12 @@
 """A virtual Debian with systemd for all tests of a run: see `vm.sh`. It is emulated, so everything takes its time."""
 
 import subprocess
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+
+from tests.support.waiting import wait_until
 
 SCRIPT = Path(__file__).with_name("vm.sh")
 BUILD_S, COMMAND_S, ANSWER_S = 3600, 900, 30
@@ -60,10 +61,7 @@ class Vm:
         boot = "cat /proc/sys/kernel/random/boot_id"
         before = self.run(boot)
         self._try("systemctl reboot")
-        until = time.monotonic() + COMMAND_S
-        while self._try(boot) in ("", before):
-            assert time.monotonic() < until, "it has not booted"
-            time.sleep(1)
+        wait_until("the host to boot", lambda: self._try(boot) not in ("", before), COMMAND_S)
 
     def _try(self, command: str) -> str:
         argv = ["timeout", str(ANSWER_S), SCRIPT, "run", command]

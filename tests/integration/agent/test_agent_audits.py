@@ -15,8 +15,9 @@ from covey.v1 import dispatcher_pb2
 from covey.wire.channel import connect_unix
 from covey.wire.codec import from_message
 from covey.wire.services import NodeAgentService
-from tests.support.agent_node import Node, holds
+from tests.support.agent_node import Node
 from tests.support.fake_manager import TIMEOUT_S
+from tests.support.waiting import until
 
 WRONG = Finding("FDB", "net-1", "02:42 is missing on vx0")
 
@@ -44,15 +45,15 @@ def test_a_node_that_no_manager_answers_is_audited_and_repaired(tmp_path: Path) 
     async def story(node: Node, path: Path) -> None:
         async with node.agent() as agent:
             agent.auditor.settle_ms = 0
-            await holds(lambda: node.local.answer_audit is not None)
+            await until(lambda: node.local.answer_audit is not None)
             assert (await asyncio.to_thread(path.stat)).st_mode & 0o777 == 0o600
             assert (await ask(path)).report.findings == ()
             node.networks.planted_findings = [WRONG]
             found = await ask(path)
             assert (found.report.findings, found.refusal) == ((WRONG,), "")
-            await holds(lambda: agent.session.description.audit.counts == (AuditCount("FDB", 1),))
+            await until(lambda: agent.session.description.audit.counts == (AuditCount("FDB", 1),))
             assert [each.repaired for each in (await ask(path, repair=True)).report.findings] == [True]
-            await holds(lambda: agent.session.description.audit.counts == ())
+            await until(lambda: agent.session.description.audit.counts == ())
         assert node.networks.planted_findings == []
 
     alone(tmp_path, story)
@@ -72,16 +73,16 @@ def test_a_repair_is_finished_though_the_client_has_gone(tmp_path: Path) -> None
     async def story(node: Node, path: Path) -> None:
         async with node.agent() as agent:
             agent.auditor.settle_ms = 0
-            await holds(lambda: node.local.answer_audit is not None)
+            await until(lambda: node.local.answer_audit is not None)
             node.networks.planted_findings = [WRONG]
             node.runtime.hang("audit")
             asking = asyncio.create_task(ask(path, repair=True))
-            await holds(lambda: agent.auditor.requests_waiting == 1)
+            await until(lambda: agent.auditor.requests_waiting == 1)
             asking.cancel()
             await asyncio.gather(asking, return_exceptions=True)
             node.runtime.release("audit")
-            await holds(lambda: node.networks.planted_findings == [])
-            await holds(lambda: agent.auditor.requests_waiting == 0)
+            await until(lambda: node.networks.planted_findings == [])
+            await until(lambda: agent.auditor.requests_waiting == 0)
 
     alone(tmp_path, story)
 
@@ -89,10 +90,10 @@ def test_a_repair_is_finished_though_the_client_has_gone(tmp_path: Path) -> None
 def test_too_many_audits_at_once_are_refused(tmp_path: Path) -> None:
     async def story(node: Node, path: Path) -> None:
         async with node.agent() as agent:
-            await holds(lambda: node.local.answer_audit is not None)
+            await until(lambda: node.local.answer_audit is not None)
             node.runtime.hang("audit")
             asking = [asyncio.create_task(ask(path)) for _ in range(6)]
-            await holds(lambda: sum(each.done() for each in asking) == 2)
+            await until(lambda: sum(each.done() for each in asking) == 2)
             assert all("try again later" in each.result().refusal for each in asking if each.done())
             node.runtime.release("audit")
             answers = await asyncio.gather(*asking)

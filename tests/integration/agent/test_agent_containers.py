@@ -31,9 +31,10 @@ from covey.v1.containers_pb2 import (
 )
 from covey.v1.dispatcher_pb2 import LogOptions
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
-from tests.support.agent_node import Node, holds, play, registered
+from tests.support.agent_node import Node, play, registered
 from tests.support.fake_manager import FakeManager
 from tests.support.task_host import full, revision, task
+from tests.support.waiting import until
 
 S = TaskState
 TABLE = NetworkTable("net", ClusterVersion(1, 1), (EndpointRow("e-t1", task_id="t1"),))
@@ -81,12 +82,12 @@ def test_a_stop_by_hand_ends_the_task_for_its_managers(tmp_path: Path) -> None:
                     await call(node, request)
             await call(node, NodeCallRequest(task_id="t1", remove_container=RemoveContainer()))
             assert await listed(node) == []
-            await holds(lambda: agent.tasks.records["t1"].container is ContainerPhase.ABSENT)
+            await until(lambda: agent.tasks.records["t1"].container is ContainerPhase.ABSENT)
             with pytest.raises(NotFound):
                 await call(node, NodeCallRequest(task_id="t1", wait_container=WaitContainer()))
         assert node.host.removed == ["t1"]
         async with node.agent() as agent:  # it was on disk how the task ended
-            await holds(lambda: "t1" in agent.tasks.records)
+            await until(lambda: "t1" in agent.tasks.records)
             assert agent.tasks.records["t1"].status.exit_code == 143
 
     play(tmp_path, story)
@@ -108,7 +109,7 @@ def test_a_container_that_ignores_its_stop_signal_is_killed_even_if_the_caller_h
             await started(node, manager)
             stop = StopContainer(signal=1, grace_ms=50)
             caller = asyncio.create_task(call(node, NodeCallRequest(task_id="t1", stop_container=stop)))
-            await holds(lambda: node.host.containers["t1"].signals == [1])
+            await until(lambda: node.host.containers["t1"].signals == [1])
             caller.cancel()
             await manager.until(lambda: manager.state("t1") is S.FAILED)
             assert node.host.containers["t1"].signals == [1, 9]

@@ -16,9 +16,10 @@ from covey.model.states import HealthState, PublishMode, TaskState
 from covey.model.tables import NetworkTable
 from tests.fakes.fake_networks import FakeNetworks
 from tests.fakes.fake_runtime import Behaviour
-from tests.support.agent_node import Node, holds, play, registered
+from tests.support.agent_node import Node, play, registered
 from tests.support.fake_manager import FakeManager
 from tests.support.task_host import full, revision, task
+from tests.support.waiting import until
 
 S, H = TaskState, HealthState
 TABLE = NetworkTable("net", ClusterVersion(1, 1))
@@ -98,7 +99,7 @@ def test_a_host_that_cannot_run_checks_fails_no_task(tmp_path: Path) -> None:
             for error in (OSError("no memory"), ValueError("a fault of ours")):
                 node.runtime.fail("exec", error)
             before = len(node.runtime.calls)
-            await holds(lambda: len(node.runtime.calls) > before + 5)
+            await until(lambda: len(node.runtime.calls) > before + 5)
             assert manager.statuses["t1"].health is H.HEALTHY
 
     play(tmp_path, story)
@@ -127,9 +128,9 @@ def test_a_task_stops_once_it_is_drained(tmp_path: Path) -> None:
             node.networks.connected[container.pid] = last = asyncio.Event()
             assert node.networks.sandboxes["t1"].host_ports
             stop(manager, of, "t1")
-            await holds(lambda: node.networks.sandboxes["t1"].host_ports == ())
+            await until(lambda: node.networks.sandboxes["t1"].host_ports == ())
             manager.say(Withdrawn(("t1",)))
-            await holds(lambda: agent.tasks.records["t1"].action is ActionKind.DRAIN)
+            await until(lambda: agent.tasks.records["t1"].action is ActionKind.DRAIN)
             assert container.signals == []
             last.set()
             await manager.until(lambda: manager.state("t1") is S.SHUTDOWN)
@@ -158,7 +159,7 @@ def test_a_container_that_exits_ends_its_drain_at_once(tmp_path: Path) -> None:
             node.networks.connected[node.host.containers["t1"].pid] = asyncio.Event()
             stop(manager, of, "t1")
             manager.say(Withdrawn(("t1",)))
-            await holds(lambda: agent.tasks.records["t1"].action is ActionKind.DRAIN)
+            await until(lambda: agent.tasks.records["t1"].action is ActionKind.DRAIN)
             node.host.end("t1", 9)
             await manager.until(lambda: manager.state("t1") is S.SHUTDOWN)
             assert manager.statuses["t1"].exit_code == 9
@@ -187,7 +188,7 @@ def test_a_restart_in_any_phase_of_a_drain(tmp_path: Path, stage: str) -> None:
             if stage == "signalled":
                 node.host.commands["sleep"] = Behaviour()  # deaf
                 last.set()
-            await holds(stages[stage])
+            await until(stages[stage])
         assert node.host.containers["t1"].state == "running"
         assert (container.signals != []) is (stage == "signalled")
         node.host.commands["sleep"] = Behaviour(on_signal={15: 0})
@@ -196,7 +197,7 @@ def test_a_restart_in_any_phase_of_a_drain(tmp_path: Path, stage: str) -> None:
             stop(manager, of, "t1")
             manager.say(Withdrawn(("t1",)))
             if stage != "signalled":
-                await holds(lambda: agent.tasks.records["t1"].action is ActionKind.DRAIN)
+                await until(lambda: agent.tasks.records["t1"].action is ActionKind.DRAIN)
                 assert container.signals == []
                 last.set()
             await manager.until(lambda: manager.state("t1") is S.SHUTDOWN)

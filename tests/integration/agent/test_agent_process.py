@@ -26,9 +26,10 @@ from tests.fakes.fake_images import FakeImages
 from tests.fakes.fake_names import FakeNames
 from tests.fakes.fake_networks import FakeNetworks
 from tests.fakes.fake_runtime import FakeRuntime
-from tests.support.agent_node import AUTHORITY, Node, holds, play, registered
+from tests.support.agent_node import AUTHORITY, Node, play, registered
 from tests.support.fake_manager import TIMEOUT_S, FakeManager
 from tests.support.task_host import full, revision, task
+from tests.support.waiting import until, wait_until_async
 
 S = TaskState
 TABLE = NetworkTable("net", ClusterVersion(1, 1), (EndpointRow("e-t1", task_id="t1"),))
@@ -64,8 +65,10 @@ def test_tasks_follow_the_nodes_name_servers(tmp_path: Path, monkeypatch: pytest
             await manager.until(lambda: manager.state("t1") is S.RUNNING)
             for server in ("10.8.0.1", "192.0.2.53"):
                 (tmp_path / "resolv.conf").write_text(f"nameserver {server}\n")
-                while node.names.resolvers["t1"].upstreams != (Upstream(server),):
-                    await asyncio.sleep(0.01)  # `play` has a limit
+                await wait_until_async(
+                    "the new name server",
+                    lambda server=server: node.names.resolvers["t1"].upstreams == (Upstream(server),),
+                )
 
     play(tmp_path, story)
 
@@ -127,8 +130,8 @@ def test_tasks_run_tables_are_applied_and_everything_goes_again(tmp_path: Path) 
                 removed_networks=("net",),
             )
             manager.say(drop)
-            await holds(lambda: not node.host.containers and not agent.tasks.records)
-            await holds(lambda: node.networks.networks == node.networks.tables == {})
+            await until(lambda: not node.host.containers and not agent.tasks.records)
+            await until(lambda: node.networks.networks == node.networks.tables == {})
             assert node.networks.sandboxes == node.names.resolvers == node.names.tables == {}
             assert agent.session.outbox.empty
 
@@ -179,13 +182,13 @@ def test_a_new_agent_takes_over_and_works_while_no_manager_answers(tmp_path: Pat
         node.host.end("t2", 5)
         address, node.managers = node.managers, ("127.0.0.1:1",)
         async with node.agent() as agent:
-            await holds(lambda: set(node.networks.sandboxes) == {"t1", "t3"})
+            await until(lambda: set(node.networks.sandboxes) == {"t1", "t3"})
             there = {id: each.pid for id, each in node.host.containers.items() if each.exit is None}
             assert {id: each.pid for id, each in node.networks.processes.items()} == there
             assert node.names.resets == 2
             assert node.names.tables == {"net": TABLE}
             node.host.end("t3", 0)
-            await holds(lambda: agent.tasks.has_ended("t3"))
+            await until(lambda: agent.tasks.has_ended("t3"))
             assert not agent.tasks.has_ended("t1")
         node.managers = address
         async with node.agent():
@@ -211,7 +214,7 @@ def test_unacknowledged_statuses_are_sent_again_after_a_broken_session(tmp_path:
             await registered(manager, 2)
             manager.say(full(task("t1", state=S.ASSIGNED)), TABLE)
             await manager.until(lambda: manager.state("t1") is S.RUNNING)
-            await holds(lambda: agent.session.outbox.empty)
+            await until(lambda: agent.session.outbox.empty)
         assert len(node.host.containers) == 1
 
     play(tmp_path, story)
@@ -341,8 +344,8 @@ def test_a_container_that_filled_the_disk_can_be_removed(tmp_path: Path) -> None
             with closing(sqlite3.connect(tmp_path / "tasks.db")) as another:
                 another.execute("BEGIN IMMEDIATE")  # nothing can be written now
                 manager.say(full())
-                await holds(lambda: not node.host.containers)
-            await holds(lambda: not agent.tasks.records)
+                await until(lambda: not node.host.containers)
+            await until(lambda: not agent.tasks.records)
 
     play(tmp_path, story)
 
@@ -358,7 +361,7 @@ def test_a_session_that_broke_leaves_no_task_behind(tmp_path: Path) -> None:
             def sources() -> int:
                 return sum("_consume_request_iterator" in repr(t.get_coro()) for t in asyncio.all_tasks())
 
-            await holds(lambda: sources() <= 1)
+            await until(lambda: sources() <= 1)
 
     play(tmp_path, story)
 
@@ -375,7 +378,7 @@ def test_the_agent_follows_redirects_and_tells_coveyd_of_roles(tmp_path: Path) -
                 assert len(follower.registers) == 1
                 promoted = NodeMembership(NodeRole.MANAGER, (there,))
                 leader.say(promoted)
-                await holds(lambda: node.followed == [promoted])
+                await until(lambda: node.followed == [promoted])
                 leader.say(promoted)
                 await leader.until(lambda: leader.heartbeats > 2)
                 assert node.followed == [promoted]

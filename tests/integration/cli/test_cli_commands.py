@@ -231,10 +231,7 @@ def test_a_closed_pipe_is_not_an_error(fake_cluster: FakeCluster) -> None:
     process = start(fake_cluster, "node", "ls", "--format", "json", PYTHONUNBUFFERED="1")
     assert process.stdout is not None
     process.stdout.close()
-    deadline = time.monotonic() + TIMEOUT_S
-    while process.poll() is None:
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
+    process.wait(TIMEOUT_S)
     assert process.stderr is not None
     assert "Traceback" not in process.stderr.read()
     process.stderr.close()

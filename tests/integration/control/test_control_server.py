@@ -40,6 +40,7 @@ from covey.wire.channel import connect_unix
 from covey.wire.services import ControlService
 from tests.support.fake_cluster import TOKEN, FakeCluster
 from tests.support.leftovers import prefix
+from tests.support.waiting import wait_until_async
 
 TIMEOUT_S = 60
 
@@ -223,8 +224,11 @@ def test_networks_in_use_cannot_be_removed(fake_cluster: FakeCluster) -> None:
         await cluster.remove_service(service_id)
         await cluster.remove_network(network_id)
         await gone(cluster, service_id)
-        while network_id in [network.id for network in await cluster.networks()]:
-            await asyncio.sleep(0.02)
+
+        async def is_removed() -> bool:
+            return network_id not in [network.id for network in await cluster.networks()]
+
+        await wait_until_async("the network to be removed", is_removed)
 
     on(fake_cluster, story)
 

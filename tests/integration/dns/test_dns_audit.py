@@ -24,6 +24,7 @@ from covey.model.objects import ClusterVersion
 from covey.model.states import EndpointState
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.support.leftovers import prefix
+from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root
 
@@ -170,11 +171,11 @@ def test_the_agents_last_requests_are_saved_though_it_has_gone(run: Path) -> Non
                             FeedRequest(number + 1, SetTable(replace(TABLE, network_id=f"n{number}")))
                         )
                     )
-            while not server._zones:
-                await asyncio.sleep(0.01)
-            async with asyncio.timeout(30):
-                while len(list((run / "dns").glob("*/*.msgpack"))) < len(server._zones):
-                    await asyncio.sleep(0.01)
+            await wait_until_async("the first zone", lambda: server._zones)
+            await wait_until_async(
+                "all zones to be saved",
+                lambda: len(list((run / "dns").glob("*/*.msgpack"))) >= len(server._zones),
+            )
         finally:
             await server.stop()
 

@@ -17,7 +17,8 @@ from agent.dns.feed import Upstream
 from agent.dns.feed_client import DnsFeed
 from covey import limits
 from covey.io import netns
-from tests.integration.dns.test_dns_server import TABLE, Node, node, resolver, short, wait_until, with_feed
+from tests.integration.dns.test_dns_server import TABLE, Node, node, resolver, short, with_feed
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
@@ -47,7 +48,10 @@ def two(node: Node) -> Iterator[tuple[Path, Path, int]]:
     (remark,) = dropped(node)
     assert "dropped queries of task bad (" in remark
     assert "good" not in remark, "who asks well is not named"
-    wait_until(lambda: node.process is not None and descriptors(node.process.pid) <= before)
+    wait_until(
+        "descriptors to be closed",
+        lambda: node.process is not None and descriptors(node.process.pid) <= before,
+    )
     assert node.end(signal.SIGTERM) == 0
 
 
@@ -141,7 +145,10 @@ def test_a_client_that_never_reads_is_disconnected(two: tuple[Path, Path, int]) 
     with connection(bad) as deaf:
         deaf.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         deaf.settimeout(0.5)
-        wait_until(lambda: shown_out(deaf, (struct.pack("!H", len(query)) + query) * 1000))
+        wait_until(
+            "the server to disconnect",
+            lambda: shown_out(deaf, (struct.pack("!H", len(query)) + query) * 1000),
+        )
         assert short(good, "+tcp", "web") == ["10.7.9.2"]
 
 

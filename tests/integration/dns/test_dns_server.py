@@ -8,7 +8,6 @@ import socket
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 from random import Random
@@ -23,6 +22,7 @@ from covey.io import netns
 from covey.model.node_config import NodeConfig
 from covey.model.states import EndpointMode, EndpointState
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
@@ -190,7 +190,7 @@ def test_names_outlive_the_agent_and_the_servers_own_death(node: Node) -> None:
 
     with_feed(node, play)
     assert short(one, "web") == ["10.7.9.2"]
-    wait_until(lambda: len(list((node.run / "dns").glob("*/*.msgpack"))) == 2)
+    wait_until("both saved files", lambda: len(list((node.run / "dns").glob("*/*.msgpack"))) == 2)
     # A client that stays connected is tracked to the old port: the new process must take it again.
     client = netns.socket_inside(one, socket.AF_INET, socket.SOCK_DGRAM)
     with client:
@@ -201,12 +201,12 @@ def test_names_outlive_the_agent_and_the_servers_own_death(node: Node) -> None:
         assert client.recv(512)[:2] == query[:2]
         node.end(signal.SIGKILL)
         node.start()
-        wait_until(lambda: (node.run / "dns.sock").exists() and served(client, query))
+        wait_until("an answer", lambda: (node.run / "dns.sock").exists() and served(client, query))
     assert short(one, "web") == ["10.7.9.2"]
     node.end(signal.SIGTERM)
     netns.delete(one)
     node.start()
-    wait_until(lambda: not list((node.run / "dns" / "resolvers").glob("*")))
+    wait_until("the resolvers to be removed", lambda: not list((node.run / "dns" / "resolvers").glob("*")))
 
 
 def served(client: socket.socket, query: bytes) -> bool:
@@ -216,13 +216,6 @@ def served(client: socket.socket, query: bytes) -> bool:
         return client.recv(512)[:2] == query[:2]
     except OSError:
         return False
-
-
-def wait_until(holds: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 15
-    while not holds():
-        assert time.monotonic() < deadline, "did not happen within 15 s"
-        time.sleep(0.02)
 
 
 def test_the_rest_is_asked_elsewhere(node: Node) -> None:

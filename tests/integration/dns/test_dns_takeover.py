@@ -18,15 +18,8 @@ import pytest
 from agent.dns.feed_client import DnsFeed
 from agent.dns.io import predecessor
 from covey.io import netns, process
-from tests.integration.dns.test_dns_server import (
-    TABLE,
-    Node,
-    node,
-    resolver,
-    short,
-    wait_until,
-    with_feed,
-)
+from tests.integration.dns.test_dns_server import TABLE, Node, node, resolver, short, with_feed
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
@@ -84,7 +77,7 @@ def serve(node: Node, name: str) -> object:
         await feed.wait_resolver(name)
 
     with_feed(node, play)
-    wait_until(lambda: len(list((node.run / "dns").glob("*/*.msgpack"))) == 2)
+    wait_until("both saved files", lambda: len(list((node.run / "dns").glob("*/*.msgpack"))) == 2)
     return path
 
 
@@ -98,7 +91,7 @@ def test_a_new_process_takes_over_without_a_gap(node: Node) -> None:
             before = asking.answered
             node.start()
             assert old.wait(10) == 0
-            wait_until(lambda before=before: asking.answered > before + 50)  # type: ignore[misc]
+            wait_until("more answers", lambda before=before: asking.answered > before + 50)  # type: ignore[misc]
     # What comes between a process's last look and its end is lost, and asked again by any libc.
     assert asking.lost <= 3
     assert (node.run / "dns.sock").exists()
@@ -116,7 +109,7 @@ def left_alone(node: Node) -> Iterator[int]:
     ) as parent:
         assert parent.stdout is not None
         pid = int(parent.stdout.readline())
-        wait_until((node.run / "dns.sock").exists)
+        wait_until("the socket", (node.run / "dns.sock").exists)
         serve(node, "one")
         parent.communicate("\n")
     try:
@@ -141,7 +134,7 @@ def test_without_coveyd_it_serves_until_the_last_container_is_gone(node: Node, l
         assert short(path, "web") == ["10.7.9.2"]
     assert alive(left_alone)
     netns.delete(path)
-    wait_until(lambda: not alive(left_alone))
+    wait_until("the old server to end", lambda: not alive(left_alone))
 
 
 def test_a_previous_process_that_just_ended_is_not_mistaken_for_another(

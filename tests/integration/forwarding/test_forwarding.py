@@ -22,6 +22,7 @@ from manager.api.forwarding.leader_connection import FORWARD_PAUSE_MS, FORWARD_S
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.support.pki import Authority
+from tests.support.waiting import wait_until_async
 
 AUTHORITY = Authority()
 WORKER = AUTHORITY.node(NodeRole.WORKER)
@@ -275,8 +276,7 @@ def test_a_call_without_an_answer_is_not_repeated() -> None:
         first, second, asked = here.managers
         first.hold.clear()
         call = asyncio.create_task(here.dial(asked).call(NodeCaService.renew_certificate, REQUEST))
-        while not first.served:
-            await asyncio.sleep(0.01)
+        await wait_until_async("the call to arrive", lambda: first.served)
         assert first.server is not None
         await first.server.stop(0)
         second.log.lead()
@@ -294,8 +294,7 @@ def test_a_call_gives_up_on_a_dead_leader_once_another_one_leads() -> None:
         first, second, asked = here.managers
         first.hold.clear()  # its connections stand, and nothing comes
         call = asyncio.create_task(here.dial(asked).call(NodeCaService.renew_certificate, REQUEST))
-        while not first.served:
-            await asyncio.sleep(0.01)
+        await wait_until_async("the call to arrive", lambda: first.served)
         second.log.lead()
         asked.log.follow(second.node_id, second.address)
         with pytest.raises(Unavailable, match="may or may not have been carried out"):
@@ -328,8 +327,7 @@ def test_a_call_is_retried_if_leadership_was_lost_before_the_write() -> None:
         first, second = here.managers
         first.failure = NotLeader("this manager does not lead any more")
         call = asyncio.create_task(here.dial(first).call(NodeCaService.renew_certificate, REQUEST))
-        while not first.served:
-            await asyncio.sleep(0.01)
+        await wait_until_async("the call to arrive", lambda: first.served)
         here.lead(second)
         await call
         assert len(second.served) == 1

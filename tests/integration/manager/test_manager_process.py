@@ -28,6 +28,7 @@ from covey.model.specs import ClusterSpec, ContainerSpec, ServiceSpec, TaskSpec
 from covey.model.states import Availability, NodeRole
 from node import new_cluster
 from tests.support import injected_bug
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
@@ -84,13 +85,9 @@ class Manager:
 
     def cluster(self) -> Cluster:
         """Ask until it answers."""
-        deadline = time.monotonic() + TIMEOUT_S
-        while True:
-            try:
-                return asyncio.run(self._cluster())
-            except CoveyError:
-                assert time.monotonic() < deadline, self.log
-                time.sleep(0.1)
+        return wait_until(
+            "the manager to answer", lambda: asyncio.run(self._cluster()), details=lambda: str(self.log)
+        )
 
     async def _cluster(self) -> Cluster:
         async with connect(Host(self.run / "covey.sock")) as manager:

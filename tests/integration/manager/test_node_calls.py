@@ -28,6 +28,7 @@ from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.support.injected_bug import bug
 from tests.support.pki import Authority
+from tests.support.waiting import wait_until_async
 
 AUTHORITY = Authority()
 WORKER = AUTHORITY.node(NodeRole.WORKER)
@@ -223,8 +224,7 @@ def test_an_operation_ends_when_its_caller_hangs_up() -> None:
     async def scenario(parts: Parts) -> None:
         async with call_node(parts.channel, request(node_id=NODE)) as call:
             await anext(call.responses)
-        while not parts.echo.over:
-            await asyncio.sleep(0.01)
+        await wait_until_async("the operation to end", lambda: parts.echo.over)
 
     with_calls(scenario)
 

@@ -11,7 +11,8 @@ import pytest
 from covey import limits
 from covey.io import netns
 from tests.support.network_bed import PUBLISHED, Bed, run_in
-from tests.support.network_traffic import ask_tcp, connect, eventually
+from tests.support.network_traffic import ask_tcp, connect
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 ROOT = Path(__file__).parents[3]
@@ -200,4 +201,4 @@ def test_what_is_advised_for_docker_opens_published_ports(bed: Bed) -> None:
     follow(first.path, found)
     assert ask_tcp(bed.outside, first.address, PUBLISHED)
     first.reconcile()
-    eventually(lambda: "firewall" not in first.ask("remarks"), "the warning is taken back")
+    wait_until("the warning is taken back", lambda: "firewall" not in first.ask("remarks"))

@@ -24,6 +24,7 @@ from covey.model.specs import NetworkSpec, PortConfig
 from covey.model.states import Affinity, EndpointMode, EndpointState, MeshMode, PublishMode
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.support.network_bed import Bed, Host
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
@@ -196,12 +197,11 @@ def tell(host: Host, call: dict[str, object]) -> None:
     host.process.stdin.flush()
 
 
-def findings(host: Host) -> str:
-    """The findings of an audit that last: the kernel removes deleted namespaces a moment later."""
-    deadline = time.monotonic() + 10
-    while (found := host.ask("audit")) and time.monotonic() < deadline:
-        time.sleep(0.1)
-    return found
+def assert_no_findings(host: Host, when: str) -> None:
+    """The kernel removes deleted namespaces a moment later; until then an audit finds their links."""
+    wait_until(
+        f"an audit without findings {when}", lambda: not host.ask("audit"), 20, lambda: host.ask("audit")
+    )
 
 
 @pytest.mark.parametrize("seed", [1, 2])
@@ -220,7 +220,7 @@ def test_the_kernel_reaches_the_desired_state_after_random_changes(bed: Bed, see
         else:
             host.ask(**call)  # type: ignore[arg-type]
         if number % 5 == 4:
-            assert findings(host) == "", f"after step {number}, {call['method']}"
+            assert_no_findings(host, f"after step {number}, {call['method']}")
     host.ask("reconcile")
     assert not list(host.netns_dir.glob("*"))
-    assert findings(host) == ""
+    assert_no_findings(host, "at the end")

@@ -10,8 +10,9 @@ from covey.io import netns
 from covey.model.states import EndpointState
 from tests.support.kernel_view import read_netns, routes
 from tests.support.network_bed import NET, PUBLISHED, VIP, Bed, Host, run_in
-from tests.support.network_traffic import ask_tcp, eventually
+from tests.support.network_traffic import ask_tcp
 from tests.support.pinned_process import pin_process
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
@@ -266,7 +267,7 @@ def test_a_stale_connection_from_outside_is_found_and_deleted(bed: Bed) -> None:
     with netns.socket_inside(bed.outside, socket.AF_INET, socket.SOCK_DGRAM) as client:
         client.settimeout(5)
         client.sendto(b"x", (first.address, PUBLISHED))
-        eventually(lambda: ("conntrack", "the node") in findings(first), "the packet to have come")
+        wait_until("the packet to have come", lambda: ("conntrack", "the node") in findings(first))
         assert sorted(findings(first)) == [("conntrack", "the node"), ("rule", "the node")]
         assert findings(first, repair=True) == []
         client.sendto(b"x", (first.address, PUBLISHED))

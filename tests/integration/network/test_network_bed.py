@@ -12,16 +12,8 @@ from covey.io import netns
 from covey.model.states import EndpointState
 from tests.support.kernel_view import addresses, links
 from tests.support.network_bed import INGRESS, NET, OUTSIDE, PUBLISHED, VIP, Bed, Host, run_in
-from tests.support.network_traffic import (
-    ask_tcp,
-    ask_udp,
-    asked,
-    connect,
-    eventually,
-    greet,
-    large_both_ways,
-    names_of,
-)
+from tests.support.network_traffic import ask_tcp, ask_udp, asked, connect, greet, large_both_ways, names_of
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
@@ -99,7 +91,7 @@ def _a_removed_backend_is_let_go(bed: Bed, client: Path) -> None:
         run_in(second.path, "ip", "link", "set", "eth0", "down")
         second.sandboxes.clear()
         bed.push()
-        eventually(lambda: asked(flow) in ("t2", "t5"), "the flow never found another backend", 10)
+        wait_until("the flow never found another backend", lambda: asked(flow) in ("t2", "t5"))
         stream.sendall(b"anyone?")
         with pytest.raises(ConnectionResetError):
             stream.recv(100)
@@ -245,10 +237,7 @@ def test_nothing_is_flooded_and_nothing_is_left(bed: Bed) -> None:
         host.call("forget", name="n" * 25)
         host.call("forget", name="i" * 25)
         assert list(host.netns_dir.iterdir()) == []
-        eventually(
-            lambda host=host: host.own_links() == [],  # type: ignore[misc]
-            f"{host.node_id} still has links of ours",
-        )
+        wait_until(f"{host.node_id} still has links of ours", lambda host=host: host.own_links() == [])
         assert "covey_" not in run_in(host.path, "nft", "list", "ruleset")
 
 
@@ -269,7 +258,7 @@ def test_a_taken_vni_is_named(bed: Bed) -> None:
     assert list(host.netns_dir.iterdir()) == []
     run_in(host.path, "ip", "link", "del", "other")
     sandbox = bed.sandbox(host, "t2")
-    eventually(lambda: works(host, "attach", sandbox=sandbox), "the network is asked for again", 15)
+    wait_until("the network is asked for again", lambda: works(host, "attach", sandbox=sandbox))
     assert {each.name for each in host.netns_dir.iterdir()} == {"t2", "net-" + "n" * 25}, "t1 left nothing"
 
 
@@ -300,7 +289,7 @@ def test_a_refused_network_is_blocked_and_the_others_are_built(bed: Bed) -> None
             host.call(method, **what)
 
     run_in(host.path, "ip", "link", "del", "other")
-    eventually(lambda: works(host, "apply", table=tables[0]), "the network is asked for again", 15)
+    wait_until("the network is asked for again", lambda: works(host, "apply", table=tables[0]))
     assert {each.name for each in host.netns_dir.iterdir()} == {"t1", "t9", "net-" + "n" * 25}
 
 
@@ -322,7 +311,7 @@ def test_tasks_of_a_network_that_is_blocked_later_keep_their_namespaces(bed: Bed
     )
 
     run_in(host.path, "ip", "link", "del", "other")
-    eventually(lambda: works(host, "apply", table=bed.table(NET)), "the network is asked for again", 15)
+    wait_until("the network is asked for again", lambda: works(host, "apply", table=bed.table(NET)))
     assert path.stat().st_ino == before
     assert ask_tcp(path, "10.7.0.2", 80)
     assert host.ask("audit") == ""

@@ -25,7 +25,8 @@ from agent.network.state import Address, BridgePort, Link, LinkKind
 from covey.io import netns
 from covey.model.states import EndpointState
 from tests.support.network_bed import NET, PUBLISHED, VIP, Bed
-from tests.support.network_traffic import ask_tcp, ask_udp, connect, eventually, greet, names_of
+from tests.support.network_traffic import ask_tcp, ask_udp, connect, greet, names_of
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
@@ -85,18 +86,13 @@ def process_in(path: Path) -> Iterator[int]:
     """A process that does nothing, in a namespace."""
     idle = subprocess.Popen(["nsenter", f"--net={path}", "sleep", "100"])
     try:
-        eventually_there(idle.pid, path)
+        wait_until(
+            "the process to enter the namespace", lambda: Path(f"/proc/{idle.pid}/ns/net").samefile(path)
+        )
         yield idle.pid
     finally:
         idle.send_signal(signal.SIGKILL)
         idle.wait(TIMEOUT_S)
-
-
-def eventually_there(pid: int, path: Path) -> None:
-    deadline = time.monotonic() + TIMEOUT_S
-    while Path(f"/proc/{pid}/ns/net").stat().st_ino != path.stat().st_ino:
-        assert time.monotonic() < deadline
-        time.sleep(0.005)
 
 
 def is_quiet(pid: int, within_s: float = 0.25) -> bool:
@@ -234,7 +230,7 @@ def test_a_port_whose_connection_is_closed_is_free_for_another(bed: Bed) -> None
     bed.remove(second, "t3")
     with _from_udp_port(client, 40_001) as asking:  # swept, by which it shows that the sweep is over
         bed.push()
-        eventually(lambda: _asked(asking) == "t4", "the flow found nobody")
+        wait_until("the flow found nobody", lambda: _asked(asking) == "t4")
     assert sorted((each.answered_by, each.closed) for each in _flows(client)) == [
         ("10.7.0.3", True),
         ("10.7.0.4", False),
@@ -303,7 +299,7 @@ def test_a_namespace_is_removed_despite_unanswered_connections(scratch: Path) ->
             client.send(b"never acknowledged")
             client.close()
             apply_plan(channels, [ops.RemoveNetns("task")])
-            eventually(lambda: not _links(here, "near"), "the link to be gone", 15)
+            wait_until("the link to be gone", lambda: not _links(here, "near"))
     channels.close()
 
 

@@ -1,6 +1,5 @@
 """Campaigns read from the kernel which task has which address, and see if two have the same."""
 
-import time
 from pathlib import Path
 
 import pytest
@@ -9,6 +8,7 @@ from covey.io import netns
 from devcluster import namespaces
 from devcluster.paths import ClusterPaths
 from tests.support.holders import Holders, addresses
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
@@ -36,8 +36,6 @@ def test_an_address_that_two_tasks_have_at_once_is_seen(
         made(place.run(node) / "netns" / task, "10.1.2.3/24", own)
         made(place.netns(node))
     with Holders(place, ["m1", "w1"]) as holders:
-        deadline = time.monotonic() + 20
-        while not holders.together and time.monotonic() < deadline:
-            time.sleep(0.05)
+        wait_until("the address to be seen twice", lambda: holders.together)
     assert holders.together == {("10.1.2.3", "t1", "t2")}
     assert ("t1", "10.1.2.1") in holders.seen

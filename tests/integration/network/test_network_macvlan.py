@@ -10,7 +10,7 @@ from covey.model.objects import Network, Subnet
 from covey.model.specs import NetworkSpec
 from tests.support.kernel_view import addresses, links, routes
 from tests.support.network_bed import NET, OUTSIDE, Bed, Host, run_in
-from tests.support.network_traffic import eventually
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 LAN = Network(
@@ -95,8 +95,8 @@ def test_a_host_without_the_interface_says_so_and_goes_on(bed: Bed) -> None:
     assert host.ask("audit") == ""
     run_in(host.path, "ip", "link", "add", "eth7", "type", "veth", "peer", "name", "eth8")
     host.call("learn", networks=[NET])  # the host is looked at soon
-    eventually(lambda: "eth0" in links(host.task_path("t1")), "its place on the LAN")
-    eventually(lambda: "eth7" not in host.ask("remarks"), "the remark to go")
+    wait_until("its place on the LAN", lambda: "eth0" in links(host.task_path("t1")))
+    wait_until("the remark to go", lambda: "eth7" not in host.ask("remarks"))
     assert addresses(host.task_path("t1")) == {"192.0.2.101/24": "eth0"}
 
 

@@ -3,7 +3,6 @@
 import errno
 import os
 import socket
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -15,6 +14,7 @@ from covey.model.states import EndpointState
 from tests.support.network_bed import OUTSIDE, PUBLISHED, Bed
 from tests.support.network_traffic import ask_tcp, connect, names_of
 from tests.support.ports import free_port
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
@@ -134,9 +134,7 @@ def test_the_mesh_has_its_port_on_every_node_and_reports_programs_on_it(bed: Bed
         assert names_of(ask_tcp(bed.outside, second.address, PUBLISHED, 2)) == {"t2": 2}
         with pytest.raises(OSError, match="in use"):
             listener(first.path, PUBLISHED)
-        deadline = time.monotonic() + 5
         words = f"port {PUBLISHED}/tcp, which a service has published"
-        while words not in second.said() and time.monotonic() < deadline:
-            time.sleep(0.05)
+        wait_until("the warning", lambda: words in second.said())
         assert second.said().count(words) == 1
         assert words in second.ask("remarks"), "people see it on the node"

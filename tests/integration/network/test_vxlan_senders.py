@@ -10,7 +10,8 @@ from covey import limits
 from covey.io import netns
 from covey.model.states import EndpointState
 from tests.support.network_bed import INGRESS, NET, OUTSIDE, Bed, Host, run_in
-from tests.support.network_traffic import ask_tcp, eventually
+from tests.support.network_traffic import ask_tcp
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
@@ -128,7 +129,7 @@ def test_fragments_from_unknown_senders_are_dropped(bed: Bed) -> None:
     bed.push()
     frame = inner("10.7.0.1") + bytes(3000)
     forge(bed, first, vxlan(NET.vni, frame), 2)
-    eventually(lambda: "counter packets 2 " in rules(first), "fragments are put together and counted")
+    wait_until("fragments are put together and counted", lambda: "counter packets 2 " in rules(first))
 
 
 def test_vxlan_that_a_task_sends_is_dropped(bed: Bed) -> None:

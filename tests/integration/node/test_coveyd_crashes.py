@@ -1,7 +1,6 @@
 """Tests that coveyd can be killed between any two steps of init, join and leave, and then continues."""
 
 import asyncio
-import time
 from contextlib import suppress
 from itertools import count
 
@@ -14,6 +13,7 @@ from covey.wire.channel import connect_unix
 from covey.wire.services import NodeDaemonService
 from tests.support.coveyd_host import ADDRESS, Host
 from tests.support.fake_managers import fake_managers
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 INIT = node_pb2.InitRequest(advertise_address=ADDRESS)
@@ -158,9 +158,12 @@ def test_a_certificate_is_renewed_in_time_despite_a_crash() -> None:
             host.end()
             before = certificate.read_bytes()
             host.start(*due_at_once, kill_at=kill_at, wait=False)
-            deadline = time.monotonic() + 30
-            while not host.died() and certificate.read_bytes() == before and time.monotonic() < deadline:
-                time.sleep(0.03)
+            wait_until(
+                "a renewal or the crash",
+                lambda host=host, certificate=certificate, before=before: (
+                    host.died() or certificate.read_bytes() != before
+                ),
+            )
             if not host.died():
                 break
             assert certificate.read_bytes() == before

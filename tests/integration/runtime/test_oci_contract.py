@@ -1,7 +1,6 @@
 """conmon with runc or crun passes the tests that all runtimes pass, and leaves nothing on the host."""
 
 import asyncio
-import time
 
 import pytest
 
@@ -21,7 +20,4 @@ def test_contract(case: Case, bed: ContainerBed) -> None:
         await bed.runtime.close()
 
     asyncio.run(main())
-    deadline = time.monotonic() + 10  # conmon ends just after its container
-    while bed.traces() and time.monotonic() < deadline:
-        time.sleep(0.02)
-    assert bed.traces() == []
+    bed.wait_for_no_traces()

@@ -18,6 +18,7 @@ from covey.model.specs import Resources
 from devcluster.images.oci_layout import directory, text
 from tests.support.container_bed import ContainerBed
 from tests.support.runtime_contract import HANGS_DEAF, LEAVES_DAEMONS, hanging, running
+from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root
 ROOT = Path(__file__).parents[3]
@@ -45,10 +46,7 @@ def played(
         await bed.runtime.close()
 
     asyncio.run(main())
-    deadline = time.monotonic() + 10
-    while bed.traces() and time.monotonic() < deadline:
-        time.sleep(0.02)
-    assert bed.traces() == []
+    bed.wait_for_no_traces()
 
 
 async def said(bed: ContainerBed, script: str) -> str:
@@ -71,16 +69,12 @@ def test_a_command_has_the_containers_user_environment_and_directory(bed: Contai
 
 def test_a_fork_bomb_is_killed(bed: ContainerBed) -> None:
     async def steps() -> None:
-        async with asyncio.timeout(10):
-            while bed.processes("a") < 2:
-                await asyncio.sleep(0.005)
+        await wait_until_async("a second process", lambda: bed.processes("a") >= 2)
         for _ in range(3):
             result = await bed.runtime.exec("a", FORK_BOMB, 1)
             assert result.code != 0
             assert bed.processes("a") == 2
-            async with asyncio.timeout(10):
-                while len(bed.adopted("a")) > 1:
-                    await asyncio.sleep(0.005)
+            await wait_until_async("the orphans to be gone", lambda: len(bed.adopted("a")) <= 1)
             assert await bed.runtime.exec("a", ("true",), 30) == ExecResult(0)
 
     played(bed, steps, WAITS_FOR_ALL, resources=Resources(pids=60))
@@ -254,9 +248,7 @@ def test_a_command_cancelled_at_any_moment_leaves_nothing(bed: ContainerBed, aft
             asking.cancel()
             with pytest.raises(asyncio.CancelledError):
                 await asking
-            async with asyncio.timeout(5):  # a runtime that was killed on its way in ends a moment later
-                while bed.processes("a") > 1:
-                    await asyncio.sleep(0.005)
+            await wait_until_async("the command to be gone", lambda: bed.processes("a") <= 1)
 
     played(bed, steps)
 
@@ -300,9 +292,7 @@ def test_commands_of_a_killed_agent_are_killed_by_the_next(bed: ContainerBed, pa
         if pause_s >= 0.5:
             assert bed.processes("a") > 1
         await bed.start_agent()
-        async with asyncio.timeout(5):
-            while bed.processes("a") > 1:
-                await asyncio.sleep(0.005)
+        await wait_until_async("the command to be gone", lambda: bed.processes("a") <= 1)
         await asyncio.sleep(0.1)
         assert bed.processes("a") == 1, "nor does anything come later"
         assert await bed.runtime.exec("a", ("true",), 30) == ExecResult(0)

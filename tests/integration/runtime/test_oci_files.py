@@ -14,6 +14,7 @@ from covey.model.specs import Mount
 from covey.model.states import MountKind
 from devcluster.images.oci_layout import text
 from tests.support.container_bed import ContainerBed
+from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root
 
@@ -73,9 +74,11 @@ def test_a_running_container_and_an_ended_one(bed: ContainerBed, command: str) -
         )
         await bed.runtime.create(container)
         await bed.runtime.start("a")
-        async with asyncio.timeout(30):
-            while (await bed.runtime.exec("a", ("test", "-e", "/ready"), 30)).code != 0:
-                await asyncio.sleep(0.01)
+
+        async def is_ready() -> bool:
+            return (await bed.runtime.exec("a", ("test", "-e", "/ready"), 30)).code == 0
+
+        await wait_until_async("the container to write its files", is_ready)
         whole = ["of the layer", "of the layer", "of the volume", "-", "of the tmpfs", "secret", "-"]
         assert read(bed, "a", *PATHS) == whole
         bed.kill("a")

@@ -23,6 +23,7 @@ from tests.fakes.fake_images import FakeImages
 from tests.fakes.fake_names import FakeNames
 from tests.fakes.fake_networks import FakeNetworks
 from tests.support.container_bed import ContainerBed
+from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root
 
@@ -130,8 +131,7 @@ def test_a_container_created_again_meanwhile_is_not_unmounted(bed: ContainerBed)
         await bed.runtime.start("one")
         await bed.runtime.wait("one")
         rootfs = bed.file("one", "rootfs")
-        while rootfs.is_mount():
-            await asyncio.sleep(0.01)
+        await wait_until_async("the root to be unmounted", lambda: not rootfs.is_mount())
         mount("none", rootfs, "tmpfs")
         again: list[bool] = []
 

@@ -4,7 +4,6 @@ import asyncio
 import json
 import os
 import stat
-import time
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -21,6 +20,7 @@ from covey.model.specs import Mount, Resources, TmpfsOptions, Ulimit
 from covey.model.states import MountKind
 from devcluster.images.oci_layout import directory, symlink, text
 from tests.support.container_bed import ContainerBed
+from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root
 
@@ -255,10 +255,8 @@ def test_a_terminal(bed: ContainerBed) -> None:
         script = "tty; echo $TERM; echo to stderr >&2; printf 'ready> '; sleep 3600"
         await bed.runtime.create(bed.container("a", "sh", "-c", script, tty=True))
         await bed.runtime.start("a")
-        async with asyncio.timeout(30):
-            while "ready" not in (log := bed.runtime.log_path("a").read_text()):
-                await asyncio.sleep(0.02)
-        lines = [line.split(" ", 3)[1:] for line in log.splitlines()]
+        await wait_until_async("the first line", lambda: "ready" in bed.runtime.log_path("a").read_text())
+        lines = [line.split(" ", 3)[1:] for line in bed.runtime.log_path("a").read_text().splitlines()]
         assert lines == [
             ["stdout", "F", "/dev/pts/0"],
             ["stdout", "F", "xterm"],
@@ -343,11 +341,7 @@ def test_the_log_is_rotated_and_no_line_is_lost(bed: ContainerBed, monkeypatch: 
         log = LogLimits(max_bytes=60_000, files=40)
         await bed.runtime.create(bed.container("a", "sh", "-c", script, log=log))
         await bed.runtime.start("a")
-        deadline = time.monotonic() + 30
-        while time.monotonic() < deadline and kept[-1:] != [3999]:
-            await asyncio.sleep(0.2)
-            kept[:] = numbers()
-        await asyncio.sleep(0.2)  # no more is written: what is read now stands still
+        await wait_until_async("the last line", lambda: numbers()[-1:] == [3999])
         kept[:] = numbers()
         assert len(list(bed.directory.glob("state/containers/a/log.*"))) > 4
         await bed.runtime.remove("a")
@@ -358,7 +352,7 @@ def test_the_log_is_rotated_and_no_line_is_lost(bed: ContainerBed, monkeypatch: 
 
 
 def test_one_log_that_cannot_be_rotated_stops_no_other(
-    bed: ContainerBed, monkeypatch: pytest.MonkeyPatch
+    bed: ContainerBed, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("agent.runtime.oci.io.log_rotation.CONTAINER_LOG_CHECK_MS", 20)
     script = "while :; do echo a line of some length; sleep 0.001; done"
@@ -371,11 +365,11 @@ def test_one_log_that_cannot_be_rotated_stops_no_other(
         bed.file("a", "log.2").mkdir()  # no file can be renamed to this
         for name in ("a", "b"):
             await bed.runtime.start(name)
-        await asyncio.sleep(0.5)
-        async with asyncio.timeout(30):
-            for number in (1, 2):
-                while not bed.file("b", f"log.{number}").exists():
-                    await asyncio.sleep(0.02)
+        await wait_until_async(
+            "the failure", lambda: "could not rotate the log of container a" in caplog.text
+        )
+        bed.file("b", "log.2").unlink(missing_ok=True)
+        await wait_until_async("the other log to be rotated after that", bed.file("b", "log.2").exists)
         assert bed.file("a", "log.2").is_dir()
         for name in ("a", "b"):
             await bed.runtime.remove(name)

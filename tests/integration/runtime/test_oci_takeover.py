@@ -19,6 +19,7 @@ from agent.runtime.runtime import ContainerState, Exit
 from covey.errors import Unavailable
 from tests.support.container_bed import ContainerBed
 from tests.support.runtime_contract import OBEYS_TERM, end_of, running
+from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root
 ROOT = Path(__file__).parents[3]
@@ -190,10 +191,7 @@ def test_an_agent_killed_while_creating_leaves_something_removable(bed: Containe
         await bed.runtime.close()
 
     asyncio.run(main())
-    deadline = time.monotonic() + 10
-    while bed.traces() and time.monotonic() < deadline:
-        time.sleep(0.02)
-    assert bed.traces() == []
+    bed.wait_for_no_traces()
 
 
 @pytest.mark.parametrize("started", [True, False])
@@ -227,8 +225,9 @@ def test_power_loss_takes_everything_and_remove_cleans_up(bed: ContainerBed) -> 
         # Power takes everything at one instant. Signals do not, and a conmon that outlives its container by
         # a moment would still write its exit code down.
         os.kill(int(bed.file("a", "conmon.pid").read_text()), signal.SIGKILL)
-        while cgroups.kill(bed.host.trees, bed.cgroup):
-            await asyncio.sleep(0.01)
+        await wait_until_async(
+            "all processes to be killed", lambda: not cgroups.kill(bed.host.trees, bed.cgroup)
+        )
         shutil.rmtree(bed.directory / "run")
         await bed.start_agent()
         assert (await end_of(bed, "a")).code is None
@@ -257,10 +256,7 @@ def test_a_cancelled_create_leaves_nothing(bed: ContainerBed, after_s: float) ->
 
     asyncio.run(main())
     assert list((bed.directory / "state/containers").iterdir()) == []
-    deadline = time.monotonic() + 10
-    while bed.traces() and time.monotonic() < deadline:
-        time.sleep(0.02)
-    assert bed.traces() == []
+    bed.wait_for_no_traces()
 
 
 def test_a_cancelled_start_or_removal_is_finished(bed: ContainerBed) -> None:
@@ -310,9 +306,7 @@ def test_an_ended_container_keeps_its_log_and_no_mount(bed: ContainerBed) -> Non
         return str(bed.directory / "state/containers") in Path("/proc/self/mountinfo").read_text()
 
     async def unmounted() -> None:
-        async with asyncio.timeout(10):
-            while mounted():
-                await asyncio.sleep(0.005)
+        await wait_until_async("the root to be unmounted", lambda: not mounted())
 
     async def main() -> None:
         await bed.runtime.open()

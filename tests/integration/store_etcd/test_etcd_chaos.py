@@ -18,6 +18,7 @@ from manager.store.log.etcd.layout import ETCD_VALUE_BYTES_MAX, EtcdKeys, LogHea
 from manager.store.log.etcd.value_cipher import ValueCipher
 from manager.store.log.log import CommittedRecord
 from tests.support.etcd_server import KEY, Server
+from tests.support.waiting import wait_until_async
 from tests.unit.store.test_log_contract import run
 
 pytestmark = pytest.mark.root
@@ -107,9 +108,10 @@ def test_managers_agree_on_one_order_with_nothing_lost_and_nothing_twice(server:
             manager.etcd.calm = True
         await asyncio.sleep(1.0)  # what was held up arrives
         index = await managers[0].log.confirm()
-        async with asyncio.timeout(20):
-            while any(not each.records or each.records[-1].index < index for each in managers):
-                await asyncio.sleep(0.02)
+        await wait_until_async(
+            "all managers to catch up",
+            lambda: all(each.records and each.records[-1].index >= index for each in managers),
+        )
         first = managers[0].records
         for manager in managers:
             assert manager.records == first

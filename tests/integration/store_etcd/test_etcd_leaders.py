@@ -22,6 +22,7 @@ from tests.support.etcd_server import (
     second,
     until_leads,
 )
+from tests.support.waiting import wait_until_async
 from tests.unit.store.test_log_contract import take
 
 pytestmark = pytest.mark.root
@@ -34,9 +35,9 @@ def test_of_many_that_would_lead_one_does_and_then_the_next(server: Server) -> N
         logs = {f"n{n}": log for n, log in enumerate([first, *others])}
         terms: list[int] = []
         while logs:
-            async with asyncio.timeout(20):
-                while not (leading := [node for node, log in logs.items() if log.leader_status.leads]):
-                    await asyncio.sleep(0.01)
+            leading = await wait_until_async(
+                "a leader", lambda: [node for node, log in logs.items() if log.leader_status.leads]
+            )
             assert len(leading) == 1
             leader = logs[leading[0]]
             terms.append(leader.leader_status.term)

@@ -25,8 +25,8 @@ from covey.model.tunnels import tunnel_address
 from tests.integration.tunnels.test_tunnels_bed import eventually_clean, meets, served_by
 from tests.support.leftovers import prefix
 from tests.support.network_bed import run_in
-from tests.support.network_traffic import eventually
 from tests.support.tunnel_bed import TunnelBed, TunnelHost
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
@@ -49,7 +49,7 @@ def test_audits_check_the_key_file(tunnels: TunnelBed) -> None:
         meddle(first)
         assert words in first.ask("audit")
         # A peer that has just answered is set otherwise in that moment: an audit may come between.
-        eventually(lambda: first.ask("audit", name="repair") == "", "nothing to be amiss after the repair")
+        wait_until("nothing to be amiss after the repair", lambda: first.ask("audit", name="repair") == "")
         assert first.state.stat().st_mode & 0o777 == 0o600
     meets(tunnels)
 
@@ -72,7 +72,7 @@ def test_what_others_remove_is_restored(tunnels: TunnelBed) -> None:
         meets(tunnels)
         run_in(first.path, *(first.devices[0] if word == "DEVICE" else word for word in command))
         eventually_clean(first)
-        eventually(lambda: first.leads_to(second), f"a way after {what}")
+        wait_until(f"a way after {what}", lambda: first.leads_to(second))
     meets(tunnels)
 
 
@@ -130,7 +130,7 @@ def test_a_port_that_others_have_is_named_by_the_probe(tmp_path: Path) -> None:
             netns.call_inside(path, partial(make.create, name))
             make.set_key(name, keys.make(1).private_key, port)
             netns.call_inside(path, partial(links.bring_up, name, 1420))
-            eventually(lambda: bool(run_in(path, "ss", "-Hnul")), "it listens")
+            wait_until("it listens", lambda: bool(run_in(path, "ss", "-Hnul")))
             found = probed(path, tmp_path / "trial")
             assert re.match(words, found) if words else found in ("kernel", "wireguard-go"), found
             make.remove(name)
@@ -158,9 +158,9 @@ def test_a_too_small_mtu_is_refused_with_the_sizes(tmp_path: Path, tunnels: Tunn
     assert "1359 bytes at most, and tunnels need 1360" in why
     first, _ = tunnels.members
     run_in(first.path, "ip", "link", "set", "eth0", "mtu", "1359")
-    eventually(lambda: "takes 1359 bytes at most" in first.ask("remarks"), "it is said")
+    wait_until("it is said", lambda: "takes 1359 bytes at most" in first.ask("remarks"))
     run_in(first.path, "ip", "link", "set", "eth0", "mtu", "1360")
-    eventually(lambda: first.ask("remarks") == "", "it is mended by itself")
+    wait_until("it is mended by itself", lambda: first.ask("remarks") == "")
     meets(tunnels)
 
 

@@ -13,8 +13,9 @@ from covey import limits
 from covey.io import netns
 from tests.support.kernel_view import links
 from tests.support.network_bed import run_in
-from tests.support.network_traffic import ask_tcp, ask_udp, eventually
+from tests.support.network_traffic import ask_tcp, ask_udp
 from tests.support.tunnel_bed import TunnelBed, TunnelHost
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
@@ -33,7 +34,7 @@ def served_by(name: str) -> int:
 
 def meets(bed: TunnelBed) -> None:
     """Tasks reach each other. The first packets through a new tunnel may be lost."""
-    eventually(lambda: _reach_each_other(bed), "tasks to reach each other", 20)
+    wait_until("tasks to reach each other", lambda: _reach_each_other(bed))
 
 
 def _reach_each_other(bed: TunnelBed) -> bool:
@@ -48,7 +49,7 @@ def _reach_each_other(bed: TunnelBed) -> bool:
 
 
 def eventually_clean(host: TunnelHost) -> None:
-    eventually(lambda: host.ask("audit") == "", f"{host.node_id}: {host.ask('audit')}")
+    wait_until(f"{host.node_id}: {host.ask('audit')}", lambda: host.ask("audit") == "")
 
 
 def leave(bed: TunnelBed, host: TunnelHost, task: str) -> None:
@@ -95,10 +96,10 @@ def room(host: TunnelHost) -> set[int]:
 def test_the_sockets_of_wireguard_go_have_large_buffers(tunnels: TunnelBed) -> None:
     wanted = {2 * TUNNEL_RECEIVE_BUFFER_BYTES}
     for host in tunnels.members:
-        eventually(lambda host=host: room(host) == wanted, "room")
+        wait_until("room", lambda host=host: room(host) == wanted)
     first, _ = tunnels.members
     run_in(first.path, "ip", "link", "set", first.devices[0], "down")  # the next sockets are others
-    eventually(lambda: room(first) == wanted, "room again")
+    wait_until("room again", lambda: room(first) == wanted)
     meets(tunnels)
     assert "no room" not in first.said()
 
@@ -108,8 +109,8 @@ def test_a_process_that_ends_is_started_again(tunnels: TunnelBed) -> None:
     meets(tunnels)
     before = served_by(first.devices[0])
     os.kill(before, signal.SIGKILL)
-    eventually(lambda: served_by(first.devices[0]) not in (0, before), "it is started again")
-    eventually(lambda: first.leads_to(second), "with its way")
+    wait_until("it is started again", lambda: served_by(first.devices[0]) not in (0, before))
+    wait_until("with its way", lambda: first.leads_to(second))
     meets(tunnels)
     eventually_clean(first)
 
@@ -170,6 +171,6 @@ def test_a_taken_port_is_named(tunnels: TunnelBed) -> None:
         tunnels.join(first, "t1")
         with pytest.raises(AssertionError, match=rf"UDP port {limits.tunnel_port} is taken by .*\(pid"):
             tunnels.push()
-    eventually(lambda: first.ask("remarks") == "", "it is tried again")
+    wait_until("it is tried again", lambda: first.ask("remarks") == "")
     tunnels.push()
     meets(tunnels)

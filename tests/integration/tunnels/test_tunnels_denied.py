@@ -29,6 +29,7 @@ from tests.fakes.fake_networks import FakeNetworks
 from tests.integration.tunnels.test_tunnels_bed import served_by
 from tests.support.leftovers import prefix
 from tests.support.network_bed import run_in
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.root
 
@@ -113,12 +114,6 @@ def host(tmp_path: Path) -> Iterator[LoopbackHost]:
         netns.delete(host.path)
 
 
-async def becomes(condition: Callable[[], bool]) -> None:
-    async with asyncio.timeout(_TIMEOUT_S):
-        while not condition():
-            await asyncio.sleep(0.02)
-
-
 def test_a_refused_step_is_repeated(host: LoopbackHost) -> None:
     network = EncryptedNetwork("n", 7, ClusterVersion(1, 1), (host.row(),))
 
@@ -144,7 +139,7 @@ def test_a_refused_removal_is_repeated(host: LoopbackHost) -> None:
         host.make.denies = "remove"
         with suppress(TunnelFault):  # or it was tried again by then
             await tunnels.drop("n")
-        await becomes(lambda: not host.guarded())
+        await until(lambda: not host.guarded())
         assert host.device not in host.links()
         assert not served_by(host.device)
         assert tunnels.remarks() == ()
@@ -165,7 +160,7 @@ def test_an_agent_that_starts_with_an_error_keeps_its_keys_and_recovers(host: Lo
         assert host.guarded(), "nothing comes in meanwhile"
         assert await tunnels.keys() == (kept.public(),)
         host.run("ip", "link", "set", "lo", "mtu", "1500")
-        await becomes(lambda: host.device in host.links())
+        await until(lambda: host.device in host.links())
 
     host.play(story, _OFTEN_S)
 
@@ -178,7 +173,7 @@ def test_without_the_guard_nothing_is_built(host: LoopbackHost) -> None:
     assert owner.stdin is not None
 
     async def story(tunnels: NodeTunnels) -> None:
-        await becomes(host.guarded)
+        await until(host.guarded)
         for _ in range(2):
             with pytest.raises(Unguarded, match="keep plaintext out"):
                 await tunnels.reconcile([network])
@@ -206,7 +201,7 @@ def test_a_key_that_cannot_be_saved_is_not_used(host: LoopbackHost) -> None:
             await tunnels.use(newer)
         assert await tunnels.keys() == (first,)
         host.run("ip", "link", "del", host.device)
-        await becomes(lambda: host.device in host.links())
+        await until(lambda: host.device in host.links())
         assert served_by(host.device), "what stands is looked after all the same"
         assert await tunnels.keys() == (first,)
         host.keys.rmdir()
@@ -265,7 +260,7 @@ def test_a_taken_port_is_named_and_other_networks_go_on(host: LoopbackHost) -> N
             assert below.tables.keys() == {"p"}
             await networks.forget("p")
             assert "is taken by python" in networks.remarks()[0]
-        await becomes(lambda: networks.remarks() == ())
+        await until(lambda: networks.remarks() == ())
         await networks.apply(table(secret))
         assert below.tables.keys() == {"s"}
 
@@ -292,7 +287,7 @@ def test_a_node_whose_clock_is_set_back_gets_new_keys(host: LoopbackHost, runnin
         (key,) = await tunnels.keys(tuple(before))
         assert (key.generation, key.port) == (3, before[0].port)
         assert [each.public_key for each in keys.load(host.keys)] == [key.public_key]
-        await becomes(lambda: public_key_of(host) == key.public_key)
+        await until(lambda: public_key_of(host) == key.public_key)
         await asyncio.sleep(4 * _OFTEN_S)
         assert await tunnels.keys() == (key,), "once is enough"
 

@@ -18,8 +18,9 @@ from covey.io import netns
 from covey.model.objects import Network
 from tests.support.kernel_view import link_local, links
 from tests.support.network_bed import Host, run_in
-from tests.support.network_traffic import ask_tcp, eventually
+from tests.support.network_traffic import ask_tcp
 from tests.support.tunnel_bed import PLAIN, SECRET, TunnelBed
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
@@ -36,7 +37,7 @@ def built(network: Network) -> Iterator[TunnelBed]:
         for number, host in enumerate(bed.members, 1):
             bed.join(host, f"t{number}")
         bed.push()
-        eventually(lambda: bool(ask_tcp(bed.members[0].task_path("t1"), "10.7.0.2")), "the tasks meet")
+        wait_until("the tasks meet", lambda: bool(ask_tcp(bed.members[0].task_path("t1"), "10.7.0.2")))
         yield bed
     finally:
         bed.close()
@@ -121,7 +122,7 @@ def test_plaintext_for_an_encrypted_network_is_dropped_and_counted(
     tunnels: TunnelBed, family: socket.AddressFamily
 ) -> None:
     first, _ = tunnels.members
-    eventually(lambda: link_local(first.path, "eth0") != "", "IPv6 is ready")
+    wait_until("IPv6 is ready", lambda: link_local(first.path, "eth0") != "")
     with netns.socket_inside(first.task_path("t1"), socket.AF_INET, socket.SOCK_DGRAM) as hearing:
         hearing.bind(("0.0.0.0", 4000))
         hearing.settimeout(0.5)
@@ -132,7 +133,7 @@ def test_plaintext_for_an_encrypted_network_is_dropped_and_counted(
             hearing.recv(1000)
         assert dropped(first) == before + 3
         assert first.ask("notes") == f"dropped {before + 3} plaintext packets of encrypted networks"
-        eventually(lambda: "plaintext" in first.said(), "the log says so")
+        wait_until("the log says so", lambda: "plaintext" in first.said())
 
         first.stop()  # or the guard would be put back at once
         run_in(first.path, "nft", "delete", "table", "inet", "covey_tunnels")
@@ -206,8 +207,8 @@ def test_routing_rules_of_the_host_cannot_bypass_the_tunnel(tunnels: TunnelBed) 
 def test_fragmented_plaintext_is_dropped(tunnels: TunnelBed) -> None:
     """IPv6 fragments: the first contains the port, the second the VNI."""
     first, second = tunnels.members
-    eventually(lambda: link_local(first.path, "eth0") != "", "IPv6 is ready")
-    eventually(lambda: link_local(second.path, "eth0") != "", "IPv6 is ready")
+    wait_until("IPv6 is ready", lambda: link_local(first.path, "eth0") != "")
+    wait_until("IPv6 is ready", lambda: link_local(second.path, "eth0") != "")
     source, target = link_local(second.path, "eth0"), link_local(first.path, "eth0")
     body = forged(SECRET.vni)
     udp = struct.pack(">HHHH", 4789, limits.vxlan_port, 8 + len(body), 0)

@@ -18,8 +18,8 @@ from agent.tunnels.io import keys
 from covey.io import netns
 from tests.integration.tunnels.test_tunnels_bed import eventually_clean, meets, served_by
 from tests.support.kernel_view import addresses, routes
-from tests.support.network_traffic import eventually
 from tests.support.tunnel_bed import TunnelBed, TunnelHost
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 
@@ -103,12 +103,10 @@ def test_no_packet_is_lost_across_rotations(tunnels: TunnelBed) -> None:
             tunnels.push()
             for host in tunnels.members:
                 device = host.devices[generation % 2]
-                eventually(lambda host=host, device=device: leads_over(host, device), "the new way", 10)
-                eventually(
-                    lambda host=host, own=generation: generations(host) == [own], "the old key goes", 15
-                )
+                wait_until("the new way", lambda host=host, device=device: leads_over(host, device))
+                wait_until("the old key goes", lambda host=host, own=generation: generations(host) == [own])
                 old = host.devices[(generation + 1) % 2]
-                eventually(lambda old=old: not served_by(old), "with its process")
+                wait_until("with its process", lambda old=old: not served_by(old))
                 assert [each.generation for each in keys.load(host.state)] == [generation]
         assert all(stream.sent > 1000 for stream in streams)
     for host in tunnels.members:
@@ -126,7 +124,7 @@ def test_keys_overlap_as_long_as_one_has_yet_to_hear(tunnels: TunnelBed) -> None
         assert generations(first) == [0, 1]
         assert leads_over(first, first.devices[0])
         tunnels.push()
-        eventually(lambda: generations(first) == generations(second) == [1], "both have moved", 15)
+        wait_until("both have moved", lambda: generations(first) == generations(second) == [1])
 
 
 def test_a_node_that_was_away_over_rotations_comes_back(tunnels: TunnelBed) -> None:
@@ -142,7 +140,7 @@ def test_a_node_that_was_away_over_rotations_comes_back(tunnels: TunnelBed) -> N
     tunnels.reconcile(second)
     tunnels.push()
     meets(tunnels)
-    eventually(lambda: generations(first) == generations(second) == [3], "the old keys go", 15)
+    wait_until("the old keys go", lambda: generations(first) == generations(second) == [3])
 
 
 @pytest.mark.parametrize("pause_s", [0.0, 0.05])
@@ -164,7 +162,7 @@ def test_an_agent_killed_while_keys_change_loses_nothing(tunnels: TunnelBed, pau
         first.start()
         tunnels.reconcile(first)
         tunnels.push()
-        eventually(lambda: generations(first) == generations(second) == [1], "both have moved", 15)
+        wait_until("both have moved", lambda: generations(first) == generations(second) == [1])
     for host in tunnels.members:
         eventually_clean(host)
 
@@ -177,7 +175,7 @@ def test_a_process_killed_while_keys_change_is_made_up_for(tunnels: TunnelBed) -
     for device in first.devices:
         if pid := served_by(device):
             os.kill(pid, signal.SIGKILL)
-    eventually(lambda: generations(first) == generations(second) == [1], "both have moved", 15)
-    eventually(lambda: leads_over(first, first.devices[1]), "and there is a way again")
+    wait_until("both have moved", lambda: generations(first) == generations(second) == [1])
+    wait_until("and there is a way again", lambda: leads_over(first, first.devices[1]))
     meets(tunnels)
     eventually_clean(first)

@@ -12,6 +12,7 @@ from covey.model.objects import ClusterVersion, TaskStatus
 from covey.model.states import TaskState
 from covey.model.tables import NetworkTable
 from tests.support.task_host import NETWORK, endpoint, revision, task
+from tests.support.waiting import wait_until_async
 
 
 def using(path: Path, body: Callable[[Database], Awaitable[None]]) -> SavedAgentState:
@@ -81,12 +82,12 @@ def test_a_full_disk_is_reported_and_nothing_is_lost(tmp_path: Path) -> None:
         database.put("task", "t0", None)  # newer than what waits to be written
         database._sqlite.execute("PRAGMA max_page_count = 100000")
         await asyncio.sleep(0)
-        while True:
-            try:
-                await database.wait_durable(database.ticket)
-                break
-            except Unavailable:
-                await asyncio.sleep(0.05)
+
+        async def is_durable() -> bool:
+            await database.wait_durable(database.ticket)
+            return True
+
+        await wait_until_async("the write to be retried", is_durable)
 
     using(path, overflow)
     assert {t.id for t in using(path, nothing).assigned.tasks} == {f"t{n}" for n in range(1, 200)}

@@ -19,6 +19,7 @@ from covey.v1.exec_pb2 import Attach, Exec
 from covey.v1.node_calls_pb2 import EndOfInput, NodeCallRequest, NodeCallResponse
 from tests.fakes.fake_runtime import Behaviour, FakeHost, FakeRuntime
 from tests.support.injected_bug import bug
+from tests.support.waiting import wait_until_async
 
 
 class Node:
@@ -73,9 +74,7 @@ def test_only_new_output_is_followed_until_the_container_ends(tmp_path: Path) ->
 
     async def main() -> list[NodeCallResponse]:
         following = asyncio.create_task(node.call(NodeCallRequest(attach=Attach())))
-        async with asyncio.timeout(10):
-            while not node.runtime._waiting:  # for the end: the log is open now
-                await asyncio.sleep(0.001)
+        await wait_until_async("the log to be open", lambda: node.runtime._waiting)
         with log.open("ab") as file:
             file.write(b"2026-01-01T00:00:01.0Z stderr F now\n2026-01-01T00:00:01.0Z stdout P $ \n")
         node.runtime.host.end("a", 4)

@@ -3,7 +3,7 @@
 import asyncio
 import json
 import socket
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Iterable
 
 import pytest
 from msgspec.structs import replace
@@ -16,7 +16,7 @@ from covey.model.specs import PortConfig
 from covey.model.states import EndpointState, MeshMode
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.support.injected_bug import bug
-from tests.support.waiting import wait_until_async
+from tests.support.waiting import until, wait_until_async
 
 LOCAL = PortConfig(target_port=80, published_port=8080, mesh=MeshMode.LOCAL, health_port=8081)
 
@@ -101,15 +101,6 @@ def test_ports_are_opened_and_a_port_in_use_is_reported() -> None:
 
 def refused(port: int) -> bool:
     return status(port) == b""
-
-
-async def until(seen: Callable[[], bool | Awaitable[bool]]) -> None:
-    async with asyncio.timeout(30):
-        while True:
-            found = seen()
-            if found if isinstance(found, bool) else await found:
-                return
-            await asyncio.sleep(0.01)
 
 
 def test_a_bug_fails_only_that_request() -> None:

@@ -41,6 +41,7 @@ from manager.store.tables import Tables
 from manager.store.transaction import Change
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.support.cluster_objects import change, task, two_nodes_one_service
+from tests.support.waiting import wait_until_async
 
 ROOT = Caller(Role.LOCAL)
 
@@ -366,9 +367,10 @@ def test_the_leader_audits_the_managers_data_periodically(
             draft.put(Network(id="b", spec=NetworkSpec(name="b"), vni=5001))
 
         async def until(counts: tuple[AuditCount, ...]) -> None:
-            async with asyncio.timeout(30):
-                while not harness.server.last_summary.at_ns or harness.server.last_summary.counts != counts:
-                    await asyncio.sleep(0.001)
+            await wait_until_async(
+                "an audit with these counts",
+                lambda: harness.server.last_summary.at_ns and harness.server.last_summary.counts == counts,
+            )
 
         assert harness.server.last_summary == AuditSummary()
         running = asyncio.create_task(harness.server.run_periodically())

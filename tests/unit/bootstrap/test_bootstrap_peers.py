@@ -18,6 +18,7 @@ from manager.group.roles import quorum
 from manager.raft.entry import Member
 from manager.raft.interfaces import Removed
 from tests.fakes.fake_group import FakeGroup
+from tests.support.waiting import wait_until_async
 
 MEMBERS = tuple(Member(i, f"n{i}", f"192.0.2.{i}:2377") for i in (1, 2, 3))
 
@@ -86,8 +87,7 @@ def test_a_leader_asks_those_it_does_not_hear(monkeypatch: pytest.MonkeyPatch) -
         await asyncio.sleep(0.1)
         assert others.asked == [], "it hears them all"
         group.peers[3].silent_ticks = quorum.SILENT_TICKS_MAX + 1
-        while not others.asked:
-            await asyncio.sleep(0.01)
+        await wait_until_async("the silent member to be asked", lambda: others.asked)
         assert set(others.asked) == {"192.0.2.3:2377"}
         assert not watching.done(), "nobody there is no reason to stop"
         others.answers["192.0.2.3:2377"] = told(9, 3)

@@ -62,10 +62,6 @@ class DispatcherHarness:
 
         return self.server._session(messages(), Caller(Role.WORKER, node_id, "c", "192.0.2.1"))
 
-    async def until(self, holds: Callable[[], bool]) -> None:
-        while not holds():
-            await asyncio.sleep(0.005)
-
 
 def with_dispatcher(
     scenario: Callable[[DispatcherHarness], Awaitable[None]],

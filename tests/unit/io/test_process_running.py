@@ -6,7 +6,6 @@ import signal
 import socket
 import subprocess
 import threading
-import time
 from pathlib import Path
 
 import pytest
@@ -15,6 +14,7 @@ from covey.errors import Unavailable
 from covey.io import process
 from covey.io.process import find_program, open_pidfd, process_with_socket, require_program, run, sockets_of
 from covey.io.syscalls import pidfd_send_signal
+from tests.support.waiting import wait_until_async
 
 
 def test_code_and_both_outputs() -> None:
@@ -46,9 +46,7 @@ def test_a_program_is_killed_when_the_caller_is_cancelled(tmp_path: Path) -> Non
 
     async def steps() -> None:
         task = asyncio.create_task(run(["/bin/sh", "-c", f"echo $$ > {note}; exec sleep 30"], timeout_s=30))
-        deadline = time.monotonic() + 10
-        while not (note.exists() and note.read_text()) and time.monotonic() < deadline:
-            await asyncio.sleep(0.01)
+        await wait_until_async("the program to start", note.read_text)
         task.cancel()
         with pytest.raises(asyncio.CancelledError):
             await task

@@ -11,6 +11,7 @@ from manager.group.leadership import while_leading
 from manager.store.log.log import LeaderStatus
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
+from tests.support.waiting import until
 
 
 class LeaderWork:
@@ -32,10 +33,6 @@ class LeaderWork:
         except asyncio.CancelledError:
             self.ended.append("cancelled")
             raise
-
-    async def until(self, holds: Callable[[], bool]) -> None:
-        while not holds():
-            await asyncio.sleep(0.001)
 
 
 def run_steps(
@@ -62,13 +59,13 @@ def test_it_begins_with_leadership_and_ends_with_it() -> None:
         await asyncio.sleep(0.01)
         assert not work.began
         work.log.lead()
-        await work.until(lambda: len(work.began) == 1)
+        await until(lambda: len(work.began) == 1)
         work.log.lose_majority()
-        await work.until(lambda: work.ended == ["cancelled"])
+        await until(lambda: work.ended == ["cancelled"])
         work.log.lead()
-        await work.until(lambda: len(work.began) == 2)
+        await until(lambda: len(work.began) == 2)
         work.log.follow("n2")
-        await work.until(lambda: len(work.ended) == 2)
+        await until(lambda: len(work.ended) == 2)
         assert work.began[0].term < work.began[1].term
         assert not running.done()
 
@@ -77,10 +74,10 @@ def test_it_begins_with_leadership_and_ends_with_it() -> None:
 
 def test_a_term_lost_and_won_again_between_two_looks_is_another_one() -> None:
     async def steps(work: LeaderWork, running: "asyncio.Task[None]") -> None:
-        await work.until(lambda: len(work.began) == 1)
+        await until(lambda: len(work.began) == 1)
         work.log.lose_majority()
         work.log.lead()
-        await work.until(lambda: len(work.began) == 2)
+        await until(lambda: len(work.began) == 2)
         assert work.ended == ["cancelled"]
 
     run_steps(steps)
@@ -93,7 +90,7 @@ def test_it_begins_only_with_everything_applied() -> None:
         draft.put(Task(id="t"))
         await other.commit(draft.transaction())
         work.log.lead()
-        await work.until(lambda: bool(work.began))
+        await until(lambda: bool(work.began))
         assert work.store.get(Task, "t") is not None
         assert work.store.index >= work.began[0].ready_index == 1
         await other.close()
@@ -106,7 +103,7 @@ def test_it_begins_only_with_everything_applied() -> None:
 )
 def test_what_fails_because_leadership_is_lost_has_not_failed(failure: Exception) -> None:
     async def steps(work: LeaderWork, running: "asyncio.Task[None]") -> None:
-        await work.until(lambda: len(work.began) == 1)
+        await until(lambda: len(work.began) == 1)
         work.failure = failure
         work.fail.set()
         await asyncio.sleep(0.01)
@@ -114,7 +111,7 @@ def test_what_fails_because_leadership_is_lost_has_not_failed(failure: Exception
         work.fail.clear()
         await asyncio.sleep(0.01)
         work.log.lead()
-        await work.until(lambda: len(work.began) == 2)
+        await until(lambda: len(work.began) == 2)
         assert not running.done()
 
     run_steps(steps)
@@ -139,7 +136,7 @@ def test_a_lead_that_nobody_took_over_goes_on(monkeypatch: pytest.MonkeyPatch) -
     async def steps(work: LeaderWork, running: "asyncio.Task[None]") -> None:
         work.failure = NotLeader("leadership is being handed over")
         work.fail.set()
-        await work.until(lambda: len(work.began) == 2)
+        await until(lambda: len(work.began) == 2)
         assert not running.done()
 
     run_steps(steps)

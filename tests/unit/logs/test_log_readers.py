@@ -22,6 +22,7 @@ from manager.store.store import Store, Watch
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.support.cluster_objects import task
 from tests.support.injected_bug import bug
+from tests.support.waiting import wait_until_async
 
 ROOT = Caller(Role.LOCAL)
 
@@ -100,8 +101,7 @@ async def drain(responses: AsyncIterator[ReadLogsResponse]) -> tuple[list[str], 
 
 
 async def told(harness: LogsHarness, count: int) -> None:
-    while len(harness.told) < count:
-        await asyncio.sleep(0)
+    await wait_until_async("the agents to be told", lambda: len(harness.told) >= count)
 
 
 def test_each_agent_is_asked_once_for_the_tasks_that_have_run() -> None:

@@ -13,6 +13,7 @@ from node.membership import HostMembership
 from node.processes import Processes
 from node.settings import DaemonSettings
 from tests.support.pki import Authority
+from tests.support.waiting import wait_until_async
 
 
 class OnFullDisk(Daemon):
@@ -34,9 +35,7 @@ def test_a_full_disk_does_not_end_coveyd(tmp_path: Path, monkeypatch: pytest.Mon
         daemon = OnFullDisk(settings, Processes({}, {}), [], {}, Random(1))
         daemon.member = (HostMembership(), replace(Authority().node(), not_before_ns=0, not_after_ns=1))
         renewing = asyncio.create_task(daemon.keep_renewing())
-        async with asyncio.timeout(30):
-            while daemon.tries < 3 and not renewing.done():
-                await asyncio.sleep(0.005)
+        await wait_until_async("three attempts", lambda: daemon.tries >= 3 or renewing.done())
         renewing.cancel()
         with pytest.raises(asyncio.CancelledError):
             await renewing

@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import resource
-import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -20,6 +19,7 @@ from manager.raft.entry import (
 from manager.raft.io.snapshots import SnapshotFiles
 from manager.raft.io.sqlite_disk import LOG_GROUP_BYTES_MAX, SqliteDisk
 from tests.support.raft_files import entries, load, run
+from tests.support.waiting import wait_until
 
 
 def test_a_directory_that_cannot_be_synced_stops_the_disk(
@@ -164,8 +164,9 @@ def test_staging_that_is_cancelled_leaves_nothing(tmp_path: Path) -> None:
         disk = await SqliteDisk.open(tmp_path, "c1")
         staging = asyncio.create_task(disk.stage_snapshot(SnapshotMark(9, 1), endless()))
         await asyncio.sleep(0)
-        while not list((tmp_path / "snapshots").iterdir()):
-            time.sleep(0.001)  # noqa: ASYNC251  so that the file is there, and nobody knows of it yet
+        wait_until(
+            "the file, while the event loop is blocked", lambda: list((tmp_path / "snapshots").iterdir())
+        )
         staging.cancel()
         await asyncio.wait([staging])
         await disk.close()

@@ -6,6 +6,7 @@ from collections.abc import Collection, Sequence
 from manager.raft.entry import Member, RaftMembership
 from tests.fakes.loopback import LoopbackTransport
 from tests.support.raft_group import Group
+from tests.support.waiting import wait_until_async
 
 
 def test_members_it_is_introduced_to_are_dialled_beside_those_it_knows() -> None:
@@ -32,8 +33,9 @@ def test_members_it_is_introduced_to_are_dialled_beside_those_it_knows() -> None
         await leader.change(
             RaftMembership((*leader.membership.members, Member(4, "n4", "a4:1", voter=False)))
         )
-        while group.members[2].membership != leader.membership:
-            await asyncio.sleep(0.01)
+        await wait_until_async(
+            "the same membership", lambda: group.members[2].membership == leader.membership
+        )
         assert told[-1] == [1, 4, 5]
         await group.stop()
 

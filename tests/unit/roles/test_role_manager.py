@@ -15,6 +15,7 @@ from manager.store.draft import Draft
 from manager.store.store import Store
 from tests.fakes.fake_group import FakeGroup
 from tests.fakes.fake_log import FakeLog
+from tests.support.waiting import until
 
 M, W = NodeRole.MANAGER, NodeRole.WORKER
 MEMBERS = tuple(Member(i, f"n{i}", f"192.0.2.{i}:2377") for i in (1, 2, 3))
@@ -49,11 +50,6 @@ def play(
             await store.close()
 
     asyncio.run(run())
-
-
-async def until(true: Callable[[], object]) -> None:
-    while not true():
-        await asyncio.sleep(0.01)
 
 
 def role_of(store: Store, id: str) -> NodeRole:

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.errors import CoveyError, FailedPrecondition
+from covey.errors import FailedPrecondition
 from covey.model.objects import Cluster, Node, NodeStatus
 from covey.model.specs import NodeSpec
 from covey.model.states import NodeRole, NodeState
@@ -27,6 +27,7 @@ from manager.store.log.replicated_log import ReplicatedLog
 from manager.store.store import Store
 from tests.fakes.fake_disk import FakeDisk, MemoryDisk
 from tests.fakes.loopback import LoopbackNetwork, LoopbackTransport
+from tests.support.waiting import until, wait_until_async
 
 M, W = NodeRole.MANAGER, NodeRole.WORKER
 
@@ -90,16 +91,15 @@ class Managers:
         """What a manager's process does that has an empty disk."""
         made = await self.start(node, raft_id)
         request = raft_pb2.JoinRaftRequest(cluster_id="c", raft_id=raft_id, address=address(node))
-        while True:
+
+        async def ask_the_leader() -> bytes:
             leader = await self.leader()
             server = JoinServer(leader.store, leader.replica, "c", reached)
-            try:
-                response = await server.join(request, Caller(Role.MANAGER, node, "c"))
-            except CoveyError:
-                await asyncio.sleep(0.02)
-                continue
-            made.replica.set_known_members(msgspec.msgpack.decode(response.membership, type=RaftMembership))
-            return made
+            return (await server.join(request, Caller(Role.MANAGER, node, "c"))).membership
+
+        membership = await wait_until_async("the leader to accept the member", ask_the_leader)
+        made.replica.set_known_members(msgspec.msgpack.decode(membership, type=RaftMembership))
+        return made
 
     async def set_role(self, node: str, role: NodeRole) -> None:
         """What `covey node promote` and `demote` do."""
@@ -146,12 +146,6 @@ def address(node: str) -> str:
 def role_of(store: Store, id: str) -> NodeRole | None:
     node = store.get(Node, id)
     return node.role if node is not None else None
-
-
-async def until(true: Callable[[], object]) -> None:
-    async with asyncio.timeout(20):
-        while not true():
-            await asyncio.sleep(0.01)
 
 
 def play(story: Callable[[Managers], Awaitable[None]]) -> None:

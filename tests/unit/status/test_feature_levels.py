@@ -67,13 +67,13 @@ async def begun(managers: Managers) -> tuple[Store, FeatureLevels]:
 
 async def refused(features: FeatureLevels, words: str) -> None:
     """Wait until secrets are refused with these words."""
-    async with asyncio.timeout(30):
-        while True:
-            with pytest.raises(FailedPrecondition) as error:
-                features.require(2, "secrets")
-            if words in str(error.value):
-                return
-            await asyncio.sleep(0.01)
+
+    def refusal() -> str:
+        with pytest.raises(FailedPrecondition) as error:
+            features.require(2, "secrets")
+        return str(error.value)
+
+    await wait_until_async(words, lambda: words in refusal())
 
 
 def level_of(store: Store) -> int:

@@ -23,6 +23,7 @@ from manager.store.io.store_copy_worker import IsCancelled, StoreCopyWorker
 from manager.store.store import Store
 from manager.store.tables import Tables
 from tests.fakes.fake_log import FakeLog
+from tests.support.waiting import wait_until_async
 
 WEB = ServiceSpec(
     name="web", task=TaskSpec(container=ContainerSpec(image="web:1")), mode=ServiceMode(replicas=300)
@@ -70,8 +71,7 @@ def test_a_plan_reads_one_snapshot_while_commits_continue() -> None:
                 return create(draft, rng)
 
             planning = asyncio.ensure_future(rehearsals.run(make))
-            while not begun.is_set():
-                await asyncio.sleep(0.001)
+            await wait_until_async("the work to begin", begun.is_set)
             # Nodes change and go, and somebody takes the very name: none of it is in the plan.
             for number in range(20):
                 await store.update(lambda draft, id=f"n{number}": _paint(draft, id))  # type: ignore[misc]
@@ -139,8 +139,7 @@ def test_cancelled_work_stops_and_lets_the_next_run() -> None:
                 heard.set()
 
             asked = asyncio.ensure_future(aside.run(endless))
-            while not begun.is_set():
-                await asyncio.sleep(0.001)
+            await wait_until_async("the work to begin", begun.is_set)
             asked.cancel()
             with pytest.raises(asyncio.CancelledError):
                 await asked
