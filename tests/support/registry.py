@@ -15,7 +15,6 @@ from devcluster.images.oci_layout import Image, write
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
-PATIENCE_S = 30
 # bcrypt of "secret" with a made-up salt, as htpasswd writes it.
 HTPASSWD = "covey:$2b$05$abcdefghijklmnopqrstuuOQiyCxlgf/oeuTqixKmWdcYUh4Hjl0a\n"
 

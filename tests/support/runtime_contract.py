@@ -35,7 +35,7 @@ SAYS_MUCH = ("sh", "-c", "head -c 9000 /dev/zero | tr '\\0' x; exit 3")
 SAYS_BOTH = ("sh", "-c", "echo out; sleep 0.1; echo err >&2")
 LEAVES_DAEMONS = ("sh", "-c", "setsid sleep 3601 & (trap '' TERM HUP; sleep 3602) & exit 4")
 HANGS_DEAF = ("sh", "-c", "echo so far; trap '' TERM HUP INT; setsid sleep 3603 & sleep 3604")
-PATIENCE_S = 30
+TIMEOUT_S = 30
 
 
 class Bed(Protocol):
@@ -85,7 +85,7 @@ async def running(bed: Bed, name: str, *args: str) -> int:
 
 
 async def end_of(bed: Bed, name: str) -> Exit:
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(TIMEOUT_S):
         return await bed.runtime.wait(name)
 
 
@@ -123,11 +123,12 @@ async def exit_codes_are_kept(bed: Bed) -> None:
 async def a_signal_reaches_the_process(bed: Bed) -> None:
     await running(bed, "a", *OBEYS_TERM)
     await bed.settled("a")
-    for _ in range(PATIENCE_S * 10):  # the shell may not have come to its trap yet
+
+    async def ends_on_a_signal() -> bool:
         await bed.runtime.signal("a", SIGTERM)
-        if (await seen(bed))["a"] is ContainerState.EXITED:
-            break
-        await asyncio.sleep(0.1)
+        return (await seen(bed))["a"] is ContainerState.EXITED
+
+    await wait_until_async("the shell to have set its trap", ends_on_a_signal)
     assert await end_of(bed, "a") == Exit(5)
     await bed.runtime.signal("a", SIGTERM)  # too late, and no error
 
@@ -185,7 +186,7 @@ async def removing_one_that_runs_ends_it_for_those_who_wait(bed: Bed) -> None:
     waiting = asyncio.create_task(bed.runtime.wait("a"))
     await asyncio.sleep(0.05)
     await bed.runtime.remove("a")
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(TIMEOUT_S):
         assert await waiting == Exit(137)
     await bed.runtime.remove("a")
     assert await bed.runtime.list() == []
@@ -201,7 +202,7 @@ async def one_who_gives_up_waiting_disturbs_nobody(bed: Bed) -> None:
     with pytest.raises(asyncio.CancelledError):
         await impatient
     await bed.runtime.signal("a", SIGKILL)
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(TIMEOUT_S):
         assert await patient == Exit(137)
 
 
@@ -294,8 +295,8 @@ async def a_created_one_can_be_removed_unstarted(bed: Bed) -> None:
     assert await bed.runtime.list() == []
 
 
-async def run_in(bed: Bed, name: str, argv: tuple[str, ...], timeout_s: float = PATIENCE_S) -> ExecResult:
-    async with asyncio.timeout(PATIENCE_S * 2):
+async def run_in(bed: Bed, name: str, argv: tuple[str, ...], timeout_s: float = TIMEOUT_S) -> ExecResult:
+    async with asyncio.timeout(TIMEOUT_S * 2):
         return await bed.runtime.exec(name, argv, timeout_s)
 
 
@@ -426,7 +427,7 @@ async def run_command(
     """What a command wrote, after it read `given`, and how it ended."""
     written = b""
     command = Command(args=args, interactive=given is not None, **settings)
-    async with asyncio.timeout(PATIENCE_S), bed.runtime.open_command(name, command) as session:
+    async with asyncio.timeout(TIMEOUT_S), bed.runtime.open_command(name, command) as session:
         writing = asyncio.create_task(session.write(given or b""))
         writing.add_done_callback(lambda _: session.end_input())
         async for data, _ in session.output():
@@ -454,7 +455,7 @@ async def a_command_ends_by_a_signal_with_its_streams_and_with_its_container(bed
     await bed.settled("a")
     for number, code in ((SIGTERM, 143), (SIGKILL, 137)):
         async with (
-            asyncio.timeout(PATIENCE_S),
+            asyncio.timeout(TIMEOUT_S),
             bed.runtime.open_command("a", Command(args=("sleep", "60"))) as one,
         ):
             one.signal(number)
@@ -464,7 +465,7 @@ async def a_command_ends_by_a_signal_with_its_streams_and_with_its_container(bed
         assert bed.processes("a") == 2
     assert bed.processes("a") == 1
     async with (
-        asyncio.timeout(PATIENCE_S),
+        asyncio.timeout(TIMEOUT_S),
         bed.runtime.open_command("a", Command(args=("sleep", "3610"))) as one,
     ):
         bed.kill("a")
@@ -479,7 +480,7 @@ async def a_detached_command_goes_on_alone(bed: Bed) -> None:
     await running(bed, "a", "sleep", "3600")
     await bed.settled("a")
     done = await bed.runtime.detach_command("a", Command(args=EXITS_7))
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(TIMEOUT_S):
         assert await done.end == ExecResult(7)
     with pytest.raises(CommandNotStarted, match="no-such-command"):
         await bed.runtime.detach_command("a", Command(args=("no-such-command",)))

@@ -18,6 +18,7 @@ import pytest
 
 from agent.dns.feed import Resolver, ResolverNetwork, Upstream
 from agent.dns.feed_client import DnsFeed
+from covey.errors import CoveyError
 from covey.io import netns
 from covey.model.node_config import NodeConfig
 from covey.model.states import EndpointMode, EndpointState
@@ -256,7 +257,7 @@ def test_a_rebuilt_namespace_is_served_and_a_missing_one_reported(node: Node) ->
         await feed.wait_resolver("one")
         assert await asyncio.to_thread(short, one, "web") == ["10.7.9.2"]
         feed.set_resolver(resolver("gone", node.run / "netns" / "gone"))
-        with pytest.raises(Exception, match="no network namespace"):
+        with pytest.raises(CoveyError, match="no network namespace"):
             await feed.wait_resolver("gone")
 
     with_feed(node, play)

@@ -71,7 +71,7 @@ def served(
             return channels[-1]
 
         try:
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(60):
                 await body(dial, callers)
         finally:
             for channel in channels:

@@ -201,4 +201,4 @@ def test_what_is_advised_for_docker_opens_published_ports(bed: Bed) -> None:
     follow(first.path, found)
     assert ask_tcp(bed.outside, first.address, PUBLISHED)
     first.reconcile()
-    wait_until("the warning is taken back", lambda: "firewall" not in first.ask("remarks"))
+    wait_until("the warning to be withdrawn", lambda: "firewall" not in first.ask("remarks"))

@@ -267,7 +267,7 @@ def test_a_stale_connection_from_outside_is_found_and_deleted(bed: Bed) -> None:
     with netns.socket_inside(bed.outside, socket.AF_INET, socket.SOCK_DGRAM) as client:
         client.settimeout(5)
         client.sendto(b"x", (first.address, PUBLISHED))
-        wait_until("the packet to have come", lambda: ("conntrack", "the node") in findings(first))
+        wait_until("the packet to arrive", lambda: ("conntrack", "the node") in findings(first))
         assert sorted(findings(first)) == [("conntrack", "the node"), ("rule", "the node")]
         assert findings(first, repair=True) == []
         client.sendto(b"x", (first.address, PUBLISHED))

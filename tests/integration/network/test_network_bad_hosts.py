@@ -46,7 +46,7 @@ def test_a_program_that_has_the_vxlan_port_is_named(bed: Bed) -> None:
         host.ask("attach", sandbox=alone)  # what needs no overlay goes on
         host.call("detach", name="t9")
     bed.attach(second, "t2", None, published=False)
-    wait_until("the port is free again", lambda: _attaches(bed, host))
+    wait_until("the port to be free again", lambda: _attaches(bed, host))
 
 
 def _attaches(bed: Bed, host: Host) -> bool:
@@ -69,7 +69,7 @@ def test_tables_that_a_firewall_reload_removed_are_restored(bed: Bed) -> None:
     before = set(run_in(first.path, "nft", "list", "tables").splitlines())
     assert {"table ip covey_mesh", "table ip covey_gateway", "table ip covey_underlay"} <= before
     run_in(first.path, "nft", "flush", "ruleset")
-    wait_until("it is seen", lambda: "restoring" in first.said())
+    wait_until("the tables to be restored", lambda: "restoring" in first.said())
     wait_until(
         "they are back", lambda: set(run_in(first.path, "nft", "list", "tables").splitlines()) == before
     )
@@ -88,7 +88,10 @@ def test_forwarding_that_another_program_switched_off_is_restored(scratch: Path)
         bed.push()
         run_in(host.path, "sysctl", "-qw", *(f"{each}=0" for each in forwarding))
         is_on = ["1"] * len(forwarding)
-        wait_until("both", lambda: run_in(host.path, "sysctl", "-n", *forwarding).split() == is_on)
+        wait_until(
+            "forwarding to be on again",
+            lambda: run_in(host.path, "sysctl", "-n", *forwarding).split() == is_on,
+        )
         assert ask_tcp(bed.outside, host.address, PUBLISHED)
         for each in forwarding:
             wait_until(each, lambda each=each: f"another program changed {each}" in host.ask("remarks"))
@@ -133,7 +136,7 @@ def test_vxlan_devices_that_do_not_share_the_port_are_named(bed: Bed) -> None:
     run_in(host.path, "ip", "link", "add", "other", "up", "type", "vxlan", "external", "dstport", "4789")
     refused(host, "t1", r"taken by .*VXLAN device of another kind")
     run_in(host.path, "ip", "link", "del", "other")
-    wait_until("the port is free again", lambda: _attaches(bed, host))
+    wait_until("the port to be free again", lambda: _attaches(bed, host))
 
 
 def test_a_host_that_forbids_the_port_keeps_the_agent_alive(bed: Bed) -> None:
@@ -191,7 +194,10 @@ def test_a_too_small_mtu_is_refused_and_a_lowered_one_reported(bed: Bed) -> None
     host.call("attach", sandbox=Sandbox("t8", (other,)))
     new = replace(NET, id="m" * 25, vni=5007)
     host.call("learn", networks=[new])  # who looks, does so at once when there is something new
-    wait_until("", lambda: "an MTU of 1300, and networks here were built for 1400" in host.ask("remarks"))
+    wait_until(
+        "a remark about the MTU",
+        lambda: "an MTU of 1300, and networks here were built for 1400" in host.ask("remarks"),
+    )
     host.reconcile()
     assert links(host.task_path("t1"))["eth0"].get("mtu") == 1250, "read anew at a start"
     assert "were built for" not in host.ask("remarks")

@@ -91,7 +91,7 @@ def _a_removed_backend_is_let_go(bed: Bed, client: Path) -> None:
         run_in(second.path, "ip", "link", "set", "eth0", "down")
         second.sandboxes.clear()
         bed.push()
-        wait_until("the flow never found another backend", lambda: asked(flow) in ("t2", "t5"))
+        wait_until("the flow to find another backend", lambda: asked(flow) in ("t2", "t5"))
         stream.sendall(b"anyone?")
         with pytest.raises(ConnectionResetError):
             stream.recv(100)
@@ -237,7 +237,7 @@ def test_nothing_is_flooded_and_nothing_is_left(bed: Bed) -> None:
         host.call("forget", name="n" * 25)
         host.call("forget", name="i" * 25)
         assert list(host.netns_dir.iterdir()) == []
-        wait_until(f"{host.node_id} still has links of ours", lambda host=host: host.own_links() == [])
+        wait_until(f"our links on {host.node_id} to be gone", lambda host=host: host.own_links() == [])
         assert "covey_" not in run_in(host.path, "nft", "list", "ruleset")
 
 
@@ -258,7 +258,7 @@ def test_a_taken_vni_is_named(bed: Bed) -> None:
     assert list(host.netns_dir.iterdir()) == []
     run_in(host.path, "ip", "link", "del", "other")
     sandbox = bed.sandbox(host, "t2")
-    wait_until("the network is asked for again", lambda: works(host, "attach", sandbox=sandbox))
+    wait_until("the network to be built again", lambda: works(host, "attach", sandbox=sandbox))
     assert {each.name for each in host.netns_dir.iterdir()} == {"t2", "net-" + "n" * 25}, "t1 left nothing"
 
 
@@ -289,7 +289,7 @@ def test_a_refused_network_is_blocked_and_the_others_are_built(bed: Bed) -> None
             host.call(method, **what)
 
     run_in(host.path, "ip", "link", "del", "other")
-    wait_until("the network is asked for again", lambda: works(host, "apply", table=tables[0]))
+    wait_until("the network to be built again", lambda: works(host, "apply", table=tables[0]))
     assert {each.name for each in host.netns_dir.iterdir()} == {"t1", "t9", "net-" + "n" * 25}
 
 
@@ -311,7 +311,7 @@ def test_tasks_of_a_network_that_is_blocked_later_keep_their_namespaces(bed: Bed
     )
 
     run_in(host.path, "ip", "link", "del", "other")
-    wait_until("the network is asked for again", lambda: works(host, "apply", table=bed.table(NET)))
+    wait_until("the network to be built again", lambda: works(host, "apply", table=bed.table(NET)))
     assert path.stat().st_ino == before
     assert ask_tcp(path, "10.7.0.2", 80)
     assert host.ask("audit") == ""

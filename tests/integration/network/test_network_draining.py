@@ -230,7 +230,7 @@ def test_a_port_whose_connection_is_closed_is_free_for_another(bed: Bed) -> None
     bed.remove(second, "t3")
     with _from_udp_port(client, 40_001) as asking:  # swept, by which it shows that the sweep is over
         bed.push()
-        wait_until("the flow found nobody", lambda: _asked(asking) == "t4")
+        wait_until("the flow to find a backend", lambda: _asked(asking) == "t4")
     assert sorted((each.answered_by, each.closed) for each in _flows(client)) == [
         ("10.7.0.3", True),
         ("10.7.0.4", False),

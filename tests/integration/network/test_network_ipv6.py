@@ -91,7 +91,7 @@ def test_removed_and_empty_services(bed: Bed) -> None:
         bed.remove(host, talked)
         bed.push()
         other = {"t2": "t3", "t3": "t2"}[talked]
-        wait_until("the flow never found another backend", lambda: asked(flow) == other)
+        wait_until("the flow to find another backend", lambda: asked(flow) == other)
     bed.states[other] = DRAINING
     bed.push()
     for _ in range(20):
@@ -235,7 +235,7 @@ def test_what_a_host_holds_is_audited_and_put_right(bed: Bed) -> None:
         host.call("forget", name=bed.net.id)
         host.call("forget", name=bed.ingress.id)
         assert "covey_" not in run_in(host.path, "nft", "list", "ruleset")
-        wait_until("links are left", lambda host=host: host.own_links() == [])  # type: ignore[misc]
+        wait_until("our links to be gone", lambda host=host: host.own_links() == [])  # type: ignore[misc]
 
 
 def test_a_host_without_ipv6_works_with_ipv4_and_says_so(scratch: Path) -> None:

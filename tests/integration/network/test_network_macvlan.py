@@ -95,7 +95,7 @@ def test_a_host_without_the_interface_says_so_and_goes_on(bed: Bed) -> None:
     assert host.ask("audit") == ""
     run_in(host.path, "ip", "link", "add", "eth7", "type", "veth", "peer", "name", "eth8")
     host.call("learn", networks=[NET])  # the host is looked at soon
-    wait_until("its place on the LAN", lambda: "eth0" in links(host.task_path("t1")))
+    wait_until("the task's link to the LAN", lambda: "eth0" in links(host.task_path("t1")))
     wait_until("the remark to go", lambda: "eth7" not in host.ask("remarks"))
     assert addresses(host.task_path("t1")) == {"192.0.2.101/24": "eth0"}
 

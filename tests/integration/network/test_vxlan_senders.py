@@ -129,7 +129,7 @@ def test_fragments_from_unknown_senders_are_dropped(bed: Bed) -> None:
     bed.push()
     frame = inner("10.7.0.1") + bytes(3000)
     forge(bed, first, vxlan(NET.vni, frame), 2)
-    wait_until("fragments are put together and counted", lambda: "counter packets 2 " in rules(first))
+    wait_until("fragments to be reassembled and counted", lambda: "counter packets 2 " in rules(first))
 
 
 def test_vxlan_that_a_task_sends_is_dropped(bed: Bed) -> None:

@@ -237,7 +237,7 @@ def test_a_stranger_is_refused_with_a_sentence(change: dict[str, object], senten
 
             async def frames() -> AsyncIterator[RaftFrame]:
                 yield RaftFrame(hello=hello)
-                await asyncio.sleep(5)
+                await asyncio.sleep(3600)
 
             async with connect_control(first.address, second.identity) as channel:
                 with pytest.raises(errors.CoveyError, match=sentence):

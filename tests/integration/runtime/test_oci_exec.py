@@ -18,7 +18,7 @@ from covey.model.specs import Resources
 from devcluster.images.oci_layout import directory, text
 from tests.support.container_bed import ContainerBed
 from tests.support.runtime_contract import HANGS_DEAF, LEAVES_DAEMONS, hanging, running
-from tests.support.waiting import wait_until_async
+from tests.support.waiting import wait_until, wait_until_async
 
 pytestmark = pytest.mark.root
 ROOT = Path(__file__).parents[3]
@@ -271,12 +271,13 @@ asyncio.run(main())
 """
 
 
-def kill_agent(command: list[str]) -> None:
-    """Run the agent in another process, and kill -9 it while a command runs."""
+def kill_agent(command: list[str], is_time: Callable[[], bool]) -> None:
+    """Run the agent in another process, and kill -9 it while a command starts or runs."""
     agent = subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE)
     assert agent.stdout is not None
     try:
         assert agent.stdout.readline() == b"ready\n"
+        wait_until("the command to run", is_time)
     finally:
         agent.kill()
         agent.wait()
@@ -288,7 +289,7 @@ def test_commands_of_a_killed_agent_are_killed_by_the_next(bed: ContainerBed, pa
     async def steps() -> None:
         await bed.stop_agent()
         command = [sys.executable, "-c", AGENT, str(bed.directory), bed.cgroup, str(pause_s), *HANGS_DEAF]
-        kill_agent(command)
+        kill_agent(command, lambda: pause_s < 0.5 or bed.processes("a") > 1)
         if pause_s >= 0.5:
             assert bed.processes("a") > 1
         await bed.start_agent()
@@ -330,9 +331,7 @@ def test_commands_in_many_containers_at_once(bed: ContainerBed) -> None:
         await asyncio.gather(*(running(bed, name, "sleep", "3600") for name in names))
         for name in names:
             await bed.settled(name)
-        began = time.monotonic()
         results = await asyncio.gather(*(bed.runtime.exec(name, ("true",), 30) for name in names * 4))
-        print(f"{(time.monotonic() - began) / 40 * 1000:.0f} ms each, {os.getloadavg()[0]:.1f} load")
         assert results == [ExecResult(0)] * 40
 
     played(bed, steps)

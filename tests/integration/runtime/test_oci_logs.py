@@ -17,6 +17,7 @@ from covey.model.specs import LogConfig, Mount
 from covey.model.states import MountKind
 from tests.support.container_bed import ContainerBed
 from tests.support.runtime_contract import end_of, running
+from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root
 
@@ -90,10 +91,12 @@ def test_conmon_begins_a_new_log_on_a_full_disk(
         if not agent_runs:
             await bed.stop_agent()
         (signals / "go").touch()
-        async with asyncio.timeout(30):
-            while len(files) < (4 if agent_runs else 2):
-                await asyncio.sleep(0.01)
-                files.add(os.stat(bed.file("a", "log")).st_ino)
+
+        def has_new_files() -> bool:
+            files.add(os.stat(bed.file("a", "log")).st_ino)
+            return len(files) >= (4 if agent_runs else 2)
+
+        await wait_until_async("new log files", has_new_files)
         await asyncio.sleep(0.1)
         assert process_start(conmon), "conmon is still there"
         for each in state.glob("fill*"):

@@ -6,7 +6,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 from contextlib import suppress
 from pathlib import Path
 
@@ -19,7 +18,7 @@ from agent.runtime.runtime import ContainerState, Exit
 from covey.errors import Unavailable
 from tests.support.container_bed import ContainerBed
 from tests.support.runtime_contract import OBEYS_TERM, end_of, running
-from tests.support.waiting import wait_until_async
+from tests.support.waiting import wait_until, wait_until_async
 
 pytestmark = pytest.mark.root
 ROOT = Path(__file__).parents[3]
@@ -62,9 +61,10 @@ def kill_agent(bed: ContainerBed) -> None:
 def test_containers_outlive_a_killed_agent_and_are_taken_over(bed: ContainerBed) -> None:
     kill_agent(bed)
     lines = len(bed.file("ticks", "log").read_text())
+    conmon = int(bed.file("dies", "conmon.pid").read_text())
     bed.kill("dies")
-    time.sleep(1)
-    assert len(bed.file("ticks", "log").read_text()) > lines, "the log goes on without an agent"
+    wait_until("the log to go on without an agent", lambda: len(bed.file("ticks", "log").read_text()) > lines)
+    wait_until("the killed container to end", lambda: not Path(f"/proc/{conmon}/exe").exists())
 
     async def main() -> None:
         await bed.runtime.open()
@@ -91,8 +91,8 @@ def test_without_conmon_a_container_keeps_running_and_its_exit_code_is_unknown(b
     async def main() -> None:
         await bed.runtime.open()
         await running(bed, "a", *OBEYS_TERM)
-        os.kill(int(bed.file("a", "conmon.pid").read_text()), signal.SIGKILL)
-        await asyncio.sleep(0.2)
+        os.kill(conmon := int(bed.file("a", "conmon.pid").read_text()), signal.SIGKILL)
+        await wait_until_async("conmon to end", lambda: not Path(f"/proc/{conmon}/exe").exists())
         assert (await bed.runtime.list())[0].state is ContainerState.RUNNING
         await bed.restart()
         assert (await bed.runtime.list())[0].state is ContainerState.RUNNING

@@ -106,7 +106,7 @@ def test_managers_agree_on_one_order_with_nothing_lost_and_nothing_twice(server:
         await asyncio.gather(*(manager.write(numbers, is_enough) for manager in managers for _ in range(4)))
         for manager in managers:
             manager.etcd.calm = True
-        await asyncio.sleep(1.0)  # what was held up arrives
+        await asyncio.gather(*(late for manager in managers for late in manager.etcd.late))
         index = await managers[0].log.confirm()
         await wait_until_async(
             "all managers to catch up",

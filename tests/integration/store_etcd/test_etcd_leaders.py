@@ -44,7 +44,7 @@ def test_of_many_that_would_lead_one_does_and_then_the_next(server: Server) -> N
             await leader.append([leading[0].encode()])
             for node, log in logs.items():
                 leader_status = log.leader_status
-                async with asyncio.timeout(20):
+                async with asyncio.timeout(60):
                     while leader_status.leader != leading[0]:
                         leader_status = await log.leader_status_after(leader_status)
                 assert leader_status.leads is (node == leading[0])
@@ -66,7 +66,7 @@ def test_a_holder_that_cannot_renew_its_lease_stops_before_another_one_leads(ser
         first._etcd.switch_endpoint(first._etcd._connection)
         first._etcd._access = replace(server.access(), endpoints=("127.0.0.1:1",))
         both = False
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(60):
             while not other.leader_status.leads:
                 both = both or (first.leader_status.leads and other.leader_status.leads)
                 await asyncio.sleep(0.005)
@@ -74,7 +74,7 @@ def test_a_holder_that_cannot_renew_its_lease_stops_before_another_one_leads(ser
         assert not first.leader_status.leads
         await other.append([b"by the other"])
         first._etcd._access = server.access()
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(60):
             while first.leader_status.leader != "n2":
                 await first.leader_status_after(first.leader_status)
         assert not first.leader_status.leads

@@ -22,7 +22,7 @@ from agent.tunnels.io.wireguard_probe import find_wireguard
 from covey import limits
 from covey.io import netns
 from covey.model.tunnels import tunnel_address
-from tests.integration.tunnels.test_tunnels_bed import eventually_clean, meets, served_by
+from tests.integration.tunnels.test_tunnels_bed import meets, served_by, wait_for_a_clean_audit
 from tests.support.leftovers import prefix
 from tests.support.network_bed import run_in
 from tests.support.tunnel_bed import TunnelBed, TunnelHost
@@ -45,11 +45,11 @@ def test_audits_check_the_key_file(tunnels: TunnelBed) -> None:
         (_forget_keys, "does not hold the keys in use"),
         (_show_keys, "can be read by others than root"),
     ):
-        eventually_clean(first)
+        wait_for_a_clean_audit(first)
         meddle(first)
         assert words in first.ask("audit")
         # A peer that has just answered is set otherwise in that moment: an audit may come between.
-        wait_until("nothing to be amiss after the repair", lambda: first.ask("audit", name="repair") == "")
+        wait_until("a clean audit after the repair", lambda: first.ask("audit", name="repair") == "")
         assert first.state.stat().st_mode & 0o777 == 0o600
     meets(tunnels)
 
@@ -71,8 +71,8 @@ def test_what_others_remove_is_restored(tunnels: TunnelBed) -> None:
     for what, command in MEDDLING.items():
         meets(tunnels)
         run_in(first.path, *(first.devices[0] if word == "DEVICE" else word for word in command))
-        eventually_clean(first)
-        wait_until(f"a way after {what}", lambda: first.leads_to(second))
+        wait_for_a_clean_audit(first)
+        wait_until(f"a route after {what}", lambda: first.leads_to(second))
     meets(tunnels)
 
 
@@ -130,7 +130,7 @@ def test_a_port_that_others_have_is_named_by_the_probe(tmp_path: Path) -> None:
             netns.call_inside(path, partial(make.create, name))
             make.set_key(name, keys.make(1).private_key, port)
             netns.call_inside(path, partial(links.bring_up, name, 1420))
-            wait_until("it listens", lambda: bool(run_in(path, "ss", "-Hnul")))
+            wait_until("the device to listen", lambda: bool(run_in(path, "ss", "-Hnul")))
             found = probed(path, tmp_path / "trial")
             assert re.match(words, found) if words else found in ("kernel", "wireguard-go"), found
             make.remove(name)
@@ -158,9 +158,9 @@ def test_a_too_small_mtu_is_refused_with_the_sizes(tmp_path: Path, tunnels: Tunn
     assert "1359 bytes at most, and tunnels need 1360" in why
     first, _ = tunnels.members
     run_in(first.path, "ip", "link", "set", "eth0", "mtu", "1359")
-    wait_until("it is said", lambda: "takes 1359 bytes at most" in first.ask("remarks"))
+    wait_until("a remark about the MTU", lambda: "takes 1359 bytes at most" in first.ask("remarks"))
     run_in(first.path, "ip", "link", "set", "eth0", "mtu", "1360")
-    wait_until("it is mended by itself", lambda: first.ask("remarks") == "")
+    wait_until("the repair", lambda: first.ask("remarks") == "")
     meets(tunnels)
 
 
@@ -202,7 +202,7 @@ def test_a_host_with_a_new_node_id_removes_its_old_tunnels(tunnels: TunnelBed) -
         tunnels.reconcile(first)
         assert not any(served_by(name) for name in before)
         tunnels.push()
-        eventually_clean(first)
+        wait_for_a_clean_audit(first)
         meets(tunnels)
         assert "this host had another node id" in first.said()
     finally:
@@ -224,4 +224,4 @@ def test_nodes_that_move_to_other_addresses_meet_again(tunnels: TunnelBed) -> No
     tunnels.push()
     meets(tunnels)
     for host in tunnels.members:
-        eventually_clean(host)
+        wait_for_a_clean_audit(host)

@@ -48,8 +48,10 @@ def _reach_each_other(bed: TunnelBed) -> bool:
     return True
 
 
-def eventually_clean(host: TunnelHost) -> None:
-    wait_until(f"{host.node_id}: {host.ask('audit')}", lambda: host.ask("audit") == "")
+def wait_for_a_clean_audit(host: TunnelHost) -> None:
+    wait_until(
+        f"a clean audit of {host.node_id}", lambda: host.ask("audit") == "", details=lambda: host.ask("audit")
+    )
 
 
 def leave(bed: TunnelBed, host: TunnelHost, task: str) -> None:
@@ -60,7 +62,7 @@ def leave(bed: TunnelBed, host: TunnelHost, task: str) -> None:
 def test_tasks_meet_and_audits_find_nothing(tunnels: TunnelBed) -> None:
     meets(tunnels)
     for host in tunnels.members:
-        eventually_clean(host)
+        wait_for_a_clean_audit(host)
 
 
 def test_packets_are_as_large_as_the_underlay_lets_them_be(tunnels: TunnelBed) -> None:
@@ -96,10 +98,10 @@ def room(host: TunnelHost) -> set[int]:
 def test_the_sockets_of_wireguard_go_have_large_buffers(tunnels: TunnelBed) -> None:
     wanted = {2 * TUNNEL_RECEIVE_BUFFER_BYTES}
     for host in tunnels.members:
-        wait_until("room", lambda host=host: room(host) == wanted)
+        wait_until("larger receive buffers", lambda host=host: room(host) == wanted)
     first, _ = tunnels.members
     run_in(first.path, "ip", "link", "set", first.devices[0], "down")  # the next sockets are others
-    wait_until("room again", lambda: room(first) == wanted)
+    wait_until("larger buffers on the new sockets", lambda: room(first) == wanted)
     meets(tunnels)
     assert "no room" not in first.said()
 
@@ -109,10 +111,10 @@ def test_a_process_that_ends_is_started_again(tunnels: TunnelBed) -> None:
     meets(tunnels)
     before = served_by(first.devices[0])
     os.kill(before, signal.SIGKILL)
-    wait_until("it is started again", lambda: served_by(first.devices[0]) not in (0, before))
-    wait_until("with its way", lambda: first.leads_to(second))
+    wait_until("wireguard-go to be started again", lambda: served_by(first.devices[0]) not in (0, before))
+    wait_until("the route to the other host", lambda: first.leads_to(second))
     meets(tunnels)
-    eventually_clean(first)
+    wait_for_a_clean_audit(first)
 
 
 def test_with_the_last_network_everything_leaves(tunnels: TunnelBed) -> None:
@@ -171,6 +173,6 @@ def test_a_taken_port_is_named(tunnels: TunnelBed) -> None:
         tunnels.join(first, "t1")
         with pytest.raises(AssertionError, match=rf"UDP port {limits.tunnel_port} is taken by .*\(pid"):
             tunnels.push()
-    wait_until("it is tried again", lambda: first.ask("remarks") == "")
+    wait_until("the retry", lambda: first.ask("remarks") == "")
     tunnels.push()
     meets(tunnels)

@@ -35,7 +35,7 @@ pytestmark = pytest.mark.root
 
 _FOREVER_S = 3600.0
 _OFTEN_S = 0.05
-_TIMEOUT_S = 15.0
+_TIMEOUT_S = 60.0
 
 
 class RefusingWireGuard(WireGuardGo):

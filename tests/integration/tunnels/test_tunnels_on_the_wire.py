@@ -37,7 +37,9 @@ def built(network: Network) -> Iterator[TunnelBed]:
         for number, host in enumerate(bed.members, 1):
             bed.join(host, f"t{number}")
         bed.push()
-        wait_until("the tasks meet", lambda: bool(ask_tcp(bed.members[0].task_path("t1"), "10.7.0.2")))
+        wait_until(
+            "the tasks to reach each other", lambda: bool(ask_tcp(bed.members[0].task_path("t1"), "10.7.0.2"))
+        )
         yield bed
     finally:
         bed.close()
@@ -122,7 +124,7 @@ def test_plaintext_for_an_encrypted_network_is_dropped_and_counted(
     tunnels: TunnelBed, family: socket.AddressFamily
 ) -> None:
     first, _ = tunnels.members
-    wait_until("IPv6 is ready", lambda: link_local(first.path, "eth0") != "")
+    wait_until("IPv6 to be ready", lambda: link_local(first.path, "eth0") != "")
     with netns.socket_inside(first.task_path("t1"), socket.AF_INET, socket.SOCK_DGRAM) as hearing:
         hearing.bind(("0.0.0.0", 4000))
         hearing.settimeout(0.5)
@@ -133,7 +135,7 @@ def test_plaintext_for_an_encrypted_network_is_dropped_and_counted(
             hearing.recv(1000)
         assert dropped(first) == before + 3
         assert first.ask("notes") == f"dropped {before + 3} plaintext packets of encrypted networks"
-        wait_until("the log says so", lambda: "plaintext" in first.said())
+        wait_until("the line in the log", lambda: "plaintext" in first.said())
 
         first.stop()  # or the guard would be put back at once
         run_in(first.path, "nft", "delete", "table", "inet", "covey_tunnels")
@@ -207,8 +209,8 @@ def test_routing_rules_of_the_host_cannot_bypass_the_tunnel(tunnels: TunnelBed) 
 def test_fragmented_plaintext_is_dropped(tunnels: TunnelBed) -> None:
     """IPv6 fragments: the first contains the port, the second the VNI."""
     first, second = tunnels.members
-    wait_until("IPv6 is ready", lambda: link_local(first.path, "eth0") != "")
-    wait_until("IPv6 is ready", lambda: link_local(second.path, "eth0") != "")
+    wait_until("IPv6 to be ready", lambda: link_local(first.path, "eth0") != "")
+    wait_until("IPv6 to be ready", lambda: link_local(second.path, "eth0") != "")
     source, target = link_local(second.path, "eth0"), link_local(first.path, "eth0")
     body = forged(SECRET.vni)
     udp = struct.pack(">HHHH", 4789, limits.vxlan_port, 8 + len(body), 0)

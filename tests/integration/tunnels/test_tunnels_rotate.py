@@ -16,7 +16,7 @@ import pytest
 
 from agent.tunnels.io import keys
 from covey.io import netns
-from tests.integration.tunnels.test_tunnels_bed import eventually_clean, meets, served_by
+from tests.integration.tunnels.test_tunnels_bed import meets, served_by, wait_for_a_clean_audit
 from tests.support.kernel_view import addresses, routes
 from tests.support.tunnel_bed import TunnelBed, TunnelHost
 from tests.support.waiting import wait_until
@@ -103,14 +103,18 @@ def test_no_packet_is_lost_across_rotations(tunnels: TunnelBed) -> None:
             tunnels.push()
             for host in tunnels.members:
                 device = host.devices[generation % 2]
-                wait_until("the new way", lambda host=host, device=device: leads_over(host, device))
-                wait_until("the old key goes", lambda host=host, own=generation: generations(host) == [own])
+                wait_until(
+                    "a route over the new tunnel", lambda host=host, device=device: leads_over(host, device)
+                )
+                wait_until(
+                    "the old key to be removed", lambda host=host, own=generation: generations(host) == [own]
+                )
                 old = host.devices[(generation + 1) % 2]
-                wait_until("with its process", lambda old=old: not served_by(old))
+                wait_until("the old key's process to end", lambda old=old: not served_by(old))
                 assert [each.generation for each in keys.load(host.state)] == [generation]
         assert all(stream.sent > 1000 for stream in streams)
     for host in tunnels.members:
-        eventually_clean(host)
+        wait_for_a_clean_audit(host)
 
 
 def test_keys_overlap_as_long_as_one_has_yet_to_hear(tunnels: TunnelBed) -> None:
@@ -124,7 +128,7 @@ def test_keys_overlap_as_long_as_one_has_yet_to_hear(tunnels: TunnelBed) -> None
         assert generations(first) == [0, 1]
         assert leads_over(first, first.devices[0])
         tunnels.push()
-        wait_until("both have moved", lambda: generations(first) == generations(second) == [1])
+        wait_until("both hosts to use the new key", lambda: generations(first) == generations(second) == [1])
 
 
 def test_a_node_that_was_away_over_rotations_comes_back(tunnels: TunnelBed) -> None:
@@ -140,7 +144,7 @@ def test_a_node_that_was_away_over_rotations_comes_back(tunnels: TunnelBed) -> N
     tunnels.reconcile(second)
     tunnels.push()
     meets(tunnels)
-    wait_until("the old keys go", lambda: generations(first) == generations(second) == [3])
+    wait_until("the old keys to be removed", lambda: generations(first) == generations(second) == [3])
 
 
 @pytest.mark.parametrize("pause_s", [0.0, 0.05])
@@ -162,9 +166,9 @@ def test_an_agent_killed_while_keys_change_loses_nothing(tunnels: TunnelBed, pau
         first.start()
         tunnels.reconcile(first)
         tunnels.push()
-        wait_until("both have moved", lambda: generations(first) == generations(second) == [1])
+        wait_until("both hosts to use the new key", lambda: generations(first) == generations(second) == [1])
     for host in tunnels.members:
-        eventually_clean(host)
+        wait_for_a_clean_audit(host)
 
 
 def test_a_process_killed_while_keys_change_is_made_up_for(tunnels: TunnelBed) -> None:
@@ -175,7 +179,7 @@ def test_a_process_killed_while_keys_change_is_made_up_for(tunnels: TunnelBed) -
     for device in first.devices:
         if pid := served_by(device):
             os.kill(pid, signal.SIGKILL)
-    wait_until("both have moved", lambda: generations(first) == generations(second) == [1])
-    wait_until("and there is a way again", lambda: leads_over(first, first.devices[1]))
+    wait_until("both hosts to use the new key", lambda: generations(first) == generations(second) == [1])
+    wait_until("a route over the new tunnel", lambda: leads_over(first, first.devices[1]))
     meets(tunnels)
-    eventually_clean(first)
+    wait_for_a_clean_audit(first)

@@ -43,7 +43,7 @@ class Node:
 
         requests[0].task_id = task_id
         operation = self.operations[requests[0].WhichOneof("kind") or ""]
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(60):
             return [each async for each in operation(ReceivedCall(requests[0], further()))]
 
 

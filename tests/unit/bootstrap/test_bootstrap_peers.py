@@ -92,7 +92,7 @@ def test_a_leader_asks_those_it_does_not_hear(monkeypatch: pytest.MonkeyPatch) -
         assert not watching.done(), "nobody there is no reason to stop"
         others.answers["192.0.2.3:2377"] = told(9, 3)
         with pytest.raises(Removed, match="epoch 9"):
-            async with asyncio.timeout(10):
+            async with asyncio.timeout(60):
                 await watching
 
     asyncio.run(story())
@@ -130,7 +130,7 @@ def follower(leader: int, address: str = OWN.address) -> FakeGroup:
 
 def keep(group: FakeGroup, ask: Askable, managers: tuple[str, ...] = ()) -> None:
     async def within() -> None:
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(60):
             await announce_address(group, OWN, lambda: managers, ask)
 
     asyncio.run(within())

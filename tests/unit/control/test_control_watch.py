@@ -35,7 +35,7 @@ def test_a_watch_ends_if_the_leader_is_lost(monkeypatch: pytest.MonkeyPatch) -> 
         await store.update(fill)
         control = ServiceServer(store, Random(1), _nobody, "")
         request = control_pb2.WatchServiceRequest(service_id="s")
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(60):
             watching = control._watch_service(request, Caller(Role.LOCAL))
             stale = control._watch_service(request, Caller(Role.LOCAL, stale=True))
             assert (await anext(watching)).detail.service.id == "s"

@@ -7,7 +7,7 @@ from typing import TypeVar
 import pytest
 from msgspec.structs import replace
 
-from covey.errors import Conflict, FailedPrecondition, InvalidArgument
+from covey.errors import Conflict, CoveyError, FailedPrecondition, InvalidArgument
 from covey.model.objects import Revision, Service, Task, TaskStatus, UpdateStatus
 from covey.model.specs import (
     ContainerSpec,
@@ -143,7 +143,7 @@ def test_a_rollback_does_not_take_a_port_from_another_service() -> None:
     stage.update(SPEC)
     other = replace(published, name="other")
     stage.do(lambda draft: create_service(draft, other, Random(9)))
-    with pytest.raises(Exception, match="port 8080/tcp is taken by service other"):
+    with pytest.raises(CoveyError, match="port 8080/tcp is taken by service other"):
         stage.roll_back()
 
 

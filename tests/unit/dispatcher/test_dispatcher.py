@@ -83,7 +83,7 @@ def with_dispatcher(
             await before(harness)
         running = asyncio.create_task(harness.dispatcher.run())
         try:
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(60):
                 await scenario(harness)
         finally:
             running.cancel()

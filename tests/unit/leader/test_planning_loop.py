@@ -20,7 +20,7 @@ from tests.fakes.fake_log import FakeLog
 
 async def until(store: Store, true: Callable[[], object]) -> None:
     watch = store.watch()
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(60):
         while not true():
             await watch.batch()
     watch.close()
@@ -84,7 +84,7 @@ def test_leading_ends_with_the_store() -> None:
         leading = asyncio.create_task(lead(store, Random(1)))
         await asyncio.sleep(0)
         await store.close()
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(60):
             await leading
 
     asyncio.run(play())

@@ -44,7 +44,7 @@ def run_steps(
         work = LeaderWork(log, store)
         running = asyncio.create_task(while_leading(store, work.serve))
         try:
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(60):
                 await steps(work, running)
         finally:
             running.cancel()

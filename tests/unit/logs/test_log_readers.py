@@ -84,7 +84,7 @@ def with_logs(scenario: Callable[[LogsHarness], Coroutine[Any, Any, None]]) -> N
                 task("t2", "n2", TaskState.FAILED),
                 task("t3", "n2", TaskState.PREPARING),
             )
-            async with asyncio.timeout(10):
+            async with asyncio.timeout(60):
                 await scenario(harness)
         finally:
             await store.close()

@@ -11,7 +11,6 @@ from covey.errors import LogFailed, NotLeader
 from covey.model.objects import Task
 from manager.raft.entry import RaftMembership
 from manager.raft.interfaces import Removed, SavedSnapshot
-from manager.raft.loop.raft_loop import RAFT_STOP_S
 from manager.raft.ready import RaftRole
 from manager.store.log.replicated_log import ReplicatedLog
 from manager.store.store import Store
@@ -215,7 +214,9 @@ def test_a_snapshot_that_is_outdated_when_it_arrives_is_followed_by_another() ->
     run(test())
 
 
-def test_stopping_waits_for_nobody_who_keeps_talking() -> None:
+def test_a_member_stops_while_messages_keep_arriving(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("manager.raft.loop.raft_loop.RAFT_STOP_S", 3600)  # it must not need this timeout
+
     async def test() -> None:
         group = Group()
         leader = await group.form(3)
@@ -226,10 +227,9 @@ def test_stopping_waits_for_nobody_who_keeps_talking() -> None:
                 await leader.propose([b"x"])
 
         chatting = [asyncio.create_task(chat()) for _ in range(8)]
-        await asyncio.sleep(0.05)
-        before = asyncio.get_running_loop().time()
-        await group.kill(3)
-        assert asyncio.get_running_loop().time() - before < RAFT_STOP_S / 2
+        before = leader.applied
+        await until(lambda: leader.applied > before + 20)
+        await asyncio.wait_for(group.kill(3), 60)
         busy = False
         await asyncio.gather(*chatting)
         await group.stop()

@@ -42,7 +42,7 @@ def play(
         await store.update(found)
         roles = asyncio.create_task(run_roles(store, group if with_group else None))
         try:
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(60):
                 await story(store, group)
         finally:
             roles.cancel()

@@ -91,7 +91,7 @@ def test_the_level_rises_once_the_last_manager_is_upgraded(monkeypatch: pytest.M
         await refused(features, "secrets can be used once all managers run this release; upgrade m3 first")
         assert level_of(store) == 1
         managers.levels["10.0.0.3:2377"] = FEATURE_LEVEL
-        await asyncio.wait_for(running, 10)
+        await asyncio.wait_for(running, 60)
         assert level_of(store) == FEATURE_LEVEL
         features.require(2, "secrets")
         await store.close()

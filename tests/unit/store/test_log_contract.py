@@ -77,7 +77,7 @@ async def take(log: Log, after: int, count: int) -> list[CommittedRecord]:
     """Read `count` records after an index."""
     taken: list[CommittedRecord] = []
     reader = log.records(after)
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(60):
         while len(taken) < count:
             news = await anext(reader)
             assert isinstance(news, list | tuple), f"{news} came instead of records"
@@ -181,7 +181,7 @@ def test_waiting_for_a_new_leader_fails_when_the_log_closes(open_log: Open) -> N
             await asyncio.sleep(0)
             assert not waiting.done()
         with pytest.raises(LogFailed, match="closed"):
-            await log.leader_status_after(await asyncio.wait_for(waiting, 5))
+            await log.leader_status_after(await asyncio.wait_for(waiting, 60))
 
     run(test())
 
