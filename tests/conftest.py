@@ -1,7 +1,9 @@
 """What every run of the tests shares: the rule for skips, the mark `campaign`, and cleaning up after killed runs."""
 
+import gc
 import os
 import sys
+from collections.abc import Generator
 from pathlib import Path
 
 import pytest
@@ -26,6 +28,16 @@ def pytest_sessionstart(session: pytest.Session) -> None:
     if os.geteuid() == 0 and not is_worker:
         for each in leftovers.sweep():
             print(f"removed {each} of an earlier run")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Collect without garbage collection, which would search the new modules and tests again and again."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.enable()
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

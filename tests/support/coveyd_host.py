@@ -14,21 +14,18 @@ from typing import Any, Self, TypeVar
 from google.protobuf.message import Message
 
 from covey.errors import CoveyError, Unavailable
+from covey.io import netns
 from covey.v1 import node_pb2
 from covey.wire.channel import connect_unix
 from covey.wire.method import Unary
 from covey.wire.services import NodeDaemonService
 from node import orphans
+from tests.support import preloaded
 from tests.support.waiting import wait_until
 
 HERE = Path(__file__).parent
 TIMEOUT_S = 30.0
 ADDRESS = "10.77.0.1"
-# A network of its own, so that the ports a manager needs are free.
-_OWN_NETWORK = (
-    "unshare", "--net", "sh", "-c",
-    f'ip link set lo up && ip address add {ADDRESS}/32 dev lo && exec "$@"', "sh",
-)  # fmt: skip
 
 Response = TypeVar("Response", bound=Message)
 
@@ -39,8 +36,15 @@ class Host:
     def __init__(self, *, own_network: bool = True, launcher: tuple[str, ...] = ()) -> None:
         self.home = Path(tempfile.mkdtemp(prefix=f"cvt{os.getpid()}-"))
         self.state, self.run = self.home / "state", self.home / "run"
-        self.daemon: subprocess.Popen[bytes] | None = None
-        self._prefix = (_OWN_NETWORK if own_network else ()) + launcher
+        self.daemon: preloaded.Process | None = None
+        self._launcher = launcher
+        self._network = self.home / "network" if own_network else None  # so that a manager's ports are free
+        if self._network:
+            netns.create(self._network)
+            script = f"ip link set lo up && ip address add {ADDRESS}/32 dev lo"
+            subprocess.run(
+                ["nsenter", f"--net={self._network}", "sh", "-c", script], check=True, timeout=TIMEOUT_S
+            )
 
     def __enter__(self) -> Self:
         return self
@@ -52,6 +56,8 @@ class Host:
         if (lock := self.run / "coveyd.lock").exists():
             with lock.open() as handle:
                 orphans.end_orphans(orphans.node_mark(handle.fileno()), self.commands())
+        if self._network:
+            netns.delete(self._network)
         shutil.rmtree(self.home)
 
     def commands(self) -> list[list[str]]:
@@ -63,17 +69,11 @@ class Host:
         return [*plain, [*plain[0], "--stop-tasks"]]
 
     def start(self, *bounds: str, kill_at: int = 0, wait: bool = True) -> None:
-        log = (self.home / "log").open("ab")
-        program = [
-            sys.executable,
-            str(HERE / "coveyd_with_fake_children.py"),
-            str(self.state),
-            str(self.run),
-            *bounds,
-        ]
-        environment = {**os.environ, "KILL_AT": str(kill_at), "PYTHONPATH": str(HERE.parents[1])}
-        with log:
-            self.daemon = subprocess.Popen([*self._prefix, *program], stderr=log, env=environment)
+        script, arguments = HERE / "coveyd_with_fake_children.py", [str(self.state), str(self.run), *bounds]
+        variables = {"KILL_AT": str(kill_at)}
+        self.daemon = preloaded.start(
+            script, arguments, self.home / "log", self._network, variables, self._launcher
+        )
         if wait:
             self.until(lambda: self.call(NodeDaemonService.info, node_pb2.InfoRequest()) is not None)
 
@@ -84,8 +84,7 @@ class Host:
     def end(self, number: int = signal.SIGTERM) -> int | None:
         if self.daemon is None:
             return None
-        self.daemon.send_signal(number)
-        code = self.daemon.wait(TIMEOUT_S)
+        code = preloaded.end(self.daemon, number)
         self.daemon = None
         return code
 

@@ -9,7 +9,6 @@ import select
 import signal
 import socket
 import subprocess
-import sys
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -23,6 +22,7 @@ from covey.model.objects import ClusterVersion, Endpoint, Network, Subnet
 from covey.model.specs import NetworkSpec, PortConfig
 from covey.model.states import Affinity, EndpointState, Protocol, PublishMode
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
+from tests.support import preloaded
 from tests.support.kernel_view import links
 from tests.support.network_traffic import Server
 
@@ -71,32 +71,20 @@ class Host:
         self.ingress = f"10.255.0.{number + 1}"
         self.ipv6 = f"fd00:c0de::{number}"
         self.sandboxes: dict[str, Sandbox] = {}
-        self.process: subprocess.Popen[bytes] | None = None
+        self.process: preloaded.Process | None = None
         self.keeps = True  # the client's address, in the mesh
         self.has_ipv6 = True  # as the agent sees it
         self.restores = False  # tables that somebody takes away
         self.code = ROOT  # that it runs: this checkout's, or a release's
 
     def start(self) -> None:
-        with self.log.open("ab") as log:
-            self.process = subprocess.Popen(
-                [
-                    "nsenter",
-                    f"--net={self.path}",
-                    *([] if self.has_ipv6 else WITHOUT_IPV6),
-                    sys.executable,
-                    str(self.code / "tests" / "support" / "network_host.py"),
-                    str(self.netns_dir),
-                    self.node_id,
-                    self.address,
-                    "keeps" if self.keeps else "masquerades",
-                    "restores" if self.restores else "audits",
-                ],
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE,
-                stderr=log,
-                env={**os.environ, "PYTHONPATH": str(self.code)},
-            )
+        launcher = () if self.has_ipv6 else WITHOUT_IPV6
+        if self.code != ROOT:
+            launcher += ("env", f"PYTHONPATH={self.code}")
+        arguments = [str(self.netns_dir), self.node_id, self.address]
+        arguments += ["keeps" if self.keeps else "masquerades", "restores" if self.restores else "audits"]
+        script = self.code / "tests" / "support" / "network_host.py"
+        self.process = preloaded.start(script, arguments, self.log, self.path, launcher=launcher)
 
     def said(self) -> str:
         """What the host's process has logged."""
@@ -104,13 +92,7 @@ class Host:
 
     def stop(self, number: int = signal.SIGKILL) -> None:
         if self.process is not None:
-            self.process.send_signal(number)
-            self.process.wait(10)
-            assert self.process.stdin
-            assert self.process.stdout
-            with contextlib.suppress(BrokenPipeError):  # of what it was asked as it died
-                self.process.stdin.close()
-            self.process.stdout.close()
+            preloaded.end(self.process, number)
             self.process = None
             print(self.said())
 

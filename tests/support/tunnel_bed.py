@@ -1,8 +1,6 @@
 """A test bed of hosts on an encrypted network, with networks, tunnels and wireguard-go in each."""
 
 import os
-import subprocess
-import sys
 from pathlib import Path
 
 import msgspec
@@ -14,9 +12,10 @@ from covey.model.objects import Network, Subnet, TunnelKey
 from covey.model.specs import NetworkSpec
 from covey.model.tables import NetworkTable, PeerRow
 from covey.model.tunnels import tunnel_address
+from tests.support import preloaded
 from tests.support.kernel_view import routes
 from tests.support.leftovers import RUN, prefix
-from tests.support.network_bed import HERE, ROOT, Bed, Host
+from tests.support.network_bed import HERE, Bed, Host
 from tests.support.network_traffic import Server
 
 SECRET = Network(
@@ -53,14 +52,9 @@ class TunnelHost(Host):
     def start(self) -> None:
         """Start the host's process."""
         arguments = str(self.netns_dir), self.node_id, self.address, "cluster", self.why, self.wireguard
-        with self.log.open("ab") as log:
-            self.process = subprocess.Popen(
-                ["nsenter", f"--net={self.path}", sys.executable, str(HERE / "tunnel_host.py"), *arguments],
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE,
-                stderr=log,
-                env={**os.environ, "PYTHONPATH": str(ROOT), RUN: prefix()},
-            )
+        self.process = preloaded.start(
+            HERE / "tunnel_host.py", arguments, self.log, self.path, {RUN: prefix()}
+        )
 
     def reported(self) -> tuple[TunnelKey, ...]:
         """The public keys that the host would report."""

@@ -228,7 +228,7 @@ def test_a_member_stops_while_messages_keep_arriving(monkeypatch: pytest.MonkeyP
 
         chatting = [asyncio.create_task(chat()) for _ in range(8)]
         before = leader.applied
-        await until(lambda: leader.applied > before + 20)
+        await wait_until_async("traffic", lambda: leader.applied > before + 20)
         await asyncio.wait_for(group.kill(3), 60)
         busy = False
         await asyncio.gather(*chatting)
