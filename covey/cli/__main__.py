@@ -1,5 +1,6 @@
 """The entry point of the `covey` command. It imports the rest itself, so that Ctrl-C ends that without a traceback."""
 
+import gc
 import sys
 
 __all__ = ["main"]
@@ -13,6 +14,7 @@ def main(arguments: list[str] | None = None) -> None:
         code = run_command(arguments)
     except KeyboardInterrupt:
         code = 130
+    gc.freeze()  # skips the garbage collection at exit, which takes a fifth of the time of a short command
     sys.exit(code)
 
 
