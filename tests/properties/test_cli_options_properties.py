@@ -18,6 +18,7 @@ from covey.model.specs import ServiceSpec
 from covey.v1.specs_pb2 import ServiceSpec as Message
 from covey.wire.codec import from_message, to_message
 from manager.control import validate
+from tests.support.campaign import examples
 from tests.support.sound_service import SOUND
 
 VALUES = st.sampled_from(
@@ -62,7 +63,7 @@ def check_spec(spec: ServiceSpec) -> None:
         event("taken")
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=examples(300), deadline=None)
 @given(arguments_of(create))
 def test_service_create_gives_a_valid_spec_or_an_error(words: list[str]) -> None:
     found = options(create, [*words, "demo/web:1"])

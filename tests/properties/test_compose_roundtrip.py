@@ -3,11 +3,12 @@
 import re
 from typing import Any
 
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from covey.compose import Stack, load_stack, write_stack
 from covey.compose import stack as s
+from tests.support.campaign import examples
 
 # Any text, including what YAML or Compose could misread. No control characters: YAML cannot represent all of them.
 TEXT = st.one_of(
@@ -146,6 +147,7 @@ STACK = st.builds(
 )
 
 
+@settings(max_examples=examples(100))
 @given(STACK)
 def test_a_printed_stack_is_the_same_when_it_is_read(stack: Stack) -> None:
     printed = write_stack(stack)

@@ -3,11 +3,12 @@
 from typing import Any
 
 import yaml
-from hypothesis import example, given
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from covey.compose import StackError, convert
 from covey.errors import InvalidArgument
+from tests.support.campaign import examples
 from tests.support.stack_files import load, reader
 
 FULL = """
@@ -89,6 +90,7 @@ def changed(path: tuple[Any, ...], value: Any) -> str:
     return yaml.safe_dump(tree, allow_unicode=True)
 
 
+@settings(max_examples=examples(100))
 @given(st.sampled_from(PATHS), st.sampled_from(WRONG))
 @example(("name",), "shop")
 def test_a_wrong_value_is_refused_with_its_location(path: tuple[Any, ...], value: Any) -> None:

@@ -18,6 +18,7 @@ from covey.model.states import PublishMode, UpdateOrder
 from manager.control import validate
 from manager.control.feasible import check_feasible
 from manager.store.tables import Tables
+from tests.support.campaign import examples
 from tests.support.cluster_objects import change
 from tests.support.sound_service import SOUND
 
@@ -82,7 +83,7 @@ def _mutated_once(draw: st.DrawFn, value: Any) -> Any:
 SPECS = st.one_of(of_type(ServiceSpec), mutated(SOUND), mutated(SOUND, 1))
 
 
-@settings(max_examples=300)
+@settings(max_examples=examples(300))
 @given(SPECS)
 def test_any_service_is_valid_or_refused_with_a_message(spec: ServiceSpec) -> None:
     try:

@@ -12,6 +12,7 @@ from covey.model.objects import ClusterVersion, TunnelKey
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointMode, EndpointState
 from covey.model.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
+from tests.support.campaign import examples
 from tests.support.dns_zone import build_zone
 
 # Few of each, so that names and addresses collide.
@@ -69,7 +70,7 @@ def content(zone: Zone) -> object:
     return zone.names, zone.reverse, zone.table(), claimed
 
 
-@settings(max_examples=300)
+@settings(max_examples=examples(300))
 @given(TABLES, st.booleans())
 def test_deltas_give_the_same_zone_as_the_complete_table(tables: list[NetworkTable], whole: bool) -> None:
     zone = Zone()

@@ -15,6 +15,7 @@ from covey.model.states import (
     TaskState,
     UpdateState,
 )
+from tests.support.campaign import examples
 from tests.support.planner_cluster import PlannerCluster
 
 NODES = ("n0", "n1", "n2")
@@ -114,7 +115,7 @@ def jobs(draw: st.DrawFn) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, restart=restart))
 
 
-@settings(max_examples=80, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=examples(80), deadline=None, suppress_health_check=list(HealthCheck))
 @given(jobs(), st.lists(ACTIONS, max_size=25), st.integers(0, 3))
 def test_a_job_completes_once_faults_stop(
     spec: ServiceSpec, actions: list[tuple[object, ...]], seed: int
@@ -139,7 +140,7 @@ def test_a_job_completes_once_faults_stop(
     assert cluster.commits == commits, "a completed job does not change"
 
 
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=examples(40), deadline=None)
 @given(st.integers(1, 8), st.integers(0, 4), st.lists(st.integers(0, 7), max_size=10))
 def test_without_losses_no_more_is_started_than_completes_or_fails(
     total: int, at_once: int, failures: list[int]

@@ -16,6 +16,7 @@ from agent.network.ops import NetworkOperation
 from agent.network.plan import plan
 from agent.network.state import NODE, LinkKind, Namespaces, Netns
 from tests.properties.test_network_plan import EMPTY_NODE, Kernel, damage, settled, tamper, wanted_states
+from tests.support.campaign import examples
 
 
 def attempt(kernel: Kernel, steps: list[NetworkOperation], failing: Collection[int], *, half: bool) -> None:
@@ -44,7 +45,7 @@ def attempt(kernel: Kernel, steps: list[NetworkOperation], failing: Collection[i
             return
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=examples(200), deadline=None)
 @given(st.lists(st.tuples(wanted_states(), damage()), min_size=1, max_size=4), st.booleans(), st.data())
 def test_the_last_desired_state_is_reached_whatever_failed_before(
     tries: list[tuple[dict[str, Netns], list[int]]], half: bool, data: st.DataObject

@@ -20,6 +20,7 @@ from covey.model.objects import Endpoint, Network, Subnet
 from covey.model.specs import NetworkSpec, PortConfig
 from covey.model.states import Affinity, EndpointMode, EndpointState, MeshMode, PublishMode
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
+from tests.support.campaign import examples
 
 KERNEL_PORT = BridgePort(learning=True, flood=True, multicast_flood=True)
 EMPTY_NODE = {NODE: Netns()}
@@ -387,7 +388,7 @@ def tamper(kernel: Kernel, picks: list[int]) -> None:
                 kernel.node[f"stray{pick}"] = NEW_NETNS
 
 
-@settings(max_examples=250, deadline=None)
+@settings(max_examples=examples(250), deadline=None)
 @given(wanted_states(), wanted_states(), damage(), st.data())
 def test_any_state_leads_to_any_other_also_after_interruptions(
     first: dict[str, Netns], second: dict[str, Netns], picks: list[int], data: st.DataObject
@@ -405,7 +406,7 @@ def test_any_state_leads_to_any_other_also_after_interruptions(
     assert plan(kernel.read(), second, kernel.broken) == [], "a converged state needs an empty plan"
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=examples(100), deadline=None)
 @given(wanted_states(), wanted_states())
 def test_planning_from_memory_leads_where_planning_from_reading_does(
     first: dict[str, Netns], second: dict[str, Netns]

@@ -34,6 +34,7 @@ from covey.model.states import (
 )
 from manager.orchestrator.eviction import is_evictable
 from manager.store.view import BY_TASK
+from tests.support.campaign import examples
 from tests.support.planner_cluster import PlannerCluster
 
 SECOND_NS = 1_000_000_000
@@ -242,7 +243,7 @@ def assert_fits(cluster: PlannerCluster) -> None:
             assert nano_cpus <= node.description.resources.nano_cpus
 
 
-@settings(max_examples=60, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=examples(60), deadline=None, suppress_health_check=list(HealthCheck))
 @given(st.lists(ACTIONS, max_size=25), st.integers(0, 3))
 def test_a_cluster_converges_once_events_stop(actions: list[tuple[object, ...]], seed: int) -> None:
     cluster = PlannerCluster(seed, ingress=True)

@@ -228,6 +228,7 @@ class Schedule:
         network.check_all()
 
 
+# With a quarter of the examples, this misses a bug of `test_raft_planted.py`.
 @given(seed=st.integers(0, 2**32), count=st.sampled_from((3, 3, 4, 5)))
 @settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 def test_safety_holds_under_any_schedule(seed: int, count: int) -> None:

@@ -17,10 +17,11 @@ from manager.raft.entry import EntryKind
 from manager.raft.interfaces import RaftDisk, SavedSnapshot
 from manager.raft.replica import Replica
 from tests.fakes.faulty_disk import FaultyDisk
+from tests.support.campaign import in_campaign
 from tests.support.raft_group import Group
 from tests.support.waiting import wait_until_async
 
-SEEDS = [int(os.environ["COVEY_TEST_SEED"])] if "COVEY_TEST_SEED" in os.environ else [1, 2, 3]
+SEED = int(os.environ.get("COVEY_TEST_SEED", "1"))
 STEPS = 60
 
 
@@ -189,7 +190,7 @@ class World(Group):
         )
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [SEED, in_campaign(SEED + 1), in_campaign(SEED + 2)])
 def test_no_acknowledged_write_is_lost_and_no_read_is_stale(seed: int) -> None:
     async def test() -> None:
         world = World(Random(seed))

@@ -11,6 +11,7 @@ from covey.errors import Refused
 from covey.model.objects import Revision, Task
 from covey.model.specs import ContainerSpec, RestartPolicy, ServiceMode, ServiceSpec, TaskSpec, UpdateConfig
 from covey.model.states import Availability, FailureAction, NodeState, TaskState, UpdateOrder, UpdateState
+from tests.support.campaign import examples
 from tests.support.planner_cluster import PlannerCluster
 
 SECOND_NS = 1_000_000_000
@@ -165,7 +166,7 @@ def act(cluster: Cluster, action: tuple[object, ...]) -> None:
             cluster.run(seconds)
 
 
-@settings(max_examples=80, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=examples(80), deadline=None, suppress_health_check=list(HealthCheck))
 @given(
     st.integers(0, 3),
     st.sampled_from(UpdateOrder),

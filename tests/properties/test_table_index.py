@@ -21,6 +21,7 @@ from covey.model.specs import NetworkSpec, PortConfig
 from covey.model.states import Affinity, EndpointMode, EndpointState, MeshMode
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.properties.test_network_plan import EMPTY_NODE, Kernel, settled
+from tests.support.campaign import examples
 
 NETWORKS = [
     Network(
@@ -114,7 +115,7 @@ def world() -> NetworkFacts:
     return NetworkFacts(host, choose([]).with_tasks(boxes.keys()), networks, tables, boxes)
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=examples(150), deadline=None)
 @given(st.integers(0, 2**32), st.integers(1, 12))
 def test_an_updated_index_equals_one_of_the_whole_table(seed: int, steps: int) -> None:
     rng = Random(seed)

@@ -32,6 +32,7 @@ from manager.dispatcher.assignments import assignment_set
 from manager.dispatcher.network_table import network_table
 from manager.dispatcher.sessions import Sessions
 from manager.store.transaction import Commit
+from tests.support.campaign import examples
 from tests.support.planner_cluster import PlannerCluster
 
 NODES = ("n1", "n2", "n3")
@@ -229,7 +230,7 @@ def _session(effect: dispatcher_events.Effect) -> str:
     return getattr(effect, "session_id", "")
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=examples(60), deadline=None)
 @given(st.integers(0, 2**32), st.integers(1, 40))
 def test_tables_follow_the_store(seed: int, turns: int) -> None:
     world = World(seed)

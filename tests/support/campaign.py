@@ -12,3 +12,8 @@ SEED = int(os.environ.get("COVEY_E2E_SEED", time.time_ns() % 1_000_000 if LONG e
 def in_campaign(*values: object) -> object:
     """A case of a parametrized test that only `make campaign` runs."""
     return pytest.param(*values, marks=pytest.mark.campaign)
+
+
+def examples(full: int) -> int:
+    """How many examples a slow property test tries: all in `make campaign`, otherwise a quarter."""
+    return full if LONG else full // 4
