@@ -42,7 +42,7 @@ bench: setup  ## measure, and write performance.md and the README's figures (as 
 		status=$$?; $(BIN)/python docs/reference/generate.py && exit $$status
 
 campaign: setup  ## kills and faults at random, for a long time (as root); COVEY_E2E_SEED=n repeats one
-	@COVEY_E2E_LONG=1 $(PYTEST) -s tests/e2e
+	@COVEY_E2E_LONG=1 $(PYTEST) -s tests/properties tests/e2e
 
 vm: setup  ## what only a host with systemd can show, on one that is emulated here: half an hour or more (as root)
 	@$(PYTEST) -x -s $(call tests,vm)
