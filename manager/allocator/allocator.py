@@ -155,19 +155,18 @@ class Allocator:
 
     def _plan_networks(self, draft: Draft) -> None:
         self._dirty_networks = False
-        networks = [network for id in sorted(self._networks) if (network := draft.get(Network, id))]
-        networks = [network for network in networks if _is_to_be_allocated(network)]
-        if not networks:
+        networks = {id: network for id in sorted(self._networks) if (network := draft.get(Network, id))}
+        unallocated = [network for network in networks.values() if _is_to_be_allocated(network)]
+        if not unallocated:
             return
         cluster, hosts = _cluster(draft), subnets.node_addresses(draft.all(Node))
-        for network in networks:
+        for network in unallocated:
             others = [
-                other
-                for id in sorted(self._networks - {network.id})
-                if (other := draft.get(Network, id)) and (other.vni or other.subnets)
+                each for each in networks.values() if each is not network and (each.vni or each.subnets)
             ]
             allocated = subnets.allocate_network(network, others, cluster, hosts)
             if allocated != network:
+                networks[network.id] = allocated
                 draft.put(allocated)
                 self._addresses.observe_network(network.id, allocated)
             if network.spec.ingress and allocated.vni:

@@ -85,8 +85,10 @@ def spread_evenly(bins: Bins, amount: int) -> IntArray:
     with_room = tasks[capacity > 0]
     low = int(with_room.min())  # filling to this level takes nothing
     high = int(with_room.max()) + amount + 1  # filling to this level takes too much
+    step = 1
     while high - low > 1:
-        middle = (low + high) // 2
+        middle = min((low + high) // 2, low + step)  # the level is usually near `low`, so look there first
+        step *= 2
         if int(_given_at_level(bins, middle).sum()) <= amount:
             low = middle
         else:
