@@ -386,10 +386,10 @@ def test_newer_parts_of_a_description_are_stored_once_all_managers_can_read_them
     sessions = Sessions(tables)
     described = replace(DESCRIPTION, feature_level=2, boot_id="b1")
     (written, *_) = sessions.step(Registered("s", "n1", "192.0.2.9", described, ClusterVersion()))
-    assert isinstance(written, WriteNode)
     assert (sessions.boot_id_of("n1"), sessions.boot_id_of("n2")) == ("b1", None)
 
     def stored() -> tuple[int, str]:
+        assert isinstance(written, WriteNode)
         draft = Draft(tables)
         write_node(draft, written)
         node = draft.get(Node, "n1")

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Iterator
 from functools import partial
 from random import Random
-from typing import Any
+from typing import Any, NoReturn
 
 import pytest
 from google.protobuf.message import Message
@@ -12,9 +12,7 @@ from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, Unavailable
 from covey.feature_level import FEATURE_LEVEL
-from covey.io.registry import ResolvedImage
 from covey.model.objects import Cluster
-from covey.model.reference import Reference
 from covey.model.specs import (
     ClusterSpec,
     ContainerSpec,
@@ -24,7 +22,6 @@ from covey.model.specs import (
     Mount,
     NetworkSpec,
     NodeSpec,
-    RegistryAuth,
     ServiceSpec,
     StoredFileSpec,
     TaskSpec,
@@ -231,12 +228,12 @@ def test_a_newer_follower_passes_on_what_the_cluster_supports_and_nothing_else(l
 def test_a_leader_refuses_every_kind_of_spec_with_an_option_above_the_level(
     request_: Message, what: str
 ) -> None:
-    async def resolve(image: Reference, login: RegistryAuth | None) -> ResolvedImage:
+    async def unused(*_: object) -> NoReturn:
         raise AssertionError("the request is refused before")
 
     async def story() -> None:
         store, features = await at_level(2, Managers(m2=4, m3=2))
-        control = ControlServer(store, Random(1), resolve, lambda *_: "", require_feature=features.require)
+        control = ControlServer(store, Random(1), unused, unused, require_feature=features.require)
         bindings = [*control.bindings(), *FileServer(store, Random(1), features.require, "n1").bindings()]
         handler: Any = next(each.handler for each in bindings if each.method.request is type(request_))
         with pytest.raises(FailedPrecondition, match=f"{what} can be used once all managers"):
