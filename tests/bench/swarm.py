@@ -22,13 +22,13 @@ from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric
 from devcluster.paths import ClusterPaths
 from tests.bench import costs
-from tests.bench.figures import COVEY, QUICK, Benchmark
+from tests.bench.figures import COVEY, Benchmark
 from tests.bench.timing import TIMEOUT_S, pause_s, poll_until
 from tests.support.unix_http import ask
 from tests.support.waiting import wait_until
 
 IMAGE = "demo/tools:1"
-ROUNDS = 1 if QUICK else 2
+ROUNDS = 2
 _API = "/v1.41"
 _IDLE_WINDOW_S = 0.5
 _numbers = itertools.count()
