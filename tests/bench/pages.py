@@ -9,7 +9,7 @@ from pathlib import Path
 
 import msgspec
 
-from tests.bench.figures import COVEY, DOCKER, Benchmark, Run, median, table, table_row
+from tests.bench.figures import COVEY, DOCKER, Benchmark, Figure, Run, median, table, table_row
 
 # The files of the benchmarks, in the order in which they run, each with its heading and what follows its tables.
 SECTIONS = {
@@ -42,7 +42,6 @@ SECTIONS = {
         "firewall a second time on the task's node. Covey does not change this setting in the host's own namespace.",
     ),
     "test_dns_speed.py": ("DNS", ""),
-    "test_propagation.py": ("Changes reach other nodes", ""),
     "test_forming.py": ("Forming a cluster", ""),
     "test_command_speed.py": ("The `covey` command", ""),
     "test_store_speed.py": ("The store", ""),
@@ -141,11 +140,21 @@ def _blocks(benchmark: Benchmark) -> list[str]:
             f"**{what}**: `{benchmark.test}` in `tests/bench/{benchmark.file}`: {benchmark.problem}."
         )
     if benchmark.figures:
-        counts = sorted({len(each.values) for each in benchmark.figures})
-        times = str(counts[0]) if len(counts) == 1 else f"{counts[0]} to {counts[-1]}"
-        measured = "Measured once." if counts == [1] else f"Measured {times} times."
+        measured = _how_often(benchmark)
         blocks += [_wrap(f"{benchmark.workload} {measured}"), "\n".join(table(benchmark))]
     return blocks
+
+
+def _how_often(benchmark: Benchmark) -> str:
+    def times(figures: list[Figure]) -> str:
+        low, high = min(len(each.values) for each in figures), max(len(each.values) for each in figures)
+        return f"{low} to {high} times" if low < high else {1: "once", 2: "twice"}.get(low, f"{low} times")
+
+    docker = [each for each in benchmark.figures if DOCKER in each.column]
+    ours = [each for each in benchmark.figures if DOCKER not in each.column]
+    if ours and docker and times(ours) != times(docker):
+        return f"Measured {times(ours)}, {DOCKER} {times(docker)}."
+    return f"Measured {times(benchmark.figures)}."
 
 
 def _wrap(text: str, indent: str = "") -> str:

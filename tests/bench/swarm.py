@@ -27,8 +27,7 @@ from tests.bench.timing import TIMEOUT_S, pause_s, poll_until
 from tests.support.unix_http import ask
 from tests.support.waiting import wait_until
 
-IMAGE = "demo/tools:1"
-ROUNDS = 2
+IMAGE = "demo/web:1"  # the smallest sample; its busybox has `sleep`
 _API = "/v1.41"
 _IDLE_WINDOW_S = 0.5
 _numbers = itertools.count()
@@ -228,13 +227,15 @@ def covey_swarm(paths: ClusterPaths, config: DevClusterConfig) -> Swarm:
     return Swarm(COVEY, paths, config, paths.docker_socket, boot, f"{paths.registry}/{IMAGE}")
 
 
-def in_turn(swarms: Sequence[Swarm], rounds: int = ROUNDS) -> Iterator[Swarm]:
-    """Yield each cluster once in each round, when all are idle. The order alternates, so that neither is always first."""
-    for number in range(rounds):
-        for swarm in reversed(swarms) if number % 2 else swarms:
-            swarm.reset()
-            wait_idle(swarms)
-            yield swarm
+def in_turn(swarms: Sequence[Swarm], turns: int = 2) -> Iterator[Swarm]:
+    """Yield one cluster after the other, so many in all, each without services and when all are idle.
+
+    With three turns, the first one (Covey) is measured before and after the second, which takes several times as long.
+    """
+    for swarm in itertools.islice(itertools.cycle(swarms), turns):
+        swarm.reset()
+        wait_idle(swarms)
+        yield swarm
 
 
 def wait_idle(swarms: Sequence[Swarm]) -> None:

@@ -25,7 +25,7 @@ def test_writes(swarms: Sequence[Swarm], table: Benchmark) -> None:
         f"Three managers and no workers. For each rate, {WRITES} services without replicas are created through a manager "
         "that is not the leader."
     )
-    for swarm in in_turn(swarms, rounds=1):
+    for swarm in in_turn(swarms):
         ask_a_follower(swarm)
         percent = 100 * cores_in_use([swarm], IDLE_S) / CLUSTER.managers
         table.add(f"CPU time of an idle manager node, over {IDLE_S} s", swarm.name, "% of a core", percent)
@@ -45,12 +45,12 @@ def test_leader_is_lost(swarms: Sequence[Swarm], table: Benchmark) -> None:
     )
     row = "the leader loses power, until a change is accepted"
     table.headlines = {row: "the leader of three managers loses power, until a change is accepted"}
-    for swarm in in_turn(swarms):
+    for swarm in in_turn(swarms, turns=4):
         with swarm.power_loss(ask_a_follower(swarm)) as cut_s:
             table.add(row, swarm.name, "s", asyncio.run(swarm.first_accepted_write()) - cut_s)
             service, _ = swarm.create(1, node=swarm.asked)
             table.add("... until the task runs", swarm.name, "s", swarm.wait_running(service, 1) - cut_s)
-    for covey in in_turn(swarms[:1], REPEATS):
+    for covey in in_turn(swarms[:1], turns=REPEATS):
         leader, killed_s = ask_a_follower(covey), time.time()
         nodes.kill_process(covey.paths, leader, "manager")
         accepted_s = asyncio.run(covey.first_accepted_write())

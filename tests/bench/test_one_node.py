@@ -37,7 +37,7 @@ def test_create_and_remove(swarms: Sequence[Swarm], table: Benchmark) -> None:
         f"create {MANY} tasks": f"start {MANY} containers on one node, on an overlay network",
         f"memory, {MANY} tasks": f"memory of a manager node with {MANY} tasks",
     }
-    for swarm in in_turn(swarms):
+    for swarm in in_turn(swarms, turns=3):
         for size, tasks in ((1, "1 task"), (MANY, f"{MANY} tasks")):
             service, cost = swarm.create(size)
             add_cost(table, f"create {tasks}", swarm, cost)
@@ -61,7 +61,7 @@ def test_runtime_alone(table: Benchmark) -> None:
 
 def test_container_killed(swarms: Sequence[Swarm], table: Benchmark) -> None:
     table.workload = f"One service with {REPEATS} tasks, whose processes are killed one after the other."
-    for swarm in in_turn(swarms, rounds=1):
+    for swarm in in_turn(swarms):
         service, _ = swarm.create(REPEATS)
         for pid in swarm.containers():
             wait_idle(swarms)
@@ -78,7 +78,7 @@ def test_exec_and_copy(swarms: Sequence[Swarm], table: Benchmark, tmp_path: Path
     )
     data = os.urandom(COPIED_MB * 1_000_000)
     (tmp_path / "file").write_bytes(data)
-    for swarm in in_turn(swarms, rounds=1):
+    for swarm in in_turn(swarms):
         (task,) = swarm.tasks(swarm.create(1)[0])
         docker = [str(unpacked() / "usr/bin/docker"), "--config", str(tmp_path), "--host"]
         docker.append(f"unix://{swarm.socket_of('m1')}")

@@ -1,12 +1,13 @@
 """A manager and two workers, side by side with Docker Swarm: scaling, updates, a drain, and a power loss."""
 
+import asyncio
 import time
 from collections.abc import Sequence
 
 import pytest
 
 from devcluster.cluster_config import DevClusterConfig
-from tests.bench import costs
+from tests.bench import costs, propagation
 from tests.bench.figures import QUICK, Benchmark
 from tests.bench.swarm import Cost, Json, Swarm, add_cost, in_turn, wait_idle
 from tests.bench.timing import poll_until
@@ -14,7 +15,7 @@ from tests.bench.timing import poll_until
 pytestmark = pytest.mark.root
 
 CLUSTER = DevClusterConfig(managers=1, workers=2)
-FEW, MANY = (3, 6) if QUICK else (15, 60)
+FEW, MANY = (3, 6) if QUICK else (15, 45)
 AT_A_TIME = 5
 WORKER = "w1"
 
@@ -24,7 +25,7 @@ def test_changes(swarms: Sequence[Swarm], table: Benchmark) -> None:
         "One manager and two workers, which all run tasks. One service goes through these changes in this order. Each is "
         "timed from the request until all new tasks run and the processes of all others have ended."
     )
-    for swarm in in_turn(swarms, rounds=1):
+    for swarm in in_turn(swarms):
         service, cost = swarm.create(FEW)
         add_cost(table, f"create {FEW} tasks", swarm, cost)
         for before, after in ((FEW, MANY), (MANY, FEW)):
@@ -73,6 +74,15 @@ def wait_ended(pids: Sequence[int]) -> float:
     return time.time()
 
 
+def test_changes_reach_other_nodes(swarms: Sequence[Swarm], table: Benchmark) -> None:
+    table.workload = (
+        "The same nodes, each with a client task on one overlay network. A service with a virtual address and two tasks "
+        "is created on one worker; then one of the two is killed."
+    )
+    wait_idle(swarms)
+    asyncio.run(propagation.measure(swarms[0].paths, CLUSTER.nodes, table))
+
+
 def test_worker_loses_power(swarms: Sequence[Swarm], table: Benchmark) -> None:
     table.workload = (
         f"The same nodes, and one service with {FEW} tasks. A worker with {FEW // 3} of them loses power: its link goes "
@@ -80,7 +90,7 @@ def test_worker_loses_power(swarms: Sequence[Swarm], table: Benchmark) -> None:
     )
     row = "until all its tasks run on other nodes"
     table.headlines = {row: f"a worker loses power, until its {FEW // 3} tasks run elsewhere"}
-    for swarm in in_turn(swarms):
+    for swarm in in_turn(swarms, turns=3):
         service, _ = swarm.create(FEW)
         lost = swarm.tasks_on(WORKER, service)
         assert len(lost) == FEW // 3, f"{swarm.name} has {len(lost)} tasks on {WORKER}"

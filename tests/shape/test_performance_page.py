@@ -22,6 +22,7 @@ def test_a_complete_run_has_its_medians_and_no_warning() -> None:
     assert "| start | 2.0 s (1.0 to 6.0) | 24.0 s |" in page
     assert "| start on both | 2.0 s | 24.0 s |\n| lost by Covey | 0 of 100 | not measured |" in readme
     assert "Docker Engine 20.10.24" in readme
+    assert "A workload. Measured 1 to 3 times, Docker Swarm once." in page
     assert "old" not in readme
     assert not [word for word in ("Missing", "incomplete", "quick run") if word in page + readme]
 

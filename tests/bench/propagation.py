@@ -5,8 +5,6 @@ import os
 import signal
 import time
 
-import pytest
-
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.model.objects import Task
@@ -21,37 +19,24 @@ from covey.model.specs import (
     TaskSpec,
 )
 from covey.model.states import TaskState
-from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths
-from tests.bench.bench_cluster import dev_cluster
 from tests.bench.dns_queries import Resolving
 from tests.bench.figures import COVEY, QUICK, Benchmark
 from tests.bench.removal_watch import Caller, RemovalWatch
+from tests.bench.swarm import IMAGE
 from tests.bench.timing import TIMEOUT_S
 from tests.support.waiting import wait_until_async
 
-pytestmark = pytest.mark.root
-
-CLUSTER = DevClusterConfig(managers=1, workers=2)
 TIMES = 1 if QUICK else 5
 _QUIET_S = 0.5  # until the tables no longer change
 _RESTART_DELAY_NS = 3600 * 10**9  # a replacement would change the tables, too
 
 
-def test_new_and_dead_tasks(table: Benchmark) -> None:
-    table.workload = (
-        "One manager and two workers, each with a client task on one overlay network. A service with a virtual address "
-        "and two tasks is created on one worker; then one of the two is killed."
-    )
-    with dev_cluster(CLUSTER) as paths:
-        asyncio.run(measure(paths, table))
-
-
-async def measure(paths: ClusterPaths, table: Benchmark) -> None:
+async def measure(paths: ClusterPaths, nodes: list[str], table: Benchmark) -> None:
     async with connect(Host(paths.socket("m1"))) as client:
-        network = await client.create_network(NetworkSpec(name="bench"))
+        network = await client.create_network(NetworkSpec(name="propagation"))
         callers = []
-        for node in CLUSTER.nodes:
+        for node in nodes:
             (task,) = await start(client, spec(paths, network, f"client-{node}", node, 1))
             callers.append(Caller(node, paths.run(node) / "netns", task.id))
         for number in range(TIMES):
@@ -67,7 +52,9 @@ async def measure(paths: ClusterPaths, table: Benchmark) -> None:
 
 def spec(paths: ClusterPaths, network: str, name: str, node: str, replicas: int) -> ServiceSpec:
     task = TaskSpec(
-        container=ContainerSpec(image=f"{paths.registry}/demo/tools:1", command=("sleep", "1000000")),
+        container=ContainerSpec(
+            image=f"{paths.registry}/{IMAGE}", command=("sleep", "1000000"), stop_signal="SIGKILL"
+        ),
         networks=(NetworkAttachmentSpec(target=network),),
         placement=Placement(constraints=(f"node.hostname=={node}",)),
         restart=RestartPolicy(delay_ns=_RESTART_DELAY_NS),
