@@ -78,7 +78,11 @@ def test_secrets_and_configs(dev: DevCluster) -> None:
         assert "used by service" in refused(api, kind, "rm", "app")
         shown(api, "service", "rm", kind)
         assert shown(api, kind, "rm", "app") == ["app"], "at once, as `docker stack rm` does it"
-        assert f"{kind} app not found" in refused(api, kind, "rm", "app")
+        gone = (
+            f"{kind} app not found",
+            f"No such {kind}: app",
+        )  # Docker 20.10 has words of its own for a 404
+        assert refused(api, kind, "rm", "app").strip().endswith(gone)
 
 
 def test_nodes(dev: DevCluster) -> None:
@@ -104,7 +108,9 @@ def test_images_and_events(dev: DevCluster) -> None:
     dev.covey("service", "update", "-d", "--image", f"{dev.web}:2", "--replicas", "2", "web")
 
     def updates() -> list[dict[str, str]]:
-        events = shown(api, "events", "--since=5m", "--until=0s", "--filter=service=web", "--format=json")
+        events = shown(
+            api, "events", "--since=5m", "--until=0s", "--filter=service=web", "--format={{json .}}"
+        )
         found = [json.loads(event)["Actor"]["Attributes"] for event in events]
         assert not any(value == "" for each in found for value in each.values())
         return [each for each in found if f"{dev.web}:2" in each.get("image.new", "")]

@@ -63,7 +63,7 @@ def test_docker_clients_manage_the_volumes_of_their_node(dev: DevCluster) -> Non
     form = "{{.Driver}} {{.Scope}} {{.Labels.a}} {{.Options.o}}"
     assert shown(api, "volume", "inspect", "-f", form, "cache") == ["local local b size=1m"]
     assert random in shown(api, "volume", "prune", "-f")
-    assert "get none: no such volume" in docker_command(api, "volume", "rm", "none").stderr
+    assert "no such volume" in docker_command(api, "volume", "rm", "none").stderr.lower()
 
     client = docker.DockerClient(base_url=f"unix://{api}", timeout=60)
     dev.covey(

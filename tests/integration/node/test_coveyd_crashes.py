@@ -133,7 +133,7 @@ def test_a_join_continues_when_the_client_disconnects() -> None:
                 asked = asyncio.create_task(channel.call(NodeDaemonService.join, request))
                 while not (host.state / "identity" / "key.pem").exists():  # the first step is done
                     assert not asked.done()
-                    await asyncio.sleep(0.001)
+                    await asyncio.sleep(0)  # no pause: the next steps follow at once
                 asked.cancel()
                 with suppress(asyncio.CancelledError):
                     await asked
