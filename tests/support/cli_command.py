@@ -13,6 +13,7 @@ from tests.support.fake_cluster import FakeCluster
 
 ROOT = Path(__file__).parents[2]
 TIMEOUT_S = 60
+SHORT_MONITOR = ("--update-monitor=100ms", "--rollback-monitor=100ms")  # else each update takes 5 s
 
 
 def start(fake_cluster: FakeCluster | None, *words: str, **environment: str) -> "subprocess.Popen[str]":
@@ -29,7 +30,7 @@ def start(fake_cluster: FakeCluster | None, *words: str, **environment: str) -> 
 
 def _variables(fake_cluster: FakeCluster | None, environment: Mapping[str, str]) -> dict[str, str]:
     host = fake_cluster.host if fake_cluster else "unix:///nonexistent/covey.sock"
-    return {**os.environ, "COVEY_HOST": host, **environment}
+    return {**os.environ, "COVEY_HOST": host, warm_covey.STABLE_MS: "100", **environment}
 
 
 def covey(

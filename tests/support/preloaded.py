@@ -83,7 +83,7 @@ def start(
 
 
 def end(process: Process, number: int = signal.SIGKILL) -> int:
-    """Send a signal, wait for the end and close the pipes; return the exit code."""
+    """Send a signal (0: none), wait for the end and close the pipes; return the exit code."""
     process.send_signal(number)
     code = process.wait(60)
     assert process.stdin

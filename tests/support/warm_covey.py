@@ -20,7 +20,9 @@ from importlib import import_module
 from pathlib import Path
 
 import covey
+from covey import limits
 
+STABLE_MS = "COVEY_TEST_STABLE_MS"  # a variable that shortens `limits.converge_stable_ms` for a command
 _BYTES_MAX = 1 << 20
 
 
@@ -100,6 +102,8 @@ def _command(connection: socket.socket) -> int:
         os.dup2(descriptor, number)
     os.environ.clear()
     os.environ.update(request["variables"])
+    if stable_ms := os.environ.get(STABLE_MS):
+        limits.converge_stable_ms = int(stable_ms)
     os.chdir(request["cwd"])
     sys.argv = ["covey", *request["arguments"]]
     code = 0

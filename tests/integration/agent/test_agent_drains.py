@@ -139,7 +139,11 @@ def test_a_task_stops_once_it_is_drained(tmp_path: Path) -> None:
     play(tmp_path, story)
 
 
-def test_connections_that_never_end_are_waited_for_as_long_as_the_service_says(tmp_path: Path) -> None:
+def test_connections_that_never_end_are_waited_for_as_long_as_the_service_says(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "withdrawal_wait_ms", 200)
+
     async def story(node: Node, manager: FakeManager) -> None:
         of = draining(100_000_000)
         async with node.agent():
@@ -206,7 +210,11 @@ def test_a_restart_in_any_phase_of_a_drain(tmp_path: Path, stage: str) -> None:
     play(tmp_path, story)
 
 
-def test_a_bug_in_the_network_code_does_not_prevent_the_stop(tmp_path: Path) -> None:
+def test_a_bug_in_the_network_code_does_not_prevent_the_stop(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "withdrawal_wait_ms", 200)
+
     class Odd(FakeNetworks):
         async def quiet(self, pid: int) -> None:
             raise ValueError(f"what is {pid}?")

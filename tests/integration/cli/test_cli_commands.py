@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.support.cli_command import TIMEOUT_S, covey, listed, start
+from tests.support.cli_command import SHORT_MONITOR, TIMEOUT_S, covey, listed, start
 from tests.support.fake_cluster import TOKEN, FakeCluster
 from tests.support.leftovers import prefix
 
@@ -28,6 +28,7 @@ def test_creating_updating_and_removing_a_service(fake_cluster: FakeCluster) -> 
         fake_cluster,
         "service",
         "create",
+        *SHORT_MONITOR,
         "--name",
         "life",
         "--replicas",
@@ -93,7 +94,16 @@ def test_networks(fake_cluster: FakeCluster) -> None:
     )[0].strip()
     assert network_id in covey(fake_cluster, "network", "ls", "-q")[0]
     covey(
-        fake_cluster, "service", "create", "-q", "--name", "user", "--network", "name=net1,alias=x", "img:1"
+        fake_cluster,
+        "service",
+        "create",
+        "-q",
+        *SHORT_MONITOR,
+        "--name",
+        "user",
+        "--network",
+        "name=net1,alias=x",
+        "img:1",
     )
     _, err = covey(fake_cluster, "network", "rm", "net1", code=1)
     assert "in use by user" in err

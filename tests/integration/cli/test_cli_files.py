@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from covey import limits
-from tests.support.cli_command import covey, listed
+from tests.support.cli_command import SHORT_MONITOR, covey, listed
 from tests.support.fake_cluster import FakeCluster
 from tests.support.leftovers import prefix
 
@@ -52,7 +52,16 @@ def test_a_new_version_updates_services_and_a_rollback_brings_the_old_one_back(
     update = ("secret", "update", "db", str(file))
     covey(fake_cluster, "secret", "create", "db", str(file))
     covey(
-        fake_cluster, "service", "create", "-q", "--name", "web", "--secret", "source=db,mode=0400", "img:1"
+        fake_cluster,
+        "service",
+        "create",
+        "-q",
+        *SHORT_MONITOR,
+        "--name",
+        "web",
+        "--secret",
+        "source=db,mode=0400",
+        "img:1",
     )
     assert covey(fake_cluster, *update)[1] == "Note: db already has this data, so there is no new version\n"
     file.write_text("two-SECRET")

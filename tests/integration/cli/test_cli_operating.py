@@ -7,7 +7,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.support.cli_command import covey, listed
+from tests.support.cli_command import SHORT_MONITOR, covey, listed
 from tests.support.fake_cluster import FakeCluster
 from tests.support.leftovers import prefix
 
@@ -44,7 +44,18 @@ def test_a_global_job_runs_once_on_every_node(fake_cluster: FakeCluster) -> None
 
 
 def test_the_history_shows_changes_and_a_rollback_undoes_them(fake_cluster: FakeCluster) -> None:
-    covey(fake_cluster, "service", "create", "-d", "--name", "hist", "--update-parallelism", "0", "img:1")
+    covey(
+        fake_cluster,
+        "service",
+        "create",
+        "-d",
+        *SHORT_MONITOR,
+        "--name",
+        "hist",
+        "--update-parallelism",
+        "0",
+        "img:1",
+    )
     covey(
         fake_cluster, "service", "update", "-d", "--image", "img:2", "--env-add", "LEVEL=debug", "hist",
         SUDO_USER="alice",
@@ -79,7 +90,7 @@ def test_the_history_shows_changes_and_a_rollback_undoes_them(fake_cluster: Fake
 
 
 def test_a_service_stops_starts_and_restarts(fake_cluster: FakeCluster) -> None:
-    covey(fake_cluster, "service", "create", "--name", "life", "--replicas", "2", "img")
+    covey(fake_cluster, "service", "create", *SHORT_MONITOR, "--name", "life", "--replicas", "2", "img")
     out, _ = covey(fake_cluster, "service", "stop", "life")
     assert "Service life is stopped" in out
     assert "0/2 (stopped)" in covey(fake_cluster, "service", "ls", "--filter", "name=life")[0]
@@ -146,7 +157,7 @@ def test_a_plan_changes_nothing(fake_cluster: FakeCluster) -> None:
     assert "This is only a plan for plans. Nothing was changed." in out
     assert "plans" not in covey(fake_cluster, "service", "ls", "--format", "{{.Name}}")[0]
 
-    covey(fake_cluster, "service", "create", "--name", "plans", "--replicas", "2", "img:1")
+    covey(fake_cluster, "service", "create", *SHORT_MONITOR, "--name", "plans", "--replicas", "2", "img:1")
     before = (
         covey(fake_cluster, "service", "inspect", "plans")[0],
         covey(fake_cluster, "service", "ps", "-q", "plans")[0],
@@ -182,7 +193,7 @@ def test_a_plan_changes_nothing(fake_cluster: FakeCluster) -> None:
 
 
 def test_events_tell_what_has_happened(fake_cluster: FakeCluster) -> None:
-    covey(fake_cluster, "service", "create", "--name", "told", "img:1")
+    covey(fake_cluster, "service", "create", *SHORT_MONITOR, "--name", "told", "img:1")
     covey(fake_cluster, "service", "update", "--env-add", "A=1", "told")
     covey(fake_cluster, "service", "rm", "told")
     past = ("events", "--since", "1h", "--until", "0s", "--filter", "name=told")

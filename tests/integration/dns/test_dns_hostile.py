@@ -21,6 +21,7 @@ from tests.integration.dns.test_dns_server import TABLE, Node, node, resolver, s
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
+IDLE_MS = 3_000
 
 __all__ = ["node"]
 
@@ -29,9 +30,9 @@ HEAD = b"\x12\x34\x01\x00"
 
 
 @pytest.fixture
-def two(node: Node) -> Iterator[tuple[Path, Path, int]]:
-    """A hostile container, a normal one, and the server's pid."""
-    node.start()
+def two(node: Node, request: pytest.FixtureRequest) -> Iterator[tuple[Path, Path, int]]:
+    """A hostile container, a normal one, and the server's pid. A parameter shortens the idle timeout."""
+    node.start(tcp_idle_ms=getattr(request, "param", 0))
     bad, good = node.container("bad"), node.container("good")
 
     async def play(feed: DnsFeed) -> None:
@@ -121,6 +122,7 @@ def test_hostile_datagrams_do_not_delay_others(two: tuple[Path, Path, int]) -> N
     assert resident_kib(pid) - grown_from < 4096
 
 
+@pytest.mark.parametrize("two", [IDLE_MS], indirect=True)
 def test_idle_connections_are_limited_and_closed(two: tuple[Path, Path, int]) -> None:
     bad, good, _ = two
     with ExitStack() as held:
@@ -134,11 +136,12 @@ def test_idle_connections_are_limited_and_closed(two: tuple[Path, Path, int]) ->
             assert one_more.recv(1) == b""
         assert short(good, "+tcp", "web") == ["10.7.9.2"]
         for sock in slow:
-            sock.settimeout(3 * limits.dns_tcp_idle_ms / 1000)
+            sock.settimeout(60)
             assert ended(sock)
-        assert time.monotonic() - began >= limits.dns_tcp_idle_ms / 2000
+        assert time.monotonic() - began >= IDLE_MS / 2000
 
 
+@pytest.mark.parametrize("two", [IDLE_MS], indirect=True)
 def test_a_client_that_never_reads_is_disconnected(two: tuple[Path, Path, int]) -> None:
     bad, good, _ = two
     query = bytes(dnslib.DNSRecord.question("many").pack())

@@ -45,6 +45,13 @@ SERVICES = (
 )
 TABLE = NetworkTable(network_id="net1", endpoints=ROWS, services=SERVICES)
 
+WITH_IDLE_TIMEOUT = """
+import runpy
+from covey import limits
+limits.dns_tcp_idle_ms = {}
+runpy.run_module("agent.dns", run_name="__main__")
+"""
+
 
 class Node:
     """A run directory, its DNS process, and network namespaces in place of containers."""
@@ -57,8 +64,9 @@ class Node:
         )
         self.process: subprocess.Popen[bytes] | None = None
 
-    def start(self) -> None:
-        command = [sys.executable, "-m", "agent.dns", "--config", str(self.config)]
+    def start(self, tcp_idle_ms: int = 0) -> None:
+        program = ("-c", WITH_IDLE_TIMEOUT.format(tcp_idle_ms)) if tcp_idle_ms else ("-m", "agent.dns")
+        command = [sys.executable, *program, "--config", str(self.config)]
         self.process = subprocess.Popen(command, cwd=Path(__file__).parents[3])
 
     def end(self, number: int) -> int:

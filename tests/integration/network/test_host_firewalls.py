@@ -1,8 +1,5 @@
 """Other programs' firewalls, with their own tools: what drops our packets is named, and what is advised mends it."""
 
-import os
-import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -10,21 +7,13 @@ import pytest
 
 from covey import limits
 from covey.io import netns
+from tests.support import preloaded
 from tests.support.network_bed import PUBLISHED, Bed, run_in
 from tests.support.network_traffic import ask_tcp, connect
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 ROOT = Path(__file__).parents[3]
-
-LOOK = """
-import sys
-from pathlib import Path
-from agent.network.io.survey import survey_host
-from agent.network.host_problems import find_problems
-subnets = ["10.7.0.0/24", "fd07::/64"]
-print(*find_problems(survey_host(Path(sys.argv[1]), data_address="192.0.2.1"), subnets, 4789), sep="\\n")
-"""
 
 DOCKER = """
 {0} -P FORWARD DROP
@@ -102,15 +91,11 @@ def host(scratch: Path) -> Iterator[Path]:
 
 
 def look(host: Path) -> list[str]:
-    done = subprocess.run(
-        ["nsenter", f"--net={host}", sys.executable, "-c", LOOK, str(host.parent / "run")],
-        env={**os.environ, "PYTHONPATH": str(ROOT)},
-        capture_output=True,
-        text=True,
-        timeout=60,
-        check=True,
-    )
-    found = [line for line in done.stdout.splitlines() if line]
+    log = host.parent / "survey.log"
+    survey = preloaded.start(ROOT / "tests/support/host_survey.py", [str(host.parent / "run")], log, host)
+    assert survey.stdout
+    found = [line for line in survey.stdout.read().decode().splitlines() if line]
+    assert preloaded.end(survey, 0) == 0, log.read_text()
     assert all(len(each) <= limits.node_remark_chars_max for each in found), (
         "the commands must not be cut off"
     )

@@ -4,22 +4,19 @@ import asyncio
 
 import pytest
 
-from covey import limits
 from covey.client import patience
 from covey.client.retry import NOT_DONE, retry_unavailable, under_free_name
 from covey.errors import AlreadyExists, Conflict, NotLeader, Unavailable
 
 
-def test_messages_between_managers_are_not_shown_to_users(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "failover_timeout_s", 0.0)
-
+def test_messages_between_managers_are_not_shown_to_users() -> None:
     async def ask() -> None:
         raise NotLeader("member 1674044368476120168 does not lead")
 
     with pytest.raises(
         Unavailable, match=r"no manager was leader .* nothing was changed; check `covey cluster status`"
     ) as told:
-        asyncio.run(retry_unavailable(ask, NOT_DONE))
+        asyncio.run(retry_unavailable(ask, NOT_DONE, timeout_s=0))
     assert "member" not in str(told.value)
     assert not isinstance(told.value, NotLeader)
 
