@@ -7,6 +7,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
 
+import pytest
+
 import covey.wire  # noqa: F401  before grpc
 from agent.agent import Agent, Parts
 from agent.local_server import LocalServer
@@ -107,7 +109,10 @@ def play(tmp_path: Path, story: Callable[[Node, FakeManager], Awaitable[None]]) 
         finally:
             await manager.stop()
 
-    asyncio.run(main())
+    with pytest.MonkeyPatch.context() as patch:
+        # The fake manager repeats nothing in a new session, so a stall of the machine must not end one.
+        patch.setattr("agent.session.manager_session.MANAGER_GRACE_PERIODS", 1000)
+        asyncio.run(main())
 
 
 async def registered(manager: FakeManager, times: int = 1) -> None:

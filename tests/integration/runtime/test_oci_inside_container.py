@@ -323,6 +323,7 @@ def test_the_log_is_rotated_and_no_line_is_lost(bed: ContainerBed, monkeypatch: 
     script = f"""
         i=0
         while [ $i -lt 4000 ]; do
+            until [ -e /batch$((i / 800)) ]; do sleep 0.01; done
             echo $i {line}; i=$((i+1)); [ $((i % 40)) -ne 0 ] || sleep 0.01
         done
         sleep 3600
@@ -341,6 +342,9 @@ def test_the_log_is_rotated_and_no_line_is_lost(bed: ContainerBed, monkeypatch: 
         log = LogLimits(max_bytes=60_000, files=40)
         await bed.runtime.create(bed.container("a", "sh", "-c", script, log=log))
         await bed.runtime.start("a")
+        for batch in range(5):  # each is twice the limit; the next waits, in case the agent is slow
+            await bed.runtime.exec("a", ("touch", f"/batch{batch}"), 30)
+            await wait_until_async("a rotation", bed.file("a", f"log.{batch + 2}").exists)
         await wait_until_async("the last line", lambda: numbers()[-1:] == [3999])
         kept[:] = numbers()
         assert len(list(bed.directory.glob("state/containers/a/log.*"))) > 4

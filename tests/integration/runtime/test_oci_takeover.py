@@ -61,10 +61,12 @@ def kill_agent(bed: ContainerBed) -> None:
 def test_containers_outlive_a_killed_agent_and_are_taken_over(bed: ContainerBed) -> None:
     kill_agent(bed)
     lines = len(bed.file("ticks", "log").read_text())
-    conmon = int(bed.file("dies", "conmon.pid").read_text())
     bed.kill("dies")
     wait_until("the log to go on without an agent", lambda: len(bed.file("ticks", "log").read_text()) > lines)
-    wait_until("the killed container to end", lambda: not Path(f"/proc/{conmon}/exe").exists())
+    conmons = [
+        Path(f"/proc/{int(bed.file(name, 'conmon.pid').read_text())}/exe") for name in ("dies", "ends")
+    ]
+    wait_until("two containers to end", lambda: not any(each.exists() for each in conmons))
 
     async def main() -> None:
         await bed.runtime.open()
