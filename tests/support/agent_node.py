@@ -1,4 +1,4 @@
-"""The whole agent with fakes of its host, and a manager over real TLS."""
+"""Runs the real agent with fakes of its host, against a fake manager over real TLS."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -36,7 +36,7 @@ AUTHORITY = Authority()
 
 @dataclass
 class Node:
-    """One host, on which agents come and go."""
+    """One host, whose state survives restarts of its agent."""
 
     state: Path
     host: FakeHost = field(default_factory=lambda: FakeHost({"sleep": Behaviour(on_signal={15: 143})}))
@@ -53,7 +53,7 @@ class Node:
     describe_host: Callable[[int], tuple[HostFile, ...]] = lambda _bytes_max: ()
 
     async def follow(self, membership: NodeMembership) -> None:
-        """Be this host's coveyd, which refuses the first few times."""
+        """Stand in for coveyd: refuse the first `refusals` role changes, and record the others."""
         if self.refusals:
             self.refusals -= 1
             raise FailedPrecondition("a join is under way on this host; wait for it to end")
@@ -61,7 +61,7 @@ class Node:
 
     @asynccontextmanager
     async def agent(self) -> AsyncIterator[Agent]:
-        """An agent that runs until the block ends, and then is ended as SIGTERM would."""
+        """Run an agent until the block ends, then stop it as SIGTERM would."""
         identity = AUTHORITY.node(NodeRole.WORKER)
         database = Database(self.state / "tasks.db", "c1")
         stored = database.load()
@@ -99,13 +99,13 @@ class Node:
                 raise ended[0] or AssertionError("the agent has ended by itself")
 
 
-def play(tmp_path: Path, story: Callable[[Node, FakeManager], Awaitable[None]]) -> None:
+def play(tmp_path: Path, scenario: Callable[[Node, FakeManager], Awaitable[None]]) -> None:
     async def main() -> None:
         manager = FakeManager(AUTHORITY)
         node = Node(tmp_path, managers=(await manager.serve(),))
         try:
             async with asyncio.timeout(2 * TIMEOUT_S):
-                await story(node, manager)
+                await scenario(node, manager)
         finally:
             await manager.stop()
 

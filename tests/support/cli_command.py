@@ -18,7 +18,7 @@ SHORT_MONITOR = ("--update-monitor=100ms", "--rollback-monitor=100ms")  # else e
 
 def start(fake_cluster: FakeCluster | None, *words: str, **environment: str) -> "subprocess.Popen[str]":
     return subprocess.Popen(
-        # A run that began in the background has its programs ignore interrupts.
+        # A test run started in the background passes an ignored SIGINT on to its children.
         ["env", "--default-signal=INT", sys.executable, "-m", "covey.cli", *words],
         cwd=ROOT,
         env=_variables(fake_cluster, environment),

@@ -1,4 +1,4 @@
-"""A bed for real containers: layers unpacked from our own layout entries, a cgroup and directories of its own."""
+"""A test bed for real containers, with unpacked image layers and its own cgroup and directories."""
 
 import os
 import shutil
@@ -23,7 +23,7 @@ from tests.support.waiting import wait_until, wait_until_async
 
 
 def unpack(entries: Sequence[LayerEntry], directory: Path) -> str:
-    """Put a layer's entries on disk the way overlayfs wants them; returns the directory."""
+    """Unpack a layer's entries in the format of overlayfs, and return the directory."""
     directory.mkdir(parents=True)
     for entry in entries:
         path = directory / entry.path
@@ -44,7 +44,7 @@ def unpack(entries: Sequence[LayerEntry], directory: Path) -> str:
 
 
 class ContainerBed:
-    """One test's node: `state`, `run` and `cgroup` are nobody else's."""
+    """One test's node. It shares neither its directories nor its cgroup with other tests."""
 
     def __init__(self, directory: Path, host: HostInfo, name: str) -> None:
         self.directory = directory
@@ -68,7 +68,7 @@ class ContainerBed:
         return require_program("runc", "runc")
 
     def stand_in(self, program: str, text: str, monkeypatch: pytest.MonkeyPatch) -> Path:
-        """Have `text` found in place of a program."""
+        """Replace a program by the script `text`."""
         folder = self.directory / "programs"
         folder.mkdir(exist_ok=True)
         (folder / program).write_text(text)
@@ -112,12 +112,12 @@ class ContainerBed:
         return {each.name for each in folder.iterdir()} if folder.exists() else set()
 
     def adopted(self, name: str) -> list[str]:
-        """The children of the container's first process, zombies too: it waits for none of them."""
+        """Return the children of the container's first process, including zombies, which it never reaps."""
         pid = self.file(name, "pid").read_text().strip()
         return Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
 
     def traces(self) -> list[str]:
-        """What this bed has left on the host: mounts, cgroups of containers, processes."""
+        """List what this bed has left on the host: mounts, container cgroups and processes."""
         mine = f"{self.directory}/"
         mounts = [line for line in Path("/proc/self/mountinfo").read_text().splitlines() if mine in line]
         groups = [

@@ -68,8 +68,8 @@ class Host:
         ]
         return [*plain, [*plain[0], "--stop-tasks"]]
 
-    def start(self, *bounds: str, kill_at: int = 0, wait: bool = True) -> None:
-        script, arguments = HERE / "coveyd_with_fake_children.py", [str(self.state), str(self.run), *bounds]
+    def start(self, *limits: str, kill_at: int = 0, wait: bool = True) -> None:
+        script, arguments = HERE / "coveyd_with_fake_children.py", [str(self.state), str(self.run), *limits]
         variables = {"KILL_AT": str(kill_at)}
         self.daemon = preloaded.start(
             script, arguments, self.home / "log", self._network, variables, self._launcher

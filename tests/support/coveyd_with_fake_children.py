@@ -52,7 +52,7 @@ def main() -> None:
         module = importlib.import_module(path) if path else limits
         assert hasattr(module, name), name
         setattr(module, name, int(value))
-    process._PLACES = f"{run}:{process._PLACES}"  # a test may put a stand-in for a program there
+    process._PLACES = f"{run}:{process._PLACES}"  # tests may put replacements for programs there
     die_at(int(os.environ.pop("KILL_AT", "0")), state)
     logs.configure("coveyd", "info")
     commands = {

@@ -1,11 +1,11 @@
-"""A process that works a script off on a member's disk and says on stdout what was acknowledged.
+"""A process that applies the operations of `disk_script.py` to a Raft disk, and reports acknowledgements on stdout.
 
     python disk_writer.py DIRECTORY COUNT [--seed N] [--at-once N] [--die-after N] [--plant FAULT]
     python disk_writer.py DIRECTORY COUNT --recover
 
-`ack N` says that operation N is done; what it finds at its start it acknowledges too: who reads it may act on
-it. Limits are made small, so that checkpoints happen all the time. `--plant` breaks a promise on purpose: a
-test that cannot find that is no test.
+`ack N` means that operation N is durable. The state found at the start is acknowledged too, because a reader may act on
+it. Limits are small, so that checkpoints are frequent. `--plant` plants a durability bug, to show that the tests detect
+it.
 """
 
 import argparse
@@ -23,7 +23,7 @@ from tests.support.disk_script import CLUSTER, carry_out, look, place_of, script
 
 
 def plant(fault: str) -> None:
-    """Break a promise."""
+    """Plant a durability bug."""
     if fault in {"synchronous=OFF", "synchronous=NORMAL"}:
         original = sqlite_log.SqliteLog._open
 
@@ -67,33 +67,35 @@ def plant(fault: str) -> None:
         sqlite_log.SqliteLog._open = remember  # type: ignore[method-assign]
         snapshots.SnapshotFiles.promote = promoted  # type: ignore[method-assign]
     else:
-        raise SystemExit(f"no fault is called {fault}")
+        raise SystemExit(f"unknown fault: {fault}")
 
 
 async def work(directory: Path, count: int, seed: int, at_once: int, die_after: int | None) -> None:
-    """Go on with the script from where the disk stands, and acknowledge."""
+    """Continue the script from the disk's current state, and acknowledge each operation."""
     operations, views = script(seed, count)
     disk = await SqliteDisk.open(directory, CLUSTER)
-    place = place_of(await look(disk), views)
-    assert place >= 0, "the disk holds what the script led to"
-    os.write(1, b"ack %d\nready\n" % place)
-    if place < count and operations[place].kind == "install":
-        place -= 1  # what was staged does not outlive the process
+    position = place_of(await look(disk), views)
+    assert position >= 0, "the disk has one of the script's states"
+    os.write(1, b"ack %d\nready\n" % position)
+    if position < count and operations[position].kind == "install":
+        position -= 1  # a staged snapshot does not survive a restart
     try:
-        while place < count:
-            # Writes may be under way together; all else is waited for, as a member does.
+        while position < count:
+            # As in a real member, only writes are concurrent.
             group = 1
-            while group < at_once and place + group < count and operations[place + group].kind == "write":
+            while (
+                group < at_once and position + group < count and operations[position + group].kind == "write"
+            ):
                 group += 1
-            if operations[place].kind != "write":
+            if operations[position].kind != "write":
                 group = 1
-            asked = [asyncio.create_task(carry_out(disk, operations[place + n])) for n in range(group)]
-            for task in asked:
+            tasks = [asyncio.create_task(carry_out(disk, operations[position + n])) for n in range(group)]
+            for task in tasks:
                 await task
-                place += 1
-                os.write(1, b"ack %d\n" % place)
-                if place == die_after:
-                    os._exit(0)  # as kill -9 would, amid other writes
+                position += 1
+                os.write(1, b"ack %d\n" % position)
+                if position == die_after:
+                    os._exit(0)  # like SIGKILL, while other writes are in progress
     except errors.CoveyError as error:
         os.write(1, f"failed {error}\n".encode())
         raise SystemExit(3) from None

@@ -1,8 +1,10 @@
-"""Asking from any network namespace, and answering in any, from one process: who answered, and whom did they see?
+"""Echo servers and clients in any network namespace, all in one process.
 
-A socket stays in the namespace that it was opened in, so one process asks from containers, nodes and the outside, and
-answers in containers, without a program in any of them. TCP and UDP servers listen on every address, as most do, and
-answer with their name and the address they see; of an ICMP echo, a raw socket beside the kernel sees the request.
+They show who answers, and which source it sees.
+
+A socket stays in the namespace in which it was opened, so no program has to run in containers or on nodes. TCP and UDP
+servers listen on all addresses, and answer with their name and the client's address. ICMP echo is answered by the
+kernel; a raw socket records the request.
 """
 
 import errno
@@ -22,7 +24,7 @@ from typing import Self, TypeVar
 from covey.io import netns
 
 FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
-_EVERYWHERE = {4: "0.0.0.0", 6: "::"}
+_ANY_ADDRESS = {4: "0.0.0.0", 6: "::"}
 _ICMP = {4: socket.IPPROTO_ICMP, 6: socket.IPPROTO_ICMPV6}
 _ECHO_REQUEST = {4: 8, 6: 128}
 _ECHO_REPLY = {4: 0, 6: 129}
@@ -31,14 +33,14 @@ _BACKLOG = 256
 _RESOLVER = ("127.0.0.11", 53)
 _RECORD_TYPES = {4: 1, 6: 28}
 _CATCHING_UP_S = 10.0
-_DATAGRAMS = 3  # sent before silence counts
+_ATTEMPTS = 3  # attempts before a timeout
 KERNEL = "kernel"
 _echoes = count(1)
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """Who answered, and the address it saw; or why nobody did."""
+    """The server that answered and the client address that it saw, or why there was no answer."""
 
     by: str = ""
     seen: str = ""
@@ -49,7 +51,7 @@ class Answer:
 
 
 class Echoes:
-    """Answers in namespaces, each known by a name, on some ports, as long as it is entered."""
+    """Runs echo servers on some ports of named namespaces, while it is entered."""
 
     def __init__(self, places: Mapping[str, Path], ports: Collection[int], family: int = 4) -> None:
         self._family = family
@@ -57,14 +59,14 @@ class Echoes:
         self._pinged: dict[bytes, Answer] = {}
         self._opened: list[socket.socket] = []
         self._caught_up = threading.Condition()
-        self._asked, self._reached, self._over = 0, 0, False
+        self._asked, self._reached, self._stopped = 0, 0, False
         self._woken, self._waker = socket.socketpair()
         self._selector.register(self._woken, selectors.EVENT_READ, None)
         for name, path in places.items():
             for port in ports:
                 self._listen(path, socket.SOCK_STREAM, port, self._accept(name))
                 self._listen(path, socket.SOCK_DGRAM, port, self._reply(name))
-            self._hear(path, name)
+            self._listen_icmp(path, name)
         self._thread = threading.Thread(target=self._serve, name="echoes")
 
     def __enter__(self) -> Self:
@@ -72,7 +74,7 @@ class Echoes:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._over = True
+        self._stopped = True
         self._waker.send(b"x")
         self._thread.join(10)
         for each in (*self._opened, self._woken, self._waker):
@@ -80,9 +82,9 @@ class Echoes:
         self._selector.close()
 
     def pinged(self, mark: bytes) -> Answer:
-        """Who got the echo request with that mark, which was answered; only the kernel where no server's namespace did.
+        """Return who received the answered ping with this mark: `KERNEL` if none of the servers' namespaces did.
 
-        The kernel answers by itself, so what it gave us to read may still lie there.
+        The kernel replies before the raw socket is read, so this first waits for the server thread to catch up.
         """
         with self._caught_up:
             self._asked += 1
@@ -92,17 +94,17 @@ class Echoes:
                 raise RuntimeError(f"echoes did not read for {_CATCHING_UP_S:g} s")
         return self._pinged.get(mark, Answer(KERNEL, "nobody"))
 
-    def _listen(self, path: Path, kind: int, port: int, react: Callable[[socket.socket], None]) -> None:
+    def _listen(self, path: Path, kind: int, port: int, handler: Callable[[socket.socket], None]) -> None:
         opened = netns.socket_inside(path, FAMILIES[self._family], kind)
         if self._family == 6:
             opened.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
         opened.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        opened.bind((_EVERYWHERE[self._family], port))
+        opened.bind((_ANY_ADDRESS[self._family], port))
         if kind == socket.SOCK_STREAM:
             opened.listen(_BACKLOG)
-        self._register(opened, react)
+        self._register(opened, handler)
 
-    def _hear(self, path: Path, name: str) -> None:
+    def _listen_icmp(self, path: Path, name: str) -> None:
         def note(raw: socket.socket) -> None:
             with suppress(BlockingIOError):
                 while True:
@@ -114,10 +116,10 @@ class Echoes:
         opened = netns.socket_inside(path, FAMILIES[self._family], socket.SOCK_RAW, _ICMP[self._family])
         self._register(opened, note)
 
-    def _register(self, opened: socket.socket, react: Callable[[socket.socket], None]) -> None:
+    def _register(self, opened: socket.socket, handler: Callable[[socket.socket], None]) -> None:
         opened.setblocking(False)
         self._opened.append(opened)
-        self._selector.register(opened, selectors.EVENT_READ, react)
+        self._selector.register(opened, selectors.EVENT_READ, handler)
 
     @staticmethod
     def _accept(name: str) -> Callable[[socket.socket], None]:
@@ -137,7 +139,7 @@ class Echoes:
         return reply
 
     def _serve(self) -> None:
-        while not self._over:
+        while not self._stopped:
             woken = self._asked
             for key, _ in self._selector.select():
                 if key.data is None:
@@ -145,10 +147,10 @@ class Echoes:
                     continue
                 try:
                     key.data(key.fileobj)
-                except OSError as error:  # who asked is gone, or an error of an earlier answer is told late
+                except OSError as error:  # the client is gone, or an earlier send failed late
                     print(f"echoes: {error}")
             with self._caught_up:
-                self._reached = woken  # whatever lay there when these were asked has been read
+                self._reached = woken  # all packets from before these requests have been read
                 self._caught_up.notify_all()
             if self._asked > self._reached:
                 self._waker.send(b"x")
@@ -157,9 +159,9 @@ class Echoes:
 def ask(
     origin: Path, protocol: str, address: str, port: int, echoes: Echoes, timeout_s: float = 15.0
 ) -> Answer:
-    """Ask from the namespace at `origin`; for `icmp` the port means nothing.
+    """Send a request from the namespace at `origin`. For `icmp` the port is ignored.
 
-    Each new pair of neighbours first has to find each other, by packets that a busy kernel may drop.
+    The timeout is long because neighbour discovery comes first, and a busy kernel may drop its packets.
     """
     family = 6 if ":" in address else 4
     try:
@@ -168,7 +170,8 @@ def ask(
         return _connect(origin, family, protocol, address, port, timeout_s)
     except TimeoutError:
         return Answer(failure="silence")
-    except (ConnectionRefusedError, PermissionError):  # a rule for what is sent here refuses UDP like that
+    # An output rule that rejects UDP raises PermissionError.
+    except (ConnectionRefusedError, PermissionError):
         return Answer(failure="refused")
     except OSError as error:
         if error.errno not in (errno.EHOSTUNREACH, errno.ENETUNREACH):
@@ -177,11 +180,11 @@ def ask(
 
 
 def connects(origin: Path, address: str, port: int, timeout_s: float = 2.0) -> bool:
-    """Whether somebody takes a TCP connection there."""
-    with netns.socket_inside(origin, FAMILIES[6 if ":" in address else 4], socket.SOCK_STREAM) as asking:
-        asking.settimeout(timeout_s)
+    """Whether a TCP connection to this address is accepted."""
+    with netns.socket_inside(origin, FAMILIES[6 if ":" in address else 4], socket.SOCK_STREAM) as client:
+        client.settimeout(timeout_s)
         try:
-            asking.connect((address, port))
+            client.connect((address, port))
         except OSError:
             return False
         return True
@@ -189,20 +192,20 @@ def connects(origin: Path, address: str, port: int, timeout_s: float = 2.0) -> b
 
 def _connect(origin: Path, family: int, protocol: str, address: str, port: int, timeout_s: float) -> Answer:
     kind = {"tcp": socket.SOCK_STREAM, "udp": socket.SOCK_DGRAM}[protocol]
-    with netns.socket_inside(origin, FAMILIES[family], kind) as asking:
-        asking.settimeout(timeout_s)
-        asking.connect((address, port))  # so that an answer from another address is none
-        receive = partial(asking.recv, 2000)
-        answer = _exchange(asking, b"?", receive, timeout_s) if protocol == "udp" else receive()
+    with netns.socket_inside(origin, FAMILIES[family], kind) as client:
+        client.settimeout(timeout_s)
+        client.connect((address, port))  # so that answers from other addresses are dropped
+        receive = partial(client.recv, 2000)
+        answer = _exchange(client, b"?", receive, timeout_s) if protocol == "udp" else receive()
         by, _, seen = answer.decode().partition(" ")
         return Answer(by, seen) if by else Answer(failure="closed")
 
 
-def _exchange(asking: socket.socket, question: bytes, answer: Callable[[], T], timeout_s: float) -> T:
-    """Ask until there is an answer, as whoever sends single packets must: a busy kernel drops one now and then."""
-    asking.settimeout(timeout_s / _DATAGRAMS)
-    for _ in range(_DATAGRAMS):
-        asking.send(question)
+def _exchange(client: socket.socket, question: bytes, answer: Callable[[], T], timeout_s: float) -> T:
+    """Send a datagram and retry after a timeout: a busy kernel sometimes drops one."""
+    client.settimeout(timeout_s / _ATTEMPTS)
+    for _ in range(_ATTEMPTS):
+        client.send(question)
         with suppress(TimeoutError):
             return answer()
     raise TimeoutError
@@ -211,18 +214,18 @@ def _exchange(asking: socket.socket, question: bytes, answer: Callable[[], T], t
 def _ping(origin: Path, family: int, address: str, echoes: Echoes, timeout_s: float) -> Answer:
     number = next(_echoes)
     mark = struct.pack("!II", os.getpid(), number) + b"covey paths"
-    with netns.socket_inside(origin, FAMILIES[family], socket.SOCK_RAW, _ICMP[family]) as asking:
-        asking.connect((address, 0))
-        # Each with an identifier of its own: of two that begin with the same one at once, and are led to different tasks,
-        # the kernel drops one.
+    with netns.socket_inside(origin, FAMILIES[family], socket.SOCK_RAW, _ICMP[family]) as client:
+        client.connect((address, 0))
+        # Use a unique ICMP identifier: if two concurrent pings share one and are balanced to different tasks, the
+        # kernel drops one.
         head = struct.pack("!BBHHH", _ECHO_REQUEST[family], 0, 0, number & 0xFFFF, 1)
-        question = _summed(head + mark) if family == 4 else head + mark
-        return _exchange(asking, question, lambda: _reply(asking, family, mark, echoes), timeout_s)
+        question = _with_checksum(head + mark) if family == 4 else head + mark
+        return _exchange(client, question, lambda: _reply(client, family, mark, echoes), timeout_s)
 
 
-def _reply(asking: socket.socket, family: int, mark: bytes, echoes: Echoes) -> Answer:
+def _reply(client: socket.socket, family: int, mark: bytes, echoes: Echoes) -> Answer:
     while True:
-        packet = asking.recv(2000)
+        packet = client.recv(2000)
         message = packet if family == 6 else packet[(packet[0] & 15) * 4 :]
         if message[0] == _ECHO_REPLY[family] and message[8:] == mark:
             return echoes.pinged(mark)
@@ -230,7 +233,7 @@ def _reply(asking: socket.socket, family: int, mark: bytes, echoes: Echoes) -> A
             return Answer(failure="unreachable")
 
 
-def _summed(message: bytes) -> bytes:
+def _with_checksum(message: bytes) -> bytes:
     """The message with its ICMP checksum (RFC 1071); the kernel does that only for ICMPv6."""
     padded = message + b"\0" * (len(message) % 2)
     total = sum(struct.unpack(f"!{len(padded) // 2}H", padded))
@@ -240,23 +243,26 @@ def _summed(message: bytes) -> bytes:
 
 
 def resolved(container: Path, name: str, family: int = 4, timeout_s: float = 2.0) -> set[str]:
-    """The addresses that a name has in the container whose namespace is at `container`; none if it has no such name.
+    """Resolve a name in the container whose namespace is at `container`; an unknown name has no addresses.
 
-    Raises OSError if nobody answers there.
+    Raises OSError if the DNS server does not answer.
     """
     labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
     number = next(_echoes) & 0xFFFF
     question = labels + b"\0" + struct.pack("!HH", _RECORD_TYPES[family], 1)
-    with netns.socket_inside(container, socket.AF_INET, socket.SOCK_DGRAM) as asking:
-        asking.settimeout(timeout_s)
-        asking.connect(_RESOLVER)
-        asking.send(struct.pack("!HHHHHH", number, 0x0100, 1, 0, 0, 0) + question)
-        told = asking.recv(65_535)
-    answers = struct.unpack_from("!H", told, 6)[0]
+    with netns.socket_inside(container, socket.AF_INET, socket.SOCK_DGRAM) as client:
+        client.settimeout(timeout_s)
+        client.connect(_RESOLVER)
+        client.send(struct.pack("!HHHHHH", number, 0x0100, 1, 0, 0, 0) + question)
+        response = client.recv(65_535)
+    answers = struct.unpack_from("!H", response, 6)[0]
     at, found = 12 + len(question), set[str]()
     for _ in range(answers):  # each answer's name is a pointer of two bytes to the question
-        kind, length = struct.unpack_from("!H", told, at + 2)[0], struct.unpack_from("!H", told, at + 10)[0]
+        kind, length = (
+            struct.unpack_from("!H", response, at + 2)[0],
+            struct.unpack_from("!H", response, at + 10)[0],
+        )
         if kind == _RECORD_TYPES[family]:
-            found.add(socket.inet_ntop(FAMILIES[family], told[at + 12 : at + 12 + length]))
+            found.add(socket.inet_ntop(FAMILIES[family], response[at + 12 : at + 12 + length]))
         at += 12 + length
     return found

@@ -30,7 +30,7 @@ KEY = b"k" * 32
 
 
 class Server:
-    """One etcd, of a cluster of one unless `members` says otherwise. What it holds stays when it is killed."""
+    """One etcd process, the only member of its cluster unless `members` is given. Its data survives a kill."""
 
     def __init__(self, directory: Path, *options: str, tls: "Tls | None" = None) -> None:
         assert shutil.which("etcd"), "deploy/install.sh --dev installs etcd-server"
@@ -80,7 +80,7 @@ class Server:
         self._process.wait()
 
     def pause(self) -> None:
-        """Stop it where it stands; once this returns, none of its threads does anything more."""
+        """Freeze the process, and wait until all its threads have stopped."""
         assert self._process is not None
         os.kill(self._process.pid, signal.SIGSTOP)
         os.waitid(os.P_PID, self._process.pid, os.WSTOPPED)
@@ -127,7 +127,7 @@ def three() -> Iterator[list[Server]]:
 
 
 class Tls:
-    """An authority, and files of a server's and a client's certificate."""
+    """A certificate authority, and certificate files for a server and a client."""
 
     def __init__(self, directory: Path, client_name: str = "covey") -> None:
         self._key = ec.generate_private_key(ec.SECP256R1())
@@ -169,7 +169,7 @@ class Tls:
 
 
 def run(test: Awaitable[None]) -> None:
-    """Run a test, for a minute and a half at most."""
+    """Run a test with a timeout of 90 s."""
 
     async def bounded() -> None:
         async with asyncio.timeout(90):
@@ -184,7 +184,7 @@ async def second(access: StoreAccess, cluster_id: str, node: str = "n2") -> Etcd
 
 
 async def until_lost(log: EtcdLog) -> None:
-    """Wait until a manager does not lead any more."""
+    """Wait until a manager has lost its leadership."""
     leader_status = log.leader_status
     async with asyncio.timeout(30):
         while leader_status.leads:
@@ -211,7 +211,7 @@ async def until_leads(log: EtcdLog) -> LeaderStatus:
 
 
 async def keys_of(access: StoreAccess) -> dict[bytes, bytes]:
-    """All that lies in an etcd."""
+    """Return all keys in an etcd."""
     etcd = EtcdClient(access)
     try:
         found = await etcd.range(etcd.rpc.RangeRequest(key=b"\0", range_end=b"\0"))

@@ -146,7 +146,7 @@ class FakeCluster:
         running = [
             asyncio.create_task(feed.run()),
             asyncio.create_task(lead(store, Random(3))),
-            asyncio.create_task(_pretend(store)),
+            asyncio.create_task(_simulate_agents(store)),
         ]
         self._ready.set()
         await self._stop.wait()
@@ -235,7 +235,7 @@ async def _set_address(request: node_pb2.SetAddressRequest, caller: Caller) -> n
 async def _follow_membership(
     request: node_pb2.FollowMembershipRequest, caller: Caller
 ) -> node_pb2.FollowMembershipResponse:
-    raise AssertionError("it is the agent that says so, not the command")
+    raise AssertionError("only the agent sends this, not the command")
 
 
 async def _info(request: node_pb2.InfoRequest, caller: Caller) -> node_pb2.InfoResponse:
@@ -251,12 +251,12 @@ async def _info(request: node_pb2.InfoRequest, caller: Caller) -> node_pb2.InfoR
 
 
 async def _check_login(registry: str, auth: RegistryAuth) -> None:
-    """Be a registry with one password."""
+    """Simulate a registry with one valid password."""
     if auth.password != "secret":
         raise Unauthenticated(f"registry {registry}: unauthorized: incorrect username or password")
 
 
-async def _pretend(store: Store) -> None:
+async def _simulate_agents(store: Store) -> None:
     """Simulate the agents: assigned tasks run at once, and tasks that should end have ended."""
     watch = store.watch()
     try:

@@ -1,4 +1,4 @@
-"""A manager for agents' tests: real TLS and streams, and no more sense than the test gives it."""
+"""A fake manager for tests of the agent: real TLS and streams, with scripted answers."""
 
 import asyncio
 from collections.abc import AsyncIterable, AsyncIterator, Callable
@@ -54,7 +54,7 @@ STARTED = SessionStarted("s1", 200, ClusterVersion(1, 1))
 
 @dataclass
 class FakeManager:
-    """Answers Register with SessionStarted (or `redirect`), acknowledges statuses, and says what `say` is given."""
+    """Answers Register with SessionStarted (or `redirect`), and acknowledges statuses. `say` sends further messages."""
 
     authority: Authority
     started: SessionStarted = STARTED
@@ -110,7 +110,7 @@ class FakeManager:
         return FetchRegistryLoginResponse(auth=to_message(self.login, specs_pb2.RegistryAuth))
 
     def say(self, *messages: IncomingMessage) -> None:
-        """Say it on every open session."""
+        """Send messages on every open session."""
         for queue in self._sessions:
             for message in messages:
                 queue.put_nowait(wrap(message))
@@ -134,7 +134,7 @@ class FakeManager:
     ) -> AsyncIterator[ManagerMessage]:
         queue: asyncio.Queue[ManagerMessage | None] = asyncio.Queue()
         self._sessions.append(queue)
-        hearing = asyncio.create_task(self._hear(requests, queue))
+        hearing = asyncio.create_task(self._receive(requests, queue))
         try:
             while (message := await queue.get()) is not None:
                 yield message
@@ -142,7 +142,7 @@ class FakeManager:
             self._sessions.remove(queue)
             hearing.cancel()
 
-    async def _hear(
+    async def _receive(
         self, requests: AsyncIterable[AgentMessage], queue: asyncio.Queue[ManagerMessage | None]
     ) -> None:
         async for request in requests:

@@ -1,4 +1,4 @@
-"""The managers as a host sees them that joins, renews or changes its role: real certificates, no group."""
+"""Fake managers for a host that joins, renews its certificate or changes its role: a real CA, but no Raft group."""
 
 import asyncio
 import threading
@@ -21,7 +21,7 @@ from tests.fakes.fake_log import FakeLog
 
 
 class FakeManagers(threading.Thread):
-    """A manager's bootstrap port on loopback, with a loop of its own."""
+    """Serves a manager's bootstrap port on loopback, in its own thread and event loop."""
 
     def __init__(self) -> None:
         super().__init__(daemon=True)
@@ -44,7 +44,7 @@ class FakeManagers(threading.Thread):
         self.join(30)
 
     def make(self, node_id: str, role: NodeRole) -> None:
-        """Settle what a node is, as the leader does once its manager has joined or left the others."""
+        """Set a node's role, as the leader does once its manager has joined or left the Raft group."""
 
         def change(draft: Draft) -> None:
             node = draft.get(Node, node_id)

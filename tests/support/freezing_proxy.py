@@ -1,11 +1,11 @@
-"""A way through which bytes go, until it freezes: like a cut cable, it says nothing to either end."""
+"""A TCP proxy that can be frozen, to simulate a partition: neither end sees the connection close."""
 
 import asyncio
 import contextlib
 
 
 class FreezingProxy:
-    """Listens, and passes everything on to `target` (host:port)."""
+    """Forwards connections to `target` (host:port)."""
 
     def __init__(self, target: str) -> None:
         self._target = target
@@ -17,20 +17,20 @@ class FreezingProxy:
         self.connections = 0
 
     async def start(self) -> None:
-        """Take a port."""
+        """Start listening."""
         self._server = await asyncio.start_server(self._accept, "127.0.0.1", 0)
         self.address = f"127.0.0.1:{self._server.sockets[0].getsockname()[1]}"
 
     def freeze(self) -> None:
-        """Pass nothing on, in neither direction, on old and new connections."""
+        """Stop forwarding in both directions, on existing and new connections."""
         self._thawed.clear()
 
     def thaw(self) -> None:
-        """Pass on again, what was held back first, as retransmission would."""
+        """Resume forwarding, starting with the data held back, as TCP retransmission would."""
         self._thawed.set()
 
     async def close(self) -> None:
-        """End."""
+        """Stop listening, and close all connections."""
         if self._server is not None:
             self._server.close()
         for task in list(self._tasks):
@@ -42,11 +42,11 @@ class FreezingProxy:
         host, _, port = self._target.rpartition(":")
         far_reader, far_writer = await asyncio.open_connection(host, int(port))
         for source, sink in ((reader, far_writer), (far_reader, writer)):
-            task = asyncio.create_task(self._pass_on(source, sink))
+            task = asyncio.create_task(self._forward(source, sink))
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
-    async def _pass_on(self, source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
+    async def _forward(self, source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
         try:
             with contextlib.suppress(OSError):
                 while data := await source.read(65536):

@@ -1,4 +1,4 @@
-"""The gateway's process in front of a fake cluster, for tests of what Docker's clients are answered."""
+"""Runs the gateway process in front of a fake cluster, for tests of Docker's API."""
 
 import subprocess
 import sys
@@ -19,7 +19,7 @@ TIMEOUT_S = 60.0
 
 @contextmanager
 def gateway(cluster: FakeCluster, launcher: Sequence[str] = ()) -> Iterator[tuple[Path, int]]:
-    """Its socket, and the number of its process."""
+    """Run the gateway, and yield its socket and its process id."""
     api = cluster.root / "docker.sock"
     config = NodeConfig(
         str(cluster.root / "state"), str(cluster.root), node_name="m1", docker_socket=str(api)

@@ -1,4 +1,4 @@
-"""Which addresses the kernel has in which namespaces of a dev cluster, looked at all along."""
+"""Polls which network namespace of a dev cluster holds which addresses, to detect duplicates."""
 
 import socket
 import struct
@@ -22,9 +22,9 @@ _LENGTHS: dict[int, int] = {socket.AF_INET: 4, socket.AF_INET6: 16}
 
 
 class Holders:
-    """Watches as long as it is entered. `seen` are (holder, address): a task's id, or a node's name.
+    """Polls while it is entered. `seen` has (holder, address) pairs; a holder is a task's id or a node's name.
 
-    `together` are addresses that two held at the same moment, with both: each was looked at again after the other.
+    `together` has (address, holder, holder) for addresses held twice at the same time, confirmed by a second read.
     """
 
     def __init__(self, place: ClusterPaths, nodes: list[str]) -> None:
@@ -32,7 +32,7 @@ class Holders:
         self.together: set[tuple[str, str, str]] = set()
         self.rounds = 0
         self._place, self._nodes = place, nodes
-        self._over = threading.Event()
+        self._stopped = threading.Event()
         self._thread = threading.Thread(target=self._watch, name="holders")
 
     def __enter__(self) -> Self:
@@ -40,16 +40,16 @@ class Holders:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._over.set()
+        self._stopped.set()
         self._thread.join(30)
 
     def _watch(self) -> None:
-        while not self._over.wait(_PAUSE_S):
+        while not self._stopped.wait(_PAUSE_S):
             found = {path: addresses(path) for path in self._paths()}
             self.rounds += 1
             holders = defaultdict[str, list[Path]](list)
-            for path, there in found.items():
-                for address in there:
+            for path, held in found.items():
+                for address in held:
                     self.seen.add((path.name, address))
                     holders[address].append(path)
             for address, paths in holders.items():
@@ -66,23 +66,23 @@ class Holders:
 
 
 def addresses(path: Path) -> set[str]:
-    """The addresses of both families with which a namespace can be reached from elsewhere; none if it is gone."""
+    """Return a namespace's global IPv4 and IPv6 addresses; none if the namespace is gone."""
     try:
         if not netns.exists(path):
             return set()
-        asking = netns.socket_inside(path, socket.AF_NETLINK, socket.SOCK_RAW, 0)
+        netlink = netns.socket_inside(path, socket.AF_NETLINK, socket.SOCK_RAW, 0)
     except OSError:
         return set()
-    with asking:
-        asking.send(_GET_ADDRESSES.pack(_GET_ADDRESSES.size, _RTM_GETADDR, _DUMP, 1, 0, 0, 0, 0, 0, 0))
+    with netlink:
+        netlink.send(_GET_ADDRESSES.pack(_GET_ADDRESSES.size, _RTM_GETADDR, _DUMP, 1, 0, 0, 0, 0, 0, 0))
         found = set[str]()
         while True:
-            told, at = asking.recv(65_536), 0
-            while at < len(told):
-                length, kind = struct.unpack_from("=IH", told, at)
+            reply, at = netlink.recv(65_536), 0
+            while at < len(reply):
+                length, kind = struct.unpack_from("=IH", reply, at)
                 if kind in (_DONE, _ERROR):
                     return found
-                found |= _address(told[at + 16 : at + length])
+                found |= _address(reply[at + 16 : at + length])
                 at += (length + 3) & ~3
 
 

@@ -1,4 +1,7 @@
-"""What every make of the image seam must do. A bed's registry holds `web:1` (with `Cmd` `["sh"]`), and it as `same:1`."""
+"""Contract tests for all implementations of the image store (`Images`).
+
+The registry of a test bed has the image `web:1`, with `Cmd` `["sh"]`, and the same image as `same:1`.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -41,7 +44,7 @@ async def an_image_comes_with_its_layers_and_settings(bed: Bed) -> None:
 
 
 @case
-async def what_is_here_needs_no_registry(bed: Bed) -> None:
+async def a_local_image_needs_no_registry(bed: Bed) -> None:
     image = await bed.images.ensure(bed.web)
     bed.stop_registry()
     assert await bed.images.ensure(bed.web) == image
@@ -50,14 +53,14 @@ async def what_is_here_needs_no_registry(bed: Bed) -> None:
 
 
 @case
-async def many_who_ask_share_one_pull(bed: Bed) -> None:
+async def concurrent_requests_share_one_pull(bed: Bed) -> None:
     found = await asyncio.gather(*(bed.images.ensure(bed.web) for _ in range(8)))
     assert len({image.id for image in found}) == 1
     assert bed.pulls() == 1
 
 
 @case
-async def what_does_not_exist_is_named(bed: Bed) -> None:
+async def a_missing_image_is_named_in_the_error(bed: Bed) -> None:
     with pytest.raises(NotFound, match="nothing:9"):
         await bed.images.ensure(bed.named("nothing:9"))
 

@@ -1,7 +1,7 @@
 """A web server that keeps connections open, as the first process of a container. Standard library, few modules.
 
-`GET /` says version, task, node and client; `GET /?ms=N` takes N milliseconds over it. Asked to end, it does what a
-decent server does: it takes nothing new, ends what it has begun, and closes connections that nobody uses.
+`GET /` returns version, task, node and client; `GET /?ms=N` takes N milliseconds. On SIGTERM it shuts down gracefully:
+it accepts no new connections, finishes the requests in progress, and closes idle connections.
 """
 
 import heapq
@@ -25,7 +25,7 @@ class Client:
 
 
 class Server:
-    """All connections. `identity` is what it says of itself."""
+    """Serves all connections. `identity` is included in every response."""
 
     def __init__(self, port: int, identity: str) -> None:
         self.identity = identity

@@ -1,6 +1,6 @@
-"""What the kernel has in a namespace, seen by pyroute2, which shares no code with what Covey tells the kernel.
+"""Reads the network state of a namespace with pyroute2, independently of Covey's own netlink code.
 
-Not for functions that run in `netns.call_inside`: there is one thread for that, which would wait for itself.
+Do not call it from within `netns.call_inside`: that has a single thread, and would deadlock.
 """
 
 import asyncio
@@ -39,14 +39,14 @@ _FAMILIES = (socket.AF_INET, socket.AF_INET6)
 
 
 def seen(path: Path, kind: str, **only: Any) -> list[Any]:
-    """What there is of a kind (link, addr, route, rule, neigh, fdb), as pyroute2 has it."""
+    """Dump all objects of a kind (link, addr, route, rule, neigh, fdb) in pyroute2's format."""
 
     async def ask() -> list[Any]:
         async with AsyncIPRoute() as kernel:
             return [each async for each in await getattr(kernel, kind)("dump", **only)]
 
     for _ in range(_TRIES):
-        with suppress(NetlinkDumpInterrupted):  # something changed meanwhile, so the answer may have gaps
+        with suppress(NetlinkDumpInterrupted):  # the dump was interrupted by a change, and may have gaps
             return netns.call_inside(path, lambda: asyncio.run(ask()))
     raise AssertionError(f"{path}: its {kind}s change all the time")
 
@@ -57,7 +57,7 @@ def links(path: Path) -> dict[str, Any]:
 
 
 def addresses(path: Path, family: int = socket.AF_UNSPEC) -> dict[str, str]:
-    """The links of the addresses (with their prefix lengths) by which others reach this namespace."""
+    """Map each global address, with its prefix length, to its link."""
     names = _names(path)
     return {
         f"{each.get('address')}/{each['prefixlen']}": names[each["index"]]
@@ -67,7 +67,7 @@ def addresses(path: Path, family: int = socket.AF_UNSPEC) -> dict[str, str]:
 
 
 def link_local(path: Path, link: str) -> str:
-    """The link's own IPv6 address, "" as long as it cannot be used."""
+    """Return the link's link-local IPv6 address, or "" while it is not usable yet."""
     index = links(path)[link]["index"]
     for each in seen(path, "addr", family=socket.AF_INET6, index=index):
         if each["scope"] == _LINK and not each.get("flags") & _TENTATIVE:
@@ -82,7 +82,7 @@ def routes(path: Path) -> set[tuple[str, str, str]]:
 
 
 def read_netns(path: Path) -> Netns:
-    """All that Covey may have made there, but for firewall tables and sysctls."""
+    """Read everything that Covey may have created in a namespace, except firewall tables and sysctls."""
     names = _names(path)
     neighbours = [each for family in _FAMILIES for each in seen(path, "neigh", family=family)]
     fdb = [(names[each["ifindex"]], each.get("lladdr"), each) for each in seen(path, "fdb")]

@@ -1,8 +1,7 @@
-"""What test runs that were killed left behind: `cvt<pid>...` control groups, mounts and folders of dead pids, and
-programs that were told to work in such a folder (as etcd is).
+"""Removes the leftovers of killed test runs: cgroups, mounts, folders, and programs that use such a folder (etcd).
 
-Tests name all they make after their run (`prefix`), so that runs side by side never touch each other's, and
-the next run, or `make clean`, can tell what nobody will clean up any more.
+Tests name everything that they create with their run's `prefix`, `cvt<pid>`. So concurrent runs never touch each
+other's resources, and the next run, or `make clean`, can recognize those of a dead process.
 """
 
 import os
@@ -24,12 +23,12 @@ RUN = "COVEY_TEST_RUN"
 
 
 def prefix() -> str:
-    """The beginning of every name that this run gives."""
+    """Return the prefix of all names that this test run creates."""
     return f"cvt{os.getpid()}"
 
 
 def _dead(name: str) -> bool:
-    """Whether `name` was given by a run that is no more."""
+    """Whether `name` belongs to a test run whose process has exited."""
     match = _RUN.fullmatch(name)
     return match is not None and not Path(f"/proc/{match[1] or match[2]}").exists()
 
@@ -45,7 +44,7 @@ def _folders() -> Iterator[Path]:
 
 
 def _programs() -> Iterator[int]:
-    """The processes whose arguments name a folder of a run that is no more."""
+    """Find the processes whose arguments name a folder of a dead test run."""
     for file in Path("/proc").glob("[0-9]*/cmdline"):
         try:
             said = file.read_text(errors="replace")
@@ -56,7 +55,7 @@ def _programs() -> Iterator[int]:
 
 
 def _run_of(process: Path) -> str:
-    """The run that a process of wireguard-go says it is of: its arguments name no folder."""
+    """Return the test run of a wireguard-go process from its environment: its arguments name no folder."""
     try:
         said = (process / "environ").read_text(errors="replace").split("\0")
     except OSError:
@@ -71,7 +70,7 @@ def _end(pid: int) -> None:
 
 
 def sweep() -> list[str]:
-    """Remove it all, as root; what was found."""
+    """Remove all leftovers, and return what was found. Needs root."""
     found = []
     for group in _groups():
         cgroups.kill(group)

@@ -1,6 +1,6 @@
 """A test bed of three hosts: network namespaces on a bridge, with `NetlinkNetworks` running in each.
 
-The hosts have addresses of both families; the networks have IPv4's, unless the bed is asked for others.
+The hosts have IPv4 and IPv6 addresses. The networks are IPv4-only unless the bed is created with other families.
 """
 
 import contextlib
@@ -72,10 +72,10 @@ class Host:
         self.ipv6 = f"fd00:c0de::{number}"
         self.sandboxes: dict[str, Sandbox] = {}
         self.process: preloaded.Process | None = None
-        self.keeps = True  # the client's address, in the mesh
+        self.keeps = True  # whether the routing mesh keeps the client's address
         self.has_ipv6 = True  # as the agent sees it
-        self.restores = False  # tables that somebody takes away
-        self.code = ROOT  # that it runs: this checkout's, or a release's
+        self.restores = False  # whether it restores deleted firewall tables
+        self.code = ROOT  # the code that it runs: this checkout, or a release
 
     def start(self) -> None:
         launcher = () if self.has_ipv6 else WITHOUT_IPV6
@@ -86,7 +86,7 @@ class Host:
         script = self.code / "tests" / "support" / "network_host.py"
         self.process = preloaded.start(script, arguments, self.log, self.path, launcher=launcher)
 
-    def said(self) -> str:
+    def logged(self) -> str:
         """What the host's process has logged."""
         return self.log.read_text()
 
@@ -94,7 +94,7 @@ class Host:
         if self.process is not None:
             preloaded.end(self.process, number)
             self.process = None
-            print(self.said())
+            print(self.logged())
 
     def call(self, method: str, **arguments: object) -> float:
         """Call a method on the host; returns how many milliseconds it took."""
@@ -127,7 +127,7 @@ class Host:
         return [name for name in links(self.path) if name.startswith("covey_")]
 
     def unbind_everything(self) -> None:
-        """Do what a reboot does: no namespace is bound any more, and no link of ours is left."""
+        """Simulate a reboot: unbind all namespaces, and delete Covey's links and firewall tables."""
         if self.netns_dir.is_dir():
             for each in self.netns_dir.iterdir():
                 netns.delete(each)
@@ -155,7 +155,7 @@ class Bed:
     def build(self) -> None:
         for path in (self.fabric, self.outside, *(host.path for host in self.hosts)):
             netns.create(path)
-            # Nothing changes by itself later.
+            # Without duplicate address detection, no address changes its state later.
             run_in(path, "sysctl", "-qw", "net.ipv6.conf.default.accept_dad=0")
         run_in(self.fabric, "ip", "link", "add", "br0", "up", "type", "bridge")
         members = [(self.outside, OUTSIDE, OUTSIDE_IPV6)]
@@ -195,7 +195,7 @@ class Bed:
         return Sandbox(name, tuple(attachments), HOST_PORTS if name == "t2" else ())
 
     def endpoint(self, network: Network, host: Host, task: str, address: str) -> Endpoint:
-        """An endpoint on a network; if that has only IPv6, the number is smaller than one made of an IPv4 address."""
+        """Create an endpoint. Its number is that of the IPv4 address, or its low 16 bits on an IPv6-only network."""
         number = int.from_bytes(socket.inet_aton(address), "big")
         if all(is_ipv6(each.cidr) for each in network.subnets):
             number &= 0xFFFF
@@ -209,7 +209,7 @@ class Bed:
         )
 
     def populate(self, caller: str = "") -> None:
-        """The service's t2 is on h1, t3 on h2; h3 has no task of it. A `caller` on h1 does not belong to the service."""
+        """Attach the service's tasks: t2 on h1, t3 on h2, none on h3. `caller` is a task on h1 outside the service."""
         first, second, *_ = self.hosts
         if caller:
             self.attach(first, caller, None, published=False)
@@ -218,7 +218,7 @@ class Bed:
         self.push()
 
     def attach(self, host: Host, name: str, state: EndpointState | None, *, published: bool = True) -> None:
-        """A task on `host`; with a `state`, it is an endpoint of the service and serves."""
+        """Attach a task on `host`. With a `state`, it is an endpoint of the service and runs a server."""
         sandbox = self.sandbox(host, name, published=published)
         host.sandboxes[name] = sandbox
         assert host.ask("attach", sandbox=sandbox) == str(host.netns_dir / name)
@@ -280,7 +280,7 @@ class Bed:
         )
 
     def known_of(self, host: Host) -> dict[str, object]:
-        """All that a host's agent knows."""
+        """Return the arguments for a host's `reconcile`: its networks, tables and sandboxes."""
         tables = [self.table(self.net), self.table(self.ingress)]
         return {
             "networks": [self.net, self.ingress],

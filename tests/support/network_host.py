@@ -41,7 +41,7 @@ class Answer(msgspec.Struct):
 
 
 async def perform(driver: Networks, call: Call) -> str:
-    living = {id: netns.PinnedProcess(*each) for id, each in call.processes.items()}
+    processes = {id: netns.PinnedProcess(*each) for id, each in call.processes.items()}
     match call.method:
         case "attach":
             assert call.sandbox is not None
@@ -59,10 +59,10 @@ async def perform(driver: Networks, call: Call) -> str:
             await driver.forget(call.name)
         case "reconcile":
             return " ".join(
-                sorted(await driver.reconcile(call.networks, call.tables, call.sandboxes, living))
+                sorted(await driver.reconcile(call.networks, call.tables, call.sandboxes, processes))
             )
         case "audit":
-            found = await driver.audit(repair=call.name == "repair", processes=living)
+            found = await driver.audit(repair=call.name == "repair", processes=processes)
             return "\n".join(f"{each.kind}\t{each.place}\t{each.words}" for each in found.findings)
         case "gateway_addresses":
             return " ".join(driver.gateway_addresses(call.name))
@@ -76,14 +76,14 @@ async def perform(driver: Networks, call: Call) -> str:
     return ""
 
 
-async def serve(carry_out: Callable[[bytes], Awaitable[str]]) -> None:
-    """Make the calls that come on stdin, and answer each, until stdin ends."""
+async def serve(execute: Callable[[bytes], Awaitable[str]]) -> None:
+    """Execute and answer the calls on stdin, until it is closed."""
     loop = asyncio.get_running_loop()
     while line := await loop.run_in_executor(None, sys.stdin.buffer.readline):
         before = time.perf_counter()
         try:
-            answer = Answer(await carry_out(line))
-        except Exception as error:  # noqa: BLE001  told to the test
+            answer = Answer(await execute(line))
+        except Exception as error:  # noqa: BLE001  reported to the test
             answer = Answer(error=f"{type(error).__name__}: {error}")
         answer.ms = (time.perf_counter() - before) * 1000
         sys.stdout.buffer.write(msgspec.json.encode(answer) + b"\n")
@@ -93,7 +93,7 @@ async def serve(carry_out: Callable[[bytes], Awaitable[str]]) -> None:
 async def main() -> None:
     directory, node_id, address, keeps, restores = sys.argv[1:]
     if restores != "restores":
-        host_monitor.FIREWALL_CHECK_S = 3600.0  # tests take tables away and look what comes of it
+        host_monitor.FIREWALL_CHECK_S = 3600.0  # tests delete tables, and must see the effect
     logging.basicConfig(level=logging.INFO, format=f"{node_id} %(message)s")
     can = keeps == "keeps"
     driver = NetlinkNetworks(NetworkSettings(Path(directory), node_id, address, keeps_client_address=can))

@@ -13,7 +13,7 @@ from covey.model.addressing import is_ipv6
 
 
 class Server:
-    """Answers in a task's namespace, TCP and UDP on port 80: its name and the caller's address."""
+    """A TCP and UDP server on port 80 of a task's namespace. It answers with its name and the client's address."""
 
     def __init__(self, name: str, path: Path) -> None:
         self.name, self.path = name, path
@@ -87,7 +87,7 @@ def connect(path: Path, to: str, port: int = 80, timeout_s: float = 3.0) -> sock
 
 
 def greet(opened: socket.socket) -> tuple[str, str]:
-    """Who answered, and whom they saw."""
+    """Read the server's name, and the client address that it saw."""
     name, seen = opened.recv(100).decode().split()
     return name, seen
 
@@ -113,7 +113,7 @@ def ask_udp(path: Path, to: str, port: int = 80, times: int = 1) -> Counter[tupl
 
 
 def asked(flow: socket.socket) -> str:
-    """The name of the server that answers on a UDP flow, "" if it takes too long."""
+    """Return the name of the server that answers on a UDP flow, or "" after a timeout."""
     flow.send(b"?")
     try:
         return flow.recv(100).decode().split()[0]
@@ -134,7 +134,7 @@ def seen_by(answers: Iterable[tuple[str, str]]) -> set[str]:
 
 
 def large_both_ways(path: Path, to: str, port: int = 80, size_bytes: int = 2_000_000) -> None:
-    """Send much data and receive it back."""
+    """Send a large payload, and check its echo."""
     sent, got = os.urandom(1_000) * (size_bytes // 1_000), bytearray()
     with connect(path, to, port, timeout_s=30) as opened:
         greet(opened)

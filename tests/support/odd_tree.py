@@ -1,4 +1,4 @@
-"""A tree with all that a copy can lose, and a description to compare two trees by."""
+"""A file tree with every feature that a copy can lose, and a description by which to compare two trees."""
 
 import os
 import stat
@@ -38,7 +38,7 @@ def make(tree: Path) -> Path:
 
 
 def describe(tree: Path, *, owners: bool = True) -> dict[bytes, tuple[object, ...]]:
-    """Return all that counts of each file, by its path. Hard links of one file have the same number."""
+    """Return the metadata and content of each file, by path. Hard links to one file get the same number."""
     found, numbers = dict[bytes, tuple[object, ...]](), dict[int, int]()
     top = os.fsencode(tree)
     for folder, folders, files in sorted(os.walk(top)):

@@ -1,19 +1,19 @@
 """Ports for programs that must be told where to listen.
 
-Not of those that the kernel gives to whoever connects: between our look and the program's start, or while a program is
-down that is to come back, anybody on this machine could be given one of them.
+They are outside the ephemeral port range. Otherwise the kernel could give one to any outgoing connection, between our
+check and the program's start or while the program is restarted.
 """
 
 import socket
 from random import SystemRandom
 
-_CHOICE = range(15_000, 32_000)  # below the usual net.ipv4.ip_local_port_range
+_PORTS = range(15_000, 32_000)  # below the usual net.ipv4.ip_local_port_range
 
 
 def free_port(kind: socket.SocketKind = socket.SOCK_STREAM) -> int:
-    """A port on which nobody listens, on any address."""
+    """Return a port that is free on all addresses."""
     while True:
-        port = SystemRandom().choice(_CHOICE)
+        port = SystemRandom().choice(_PORTS)
         with socket.socket(socket.AF_INET, kind) as probe:
             try:
                 probe.bind(("", port))

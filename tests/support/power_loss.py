@@ -1,10 +1,9 @@
-"""What a disk may hold after a power loss, rebuilt from a record of what a program asked of the kernel.
+"""Simulates power loss: builds the states that a disk may be left in, from a trace of a program's system calls.
 
-`record` runs a program under strace and notes each write, sync and change of names under one directory.
-`Disk` plays the record: it knows what was made durable, and what was only in the page cache. `Disk.crash`
-builds one of the states the power loss may leave: of what was not synced any part may be there, down to
-single sectors, in any order; a name not synced in its directory may be the old one still, whatever it
-points to. That is the least POSIX promises, and less than most file systems keep.
+`record` runs a program under strace, and records each write, sync and directory change under one directory. `Disk`
+replays that, and tracks what is durable and what is only in the page cache. `Disk.crash` builds one possible state
+after a power loss: any subset of the unsynced sectors may have been written, and an entry of an unsynced directory may
+still be the old one. That is all that POSIX guarantees; most file systems guarantee more.
 """
 
 import os
@@ -28,7 +27,7 @@ _OPENED = re.compile(r"= (\d+)<((?:\\x[0-9a-f]{2})*)>$")
 
 @dataclass(frozen=True)
 class Event:
-    """Something that happened, in the order in which it took effect; `path` is below the directory watched."""
+    """One file system operation; `path` is under the traced directory."""
 
     call: str  # create write truncate sync rename unlink mkdir output
     path: str = ""
@@ -49,7 +48,7 @@ def record(argv: Sequence[str], root: Path, trace: Path, *, timeout_s: float) ->
 
 
 def parse(text: str, root: str) -> Iterator[Event]:
-    """Read strace's output. A call counts from when it returned, but output from when it began."""
+    """Parse strace's output. A call is ordered by its return, except output to stdout, which is ordered by its start."""
     begun: dict[tuple[str, str], str] = {}
     offsets: dict[int, int] = {}
     for line in text.splitlines():
@@ -68,7 +67,7 @@ def parse(text: str, root: str) -> Iterator[Event]:
                 continue
             rest = started + rest.removeprefix(" resumed>")
         if _UNKNOWN.search(rest) and call not in {"write", "pwrite64"}:
-            continue  # nobody can rely on it, but a write may be there for whoever comes next
+            continue  # its effect is not guaranteed; only a write may still be seen by the next process
         if " = -1 " not in rest:
             yield from _events(call, rest, root, offsets)
 
@@ -78,10 +77,10 @@ def _hex(text: str) -> bytes:
 
 
 def _data(rest: str) -> bytes:
-    """Give what a call wrote."""
+    """Return the data that a call wrote."""
     written = _STRING.search(rest)
     assert written, "strace shows what was written"
-    assert not written.group(2), "the whole of it"
+    assert not written.group(2), "strace did not truncate the data"
     return _hex(written.group(1))
 
 
@@ -133,7 +132,7 @@ def _on_file(call: str, rest: str, number: int, path: str, offsets: dict[int, in
         case "mmap":
             raise AssertionError("mmap has its descriptor elsewhere")
         case _:
-            raise AssertionError(f"{call} on {path} is not understood: teach it to this module")
+            raise AssertionError(f"{call} on {path} is not supported: add it to this module")
 
 
 def _on_name(call: str, paths: list[str]) -> Event:
@@ -145,12 +144,12 @@ def _on_name(call: str, paths: list[str]) -> Event:
         case "mkdir" | "mkdirat":
             return Event("mkdir", paths[0])
         case _:
-            raise AssertionError(f"{call} of {paths} is not understood: teach it to this module")
+            raise AssertionError(f"{call} of {paths} is not supported: add it to this module")
 
 
 @dataclass(eq=False)
 class File:
-    """A file, or a directory; names point to it. `pending` is what was not synced."""
+    """An inode: a file or a directory. `pending` has its unsynced changes."""
 
     is_directory: bool = False
     durable: bytearray = field(default_factory=bytearray)
@@ -158,16 +157,16 @@ class File:
 
 
 class Disk:
-    """What is durable under a directory, and what is not yet."""
+    """The durable state and the unsynced changes under a directory."""
 
     def __init__(self, root: Path) -> None:
         self._root = str(root)
         self._names: dict[str, File] = {}  # as the program sees it
         self._durable: dict[str, File] = {}
-        self._pending: list[tuple[Event, File]] = []  # changes of names
+        self._pending: list[tuple[Event, File]] = []  # unsynced directory changes
 
     def play(self, event: Event) -> None:
-        """Let an event happen."""
+        """Apply one recorded event."""
         match event.call:
             case "create" | "mkdir":
                 if event.path not in self._names:
@@ -200,10 +199,10 @@ class Disk:
         self._pending = [pending for pending in self._pending if pending not in here]
 
     def crash(self, rng: Random, target: Path) -> str:
-        """Write one possible state into the empty directory `target`; say which sort it is."""
-        sort = rng.choice(["lost", "kept", "prefix", "scattered", "scattered"])
+        """Write one possible state after a power loss into the empty directory `target`, and return its kind."""
+        kind = rng.choice(["lost", "kept", "prefix", "scattered", "scattered"])
         names = dict(self._durable)
-        kept = {"lost": 0, "kept": len(self._pending)}.get(sort, rng.randint(0, len(self._pending)))
+        kept = {"lost": 0, "kept": len(self._pending)}.get(kind, rng.randint(0, len(self._pending)))
         for event, file in self._pending[:kept]:
             _rename(names, event, file)
         for path in sorted(names):
@@ -213,8 +212,8 @@ class Disk:
             if names[path].is_directory:
                 place.mkdir()
             else:
-                place.write_bytes(_content(names[path], sort, rng))
-        return sort
+                place.write_bytes(_content(names[path], kind, rng))
+        return kind
 
 
 def _rename(names: dict[str, File], event: Event, file: File) -> None:
@@ -239,9 +238,9 @@ def _apply(content: bytearray, event: Event) -> None:
         content[event.offset : end] = event.data
 
 
-def _content(file: File, sort: str, rng: Random) -> bytes:
+def _content(file: File, kind: str, rng: Random) -> bytes:
     content = bytearray(file.durable)
-    match sort:
+    match kind:
         case "lost":
             pending = []
         case "kept":
@@ -260,7 +259,7 @@ def _content(file: File, sort: str, rng: Random) -> bytes:
 
 
 def _sectors(event: Event, size: int) -> Iterator[Event]:
-    """Cut a write where sectors end; what is not a write happens whole or not at all."""
+    """Split a write at sector boundaries. Other events are atomic."""
     if event.call != "write":
         yield event
         return

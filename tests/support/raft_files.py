@@ -1,4 +1,4 @@
-"""What tests of a manager's files write, and how they read it back."""
+"""Writes sample Raft files for tests, and reads them back."""
 
 import asyncio
 from collections.abc import Awaitable

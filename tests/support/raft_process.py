@@ -1,9 +1,9 @@
-"""One member in a process of its own, told by lines on stdin what to do; see `Order`s below.
+"""One Raft member in its own process, controlled by JSON commands on stdin (see `execute`).
 
     python raft_process.py CONFIG.json
 
-CONFIG names the member's id and directory, its port's address, its certificate, and whether it
-starts a new group, or which members it knows. On stdout, one line of JSON per order, and `{"ready": ...}` first.
+CONFIG has the member's directory, address and certificate, and either `bootstrap` or the members that it knows. On
+stdout it writes `{"ready": ...}`, and then one line of JSON for each command.
 """
 
 import asyncio
@@ -28,19 +28,19 @@ def member_of(fields: list[Any]) -> Member:
 
 
 async def load(wired: Wired, at_once: int, count: int, size: int) -> dict[str, Any]:
-    """Propose `count` entries of `size` bytes, `at_once` at a time; say how long each took."""
+    """Propose `count` entries of `size` bytes, `at_once` at a time, and return throughput and latencies."""
     assert wired.replica is not None
     replica, took, todo = wired.replica, list[float](), iter(range(count))
     payload = bytes(size)
 
-    async def one_after_another() -> None:
+    async def proposer() -> None:
         for _ in todo:
             before = time.perf_counter()
             await replica.propose([payload])
             took.append(time.perf_counter() - before)
 
     cpu, started = time.process_time(), time.perf_counter()
-    await asyncio.gather(*(one_after_another() for _ in range(at_once)))
+    await asyncio.gather(*(proposer() for _ in range(at_once)))
     elapsed = time.perf_counter() - started
     took.sort()
     return {
@@ -51,18 +51,18 @@ async def load(wired: Wired, at_once: int, count: int, size: int) -> dict[str, A
     }
 
 
-async def obey(wired: Wired, order: dict[str, Any]) -> Any:
-    """Carry out one order."""
+async def execute(wired: Wired, command: dict[str, Any]) -> Any:
+    """Execute one command."""
     replica = wired.replica
     assert replica is not None
-    match order["do"]:
+    match command["do"]:
         case "change":
-            await replica.change(joined(replica.membership, member_of(order["member"])))
+            await replica.change(joined(replica.membership, member_of(command["member"])))
             return True
         case "load":
-            return await load(wired, order["at_once"], order["count"], order["size"])
+            return await load(wired, command["at_once"], command["count"], command["size"])
         case "propose":
-            await replica.propose([bytes.fromhex(order["data"])])
+            await replica.propose([bytes.fromhex(command["data"])])
             return True
         case "read":
             return await replica.read()
@@ -76,32 +76,32 @@ async def obey(wired: Wired, order: dict[str, Any]) -> Any:
                 "ended": replica.ended,
             }
         case "log":
-            return await everything(wired)
+            return await committed_data(wired)
         case "stall":
-            time.sleep(order["seconds"])  # as a long computation would  # noqa: ASYNC251
+            time.sleep(command["seconds"])  # as a long computation would  # noqa: ASYNC251
             return True
         case "usage":
             used = resource.getrusage(resource.RUSAGE_SELF)
             return {"cpu_s": used.ru_utime + used.ru_stime, "rss_kib": used.ru_maxrss}
         case other:
-            raise ValueError(f"no order is called {other}")
+            raise ValueError(f"unknown command: {other}")
 
 
-async def everything(wired: Wired) -> list[str]:
-    """Give the store's entries that are committed here."""
+async def committed_data(wired: Wired) -> list[str]:
+    """Return the data of all entries that this member has committed."""
     assert wired.replica is not None
     replica, found, position = wired.replica, list[str](), 0
-    async for news in replica.committed_entries(position):
-        assert isinstance(news, tuple)
-        found += [entry.data.hex() for entry in news if entry.data and entry.kind == 1]
-        if news[-1].index >= replica.applied:
+    async for batch in replica.committed_entries(position):
+        assert isinstance(batch, tuple)
+        found += [entry.data.hex() for entry in batch if entry.data and entry.kind == 1]
+        if batch[-1].index >= replica.applied:
             break
     return found
 
 
-def say(word: Any) -> None:
-    """Answer."""
-    print(json.dumps(word), flush=True)
+def reply(message: Any) -> None:
+    """Write one line of JSON to stdout."""
+    print(json.dumps(message), flush=True)
 
 
 async def main(config: dict[str, Any]) -> None:
@@ -113,16 +113,16 @@ async def main(config: dict[str, Any]) -> None:
     disk = await SqliteDisk.open(Path(config["directory"]), config["cluster_id"])
     known_members = RaftMembership(tuple(member_of(fields) for fields in config["known_members"]))
     replica = await wired.start(disk, bootstrap=config["bootstrap"], known_members=known_members)
-    say({"ready": [replica.own.id, wired.node_id, wired.address]})
+    reply({"ready": [replica.own.id, wired.node_id, wired.address]})
     reader = asyncio.StreamReader()
     await asyncio.get_running_loop().connect_read_pipe(
         lambda: asyncio.StreamReaderProtocol(reader), sys.stdin
     )
     while line := await reader.readline():
         try:
-            say({"answer": await obey(wired, json.loads(line))})
-        except Exception as error:  # noqa: BLE001  whatever it is, the other side must hear it
-            say({"error": f"{type(error).__name__}: {error}"})
+            reply({"answer": await execute(wired, json.loads(line))})
+        except Exception as error:  # noqa: BLE001  every error is reported to the test
+            reply({"error": f"{type(error).__name__}: {error}"})
     await wired.stop()
 
 

@@ -1,4 +1,4 @@
-"""A member on a real port: gRPC over mTLS, whatever disk."""
+"""A Raft member on a real port, with gRPC over mTLS, and any implementation of the disk."""
 
 from dataclasses import dataclass
 
@@ -39,11 +39,11 @@ class Wired:
         return self.replica.own
 
     async def listen(self, address: str = "127.0.0.1:0") -> None:
-        """Take a port, before the member runs: others must know where it will be."""
+        """Listen before the member starts, because the others need its address."""
         self.transport = GrpcTransport(self.cluster_id, lambda: self.identity)
 
         async def join(request: JoinRaftRequest, caller: Caller) -> JoinRaftResponse:
-            raise errors.FailedPrecondition("nobody joins here")
+            raise errors.FailedPrecondition("this test server does not accept joins")
 
         bindings = RaftServer(self.transport, join).bindings()
         self.server = await serve_control(
@@ -67,7 +67,7 @@ class Wired:
         return self.replica
 
     async def stop(self) -> None:
-        """Stop both."""
+        """Stop the member and its server."""
         if self.replica is not None:
             await self.replica.stop()
         if self.server is not None:
@@ -75,7 +75,7 @@ class Wired:
 
 
 def joined(membership: RaftMembership, member: Member) -> RaftMembership:
-    """Give the membership with a member added or changed."""
+    """Return the membership with a member added or changed."""
     others = [other for other in membership.members if other.id != member.id]
     return RaftMembership(
         tuple(sorted((*others, member), key=lambda each: each.id)), removed=membership.removed
@@ -83,5 +83,5 @@ def joined(membership: RaftMembership, member: Member) -> RaftMembership:
 
 
 def without(membership: RaftMembership, id: int) -> RaftMembership:
-    """Give the membership with a member taken out."""
+    """Return the membership without a member."""
     return RaftMembership(tuple(m for m in membership.members if m.id != id), membership.removed)

@@ -20,7 +20,7 @@ HTPASSWD = "covey:$2b$05$abcdefghijklmnopqrstuuOQiyCxlgf/oeuTqixKmWdcYUh4Hjl0a\n
 
 
 class Registry:
-    """Where it listens, and where images wait to be pushed."""
+    """A running registry: its address, and the folder from which images are pushed."""
 
     def __init__(
         self, address: str, directory: Path, credentials: Sequence[str], enter: Sequence[str] = ()

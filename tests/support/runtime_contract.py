@@ -1,7 +1,7 @@
-"""What every implementation of the runtime must do, as cases run on a test bed.
+"""Contract tests for all implementations of the container runtime (`Runtime`).
 
-The commands used are `sleep 3600` (which, as the first process of its namespace, ignores SIGTERM), `true`, `false`
-and the shell lines below; a bed must know them.
+A test bed must support the commands `true`, `false`, `sleep 3600` (which ignores SIGTERM as the first process of its
+namespace), and the shell lines below.
 """
 
 import asyncio
@@ -30,11 +30,11 @@ from covey.model.states import MountKind
 from tests.support.waiting import wait_until_async
 
 EXITS_7 = ("sh", "-c", "exit 7")
-OBEYS_TERM = ("sh", "-c", "trap 'exit 5' TERM; while :; do sleep 0.05; done")
-SAYS_MUCH = ("sh", "-c", "head -c 9000 /dev/zero | tr '\\0' x; exit 3")
-SAYS_BOTH = ("sh", "-c", "echo out; sleep 0.1; echo err >&2")
+HANDLES_TERM = ("sh", "-c", "trap 'exit 5' TERM; while :; do sleep 0.05; done")
+PRINTS_9000_BYTES = ("sh", "-c", "head -c 9000 /dev/zero | tr '\\0' x; exit 3")
+PRINTS_TO_BOTH = ("sh", "-c", "echo out; sleep 0.1; echo err >&2")
 LEAVES_DAEMONS = ("sh", "-c", "setsid sleep 3601 & (trap '' TERM HUP; sleep 3602) & exit 4")
-HANGS_DEAF = ("sh", "-c", "echo so far; trap '' TERM HUP INT; setsid sleep 3603 & sleep 3604")
+IGNORES_SIGNALS = ("sh", "-c", "echo so far; trap '' TERM HUP INT; setsid sleep 3603 & sleep 3604")
 TIMEOUT_S = 30
 
 
@@ -50,17 +50,17 @@ class Bed(Protocol):
     ) -> Container: ...
 
     async def restart(self) -> None:
-        """The agent is gone, another one comes: a fresh runtime on the same host."""
+        """Simulate an agent restart: create a new runtime on the same host."""
 
     async def stop_agent(self) -> None: ...
 
     async def start_agent(self) -> None: ...
 
     async def settled(self, name: str) -> None:
-        """Wait until the command itself runs: before, a signal ends the OCI runtime's own first process."""
+        """Wait until the container's command runs. Before that, a signal would kill the OCI runtime's init process."""
 
     def kill(self, name: str) -> None:
-        """The container's process dies by SIGKILL, without the runtime being asked."""
+        """Send SIGKILL to the container's process, bypassing the runtime."""
 
     def processes(self, name: str) -> int:
         """How many processes are in the container."""
@@ -94,7 +94,7 @@ async def seen(bed: Bed) -> dict[str, ContainerState]:
 
 
 @case
-async def a_whole_life(bed: Bed) -> None:
+async def a_container_is_created_started_killed_and_removed(bed: Bed) -> None:
     pid = await bed.runtime.create(bed.container("a", "sleep", "3600"))
     assert pid > 0
     (found,) = await bed.runtime.list()
@@ -116,12 +116,12 @@ async def exit_codes_are_kept(bed: Bed) -> None:
     for name, args, code in (("t", ("true",), 0), ("f", ("false",), 1), ("s", EXITS_7, 7)):
         await running(bed, name, *args)
         assert await end_of(bed, name) == Exit(code)
-        assert await end_of(bed, name) == Exit(code), "as often as one asks"
+        assert await end_of(bed, name) == Exit(code), "a second wait gives the same result"
 
 
 @case
 async def a_signal_reaches_the_process(bed: Bed) -> None:
-    await running(bed, "a", *OBEYS_TERM)
+    await running(bed, "a", *HANDLES_TERM)
     await bed.settled("a")
 
     async def ends_on_a_signal() -> bool:
@@ -134,7 +134,7 @@ async def a_signal_reaches_the_process(bed: Bed) -> None:
 
 
 @case
-async def the_first_process_ignores_what_it_does_not_handle(bed: Bed) -> None:
+async def the_first_process_ignores_unhandled_signals(bed: Bed) -> None:
     await running(bed, "a", "sleep", "3600")
     await bed.settled("a")
     await bed.runtime.signal("a", SIGTERM)
@@ -169,7 +169,7 @@ async def a_container_starts_once(bed: Bed) -> None:
 
 
 @case
-async def what_is_not_there_is_named_but_may_be_removed(bed: Bed) -> None:
+async def an_unknown_container_is_not_found_but_can_be_removed(bed: Bed) -> None:
     for call in (
         bed.runtime.start("nobody"),
         bed.runtime.signal("nobody", SIGTERM),
@@ -181,7 +181,7 @@ async def what_is_not_there_is_named_but_may_be_removed(bed: Bed) -> None:
 
 
 @case
-async def removing_one_that_runs_ends_it_for_those_who_wait(bed: Bed) -> None:
+async def removing_a_running_container_ends_its_waits(bed: Bed) -> None:
     await running(bed, "a", "sleep", "3600")
     waiting = asyncio.create_task(bed.runtime.wait("a"))
     await asyncio.sleep(0.05)
@@ -193,17 +193,17 @@ async def removing_one_that_runs_ends_it_for_those_who_wait(bed: Bed) -> None:
 
 
 @case
-async def one_who_gives_up_waiting_disturbs_nobody(bed: Bed) -> None:
+async def cancelling_one_wait_does_not_affect_others(bed: Bed) -> None:
     await running(bed, "a", "sleep", "3600")
-    impatient = asyncio.create_task(bed.runtime.wait("a"))
-    patient = asyncio.create_task(bed.runtime.wait("a"))
+    cancelled = asyncio.create_task(bed.runtime.wait("a"))
+    remaining = asyncio.create_task(bed.runtime.wait("a"))
     await asyncio.sleep(0.05)
-    impatient.cancel()
+    cancelled.cancel()
     with pytest.raises(asyncio.CancelledError):
-        await impatient
+        await cancelled
     await bed.runtime.signal("a", SIGKILL)
     async with asyncio.timeout(TIMEOUT_S):
-        assert await patient == Exit(137)
+        assert await remaining == Exit(137)
 
 
 @case
@@ -225,7 +225,7 @@ async def a_new_agent_takes_running_containers_over(bed: Bed) -> None:
 
 
 @case
-async def secrets_outlive_the_agent_and_go_with_the_end(bed: Bed) -> None:
+async def secrets_survive_an_agent_restart_and_are_removed_at_exit(bed: Bed) -> None:
     file = ContainerFile("/run/secrets/db", b"sesame")
     for name in ("runs", "dies", "waits"):
         await bed.runtime.create(bed.container(name, "sleep", "3600", files=(file,)))
@@ -263,8 +263,8 @@ async def a_new_agent_learns_of_exits_that_happened_meanwhile(bed: Bed) -> None:
 
 
 @case
-async def what_people_see_outlives_the_agent(bed: Bed) -> None:
-    """The times are those of the container's own files, so a bed without files has none."""
+async def container_details_survive_an_agent_restart(bed: Bed) -> None:
+    """The timestamps come from the container's files, so a bed without files has none."""
     whole = replace(bed.container("a", *EXITS_7), labels={"team": "blue"}, image_id="i1", entrypoint=("sh",))
     await bed.runtime.create(whole)
     await bed.runtime.start("a")
@@ -289,7 +289,7 @@ async def a_new_agent_can_start_what_was_created(bed: Bed) -> None:
 
 
 @case
-async def a_created_one_can_be_removed_unstarted(bed: Bed) -> None:
+async def a_container_can_be_removed_before_its_start(bed: Bed) -> None:
     await bed.runtime.create(bed.container("a", "true"))
     await bed.runtime.remove("a")
     assert await bed.runtime.list() == []
@@ -301,8 +301,8 @@ async def run_in(bed: Bed, name: str, argv: tuple[str, ...], timeout_s: float = 
 
 
 async def hanging(bed: Bed, name: str) -> "asyncio.Task[ExecResult]":
-    """A command that runs on in the container, until something is done about it."""
-    task = asyncio.create_task(run_in(bed, name, HANGS_DEAF))
+    """Start a command that hangs in the container until it is killed."""
+    task = asyncio.create_task(run_in(bed, name, IGNORES_SIGNALS))
     await wait_until_async("the command to start", lambda: bed.processes(name) != 1)
     return task
 
@@ -314,20 +314,20 @@ async def a_command_runs_inside(bed: Bed) -> None:
     assert await run_in(bed, "a", ("true",)) == ExecResult(0)
     assert await run_in(bed, "a", ("false",)) == ExecResult(1)
     assert await run_in(bed, "a", EXITS_7) == ExecResult(7)
-    assert await run_in(bed, "a", SAYS_BOTH) == ExecResult(0, "out\nerr\n")
+    assert await run_in(bed, "a", PRINTS_TO_BOTH) == ExecResult(0, "out\nerr\n")
     assert bed.processes("a") == 1
     assert await seen(bed) == {"a": ContainerState.RUNNING}
 
 
 @case
-async def only_the_beginning_of_what_a_command_says_is_kept(bed: Bed) -> None:
+async def the_output_of_a_command_is_truncated(bed: Bed) -> None:
     await running(bed, "a", "sleep", "3600")
     await bed.settled("a")
-    assert await run_in(bed, "a", SAYS_MUCH) == ExecResult(3, "x" * limits.exec_output_bytes_max)
+    assert await run_in(bed, "a", PRINTS_9000_BYTES) == ExecResult(3, "x" * limits.exec_output_bytes_max)
 
 
 @case
-async def a_command_that_is_not_there_is_named(bed: Bed) -> None:
+async def a_missing_command_is_named_in_the_error(bed: Bed) -> None:
     await running(bed, "a", "sleep", "3600")
     await bed.settled("a")
     result = await run_in(bed, "a", ("no-such-command",))
@@ -345,17 +345,17 @@ async def a_command_leaves_nothing_in_the_background(bed: Bed) -> None:
 
 
 @case
-async def a_command_that_takes_too_long_is_ended_with_all_it_began(bed: Bed) -> None:
+async def a_timeout_kills_a_command_and_its_children(bed: Bed) -> None:
     await running(bed, "a", "sleep", "3600")
     await bed.settled("a")
-    result = await run_in(bed, "a", HANGS_DEAF, 0.5)
+    result = await run_in(bed, "a", IGNORES_SIGNALS, 0.5)
     assert (result.code, result.output, result.reason) == (None, "so far\n", "it took longer than 0.5 s")
     assert bed.processes("a") == 1
     assert await run_in(bed, "a", ("true",)) == ExecResult(0), "and the next one runs"
 
 
 @case
-async def a_command_that_is_called_off_is_ended_with_all_it_began(bed: Bed) -> None:
+async def cancelling_kills_a_command_and_its_children(bed: Bed) -> None:
     await running(bed, "a", "sleep", "3600")
     await bed.settled("a")
     running_in = await hanging(bed, "a")
@@ -390,7 +390,7 @@ async def only_a_running_container_takes_commands(bed: Bed) -> None:
 
 
 @case
-async def one_can_be_removed_while_a_command_runs(bed: Bed) -> None:
+async def a_container_can_be_removed_while_a_command_runs(bed: Bed) -> None:
     await running(bed, "a", "sleep", "3600")
     await bed.settled("a")
     running_in = await hanging(bed, "a")
@@ -413,7 +413,7 @@ async def many_commands_at_once(bed: Bed) -> None:
 
 
 @case
-async def many_at_once(bed: Bed) -> None:
+async def many_containers_at_once(bed: Bed) -> None:
     names = [f"n{number}" for number in range(12)]
     await asyncio.gather(*(running(bed, name, "sleep", "3600") for name in names))
     assert await seen(bed) == dict.fromkeys(sorted(names), ContainerState.RUNNING)
@@ -424,7 +424,7 @@ async def many_at_once(bed: Bed) -> None:
 async def run_command(
     bed: Bed, name: str, *args: str, given: bytes | None = None, **settings: Any
 ) -> tuple[bytes, ExecResult]:
-    """What a command wrote, after it read `given`, and how it ended."""
+    """Run a command with the input `given`, and return its output and its result."""
     written = b""
     command = Command(args=args, interactive=given is not None, **settings)
     async with asyncio.timeout(TIMEOUT_S), bed.runtime.open_command(name, command) as session:
@@ -476,7 +476,7 @@ async def a_command_ends_by_a_signal_with_its_streams_and_with_its_container(bed
 
 
 @case
-async def a_detached_command_goes_on_alone(bed: Bed) -> None:
+async def a_detached_command_keeps_running(bed: Bed) -> None:
     await running(bed, "a", "sleep", "3600")
     await bed.settled("a")
     done = await bed.runtime.detach_command("a", Command(args=EXITS_7))
@@ -490,5 +490,5 @@ async def a_detached_command_goes_on_alone(bed: Bed) -> None:
     assert bed.processes("a") == 2
     await bed.restart()
     await run_in(bed, "a", ("true",))
-    assert bed.processes("a") == 2, "the next agent leaves it alone"
+    assert bed.processes("a") == 2, "it survives an agent restart"
     await bed.runtime.remove("a")

@@ -1,4 +1,4 @@
-"""A registry on loopback that answers as a test says: for errors that a real one does not give on request."""
+"""A registry on loopback with scripted answers, for errors that a real one cannot be made to give."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -20,7 +20,7 @@ class Answer(Struct, frozen=True):
 
 
 class ScriptedRegistry:
-    """Gives `manifest` to everybody who asks for one. With `identity_token`, only in exchange for this token.
+    """Answers every manifest request with `manifest`. With `identity_token`, it first requires that token.
 
     With `keeps_connections`, it closes them without a word once `hangs_up` is set.
     """

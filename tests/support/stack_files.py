@@ -9,7 +9,7 @@ FOLDER = "/stacks/shop"
 
 
 def reader(files: Mapping[str, str | bytes]):
-    """Read files of a folder that exists only here."""
+    """Return a reader for an in-memory folder."""
 
     def read(path: str, required: bool = True) -> bytes | None:
         name = path.removeprefix(f"{FOLDER}/")

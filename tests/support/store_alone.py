@@ -1,4 +1,4 @@
-"""A store whose manager is alone in its cluster, on a real disk."""
+"""The store of a single-manager cluster, on a real disk."""
 
 from pathlib import Path
 
@@ -12,7 +12,7 @@ NODE = "n" * 25
 
 
 async def open_log(directory: Path, cluster_id: str) -> ReplicatedLog:
-    """Open or make the log in STATE/manager; it leads."""
+    """Open or create the log in STATE/manager. Its manager is the leader."""
     disk = await SqliteDisk.open(directory, cluster_id)
     return await open_replicated(
         disk, LoopbackTransport(LoopbackNetwork()), node_id=NODE, address=ADDRESS, bootstrap=True

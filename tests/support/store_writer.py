@@ -2,10 +2,9 @@
 
     python store_writer.py STATE COUNT [--at-once N] [--die-after N] [--plant FAULT]
 
-What it finds at its start it acknowledges too: who reads it may act on it. Transaction N puts task N and
-endpoint N, so that one without the other is half a transaction. Limits are made small, so that checkpoints,
-snapshots and compaction happen all the time. `--plant` breaks a promise on purpose: a test that cannot find
-that is no test.
+The state found at the start is acknowledged too, because a reader may act on it. Transaction N puts task N and endpoint
+N, so one without the other shows a torn transaction. Limits are small, so that checkpoints, snapshots and compaction
+are frequent. `--plant` plants a durability bug, to show that the tests detect it.
 """
 
 import argparse
@@ -23,7 +22,7 @@ CLUSTER = "c1"
 
 
 async def write(state: Path, count: int, at_once: int, die_after: int | None) -> None:
-    """Commit from where the store stands, and acknowledge."""
+    """Continue from the store's current state, and acknowledge each commit."""
     store = await open_alone(state, CLUSTER)
     first = len(list(store.all(Task)))
     for n in range(first):
@@ -31,7 +30,7 @@ async def write(state: Path, count: int, at_once: int, die_after: int | None) ->
     os.write(1, b"ready\n")
     todo = iter(range(first, first + count))
 
-    async def one_after_another() -> None:
+    async def writer() -> None:
         for n in todo:
             draft = store.draft()
             payload = "x" * (n * 37 % 900 if n % 10 else 9000)
@@ -40,10 +39,10 @@ async def write(state: Path, count: int, at_once: int, die_after: int | None) ->
             await store.commit(draft.transaction())
             os.write(1, b"ack %d\n" % n)
             if n == die_after:
-                os._exit(0)  # as kill -9 would, amid the others' writes
+                os._exit(0)  # like SIGKILL, while other writes are in progress
 
     try:
-        await asyncio.gather(*(one_after_another() for _ in range(at_once)))
+        await asyncio.gather(*(writer() for _ in range(at_once)))
     except errors.CoveyError as error:
         os.write(1, f"failed {error}\n".encode())
         raise SystemExit(3) from None

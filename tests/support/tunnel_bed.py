@@ -28,7 +28,7 @@ PLAIN = Network(id="p" * 25, spec=NetworkSpec(name="plain"), vni=5003, subnets=(
 
 
 class TunnelHost(Host):
-    """A host whose agent has tunnels, unless `why` says why not."""
+    """A host with tunnels. If `why` is set, it cannot encrypt, for that reason."""
 
     def __init__(self, bed: "TunnelBed", number: int) -> None:
         super().__init__(bed, number)
@@ -102,10 +102,10 @@ class TunnelBed(Bed):
     def known(self, host: TunnelHost) -> tuple[TunnelKey, ...]:
         """The keys that managers know of a host: those it reported last."""
         if host.process is not None:
-            self._said[host.node_id] = host.reported()
-        return self._said.get(host.node_id, ())
+            self._reported[host.node_id] = host.reported()
+        return self._reported.get(host.node_id, ())
 
-    _said: dict[str, tuple[TunnelKey, ...]]
+    _reported: dict[str, tuple[TunnelKey, ...]]
 
     def push(self) -> None:
         """Send every host the table twice: with the first it may make a key, which the second tells the others."""
@@ -117,14 +117,14 @@ class TunnelBed(Bed):
 
     def build(self) -> None:
         """Create the hosts."""
-        self._said = {}
+        self._reported = {}
         super().build()
 
     def reconcile(self, host: Host) -> None:
         """Do what an agent does when it starts."""
         table = self.table(self.network)
-        boxes = list(host.sandboxes.values())
-        host.call("reconcile", networks=[self.network], tables=[table], sandboxes=boxes)
+        sandboxes = list(host.sandboxes.values())
+        host.call("reconcile", networks=[self.network], tables=[table], sandboxes=sandboxes)
 
     def close(self) -> None:
         """Remove everything, also what killed hosts have left."""

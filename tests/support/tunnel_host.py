@@ -27,8 +27,8 @@ class TunnelCall(msgspec.Struct):
     peers: tuple[PeerRow, ...] = ()
 
 
-async def perform_here(tunnels: NodeTunnels, call: TunnelCall) -> str:
-    """Make the calls that only tunnels have."""
+async def perform_tunnel_call(tunnels: NodeTunnels, call: TunnelCall) -> str:
+    """Execute the calls that are specific to tunnels."""
     match call.method:
         case "notes":
             return "\n".join((await tunnels.audit()).notes)
@@ -58,12 +58,12 @@ async def main() -> None:
     )
     networks = TunnelledNetworks(NetlinkNetworks(settings), tunnels)
 
-    async def carry_out(line: bytes) -> str:
+    async def execute(line: bytes) -> str:
         if msgspec.json.decode(line)["method"] in ("keys", "use", "notes"):
-            return await perform_here(tunnels, msgspec.json.decode(line, type=TunnelCall))
+            return await perform_tunnel_call(tunnels, msgspec.json.decode(line, type=TunnelCall))
         return await perform(networks, msgspec.json.decode(line, type=Call))
 
-    await serve(carry_out)
+    await serve(execute)
     await networks.close()
 
 

@@ -135,6 +135,6 @@ def test_the_mesh_has_its_port_on_every_node_and_reports_programs_on_it(bed: Bed
         with pytest.raises(OSError, match="in use"):
             listener(first.path, PUBLISHED)
         words = f"port {PUBLISHED}/tcp, which a service has published"
-        wait_until("the warning", lambda: words in second.said())
-        assert second.said().count(words) == 1
+        wait_until("the warning", lambda: words in second.logged())
+        assert second.logged().count(words) == 1
         assert words in second.ask("remarks"), "people see it on the node"

@@ -17,7 +17,7 @@ from covey.errors import FailedPrecondition, Unavailable
 from covey.model.specs import Resources
 from devcluster.images.oci_layout import directory, text
 from tests.support.container_bed import ContainerBed
-from tests.support.runtime_contract import HANGS_DEAF, LEAVES_DAEMONS, hanging, running
+from tests.support.runtime_contract import IGNORES_SIGNALS, LEAVES_DAEMONS, hanging, running
 from tests.support.waiting import wait_until, wait_until_async
 
 pytestmark = pytest.mark.root
@@ -112,7 +112,7 @@ def test_nothing_stays_open_whatever_a_command_did(bed: ContainerBed) -> None:
     async def steps() -> None:
         await bed.runtime.exec("a", ("true",), 30)
         before = sorted(os.listdir("/proc/self/fd"))
-        for argv in (("true",), ("no-such-command",), WRITES_ON, HANGS_DEAF, LEAVES_DAEMONS):
+        for argv in (("true",), ("no-such-command",), WRITES_ON, IGNORES_SIGNALS, LEAVES_DAEMONS):
             await bed.runtime.exec("a", argv, 0.5)
         assert sorted(os.listdir("/proc/self/fd")) == before
         assert list((bed.directory / "state/containers/a").glob("*exec*")) == []
@@ -243,7 +243,7 @@ def test_a_command_in_a_container_paused_meanwhile_is_killed_later(bed: Containe
 def test_a_command_cancelled_at_any_moment_leaves_nothing(bed: ContainerBed, after_s: float) -> None:
     async def steps() -> None:
         for _ in range(5):
-            asking = asyncio.create_task(bed.runtime.exec("a", HANGS_DEAF, 30))
+            asking = asyncio.create_task(bed.runtime.exec("a", IGNORES_SIGNALS, 30))
             await asyncio.sleep(after_s)
             asking.cancel()
             with pytest.raises(asyncio.CancelledError):
@@ -288,7 +288,15 @@ def kill_agent(command: list[str], is_time: Callable[[], bool]) -> None:
 def test_commands_of_a_killed_agent_are_killed_by_the_next(bed: ContainerBed, pause_s: float) -> None:
     async def steps() -> None:
         await bed.stop_agent()
-        command = [sys.executable, "-c", AGENT, str(bed.directory), bed.cgroup, str(pause_s), *HANGS_DEAF]
+        command = [
+            sys.executable,
+            "-c",
+            AGENT,
+            str(bed.directory),
+            bed.cgroup,
+            str(pause_s),
+            *IGNORES_SIGNALS,
+        ]
         kill_agent(command, lambda: pause_s < 0.5 or bed.processes("a") > 1)
         if pause_s >= 0.5:
             assert bed.processes("a") > 1

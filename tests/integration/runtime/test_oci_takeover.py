@@ -17,7 +17,7 @@ from agent.runtime.oci.bundle import Bundle, ContainerRecord, RecordedPhase
 from agent.runtime.runtime import ContainerState, Exit
 from covey.errors import Unavailable
 from tests.support.container_bed import ContainerBed
-from tests.support.runtime_contract import OBEYS_TERM, end_of, running
+from tests.support.runtime_contract import HANDLES_TERM, end_of, running
 from tests.support.waiting import wait_until, wait_until_async
 
 pytestmark = pytest.mark.root
@@ -92,7 +92,7 @@ def test_containers_outlive_a_killed_agent_and_are_taken_over(bed: ContainerBed)
 def test_without_conmon_a_container_keeps_running_and_its_exit_code_is_unknown(bed: ContainerBed) -> None:
     async def main() -> None:
         await bed.runtime.open()
-        await running(bed, "a", *OBEYS_TERM)
+        await running(bed, "a", *HANDLES_TERM)
         os.kill(conmon := int(bed.file("a", "conmon.pid").read_text()), signal.SIGKILL)
         await wait_until_async("conmon to end", lambda: not Path(f"/proc/{conmon}/exe").exists())
         assert (await bed.runtime.list())[0].state is ContainerState.RUNNING

@@ -204,7 +204,7 @@ def test_a_host_with_a_new_node_id_removes_its_old_tunnels(tunnels: TunnelBed) -
         tunnels.push()
         wait_for_a_clean_audit(first)
         meets(tunnels)
-        assert "this host had another node id" in first.said()
+        assert "this host had another node id" in first.logged()
     finally:
         for name in before:
             WireGuardGo().remove(name)

@@ -135,7 +135,7 @@ def test_plaintext_for_an_encrypted_network_is_dropped_and_counted(
             hearing.recv(1000)
         assert dropped(first) == before + 3
         assert first.ask("notes") == f"dropped {before + 3} plaintext packets of encrypted networks"
-        wait_until("the line in the log", lambda: "plaintext" in first.said())
+        wait_until("the line in the log", lambda: "plaintext" in first.logged())
 
         first.stop()  # or the guard would be put back at once
         run_in(first.path, "nft", "delete", "table", "inet", "covey_tunnels")

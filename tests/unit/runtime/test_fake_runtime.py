@@ -13,11 +13,11 @@ from tests.fakes.faulty_runtime import FaultyRuntime
 from tests.support.runtime_contract import (
     CASES,
     EXITS_7,
-    HANGS_DEAF,
+    HANDLES_TERM,
+    IGNORES_SIGNALS,
     LEAVES_DAEMONS,
-    OBEYS_TERM,
-    SAYS_BOTH,
-    SAYS_MUCH,
+    PRINTS_9000_BYTES,
+    PRINTS_TO_BOTH,
     Case,
 )
 
@@ -26,11 +26,11 @@ class FakeBed:
     def __init__(self) -> None:
         commands = {
             " ".join(EXITS_7): Behaviour(exit_code=7),
-            " ".join(OBEYS_TERM): Behaviour(on_signal={SIGTERM: 5}),
-            " ".join(SAYS_BOTH): Behaviour(exit_code=0, log="out\nerr\n"),
-            " ".join(SAYS_MUCH): Behaviour(exit_code=3, log="x" * 9000),
+            " ".join(HANDLES_TERM): Behaviour(on_signal={SIGTERM: 5}),
+            " ".join(PRINTS_TO_BOTH): Behaviour(exit_code=0, log="out\nerr\n"),
+            " ".join(PRINTS_9000_BYTES): Behaviour(exit_code=3, log="x" * 9000),
             " ".join(LEAVES_DAEMONS): Behaviour(exit_code=4),
-            " ".join(HANGS_DEAF): Behaviour(log="so far\n"),
+            " ".join(IGNORES_SIGNALS): Behaviour(log="so far\n"),
         }
         self.host = FakeHost(commands)
         self.host.missing_sources.add("/no/such/source")
