@@ -25,7 +25,7 @@ demo: setup  ## a cluster of three nodes on this machine, with services on it (a
 	@$(BIN)/python -m devcluster.demo
 
 test: root setup  ## everything: gates and all tests, with real containers (as root)
-	@tests/gates.sh $(PYTEST) -p tests.support.sharing -n 2 --durations=30 --durations-min=10 $(call tests,shape unit properties scenarios sim integration e2e)
+	@tests/gates.sh $(PYTEST) -p tests.support.sharing -n 4 --durations=30 --durations-min=10 $(call tests,shape unit properties scenarios sim integration e2e)
 
 .PHONY: root
 root:
@@ -43,6 +43,7 @@ bench: setup  ## measure, and write performance.md and the README's figures (as 
 
 campaign: setup  ## kills and faults at random, for a long time (as root); COVEY_E2E_SEED=n repeats one
 	@COVEY_E2E_LONG=1 $(PYTEST) -s tests/properties tests/e2e
+	@COVEY_E2E_LONG=1 $(PYTEST) -m campaign $(call tests,unit sim integration)
 
 vm: setup  ## what only a host with systemd can show, on one that is emulated here: half an hour or more (as root)
 	@$(PYTEST) -x -s $(call tests,vm)

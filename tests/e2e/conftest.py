@@ -1,4 +1,4 @@
-"""One dev cluster for the whole run."""
+"""The dev cluster that the tests of one process share."""
 
 import os
 from collections.abc import Generator, Iterator
@@ -8,15 +8,8 @@ import pytest
 from devcluster import cluster
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths
-from tests.support import campaign, traces
+from tests.support import traces
 from tests.support.dev_cluster import DevCluster
-
-
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave the tests with the marker `campaign` to `make campaign`."""
-    if not campaign.LONG:
-        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("campaign")])
-        items[:] = [item for item in items if not item.get_closest_marker("campaign")]
 
 
 @pytest.fixture(scope="session")
@@ -26,7 +19,9 @@ def session_cluster() -> Iterator[DevCluster]:
     before = traces.of_machine()
     try:
         cluster.up(paths, config, lambda _step: None)
-        yield DevCluster(paths, config)
+        made = DevCluster(paths, config)
+        made.until_agents_answer()
+        yield made
     finally:
         cluster.down(paths)
     left = [each for kind, after in traces.of_machine().items() for each in after - before[kind]]
@@ -35,19 +30,9 @@ def session_cluster() -> Iterator[DevCluster]:
 
 @pytest.fixture
 def dev(session_cluster: DevCluster) -> Iterator[DevCluster]:
-    """The cluster, whole and empty."""
-    session_cluster.power_on()
+    """One manager and two workers, all ready and without services."""
     yield session_cluster
-    session_cluster.power_on()
-    session_cluster.sweep()
-    try:
-        session_cluster.until("nothing of any task to be left", lambda: not session_cluster.remains())
-    except pytest.fail.Exception:
-        pytest.fail(
-            "\n".join(
-                ("left of tasks that are gone:", *session_cluster.remains(), session_cluster.log_tails())
-            )
-        )
+    session_cluster.reset()
 
 
 @pytest.hookimpl(wrapper=True)

@@ -1,15 +1,13 @@
-"""`covey system audit` on a cluster: clean whatever people do with it, dirty once somebody meddles, clean again."""
+"""`covey system audit` on a cluster: it finds nothing in normal use, and finds and repairs manual changes."""
 
-import contextlib
 import json
-import threading
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 from agent.runtime.oci.mounts import mount
-from covey.errors import CoveyError
 from devcluster import namespaces, nodes
 from tests.support import traces
 from tests.support.dev_cluster import DevCluster
@@ -17,7 +15,7 @@ from tests.support.dev_cluster import DevCluster
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
 GONE = "gone0gone0gone0gone0gone0"
-MEDDLED = [
+FINDINGS = [
     (kind, "w1")
     for kind in ("DNS", "VIP", "address", "container", "container", "mount", "namespace", "route")
 ]
@@ -29,8 +27,8 @@ def audit(dev: DevCluster, *options: str) -> str:
 
 
 @pytest.fixture(autouse=True)
-def connected(dev: DevCluster) -> None:
-    dev.until("every agent to have called", dev.connected)
+def _clean(dev: DevCluster) -> None:
+    dev.until_audit_is_clean()
 
 
 def kinds(dev: DevCluster, *options: str, node: str = "") -> list[tuple[str, str]]:
@@ -52,89 +50,80 @@ def counts(dev: DevCluster, node: str) -> dict[str, int]:
     return {each["kind"]: each["number"] for each in told["counts"]}
 
 
-def test_there_are_no_problems_whatever_people_do(dev: DevCluster) -> None:
+def test_normal_use_leaves_no_problems(dev: DevCluster) -> None:
     assert "No problems on 3 nodes" in audit(dev)
     dev.covey("network", "create", "shop")
-    made = ("--name", "web", "--replicas", "5", "--network", "shop", "--publish", "8086:80")
-    dev.covey("service", "create", *made, f"{dev.web}:1")
+    made = ("--replicas", "5", "--network", "shop", "--publish", "8086:80")
+    dev.create("web", *made, f"{dev.web}:1")
     assert "No problems on 3 nodes" in audit(dev)
-    dev.covey("service", "update", "--image", f"{dev.web}:2", "--update-parallelism", "2", "web")
+    dev.covey("service", "update", "--image", f"{dev.web}:2", "--update-parallelism", "0", "web")
     assert "No problems on 3 nodes" in audit(dev)
-    dev.covey("service", "scale", "web=2")
+    dev.scale("web", 2)
     assert "No problems on 1 node" in audit(dev, "--node", "w1")
     dev.covey("service", "rm", "web")
-    dev.until("nothing of any task to be left", lambda: not dev.remains())
+    dev.until_none("remains of tasks", dev.remains)
     assert "No problems on 3 nodes" in audit(dev)
 
 
-def test_what_is_under_way_is_no_finding(dev: DevCluster) -> None:
-    dev.covey("service", "create", "--name", "web", "--publish", "8087:80", f"{dev.web}:1")
-    over = threading.Event()
+def test_changes_in_progress_are_no_findings(dev: DevCluster) -> None:
+    dev.create("web", "--publish", "8087:80", f"{dev.web}:1")
 
-    def churn() -> None:
+    def scale() -> None:
         for number in (8, 1, 6, 2):
-            dev.covey("service", "scale", f"web={number}")
-        over.set()
+            dev.scale("web", number)
 
-    changing = threading.Thread(target=churn)
-    changing.start()
-    while not over.is_set():
-        assert "No problems on 3 nodes" in audit(dev)
-        assert changing.is_alive() or over.is_set()
-    changing.join()
+    with ThreadPoolExecutor(1) as pool:
+        scaling = pool.submit(scale)
+        while not scaling.done():
+            assert "No problems on 3 nodes" in audit(dev)
+        scaling.result()
 
 
-def test_what_somebody_meddled_with_is_found_and_put_right(dev: DevCluster) -> None:
+def test_manual_changes_are_found_and_repaired(dev: DevCluster) -> None:
     dev.covey("network", "create", "shop")
-    made = ("--name", "web", "--replicas", "3", "--network", "shop", "--publish", "8088:80")
-    dev.covey("service", "create", *made, f"{dev.web}:1")
+    made = ("--replicas", "3", "--network", "shop", "--publish", "8088:80")
+    dev.create("web", *made, f"{dev.web}:1")
     before = {task.id for task in dev.running("web")}
-    meddle(dev)
-    assert kinds(dev) == MEDDLED
-    assert kinds(dev) == MEDDLED, "looking changes nothing"
-    expected = dict(Counter(kind for kind, _ in MEDDLED))
+    damage(dev)
+    assert kinds(dev) == FINDINGS
+    assert kinds(dev) == FINDINGS, "an audit changes nothing"
+    expected = dict(Counter(kind for kind, _ in FINDINGS))
     dev.until("the node's counts", lambda: counts(dev, "w1") == expected)
 
-    assert f"{len(MEDDLED)} repaired, 0 problems left on 3 nodes" in audit(dev, "--repair")
+    assert f"{len(FINDINGS)} repaired, 0 problems left on 3 nodes" in audit(dev, "--repair")
     assert "No problems on 3 nodes" in audit(dev)
     dev.until("the node's counts", lambda: counts(dev, "w1") == {})
     assert {task.id for task in dev.running("web")} == before
     assert dev.answers("w1", 8088)
 
 
-def test_a_node_that_no_manager_answers_is_audited_by_itself_and_put_right(dev: DevCluster) -> None:
+def test_a_node_without_managers_is_audited_and_repaired_locally(dev: DevCluster) -> None:
     dev.covey("network", "create", "shop")
-    made = ("--name", "web", "--replicas", "3", "--network", "shop", "--publish", "8089:80")
-    dev.covey("service", "create", *made, f"{dev.web}:1")
+    made = ("--replicas", "3", "--network", "shop", "--publish", "8089:80")
+    dev.create("web", *made, f"{dev.web}:1")
     (before,) = (task.id for task in dev.running("web") if task.node == "w1")
     nodes.power_loss(dev.paths, "m1")
     assert "No problems on 1 node (" in local(dev)
-    meddle(dev)
-    assert kinds(dev, "--local", node="w1") == MEDDLED
-    assert kinds(dev, "--local", node="w1") == MEDDLED, "looking changes nothing"
-    assert f"{len(MEDDLED)} repaired, 0 problems left on 1 node" in local(dev, "--repair")
+    damage(dev)
+    assert kinds(dev, "--local", node="w1") == FINDINGS
+    assert kinds(dev, "--local", node="w1") == FINDINGS, "an audit changes nothing"
+    assert f"{len(FINDINGS)} repaired, 0 problems left on 1 node" in local(dev, "--repair")
     assert "No problems on 1 node (" in local(dev)
 
     nodes.kill_process(dev.paths, "w1", "agent")  # the next one knows all of it from its disk
-    dev.until("the agent to answer again", lambda: "No problems on 1 node (" in tried_locally(dev))
+    dev.until("the agent to answer again", lambda: "No problems on 1 node (" in local(dev))
     nodes.boot(dev.paths, "m1")
-    dev.until("every agent to have called", dev.connected)
+    dev.until_audit_is_clean()
     assert before in {task.id for task in dev.running("web")}
     assert dev.answers("w1", 8089)
 
 
 def local(dev: DevCluster, *options: str) -> str:
-    """What an audit prints that finds nothing, and asks nobody but the node's own coveyd."""
+    """The output of a local audit of w1 that finds nothing."""
     return dev.covey("system", "audit", "--local", *options, node="w1")
 
 
-def tried_locally(dev: DevCluster) -> str:
-    with contextlib.suppress(CoveyError):
-        return local(dev)
-    return ""
-
-
-def meddle(dev: DevCluster) -> None:
+def damage(dev: DevCluster) -> None:
     run, state = dev.paths.run("w1"), dev.paths.state("w1")
     (task,) = traces.containers(dev.paths, "w1")
     inside = run / "netns" / task
@@ -152,7 +141,7 @@ def meddle(dev: DevCluster) -> None:
     (run / "runtime" / GONE).mkdir()
 
 
-def test_a_node_that_cannot_be_asked_is_named(dev: DevCluster) -> None:
+def test_a_node_that_does_not_respond_is_named(dev: DevCluster) -> None:
     nodes.power_loss(dev.paths, "w2")
     words = dev.refused("system", "audit")
     assert "exit code 2" in words

@@ -1,7 +1,7 @@
-"""All faults at random, for minutes: only with COVEY_E2E_LONG=1 (and COVEY_E2E_SEED=n to repeat a run).
+"""All faults at random, for minutes; only `make campaign` runs this.
 
-In each round a handful of faults strike, one on top of the other, while one client changes services and keeps
-book. Then everything is switched on again, and everything must come right.
+Each round injects several faults that overlap, while a client changes services and records the answers. Then all nodes
+are started and connected again, and the cluster must recover.
 """
 
 import os
@@ -15,10 +15,10 @@ from random import Random
 import pytest
 
 from covey.client.host import Host
-from covey.errors import CoveyError
-from devcluster import members, nodes, queries
+from devcluster import nodes, queries
 from devcluster.fabric import Fabric
 from tests.support import traces
+from tests.support.campaign import SEED
 from tests.support.dev_cluster import ANSWER, DevCluster
 from tests.support.ledger import Writer, numbers
 from tests.support.prober import addresses_of, asked_by_name, web_and_clients
@@ -29,17 +29,11 @@ ROUNDS = 30
 FAULTS = 6
 REPLICAS = 5
 PORT = 8080
-COMES_RIGHT_S = 90
-
-
-def kill(dev: DevCluster, node: str, module: str, number: int = signal.SIGKILL) -> None:
-    for pid in members.processes_of_module(dev.paths, node, module):
-        with suppress(ProcessLookupError):
-            os.kill(pid, number)
+RECOVERY_TIMEOUT_S = 90
 
 
 def stop(dev: DevCluster, node: str) -> None:
-    kill(dev, node, "node", signal.SIGTERM)
+    dev.kill(node, "node", signal.SIGTERM)
     dev.until("the end of coveyd", lambda: not nodes.coveyd_runs(dev.paths, node))
 
 
@@ -57,12 +51,12 @@ def flap(dev: DevCluster, node: str, rng: Random) -> None:
 
 
 def faults(dev: DevCluster, node: str, rng: Random) -> dict[str, Callable[[], None]]:
-    """What can strike a node, by name."""
+    """The faults of a node, by name."""
     return {
-        "agent": partial(kill, dev, node, "agent"),
-        "dns": partial(kill, dev, node, "agent.dns"),
-        "manager": partial(kill, dev, "m1", "manager"),
-        "coveyd": partial(kill, dev, node, "node"),
+        "agent": partial(dev.kill, node, "agent"),
+        "dns": partial(dev.kill, node, "agent.dns"),
+        "manager": partial(dev.kill, "m1", "manager"),
+        "coveyd": partial(dev.kill, node, "node"),
         "stop": partial(stop, dev, node),
         "boot": partial(nodes.boot, dev.paths, node),
         "power": partial(nodes.power_loss, dev.paths, node),
@@ -72,15 +66,8 @@ def faults(dev: DevCluster, node: str, rng: Random) -> dict[str, Callable[[], No
     }
 
 
-def right(dev: DevCluster) -> str:
-    """What is not right yet; nothing if all is."""
-    try:
-        return _right(dev)
-    except CoveyError as error:
-        return str(error)
-
-
-def _right(dev: DevCluster) -> str:
+def problem(dev: DevCluster) -> str:
+    """The first thing that has not recovered yet, if any."""
     services = queries.services(dev.paths)
     wanted = {task.id for service in services for task in dev.running(service)}
     desired = sum(int(str(row["desired"])) for row in dev.rows("service", "ls"))
@@ -102,30 +89,20 @@ def _right(dev: DevCluster) -> str:
     return "".join(f"no port on {node}" for node in dev.config.nodes if not dev.answers(node, PORT))
 
 
-def come_right(dev: DevCluster) -> None:
-    began = time.monotonic()
-    while wrong := right(dev):
-        if time.monotonic() > began + COMES_RIGHT_S:
-            pytest.fail(f"not right after {COMES_RIGHT_S} s: {wrong}\n{dev.log_tails()}")
-        time.sleep(0.3)
-    print(f"right after {time.monotonic() - began:.1f} s")
-
-
-def test_everything_at_random(dev: DevCluster) -> None:
-    seed = int(os.environ.get("COVEY_E2E_SEED", time.time_ns() % 1_000_000))
-    print(f"COVEY_E2E_SEED={seed}")
-    rng, host = Random(seed), Host(dev.paths.socket("m1"))
+def test_the_cluster_recovers_from_random_faults(dev: DevCluster) -> None:
+    print(f"COVEY_E2E_SEED={SEED}")
+    rng, host = Random(SEED), Host(dev.paths.socket("m1"))
     web_and_clients(dev, REPLICAS, PORT)
-    with Writer(host, f"{dev.web}:1", seed) as writer:
+    with Writer(host, f"{dev.web}:1", SEED) as writer:
         for number in range(ROUNDS):
             for _ in range(rng.randint(1, FAULTS)):
                 node = rng.choice(dev.config.nodes)
-                name, strike = rng.choice(sorted(faults(dev, node, rng).items()))
+                name, inject = rng.choice(sorted(faults(dev, node, rng).items()))
                 print(f"{time.strftime('%H:%M:%S')} round {number}: {name} of {node}", flush=True)
-                strike()
+                inject()
                 time.sleep(rng.choice((0, 0.3, 1, 4)))
             with writer.pause():
                 dev.power_on()
-                come_right(dev)
-                assert not writer.book.differences(numbers(host))
-    print(f"{writer.book.acknowledged} requests acknowledged, {writer.book.unanswered} not answered")
+                dev.until_none("problem", partial(problem, dev), RECOVERY_TIMEOUT_S)
+                assert not writer.ledger.differences(numbers(host))
+    print(f"{writer.ledger.acknowledged} requests acknowledged, {writer.ledger.unanswered} not answered")

@@ -1,12 +1,10 @@
-"""Networks under churn: everything that people and bad luck do, at random from a seed, on five nodes.
+"""Networks under churn: random changes and faults from a seed, on five nodes.
 
-After each round of strikes everything is switched on again, and then audits find nothing, each name resolves in each
-container to exactly the tasks that live, which are reached, and so is what is published. No address was ever held
-twice: neither by the managers' word, read commit by commit, nor in the kernels of two containers at once. At the end
-nothing is left.
+After each round all nodes are started and connected again. Then audits find nothing, each name resolves in each
+container to exactly the running tasks, and these and the published ports can be reached. No address is ever in use
+twice: neither in the managers' log, read commit by commit, nor in two containers at once. At the end nothing is left.
 
-With COVEY_E2E_LONG=1 for half an hour with a new seed (COVEY_E2E_SEED=n repeats one: the same strikes in the same order
-as far as what they strike is the same, though no two runs of real processes are).
+`make test` runs one round; `make campaign` runs for half an hour with a new seed.
 """
 
 import os
@@ -20,7 +18,6 @@ from itertools import product
 
 import pytest
 
-from covey.errors import CoveyError
 from covey.model.objects import Endpoint, Network, Node, Revision, Service, Task
 from covey.model.specs import ServiceSpec
 from covey.model.states import EndpointMode, EndpointState, MeshMode, PublishMode, TaskState
@@ -28,6 +25,7 @@ from devcluster import queries
 from devcluster.paths import OUTSIDE, address_of, ipv6_of
 from manager.allocator.endpoints import overlay_ids
 from tests.support import traces
+from tests.support.campaign import LONG, SEED
 from tests.support.churn import SERVICES, Churn
 from tests.support.commits import Addresses, Commits
 from tests.support.echoes import connects, resolved
@@ -36,30 +34,23 @@ from tests.support.managers import SeveralManagers, several_managers
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(5400)]
 
-LONG = os.environ.get("COVEY_E2E_LONG") == "1"
-SEEDS = (
-    [int(os.environ["COVEY_E2E_SEED"])]
-    if "COVEY_E2E_SEED" in os.environ
-    else [time.time_ns() % 1_000_000 if LONG else 1]
-)
 LASTS_S = float(os.environ.get("COVEY_E2E_SECONDS", "1800")) if LONG else 0.0
-ROUNDS = 2
-STRIKES = 12
-COMES_RIGHT_S = 120
+STEPS = 12
+RECOVERY_TIMEOUT_S = 120
 ID_LENGTH = 25
-OWN_FAULT = re.compile("Traceback|internal error")
+INTERNAL_ERROR = re.compile("Traceback|internal error")
 
 
-@pytest.fixture(params=SEEDS, ids=str)
-def seeded(request: pytest.FixtureRequest) -> Iterator[tuple[SeveralManagers, int]]:
-    """Five nodes, and a seed; an even one has three managers."""
-    managers = 1 if request.param % 2 else 3
-    with several_managers("ch", managers=managers, workers=5 - managers) as dev:
-        yield dev, request.param
+@pytest.fixture
+def dev() -> Iterator[SeveralManagers]:
+    """Five nodes; with an even seed, three are managers."""
+    managers = 1 if SEED % 2 else 3
+    with several_managers("ch", managers=managers, workers=5 - managers) as made:
+        yield made
 
 
-class Verdict:
-    """What must be so once everything is on again."""
+class Checker:
+    """Checks what must hold once all nodes are back."""
 
     def __init__(self, dev: SeveralManagers) -> None:
         self.dev = dev
@@ -71,12 +62,9 @@ class Verdict:
         for commit in self.commits.until(queries.status(self.dev.paths, "m1", local=True).applied_index):
             self.held.observe(commit)
 
-    def wrong(self) -> str:
-        """What is not right yet; nothing if all is."""
-        try:
-            return self._tasks() or self._audit() or self._names() or self._published()
-        except (CoveyError, OSError) as error:
-            return str(error)
+    def problem(self) -> str:
+        """The first thing that has not recovered yet, if any."""
+        return self._tasks() or self._audit() or self._names() or self._published()
 
     def _tasks(self) -> str:
         for row in self.dev.rows("service", "ls"):
@@ -92,10 +80,10 @@ class Verdict:
         )
         if runs == there:
             return ""
-        lacking, strays = (", ".join(map(self._told, each)) for each in (runs - there, there - runs))
+        lacking, strays = (", ".join(map(self._describe, each)) for each in (runs - there, there - runs))
         return f"without a container: {lacking or 'none'}; with one, and not running: {strays or 'none'}"
 
-    def _told(self, task_id: str) -> str:
+    def _describe(self, task_id: str) -> str:
         task = self.commits.tables.get(Task, task_id)
         return str(task and (task_id, task.status, task.desired_state, task.slot, self._host(task.node_id)))
 
@@ -104,7 +92,7 @@ class Verdict:
         return "" if f"No problems on {len(self.dev.config.nodes)} nodes" in words else words
 
     def _names(self) -> str:
-        """What a name means in some container if it should not, or leads to and cannot be reached."""
+        """A name that resolves wrongly in some container, or to an address that cannot be reached."""
         with ThreadPoolExecutor(8) as pool:
             return next(filter(None, pool.map(self._asked_by, self._alive().values())), "")
 
@@ -112,7 +100,7 @@ class Verdict:
         path = self.dev.paths.run(self._host(asker.node_id)) / "netns" / asker.id
         known: dict[str, set[str]] = {name: set() for name in SERVICES}
         for service in self.commits.tables.all(Service):
-            known |= self._meant(service, asker)
+            known |= self._expected(service, asker)
         here = f"{asker.id} on {self._host(asker.node_id)}"
         for name in SERVICES:
             tasks = known.get(f"tasks.{name}", set())
@@ -123,8 +111,8 @@ class Verdict:
                     return f"{here} does not reach {asked} at {lost}"
         return ""
 
-    def _meant(self, service: Service, asker: Task) -> dict[str, set[str]]:
-        """What the names of a service mean: the first of the asker's networks that knows it answers."""
+    def _expected(self, service: Service, asker: Task) -> dict[str, set[str]]:
+        """What the names of a service should resolve to: the first of the asker's networks that knows it answers."""
         view = self.commits.tables
         revision = self._revision(service.revision_id)
         virtual = defaultdict[str, set[str]](set)
@@ -187,32 +175,22 @@ class Verdict:
         return found.description.hostname
 
 
-def comes_right(churn: Churn, verdict: Verdict) -> None:
-    churn.make_whole()
-    began = time.monotonic()
-    while wrong := verdict.wrong():
-        if time.monotonic() > began + COMES_RIGHT_S:
-            pytest.fail(f"not right after {COMES_RIGHT_S} s: {wrong}\n{verdict.dev.log_tails()}")
-        time.sleep(0.3)
-    print(f"right after {time.monotonic() - began:.1f} s", flush=True)
-
-
-def nothing_broke_inside(dev: SeveralManagers) -> None:
-    """No node's log tells of a fault of ours, however well that was survived."""
+def check_no_internal_errors(dev: SeveralManagers) -> None:
+    """No node has logged an internal error, even if it recovered."""
     logs = {node: dev.paths.log(node).read_text(errors="replace").splitlines() for node in dev.config.nodes}
     told = [
         "\n".join((f"--- {node}", *log[max(0, place - 5) : place + 60]))
         for node, log in logs.items()
         for place, each in enumerate(log)
-        if OWN_FAULT.search(each)
+        if INTERNAL_ERROR.search(each)
     ]
     assert not told, "\n".join(told)
 
 
-def never_held_twice(verdict: Verdict, holders: Holders) -> None:
-    """By the managers' history, and by what kernels were seen to have, which is nothing that history does not know."""
-    assert not verdict.held.twice
-    network_of = verdict.held.network_of
+def check_addresses_are_unique(checker: Checker, holders: Holders) -> None:
+    """In the managers' log and in the kernel, which has no address that the log does not know."""
+    assert not checker.held.twice
+    network_of = checker.held.network_of
     both = [
         f"{address} by {one} and {other}"
         for address, one, other in holders.together
@@ -220,7 +198,7 @@ def never_held_twice(verdict: Verdict, holders: Holders) -> None:
     ]
     assert not both, "two had one address at the same moment"
     pools = [
-        ip_network(subnet.cidr) for each in verdict.commits.tables.all(Network) for subnet in each.subnets
+        ip_network(subnet.cidr) for each in checker.commits.tables.all(Network) for subnet in each.subnets
     ]
     unknown = [
         f"{address} of {holder}"
@@ -228,28 +206,28 @@ def never_held_twice(verdict: Verdict, holders: Holders) -> None:
         if len(holder) == ID_LENGTH and (holder, address) not in network_of
         if any(ip_address(address) in pool for pool in pools)
     ]
-    assert not unknown, "nobody gave these"
+    assert not unknown, "the managers never assigned these"
 
 
-def test_networks_come_right_whatever_happens(seeded: tuple[SeveralManagers, int]) -> None:
-    dev, seed = seeded
-    print(f"COVEY_E2E_SEED={seed}")
-    churn, verdict = Churn(dev, seed), Verdict(dev)
+def test_networks_recover_from_random_changes_and_faults(dev: SeveralManagers) -> None:
+    print(f"COVEY_E2E_SEED={SEED}")
+    churn, checker = Churn(dev, SEED), Checker(dev)
     churn.begin()
     with Holders(dev.paths, dev.config.nodes) as holders:
         began, rounds = time.monotonic(), 0
-        while rounds < ROUNDS or time.monotonic() < began + LASTS_S:
+        while not rounds or time.monotonic() < began + LASTS_S:
             rounds += 1
-            for _ in range(STRIKES):
-                churn.strike()
-            comes_right(churn, verdict)
+            for _ in range(STEPS):
+                churn.step()
+            churn.restore()
+            dev.until_none("problem", checker.problem, RECOVERY_TIMEOUT_S)
         dev.sweep()
-        dev.until("nothing of any task to be left", lambda: not dev.remains())
-        dev.until("a clean audit", lambda: not verdict.wrong())
-    verdict.read()
-    never_held_twice(verdict, holders)
-    nothing_broke_inside(dev)
-    commits = verdict.commits.tables.index
-    print(f"{rounds} rounds of strikes ({churn.strikes}), {commits} commits")
-    print(f"{holders.rounds} looks at {len(holders.seen)} addresses")
+        dev.until_none("remains of tasks", dev.remains)
+        dev.until_none("problem", checker.problem)
+    checker.read()
+    check_addresses_are_unique(checker, holders)
+    check_no_internal_errors(dev)
+    commits = checker.commits.tables.index
+    print(f"{rounds} rounds, {churn.steps} steps, {commits} commits")
+    print(f"{holders.rounds} samples of {len(holders.seen)} addresses")
     assert holders.rounds > rounds

@@ -1,4 +1,4 @@
-"""What a service's settings come to inside its containers: the whole way (the runtime's tests look closer)."""
+"""A service's settings take effect in its containers. The runtime's tests check the details."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -66,11 +66,12 @@ def group_value(process: Process, first: str, second: str) -> str:
     raise AssertionError(f"{first} is in no hierarchy")
 
 
-def test_what_was_set_is_so_inside(dev: DevCluster, bound: Path) -> None:
-    dev.covey(
-        "service", "create", "--name", "web", "--constraint", "node.hostname==w1", *OPTIONS,
+def test_settings_take_effect_in_the_container(dev: DevCluster, bound: Path) -> None:
+    dev.create(
+        "web", "--constraint", "node.hostname==w1", *OPTIONS,
         "--mount", f"type=bind,source={bound},target=/bound,readonly", dev.tools, "sh", "-c", SCRIPT,
     )  # fmt: skip
+    dev.until("its first line", lambda: "up" in dev.covey("service", "logs", "--raw", "web"))
     process = container(dev)
     (task,) = dev.running("web")
 
@@ -105,7 +106,7 @@ def test_what_was_set_is_so_inside(dev: DevCluster, bound: Path) -> None:
     assert "No space left" in inside(process, "dd", "if=/dev/zero", "of=/tmp/much", "bs=1M", "count=8")
     assert inside(process, "touch", "/kept/file") == ""
 
-    # A new container on the same node finds the volume as it was left; the old one is asked as it wished.
+    # A new container on the same node finds the volume as it was left; the old one gets its stop signal.
     dev.covey("service", "update", "--env-add", "A=2", "web")
     assert inside(container(dev), "ls", "/kept") == "file"
     assert environment(container(dev))["A"] == "2"
@@ -115,18 +116,18 @@ def test_what_was_set_is_so_inside(dev: DevCluster, bound: Path) -> None:
         return [line.split("|", 1)[1].strip() for line in dev.covey("service", "logs", "web").splitlines()]
 
     dev.until("both to say that they are up", lambda: said().count("up") == 2)
-    dev.until("the first one's last word", lambda: "ending" in said())
+    dev.until("the first one's last line", lambda: "ending" in said())
     assert said().index("told to end") < said().index("ending")
 
 
-def test_what_stack_files_ask_for_is_so_inside(dev: DevCluster, tmp_path: Path) -> None:
-    """And is gone after an update that takes it back."""
+def test_tty_shm_logs_and_seccomp_take_effect_in_the_container(dev: DevCluster, tmp_path: Path) -> None:
+    """And an update removes them again."""
     profile = tmp_path / "seccomp.json"
     rules = '[{"names": ["mkdir", "mkdirat"], "action": "SCMP_ACT_ERRNO", "errnoRet": 28}]'
     profile.write_text(f'{{"defaultAction": "SCMP_ACT_ALLOW", "syscalls": {rules}}}')
     script = "trap exit TERM; mkdir /new 2>&1; tty; while :; do sleep 0.1; done"
-    dev.covey(
-        "service", "create", "--name", "web", "-t", "--constraint", "node.hostname==w1", "--shm-size", "3m",
+    dev.create(
+        "web", "-t", "--constraint", "node.hostname==w1", "--shm-size", "3m",
         "--log-driver", "local", "--log-opt", "max-size=1m", "--log-opt", "max-file=2",
         "--security-opt", f"seccomp={profile}", "--security-opt", "no-new-privileges",
         "--mount", "type=volume,source=c,target=/c,volume-opt=type=tmpfs,volume-opt=device=tmpfs,volume-opt=o=size=2m",
@@ -136,9 +137,10 @@ def test_what_stack_files_ask_for_is_so_inside(dev: DevCluster, tmp_path: Path) 
     blocks = [int(inside(process, "stat", "-f", "-c", "%b", path)) for path in ("/dev/shm", "/c")]
     assert [each * getpagesize() >> 20 for each in blocks] == [3, 2]
     assert status(process)["NoNewPrivs"] == "1"
-    logs = dev.covey("service", "logs", "--raw", "web")
-    assert "No space left on device" in logs
-    assert "/dev/pts/0" in logs
+    dev.until(
+        "the name of its terminal", lambda: "/dev/pts/0" in dev.covey("service", "logs", "--raw", "web")
+    )
+    assert "No space left on device" in dev.covey("service", "logs", "--raw", "web")
 
     dev.covey(
         "service", "update", "--no-tty", "--log-driver", "none", "--shm-size", "0", "--mount-rm", "/c",
@@ -158,8 +160,8 @@ def test_a_server_that_binds_to_its_own_name_is_reached(dev: DevCluster) -> None
     }
     for name, published in bound.values():
         where = ("--publish", published) if published else ("--network", "host")
-        dev.covey(
-            "service", "create", "--name", name, "--constraint", "node.hostname==w1", *where,
+        dev.create(
+            name, "--constraint", "node.hostname==w1", *where,
             "--stop-signal", "SIGKILL", dev.tools, "sh", "-c", serving,
         )  # fmt: skip
     for port, (name, _) in bound.items():
@@ -167,10 +169,10 @@ def test_a_server_that_binds_to_its_own_name_is_reached(dev: DevCluster) -> None
     assert dev.curl("w2", 8094) == "I am here"
 
 
-def test_who_does_not_end_is_killed_after_its_grace_also_by_another_agent(dev: DevCluster) -> None:
+def test_a_restarted_agent_kills_a_container_after_its_grace_period(dev: DevCluster) -> None:
     stubborn = ("sh", "-c", "trap '' TERM; while :; do sleep 0.1; done")
     options = ("--stop-grace-period", "3s", "--constraint", "node.hostname==w1")
-    dev.covey("service", "create", "--name", "web", *options, dev.tools, *stubborn)
+    dev.create("web", *options, dev.tools, *stubborn)
     process = container(dev)
     dev.covey("service", "rm", "web")
     kill_process(dev.paths, "w1", "agent")

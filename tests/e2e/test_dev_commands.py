@@ -33,7 +33,7 @@ def name() -> Iterator[str]:
     dev("down", "--name", name)
 
 
-def test_a_cluster_from_its_first_command_to_its_last(name: str) -> None:
+def test_a_cluster_is_created_extended_and_removed(name: str) -> None:
     paths = ClusterPaths(name)
     done("up", "--name", name, "--workers", "1")
     shown = {row["name"]: row["state"] for row in json.loads(done("ls", "--name", name, "--format", "json"))}

@@ -1,15 +1,13 @@
 """Clients of Docker's API read a cluster: the real `docker` command, and the requests of Traefik and Prometheus."""
 
 import json
-import os
 import signal
-from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
-from devcluster import members, nodes
+from devcluster import nodes
 from tests.support.dev_cluster import DevCluster
 from tests.support.docker_command import docker, shown
 from tests.support.unix_http import ask, get
@@ -20,31 +18,15 @@ STACK = "com.docker.stack.namespace=shop"
 
 
 @pytest.fixture
-def api(dev: DevCluster, tmp_path: Path) -> Iterator[Path]:
+def api(dev: DevCluster, tmp_path: Path) -> Path:
     """The socket for Docker's clients, on a cluster with one service of a stack and all that it uses."""
     (tmp_path / "data").write_text("abc")
     dev.covey("network", "create", "front")
     dev.covey("secret", "create", "db", str(tmp_path / "data"))
     dev.covey("config", "create", "app.conf", str(tmp_path / "data"))
-    options = [
-        "--name",
-        "web",
-        "--replicas",
-        "2",
-        "--network",
-        "front",
-        "--publish",
-        "8080:80",
-        "--label",
-        STACK,
-    ]
-    dev.covey("service", "create", *options, "--secret=db", "--config=app.conf", f"{dev.web}:1")
-    yield dev.paths.docker_socket("m1")
-    dev.power_on()
-    dev.sweep()
-    dev.until("the tasks to go", lambda: not dev.remains())
-    dev.covey("secret", "rm", "db")
-    dev.covey("config", "rm", "app.conf")
+    options = ("--replicas", "2", "--network", "front", "--publish", "8080:80", "--label", STACK)
+    dev.create("web", *options, "--secret=db", "--config=app.conf", f"{dev.web}:1")
+    return dev.paths.docker_socket("m1")
 
 
 def test_docker_lists_and_inspects(api: Path, dev: DevCluster) -> None:
@@ -72,19 +54,32 @@ def test_docker_lists_and_inspects(api: Path, dev: DevCluster) -> None:
     assert shown(api, "info", "--format", "{{.Name}} {{.Swarm.ControlAvailable}}") == ["m1 true"]
     assert shown(api, "version", "--format", "{{.Server.APIVersion}}") == ["1.50"]
     assert shown(api, "node", "inspect", "self", "--format", "{{.Description.Hostname}}") == ["m1"]
-    events = shown(api, "events", "--since", "10m", "--until", "0s", "--filter", "type=service")
-    assert any(" service create " in event and "name=web" in event for event in events)
+    events = (
+        "events",
+        "--since",
+        "1m",
+        "--until",
+        "0s",
+        "--filter",
+        "type=service",
+    )  # up to the last full second
+    created = f" service create {service['ID']}"
+    dev.until(
+        "its event", lambda: any(created in each and "name=web" in each for each in shown(api, *events))
+    )
 
 
-def test_docker_shows_logs(api: Path, dev: DevCluster) -> None:
-    dev.covey("service", "create", "--name", "talk", dev.tools, "sh", "-c", "echo hello; exec idle")
+def test_docker_shows_logs(dev: DevCluster) -> None:
+    api = dev.paths.docker_socket("m1")
+    dev.create("talk", dev.tools, "sh", "-c", "echo hello; exec idle")
     dev.until("its line", lambda: docker(api, "service", "logs", "--raw", "talk").stdout == "hello\n")
     (line,) = shown(api, "service", "logs", "talk")
     (task,) = dev.running("talk")
     assert line.split() == [f"talk.1.{task.id[:12]}@{task.node}", "|", "hello"]
 
 
-def test_docker_says_what_to_use_instead(api: Path) -> None:
+def test_docker_says_what_to_use_instead(dev: DevCluster) -> None:
+    api = dev.paths.docker_socket("m1")
     for arguments, instead in (
         (("create", "nginx"), "covey service create"),
         (("network", "connect", "front", "web"), "covey service update --network-add"),
@@ -141,7 +136,7 @@ def test_prometheus_finds_nodes_services_and_tasks(api: Path) -> None:
         assert {attached["Network"]["ID"] for attached in task["NetworksAttachments"]} <= networks
 
 
-def test_answers_are_current_or_none(api: Path, dev: DevCluster) -> None:
+def test_answers_are_never_stale(api: Path, dev: DevCluster) -> None:
     for number in range(20):
         dev.covey("service", "update", "-d", "--label-add", f"n={number}", "web")
         assert get(api, "/services/web")["Spec"]["Labels"]["n"] == str(number)
@@ -158,14 +153,13 @@ def test_answers_are_current_or_none(api: Path, dev: DevCluster) -> None:
     assert get(api, "/services/web")["Spec"]["Labels"]["n"] == "19", "the next manager's answer is waited for"
 
 
-def test_the_setting_switches_it_off_and_on(dev: DevCluster) -> None:
+def test_a_reload_of_the_settings_closes_and_opens_the_socket(dev: DevCluster) -> None:
     path, settings = dev.paths.docker_socket("m1"), dev.paths.home("m1") / "coveyd.toml"
     before = settings.read_text()
 
     def reload(text: str) -> None:
         settings.write_text(text)
-        for pid in members.processes_of_module(dev.paths, "m1", "node"):
-            os.kill(pid, signal.SIGHUP)
+        dev.kill("m1", "node", signal.SIGHUP)
 
     def answers() -> bool:
         with suppress(ConnectionRefusedError, FileNotFoundError):

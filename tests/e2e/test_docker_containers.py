@@ -21,7 +21,6 @@ SERVICE = "com.docker.swarm.service.name"
 def talk(session_cluster: DevCluster) -> Iterator[DevCluster]:
     """A cluster with a task on every node. It says two words, and can be stopped at once."""
     dev = session_cluster
-    dev.power_on()
     dev.covey("network", "create", "front")
     options = ("--name=talk", "--mode=global", "--network=front", "--restart-delay=0s", "--env=WORD=hello")
     volume = "--mount=type=volume,source=words,target=/words"
@@ -29,8 +28,7 @@ def talk(session_cluster: DevCluster) -> Iterator[DevCluster]:
     command = ("sh", "-c", "echo $WORD; echo sorry >&2; exec idle")
     dev.covey("service", "create", "-d", *options, volume, *health, dev.tools, *command)
     yield dev
-    dev.sweep()
-    dev.until("its tasks to go", lambda: not dev.remains())
+    dev.reset()
 
 
 def on(dev: DevCluster, node: str) -> tuple[Path, str]:

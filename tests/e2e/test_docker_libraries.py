@@ -41,7 +41,7 @@ def test_docker_py_manages_services_and_what_they_use(dev: DevCluster) -> None:
     )
     assert service.attrs["Spec"]["TaskTemplate"]["RestartPolicy"]["MaxAttempts"] == 3
     dev.until("its tasks", lambda: len(dev.running("talk")) == 2)
-    dev.until("their words", lambda: b"".join(service.logs(stdout=True)) == b"abcabc")
+    dev.until("their output", lambda: b"".join(service.logs(stdout=True)) == b"abcabc")
     service.reload()
     assert service.scale(1)
     dev.until("one task", lambda: len(dev.running("talk")) == 1)
@@ -95,7 +95,7 @@ def prometheus(dev: DevCluster, folder: Path) -> Iterator[None]:
 
 def test_prometheus_finds_the_cluster(dev: DevCluster, tmp_path: Path) -> None:
     dev.covey("network", "create", "front")  # services are found by their virtual addresses
-    dev.covey("service", "create", "--name", "web", "--replicas", "2", "--network", "front", f"{dev.web}:1")
+    dev.create("web", "--replicas", "2", "--network", "front", f"{dev.web}:1")
 
     measured = ("-c", "echo answers 42 > /www/metrics; exec httpd -f -p 80 -h /www")
     published = (
@@ -104,7 +104,7 @@ def test_prometheus_finds_the_cluster(dev: DevCluster, tmp_path: Path) -> None:
         "--entrypoint=sh",
         "--stop-signal=KILL",
     )
-    dev.covey("service", "create", "--name", "measured", *published, f"{dev.web}:1", *measured)
+    dev.create("measured", *published, f"{dev.web}:1", *measured)
 
     def targets() -> dict[str, list[dict[str, str]]]:
         """The labels and the health of each target; none while Prometheus is starting and answers 503."""

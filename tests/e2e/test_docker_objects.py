@@ -25,7 +25,7 @@ def post(api: Path, url: str, body: object) -> tuple[int, str]:
 
 
 def refused(api: Path, *arguments: str, stdin: str = "") -> str:
-    """The words with which a command is refused."""
+    """The error message of a command that must fail."""
     done = docker(api, *arguments, stdin=stdin)
     assert done.returncode == 1, done.stdout
     return done.stderr
@@ -41,7 +41,7 @@ def test_networks(dev: DevCluster) -> None:
     shown(api, "network", "create", "--config-only", "-o", "parent=eth0", "--subnet", "10.9.0.0/24", "lan")
     shown(api, "network", "create", "-d", "macvlan", "--scope", "swarm", "--config-from", "lan", "direct")
 
-    dev.covey("service", "create", "--name", "web", "--network", "front", f"{dev.web}:1")
+    dev.create("web", "--network", "front", f"{dev.web}:1")
     (found,) = json.loads(docker(api, "network", "inspect", "-v", "front").stdout)
     (task,) = dev.running("web")
     assert [each["Info"]["Host IP"] for each in found["Services"]["web"]["Tasks"]] == [
@@ -74,7 +74,7 @@ def test_secrets_and_configs(dev: DevCluster) -> None:
         after = get(api, f"/{kind}s/app")["Spec"]
         assert (after["Labels"], after["Templating"]) == ({"c": "d"}, {"Name": "golang"})
         assert shown(api, "inspect", "--type", kind, "app", "--format", "{{.ID}}") == [stands["ID"]]
-        dev.covey("service", "create", "--name", kind, f"--{kind}=app", f"{dev.web}:1")
+        dev.create(kind, f"--{kind}=app", f"{dev.web}:1")
         assert "used by service" in refused(api, kind, "rm", "app")
         shown(api, "service", "rm", kind)
         assert shown(api, kind, "rm", "app") == ["app"], "at once, as `docker stack rm` does it"
@@ -104,12 +104,12 @@ def test_images_and_events(dev: DevCluster) -> None:
     image = get(api, f"/distribution/{dev.web}:1/json")
     assert image["Descriptor"]["digest"].startswith("sha256:")
     assert image["Platforms"][0]["os"] == "linux"
-    dev.covey("service", "create", "-d", "--name", "web", f"{dev.web}:1")
-    dev.covey("service", "update", "-d", "--image", f"{dev.web}:2", "--replicas", "2", "web")
+    dev.covey("service", "create", "-d", "--name", "watched", f"{dev.web}:1")
+    dev.covey("service", "update", "-d", "--image", f"{dev.web}:2", "--replicas", "2", "watched")
 
     def updates() -> list[dict[str, str]]:
         events = shown(
-            api, "events", "--since=5m", "--until=0s", "--filter=service=web", "--format={{json .}}"
+            api, "events", "--since=5m", "--until=0s", "--filter=service=watched", "--format={{json .}}"
         )
         found = [json.loads(event)["Actor"]["Attributes"] for event in events]
         assert not any(value == "" for each in found for value in each.values())

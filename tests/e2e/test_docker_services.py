@@ -1,4 +1,4 @@
-"""The real `docker` command changes services. What it cannot say stays as it was."""
+"""The real `docker` command changes services. Settings that Docker does not know are kept."""
 
 import json
 import time
@@ -37,7 +37,13 @@ def test_docker_changes_services(dev: DevCluster) -> None:
         "--env",
         "A=b",
         "--update-monitor",
-        "1s",
+        "100ms",
+        "--rollback-monitor",
+        "100ms",
+        "--update-parallelism",
+        "0",
+        "--rollback-parallelism",
+        "0",
         "--network",
         "front",
     )
@@ -79,7 +85,7 @@ def test_docker_changes_services(dev: DevCluster) -> None:
     shown(api, "network", "create", "--driver", "overlay", "front")
     shown(api, "service", "create", "--detach", "--name", "web", "--network", "front", f"{dev.web}:1")
     shown(api, "service", "rm", "web")
-    dev.until("the tasks to go", lambda: not dev.remains())
+    dev.until_none("remains of tasks", dev.remains)
 
 
 def test_a_refused_service_leaves_nothing(dev: DevCluster, tmp_path: Path) -> None:
@@ -96,7 +102,7 @@ def test_a_refused_service_leaves_nothing(dev: DevCluster, tmp_path: Path) -> No
 
 
 def test_clients_that_create_and_wait_while_processes_die(dev: DevCluster) -> None:
-    """Nobody is told that a service stands that does not, and none is made twice. A dead manager is waited for."""
+    """Each service that was acknowledged exists, and none is created twice. The gateway waits for a new manager."""
     api, rng = dev.paths.docker_socket("m1"), Random(14)
     with ThreadPoolExecutor(6) as pool:
         for role in ("manager", "gateway"):
@@ -107,14 +113,14 @@ def test_clients_that_create_and_wait_while_processes_die(dev: DevCluster) -> No
             nodes.kill_process(dev.paths, "m1", role)
             done = [each.result() for each in (*named, *unnamed)]
             if role == "manager":
-                # Only who had asked it, and got no answer, is told so.
+                # Only clients whose request was under way get an error.
                 assert all(
                     "not known whether the change was made" in each.stderr for each in done if each.returncode
                 )
             dev.until("the gateway", lambda: docker(api, "service", "ls").returncode == 0)
-            stand = [service["ID"] for service in get(api, "/services")]
+            existing = [service["ID"] for service in get(api, "/services")]
             told = [each.stdout.strip() for each in done if each.stdout]
-            assert set(told) <= set(stand)
+            assert set(told) <= set(existing)
             assert len(told) == len(set(told))
-            assert len(stand) <= len(done)
+            assert len(existing) <= len(done)
             dev.sweep()

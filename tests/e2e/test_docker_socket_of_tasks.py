@@ -25,7 +25,7 @@ def test_a_task_uses_the_cluster_through_the_socket(dev: DevCluster) -> None:
     def start(name: str, source: str, script: str, *options: str) -> None:
         mount = f"--mount=type=bind,source={source},target=/var/run/docker.sock,readonly"
         where = "--constraint=node.role==manager"
-        dev.covey("service", "create", "--name", name, where, mount, *options, dev.tools, "sh", "-c", script)
+        dev.create(name, where, mount, *options, dev.tools, "sh", "-c", script)
 
     def exists(name: str) -> bool:
         return name in dev.covey("service", "ls", "--format", "{{.Name}}").split()
@@ -51,5 +51,5 @@ def test_a_task_uses_the_cluster_through_the_socket(dev: DevCluster) -> None:
     ask = f"until curl -s --unix-socket /metrics.sock http://node/metrics | grep '{up}'; do sleep 1; done; exec idle"
     mount = "--mount=type=bind,source=/var/run/covey-metrics.sock,target=/metrics.sock"
     options = "--mode=global", "--user=65534", "--cap-drop=ALL", "--read-only"
-    dev.covey("service", "create", "--name", "pages", mount, *options, dev.tools, "sh", "-c", ask)
+    dev.create("pages", mount, *options, dev.tools, "sh", "-c", ask)
     dev.until("each node's page", lambda: dev.covey("service", "logs", "pages").count(up) == 3)

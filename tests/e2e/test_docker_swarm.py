@@ -3,7 +3,6 @@
 import json
 import os
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -37,9 +36,7 @@ def hosts() -> Iterator[DevCluster]:
 
 def states(hosts: DevCluster) -> list[str | None]:
     """What each host says about itself, as clients of Docker ask before every command."""
-    with suppress(FileNotFoundError, ConnectionRefusedError):
-        return [ask(hosts.paths.docker_socket(host), "/_ping")[0].headers["Swarm"] for host in HOSTS]
-    return []
+    return [ask(hosts.paths.docker_socket(host), "/_ping")[0].headers["Swarm"] for host in HOSTS]
 
 
 def swarm(api: Path) -> dict[str, Any]:
@@ -57,7 +54,7 @@ def refused(api: Path, *arguments: str) -> str:
     return done.stderr
 
 
-def test_a_cluster_from_its_beginning_to_its_end(hosts: DevCluster) -> None:
+def test_docker_creates_changes_and_leaves_a_cluster(hosts: DevCluster) -> None:
     m1, w1, w2 = (hosts.paths.docker_socket(host) for host in HOSTS)
     before = gateways(hosts)
     assert "This node is not a swarm manager" in refused(m1, "node", "ls")

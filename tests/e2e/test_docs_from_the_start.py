@@ -1,4 +1,4 @@
-"""The commands of the docs' pages that make a cluster and remove it, typed one page after another."""
+"""The commands of the docs' pages that make a cluster and remove it, run one page after another."""
 
 import os
 from collections.abc import Iterator
@@ -8,7 +8,7 @@ import pytest
 
 from devcluster import cluster
 from devcluster.paths import ClusterPaths
-from tests.support.pages import WITH_THEIR_OWN, look_at, typed
+from tests.support.pages import WITH_THEIR_OWN, check_output, run_commands
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
@@ -23,5 +23,5 @@ def paths() -> Iterator[ClusterPaths]:
 
 @pytest.mark.parametrize("page", WITH_THEIR_OWN, ids=lambda page: page.name)
 def test_the_commands_of_a_page(page: Path, paths: ClusterPaths) -> None:
-    look_at(page, typed(page, paths))
+    check_output(page, run_commands(page, paths))
     assert not paths.root.exists(), "it ends with what removes its cluster"

@@ -1,82 +1,80 @@
-"""Encrypted networks on a cluster: services meet, nobody reads along, keys change, agents and tunnels may die."""
+"""Encrypted networks on a cluster: traffic is not readable, and survives key rotation and dead agents and tunnels."""
 
 import os
+import re
 import select
 import signal
 import socket
 import subprocess
-import threading
+import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
+from itertools import product
 from pathlib import Path
 
 import pytest
 
 from covey import limits
-from covey.errors import CoveyError
 from covey.io import netns
 from devcluster import members, nodes
 from devcluster.paths import OUTSIDE, address_of, ipv6_of
 from tests.support import traces
+from tests.support.campaign import LONG
 from tests.support.dev_cluster import ANSWER, DevCluster
+from tests.support.prober import asked_by_name
+from tests.support.traces import Process
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
 _EVERYTHING = 3  # ETH_P_ALL
-ASK = "trap exit TERM; while :; do curl -s --max-time 2 http://web/; sleep 0.2; done"
+_SO_RCVBUFFORCE = 33
 
 
 def create(dev: DevCluster, *options: str) -> None:
-    """A service on each node, and a client on each that asks it by name."""
+    """A server and a client on each node."""
     dev.covey("network", "create", *options, "vault")
-    dev.covey(
-        *("service", "create", "--name", "web", "--mode", "global", "--network", "vault", f"{dev.web}:1")
-    )
-    dev.covey(
-        *("service", "create", "--name", "client", "--mode", "global", "--network", "vault"),
-        *("--stop-grace-period", "1s", dev.tools, "sh", "-c", ASK),
-    )
+    dev.create("web", "--mode", "global", "--network", "vault", f"{dev.web}:1")
+    dev.create("client", "--mode", "global", "--network", "vault", dev.tools)
 
 
-def reached(dev: DevCluster, since_s: float) -> set[tuple[str, str]]:
-    """Which node's client was answered by which node's task, within the last while."""
-    lines = dev.covey("service", "logs", "--since", f"{since_s:g}s", "client").splitlines()
-    return {
-        (line.split("|")[0].split("@")[-1].strip(), match[3])
-        for line in lines
-        if (match := ANSWER.search(line))
-    }
+def until_all_reach_all(dev: DevCluster) -> None:
+    """Send requests by name until the client on each node has reached the server on each node."""
+    clients = {node: client_of(dev, node) for node in dev.config.nodes}
+    missing = set(product(dev.config.nodes, repeat=2))
+
+    def request() -> set[tuple[str, str]]:
+        for node, client in clients.items():
+            if answer := ANSWER.search(asked_by_name(client)):
+                missing.discard((node, answer[3]))
+        return missing
+
+    dev.until_none("client that misses a server", request)
 
 
-def everybody_meets(dev: DevCluster, since_s: float = 5) -> None:
-    everywhere = {(one, other) for one in dev.config.nodes for other in dev.config.nodes}
-    dev.until("each node's client to reach each node's task", lambda: reached(dev, since_s) >= everywhere)
-
-
-def frames(dev: DevCluster, node: str) -> list[bytes]:
-    """What passes a node's link to the others for two seconds."""
+def frames(dev: DevCluster, node: str, traffic: Callable[[], object]) -> list[bytes]:
+    """What passes a node's link to the others during `traffic`."""
     with netns.socket_inside(
         dev.paths.netns(node), socket.AF_PACKET, socket.SOCK_RAW, socket.htons(_EVERYTHING)
     ) as tap:
+        tap.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, 16 << 20)
         tap.bind(("eth0", _EVERYTHING))
-        found, until = list[bytes](), time.monotonic() + 2
-        while (left := until - time.monotonic()) > 0:
-            if select.select([tap], [], [], left)[0]:
-                found.append(tap.recv(65536))
+        traffic()
+        found = list[bytes]()
+        while select.select([tap], [], [], 0)[0]:
+            found.append(tap.recv(65536))
     return found
 
 
-def vxlan_or_tunnel(frame: bytes, ports: tuple[int, ...]) -> bool:
+def is_tunnel(frame: bytes) -> bool:
+    ports = (limits.tunnel_port, limits.tunnel_port + 1)
     return frame[12:14] == b"\x08\x00" and int.from_bytes(frame[36:38], "big") in ports
 
 
-def client_of(dev: DevCluster, node: str) -> int:
-    """A process of the client's on a node."""
+def client_of(dev: DevCluster, node: str) -> Process:
     (task,) = (each for each in dev.running("client") if each.node == node)
-    found = traces.containers(dev.paths, node)
-    return next(process.pid for id, process in found.items() if id.startswith(task.id))
+    return traces.containers(dev.paths, node)[task.id]
 
 
 def generation(dev: DevCluster, node: str) -> int:
@@ -101,12 +99,12 @@ def rotation(dev: DevCluster) -> Iterator[None]:
     dev.covey("cluster", "update", "--tunnel-rotation", "12h")
 
 
-def test_nobody_reads_along_and_keys_change_unnoticed(dev: DevCluster) -> None:
+def test_traffic_is_encrypted_and_key_rotation_loses_no_packet(dev: DevCluster) -> None:
     create(dev, "--opt", "encrypted")
-    everybody_meets(dev)
-    seen = frames(dev, "w1")
+    until_all_reach_all(dev)
+    seen = frames(dev, "w1", partial(until_all_reach_all, dev))
     assert not [each for each in seen if b"version=1 task=" in each]
-    assert [each for each in seen if vxlan_or_tunnel(each, (limits.tunnel_port, limits.tunnel_port + 1))]
+    assert [each for each in seen if is_tunnel(each)]
 
     before = {node: generation(dev, node) for node in dev.config.nodes}
     dev.covey("cluster", "update", "--tunnel-rotation", f"{limits.tunnel_rotation_s_min}s")
@@ -114,10 +112,11 @@ def test_nobody_reads_along_and_keys_change_unnoticed(dev: DevCluster) -> None:
         dev.until(
             "new keys on all nodes",
             lambda: all(generation(dev, node) > before[node] for node in dev.config.nodes),
-            50,
         )
-    everybody_meets(dev)
-    dev.until("audits to find nothing", lambda: "No problems on 3 nodes" in audit(dev))
+        if LONG:
+            time.sleep(limits.tunnel_rotation_s_min)  # until the old keys are out of use
+    until_all_reach_all(dev)
+    dev.until_audit_is_clean()
 
 
 @contextmanager
@@ -130,54 +129,50 @@ def nothing_lost(dev: DevCluster) -> Iterator[None]:
         for each in service["backends"]
         if service["name"] == "web" and each["node_name"] == "w2"
     )
-    pings = subprocess.Popen(
-        [
-            *("nsenter", "-t", str(client_of(dev, "w1")), "-n"),
-            *("ping", "-q", "-i", "0.01", "-c", "2000", str(address)),
-        ],
-        stdout=subprocess.PIPE,
-        text=True,
-    )
-    try:
-        yield
-        assert pings.poll() is None, "packets were sent all the time"
-        said, _ = pings.communicate(timeout=60)
-    finally:
-        pings.kill()
-    assert " 0% packet loss" in said, said
+    argv = ["nsenter", "-t", str(client_of(dev, "w1").pid), "-n", "ping", "-n", "-i", "0.01", str(address)]
+    with tempfile.NamedTemporaryFile() as output, subprocess.Popen(argv, stdout=output) as pings:
+
+        def replies() -> set[int]:
+            text = Path(output.name).read_text()
+            return {int(number) for number in re.findall(r"bytes from .* icmp_seq=(\d+) ", text)}
+
+        try:
+            dev.until("the first reply", replies)
+            yield
+            last = max(replies()) + 50
+            dev.until("later replies", lambda: max(replies()) > last + 50)
+        finally:
+            pings.kill()
+        assert set(range(1, last)) - replies() == set(), "these packets were lost"
 
 
-def audit(dev: DevCluster) -> str:
-    with suppress(CoveyError):
-        return dev.covey("system", "audit")
-    return ""
-
-
-def test_agents_and_tunnels_may_die(dev: DevCluster) -> None:
+def test_tunnels_survive_their_agent_and_are_restarted(dev: DevCluster) -> None:
     create(dev, "--opt", "encrypted", "--ipv6")
-    everybody_meets(dev)
+    until_all_reach_all(dev)
     kept = tunnels(dev, "w1")
     assert len(kept) == 1
     with nothing_lost(dev):
         nodes.kill_process(dev.paths, "w1", "agent")
-        dev.until("another agent to answer", lambda: "on 3 nodes" in audit(dev))
-    everybody_meets(dev)
+        dev.until_audit_is_clean()
+    until_all_reach_all(dev)
     assert tunnels(dev, "w1") == kept, "its tunnels went on"
     (pid,) = tunnels(dev, "w2")
     os.kill(pid, signal.SIGKILL)
     dev.until("another one", lambda: tunnels(dev, "w2") not in ([], [pid]))
-    everybody_meets(dev)
+    until_all_reach_all(dev)
     dev.covey("service", "rm", "web", "client")
     dev.until("no tunnel to be left", lambda: not any(tunnels(dev, node) for node in dev.config.nodes))
 
 
-def test_on_another_network_one_can_read_along(dev: DevCluster) -> None:
+def test_traffic_of_a_plain_network_is_readable(dev: DevCluster) -> None:
     create(dev)
-    everybody_meets(dev)
-    assert [each for each in frames(dev, "w1") if b"version=1 task=" in each]
+    until_all_reach_all(dev)
+    assert [
+        each for each in frames(dev, "w1", partial(until_all_reach_all, dev)) if b"version=1 task=" in each
+    ]
 
 
-def test_where_nothing_can_be_encrypted_no_such_task_goes(dev: DevCluster) -> None:
+def test_a_node_that_cannot_encrypt_gets_no_task(dev: DevCluster) -> None:
     taken = netns.socket_inside(dev.paths.netns("w2"), socket.AF_INET, socket.SOCK_DGRAM)
     with taken:
         taken.bind(("0.0.0.0", limits.tunnel_port))
@@ -198,24 +193,22 @@ def test_where_nothing_can_be_encrypted_no_such_task_goes(dev: DevCluster) -> No
     dev.until("a task there, too", lambda: set(dev.spread("web")) == set(dev.config.nodes))
 
 
-def test_published_ports_go_through_tunnels_if_the_ingress_network_does(dev: DevCluster) -> None:
+def test_published_ports_use_tunnels_if_the_ingress_network_is_encrypted(dev: DevCluster) -> None:
     dev.replace_ingress("--opt", "encrypted", "--ipv6")
     try:
-        dev.covey("service", "create", "--name", "web", "--publish", "8087:80", f"{dev.web}:1")
+        dev.create("web", "--publish", "8087:80", f"{dev.web}:1")
         for node in dev.config.nodes:
             for ipv6, client in ((False, address_of(OUTSIDE)), (True, ipv6_of(OUTSIDE))):
                 dev.until(f"port 8087 of {node}", partial(dev.answers, node, 8087, ipv6=ipv6))
                 seen = ANSWER.search(dev.curl(node, 8087, ipv6=ipv6))
                 assert seen is not None
-                assert seen[4] == client, "the task sees who asks"
+                assert seen[4] == client, "the task sees the client's address"
         (task,) = dev.running("web")
         asked = next(node for node in dev.config.nodes if node != task.node)
-        seen_frames: list[bytes] = []
-        reading = threading.Thread(target=lambda: seen_frames.extend(frames(dev, task.node)))
-        reading.start()
-        while reading.is_alive():
-            dev.curl(asked, 8087)
-        reading.join()
+        seen_frames = frames(
+            dev, task.node, partial(dev.until, "an answer", partial(dev.answers, asked, 8087))
+        )
+        assert [each for each in seen_frames if is_tunnel(each)]
         assert not [each for each in seen_frames if b"version=1 task=" in each]
         dev.covey("service", "rm", "web")
     finally:

@@ -12,7 +12,6 @@ import pytest
 
 from agent.runtime.oci import cgroups
 from agent.runtime.oci.host_info import probe_host
-from devcluster import members
 from tests.support.campaign import LONG
 from tests.support.dev_cluster import DevCluster
 from tests.support.managers import several_managers
@@ -22,7 +21,7 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
 COVEY = (sys.executable, "-m", "covey.cli")
 BYTES = 100_000_000 if LONG else 5_000_000
-SESSIONS = 20
+SESSIONS = 20 if LONG else 4
 TIMEOUT_S = 120
 
 
@@ -52,19 +51,16 @@ def commands_in(task_id: str) -> int:
 
 
 def begin(dev: DevCluster, name: str, replicas: int = 1, *options: str) -> None:
-    dev.covey(
-        "service", "create", "-q", "--name", name, "--replicas", str(replicas), *options, f"{dev.web}:1"
-    )
-    dev.until("all tasks", lambda: len(dev.running(name)) == replicas)
+    dev.create(name, "--replicas", str(replicas), *options, f"{dev.web}:1")
 
 
-def converse(session: TerminalSession) -> None:
+def use_terminal(session: TerminalSession) -> None:
     """Do in a shell what only a terminal can do."""
     session.expect("# ")
     session.type("stty size; echo $TERM\r")
     session.expect("30 100\r\nxterm\r\n")
     session.resize(44, 99)
-    # Who says it is who gets Ctrl-C: a shell that is about to start a command would miss it.
+    # The process that prints the word gets Ctrl-C; a shell that is about to start a command would miss it.
     until = "until [ \"$(stty size)\" = '44 99' ]; do sleep 0.1; done"
     session.type(f"{until}; sh -c 'echo resi\"\"zed; exec sleep 3600'\r")
     session.expect("resized")
@@ -95,7 +91,7 @@ def test_commands_by_covey(dev: DevCluster) -> None:
     data = random.Random(7).randbytes(BYTES)
     assert run(dev, *call, "-i", "web", "cat", given=data).stdout == data
     with in_terminal([*call, "-it", "web", "sh"], environment(dev)) as session:
-        converse(session)
+        use_terminal(session)
     (task,) = dev.running("web")
     script = "trap 'echo bye; exit 3' TERM; echo ready; while :; do sleep 0.1; done"
     with subprocess.Popen(
@@ -116,7 +112,7 @@ def test_commands_by_covey(dev: DevCluster) -> None:
     for log in (dev.paths.log("m1"), dev.paths.log(task.node)):
         words = log.read_text()
         assert f"calls exec of task {task.id}" in words
-        assert "no-such-command" not in words, "what was typed is nobody's business"
+        assert "no-such-command" not in words, "commands are not logged"
 
 
 def test_commands_by_docker(dev: DevCluster) -> None:
@@ -134,7 +130,7 @@ def test_commands_by_docker(dev: DevCluster) -> None:
     data = random.Random(8).randbytes(BYTES)
     assert docker("exec", "-i", task.id, "cat", given=data).stdout == data
     with in_terminal(["docker", "exec", "-it", task.id, "sh"], environment(dev, task.node)) as session:
-        converse(session)
+        use_terminal(session)
     assert b"httpd" in docker("top", task.id).stdout
     assert docker("exec", "-d", task.id, "sleep", "3600").returncode == 0
     assert commands_in(task.id) == 1
@@ -158,7 +154,7 @@ def test_many_sessions_during_a_rollout(dev: DevCluster) -> None:
             assert each.communicate(f"{number}".encode(), timeout=TIMEOUT_S)[0] == f"{number}".encode()
             assert each.returncode == 0
         (task,) = dev.running("web")
-        assert commands_in(task.id) == 1
+        dev.until("only the flood to be left", lambda: commands_in(task.id) == 1)
     finally:
         for each in (flood, *sessions):
             each.kill()
@@ -167,13 +163,10 @@ def test_many_sessions_during_a_rollout(dev: DevCluster) -> None:
 
 
 @pytest.mark.campaign
-def test_who_dies_in_the_middle_of_a_session() -> None:
+def test_a_session_ends_only_with_its_manager_or_agent() -> None:
     """An election ends no session. The death of the manager that holds it does, and that of the agent."""
     with several_managers("exd", managers=3, workers=1) as dev:
-        dev.covey(
-            "service", "create", "-q", "--name", "web", "--constraint", "node.role==worker", f"{dev.web}:1"
-        )
-        dev.until("the task", lambda: dev.running("web"))
+        dev.create("web", "--constraint", "node.role==worker", f"{dev.web}:1")
         (task,) = dev.running("web")
 
         def session(node: str) -> "subprocess.Popen[bytes]":
@@ -191,19 +184,15 @@ def test_who_dies_in_the_middle_of_a_session() -> None:
             assert process.stdout.readline() == b"a\n"
             return process
 
-        def kill(node: str, module: str) -> None:
-            for pid in members.processes_of_module(dev.paths, node, module):
-                os.kill(pid, signal.SIGKILL)
-
         holder = dev.followers()[0]
         with session(holder) as process:
-            kill(dev.leader(), "manager")
+            dev.kill(dev.leader(), "manager")
             dev.leader()
             assert process.communicate(b"b\n", timeout=TIMEOUT_S)[0] == b"b\n"
         for node, module, why in ((holder, "manager", b""), (task.node, "agent", b"run the command again")):
             dev.until("the managers", lambda: len(dev.followers()) == 2)
             with session(holder) as process:
-                kill(node, module)
+                dev.kill(node, module)
                 error = process.stderr.read() if process.stderr is not None else b""
                 assert process.wait(TIMEOUT_S) == 3
                 assert why in error

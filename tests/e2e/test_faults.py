@@ -1,4 +1,4 @@
-"""Nodes that lose their power or their link: who runs what meanwhile, and that all comes right again."""
+"""Nodes that lose their power or their link: their tasks move, and the cluster recovers."""
 
 import time
 from functools import partial
@@ -28,13 +28,13 @@ def client(dev: DevCluster, node: str) -> Process | None:
     return next((there[t.id] for t in dev.running("client") if t.node == node and t.id in there), None)
 
 
-def living(dev: DevCluster) -> int:
-    """How many of the service's containers live on all nodes, whatever anybody thinks."""
+def live_containers(dev: DevCluster) -> int:
+    """How many of the service's containers live on all nodes, according to the kernel."""
     ours = {task.id for task in dev.tasks("web")}
     return len(ours & traces.all_containers(dev.paths, dev.config.nodes).keys())
 
 
-def names_lead_to_the_living(dev: DevCluster, node: str) -> bool:
+def all_tasks_answer_by_name(dev: DevCluster, node: str) -> bool:
     """Whether a container on the node finds all of the service's tasks, and each answers."""
     asking = client(dev, node)
     if asking is None:
@@ -45,12 +45,12 @@ def names_lead_to_the_living(dev: DevCluster, node: str) -> bool:
     )
 
 
-def all_is_well(dev: DevCluster) -> None:
+def until_recovered(dev: DevCluster) -> None:
     dev.until("the nodes", lambda: queries.ready(dev.paths) == set(dev.config.nodes))
-    dev.until(f"{REPLICAS} tasks", lambda: len(dev.running("web")) == REPLICAS == living(dev))
+    dev.until(f"{REPLICAS} tasks", lambda: len(dev.running("web")) == REPLICAS == live_containers(dev))
     for node in dev.config.nodes:
         dev.until(f"the port of {node}", partial(dev.answers, node, PORT))
-        dev.until(f"names on {node}", partial(names_lead_to_the_living, dev, node))
+        dev.until(f"names on {node}", partial(all_tasks_answer_by_name, dev, node))
 
 
 def moved_from(dev: DevCluster, *lost: str) -> bool:
@@ -63,48 +63,50 @@ def test_a_worker_whose_link_is_cut_and_healed(dev: DevCluster) -> None:
     Fabric(dev.paths).cut("w1")
     cut_off = traces.containers(dev.paths, "w1")
     dev.until("tasks elsewhere", lambda: moved_from(dev, "w1"))
-    dev.until("names of the living", lambda: names_lead_to_the_living(dev, "m1"))
+    dev.until("the names of the running tasks", lambda: all_tasks_answer_by_name(dev, "m1"))
     assert all(process.lives for process in cut_off.values()), "what is cut off goes on"
     Fabric(dev.paths).heal("w1")
     dev.until("the end of what was replaced", lambda: not any(p.lives for p in cut_off.values()))
-    all_is_well(dev)
+    until_recovered(dev)
 
 
+@pytest.mark.campaign
 def test_a_manager_whose_link_is_cut_and_healed(dev: DevCluster) -> None:
     create_web(dev)
     Fabric(dev.paths).cut("m1")
     dev.until("tasks on m1", lambda: moved_from(dev, "w1", "w2"))
     Fabric(dev.paths).heal("m1")
-    all_is_well(dev)
+    until_recovered(dev)
 
 
-def test_a_worker_without_power_and_its_boot(dev: DevCluster) -> None:
+def test_a_worker_loses_power_and_boots(dev: DevCluster) -> None:
     create_web(dev)
     lost = {task.id for task in dev.running("web") if task.node == "w1"}
     nodes.power_loss(dev.paths, "w1")
     dev.until("tasks elsewhere", lambda: moved_from(dev, "w1"))
     nodes.boot(dev.paths, "w1")
     dev.until("the nodes", lambda: queries.ready(dev.paths) == set(dev.config.nodes))
-    all_is_well(dev)
-    standing = "\n".join(each for each in traces.remains(dev.paths, "w1") if not each.startswith("file"))
-    assert not [id for id in lost if id in standing], "what was replaced is gone"
-    dev.covey("service", "scale", f"web={REPLICAS + 3}")
+    until_recovered(dev)
+    remains = "\n".join(each for each in traces.remains(dev.paths, "w1") if not each.startswith("file"))
+    assert not [id for id in lost if id in remains], "what was replaced is gone"
+    dev.scale("web", REPLICAS + 3)
     assert dev.spread("web")["w1"] == 3
 
 
-def test_a_manager_without_power_and_its_boot(dev: DevCluster) -> None:
+@pytest.mark.campaign
+def test_a_manager_loses_power_and_boots(dev: DevCluster) -> None:
     create_web(dev)
     dev.covey("service", "create", "-d", "--name", "last", "--replicas", "0", f"{dev.web}:1")
     before = traces.all_containers(dev.paths, ["w1", "w2"])
     assert before
     nodes.power_loss(dev.paths, "m1")
-    time.sleep(4)  # longer than a node may be silent
+    time.sleep(4)  # longer than the heartbeat timeout
     nodes.boot(dev.paths, "m1")
     nodes.wait_for_answer(dev.paths, "m1")
     dev.until("the nodes", lambda: queries.ready(dev.paths) == set(dev.config.nodes))
     assert queries.services(dev.paths) == {"web", "client", "last"}
-    all_is_well(dev)
-    assert all(process.lives for process in before.values()), "the workers worked on"
+    until_recovered(dev)
+    assert all(process.lives for process in before.values()), "the workers' containers kept running"
 
 
 def running_since(dev: DevCluster, service: str) -> str:
@@ -124,7 +126,7 @@ def test_the_whole_cluster_without_power(dev: DevCluster) -> None:
     )
     dev.covey("service", "create", "-d", "--name", "db", *next(on), *check, dev.tools)
     after_db = ("--depends-on", "db:service_healthy")
-    dev.covey("service", "create", "--name", "app", *next(on), *quick, *after_db, dev.tools)
+    dev.create("app", *next(on), *quick, *after_db, dev.tools)
 
     def running() -> set[str]:
         return {task.id for service in ("db", "app") for task in dev.running(service)}
@@ -133,6 +135,6 @@ def test_the_whole_cluster_without_power(dev: DevCluster) -> None:
     for node in dev.config.nodes:
         nodes.power_loss(dev.paths, node)
     dev.power_on()
-    all_is_well(dev)
+    until_recovered(dev)
     dev.until("new tasks of db and app", lambda: len(running() - before) == 2)
     assert running_since(dev, "db") < running_since(dev, "app")

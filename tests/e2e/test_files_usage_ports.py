@@ -29,8 +29,9 @@ def task(dev: DevCluster) -> TaskLine:
         "--mount=type=volume,source=data,target=/data",
         "--mount=type=tmpfs,target=/small,tmpfs-size=1m",
     )
-    here = ("--constraint=node.hostname==w1", "--stop-grace-period=1s")
-    dev.covey("service", "create", "--name", "box", *mounts, *here, dev.tools, "sh", "-c", LISTENS)
+    here = ("--constraint=node.hostname==w1", "--stop-signal=KILL")
+    dev.create("box", *mounts, *here, dev.tools, "sh", "-c", LISTENS)
+    dev.until("its port", lambda: ":7777" in dev.covey("exec", "box", "netstat", "-ltn"))
     return dev.running("box")[0]
 
 
@@ -63,7 +64,7 @@ def test_files(dev: DevCluster, task: TaskLine, tmp_path: Path) -> None:
 
 
 def test_usage(dev: DevCluster, task: TaskLine) -> None:
-    dev.covey("service", "create", "--name", "other", "--constraint=node.hostname==w2", f"{dev.web}:1")
+    dev.create("other", "--constraint=node.hostname==w2", f"{dev.web}:1")
     figures = [
         json.loads(line) for line in dev.covey("stats", "--no-stream", "--format", "json").splitlines()
     ]

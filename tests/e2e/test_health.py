@@ -1,4 +1,4 @@
-"""Health checks the whole way: nobody runs who is not healthy, and who is not any more is replaced."""
+"""Health checks on a cluster: a task runs only once it is healthy, and is replaced when it is not."""
 
 from pathlib import Path
 
@@ -10,54 +10,50 @@ from devcluster.images import oci_layout, samples
 from devcluster.nodes import kill_process
 from devcluster.paths import REGISTRY
 from tests.support import traces
-from tests.support.dev_cluster import DevCluster
+from tests.support.dev_cluster import SHORT_DELAYS, DevCluster
 from tests.support.prober import inside
 from tests.support.traces import Process
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
 QUICK = ("--health-interval", "300ms", "--health-timeout", "2s", "--health-retries", "2")
-PATIENT = ("--health-start-period", "120s", "--health-start-interval", "300ms")
-ASKS = ("--health-cmd", "test -e /well || { echo not well; exit 3; }", *QUICK, *PATIENT)
+START_PERIOD = ("--health-start-period", "120s", "--health-start-interval", "300ms")
+CHECK = ("--health-cmd", "test -e /well || { echo not well; exit 3; }", *QUICK, *START_PERIOD)
 HERE = ("--constraint", "node.hostname==w1", "--restart-delay", "0s")
 
 
-def told(dev: DevCluster, why: str) -> bool:
+def has_error(dev: DevCluster, why: str) -> bool:
     return any(why in task.error for task in dev.tasks("web"))
 
 
 def process(dev: DevCluster, *, but: tuple[Process, ...] = ()) -> Process:
     """The one container on w1 that is not one of those."""
-    found: list[Process] = []
-
-    def seen() -> bool:
-        found[:] = [each for each in traces.containers(dev.paths, "w1").values() if each not in but]
-        return bool(found)
-
-    dev.until("a container on w1", seen)
-    (only,) = found
+    (only,) = dev.until(
+        "a container on w1",
+        lambda: [each for each in traces.containers(dev.paths, "w1").values() if each not in but],
+    )
     return only
 
 
 def test_a_task_runs_once_it_is_healthy_and_is_replaced_once_it_is_not(dev: DevCluster) -> None:
-    dev.covey("service", "create", "--detach", "--name", "web", *ASKS, *HERE, dev.tools)
+    dev.covey("service", "create", "--detach", "--name", "web", *CHECK, *HERE, dev.tools)
     first = process(dev)
     why = "its health check fails: exit code 3: not well"
-    dev.until("the failing check to be told", lambda: told(dev, why))
+    dev.until("the failing check to be reported", lambda: has_error(dev, why))
     assert dev.running("web") == []
     inside(first, "touch", "/well")
     dev.until("the healthy task to run", lambda: len(dev.running("web")) == 1)
 
     kill_process(dev.paths, "w1", "agent")
     inside(first, "touch", "/still")
-    dev.until("the agent to be back", lambda: dev.covey("node", "ls"))
+    dev.until_agents_answer()
     assert first.lives
     inside(first, "rm", "/well")
     second = process(dev, but=(first,))
     dev.until("the unhealthy container's end", lambda: not first.lives)
     inside(second, "touch", "/well")
     dev.until("the second one to run", lambda: len(dev.running("web")) == 1)
-    assert told(dev, "unhealthy: exit code 3: not well")
+    assert has_error(dev, "unhealthy: exit code 3: not well")
 
 
 def test_a_check_that_hangs_leaves_nothing_in_the_container(dev: DevCluster) -> None:
@@ -65,13 +61,13 @@ def test_a_check_that_hangs_leaves_nothing_in_the_container(dev: DevCluster) -> 
     options = ("--health-cmd", hangs, *QUICK, "--health-timeout", "500ms", "--health-retries", "99")
     dev.covey("service", "create", "--detach", "--name", "web", *options, *HERE, dev.tools)
     it = process(dev)
-    dev.until("the timeout to be told", lambda: told(dev, "took longer than 0.5 s"))
+    dev.until("the timeout to be reported", lambda: has_error(dev, "took longer than 0.5 s"))
     inside(it, "touch", "/well")
     dev.until("the task to run", lambda: len(dev.running("web")) == 1)
     dev.until("what it began to be gone", lambda: "sleep 1000" not in inside(it, "ps"))
 
 
-def test_a_check_under_way_ends_with_its_agent_and_the_next_one_asks_on(dev: DevCluster) -> None:
+def test_a_running_check_ends_with_its_agent_and_the_next_agent_continues(dev: DevCluster) -> None:
     hangs_once = "if [ -e /hang ]; then rm /hang; (setsid sleep 1001 &); sleep 1000; fi; echo x >> /asked"
     options = ("--health-cmd", hangs_once, *QUICK, "--health-timeout", "1h", "--health-retries", "1")
     dev.covey("service", "create", "--detach", "--name", "web", *options, *HERE, dev.tools)
@@ -83,7 +79,7 @@ def test_a_check_under_way_ends_with_its_agent_and_the_next_one_asks_on(dev: Dev
     asked = len(inside(it, "cat", "/asked").split())
     kill_process(dev.paths, "w1", "agent")
     dev.until("the hanging check to be gone", lambda: "sleep 100" not in inside(it, "ps"))
-    dev.until("the next agent to ask on", lambda: len(inside(it, "cat", "/asked").split()) > asked + 1)
+    dev.until("the next agent to run checks", lambda: len(inside(it, "cat", "/asked").split()) > asked + 1)
     assert it.lives
     assert [each.id for each in dev.tasks("web")] == [task.id]
     assert [each.id for each in dev.running("web")] == [task.id]
@@ -106,7 +102,7 @@ def checked(session_cluster: DevCluster, tmp_path_factory: pytest.TempPathFactor
 
 
 def test_the_images_own_check_counts_unless_it_is_left_out(dev: DevCluster, checked: str) -> None:
-    dev.covey("service", "create", "--detach", "--name", "web", *HERE, checked)
+    dev.covey("service", "create", "--detach", "--name", "web", *SHORT_DELAYS, *HERE, checked)
     it = process(dev)
     dev.until("it to start", lambda: dev.tasks("web")[0].state is TaskState.STARTING)
     inside(it, "touch", "/well")

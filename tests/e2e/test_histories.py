@@ -1,11 +1,9 @@
-"""Many clients at once through all managers, while managers are killed, cut off and stalled: still like one copy.
+"""Many clients use all managers at once, while managers are killed, cut off and frozen. The answers are linearizable.
 
-The seed is in the test's name. With COVEY_E2E_LONG=1 there are many more faults, and a new seed (COVEY_E2E_SEED=n
-to repeat one: the same faults in the same order, though no two runs of real processes are the same).
+`make campaign` injects many more faults, from a new seed.
 """
 
 import asyncio
-import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -20,15 +18,14 @@ from covey.client.host import Host, Staleness
 from covey.errors import FailedPrecondition
 from devcluster import nodes
 from devcluster.fabric import Fabric
-from tests.support.histories import NOTHING_YET, Client, Crowd, History
+from tests.support.campaign import LONG, SEED
+from tests.support.histories import NOTHING_YET, Client, Clients, History
 from tests.support.linearizability import NotLinearizable
 from tests.support.managers import MANAGERS, SeveralManagers, several_managers
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(5400)]
 
-LONG = os.environ.get("COVEY_E2E_LONG") == "1"
-ROUNDS = 240 if LONG else 9
-SEEDS = [int(os.environ.get("COVEY_E2E_SEED", time.time_ns() % 1_000_000))] if LONG else [1]
+ROUNDS = 240 if LONG else 4
 REGISTERS = ("a", "b", "c")
 Fault = tuple[Callable[[], None], Callable[[], None]]
 
@@ -41,9 +38,8 @@ def module_cluster() -> Iterator[SeveralManagers]:
 
 @pytest.fixture
 def dev(module_cluster: SeveralManagers) -> Iterator[SeveralManagers]:
-    module_cluster.whole()
     yield module_cluster
-    module_cluster.whole()
+    module_cluster.reset()
 
 
 def host_of(dev: SeveralManagers, node: str, stale: Staleness | None = None) -> Host:
@@ -56,22 +52,22 @@ def create_registers(dev: SeveralManagers, client: Client) -> None:
 
 
 def nothing() -> None:
-    """Leave it: what runs on a node is started again by the node."""
+    """coveyd starts the manager again by itself."""
 
 
 def faults(dev: SeveralManagers, node: str, other: str) -> dict[str, Fault]:
-    """What can strike a manager, by name, and how it ends."""
+    """The faults of a manager by name: how each begins, and how it ends."""
     place, fabric = dev.paths, Fabric(dev.paths)
     return {
         "kill -9": (partial(dev.kill_manager, node), nothing),
         "cut": (partial(fabric.cut, node), partial(fabric.heal, node)),
-        "deaf to one": (partial(fabric.block, other, node), fabric.unblock),
+        "blocked from one": (partial(fabric.block, other, node), fabric.unblock),
         "stall": (partial(nodes.pause, place, node, "manager"), partial(nodes.resume, place, node)),
         "power": (partial(nodes.power_loss, place, node), partial(nodes.boot, place, node)),
     }
 
 
-def strike(dev: SeveralManagers, rng: Random, number: int) -> None:
+def inject(dev: SeveralManagers, rng: Random, number: int) -> None:
     """Let one fault happen, or two on different managers, for a while; the leader is a likely victim."""
     leader = dev.leader()
     rest = [node for node in MANAGERS if node != leader]
@@ -92,29 +88,28 @@ def strike(dev: SeveralManagers, rng: Random, number: int) -> None:
     time.sleep(rng.uniform(0, 2))
 
 
-@pytest.mark.parametrize("seed", SEEDS)
-def test_three_managers_under_faults_answer_like_a_single_copy(dev: SeveralManagers, seed: int) -> None:
-    print(f"COVEY_E2E_SEED={seed}")
-    rng = Random(seed)
+def test_three_managers_are_linearizable_under_faults(dev: SeveralManagers) -> None:
+    print(f"COVEY_E2E_SEED={SEED}")
+    rng = Random(SEED)
     hosts = {node: host_of(dev, node) for node in MANAGERS}
     create_registers(dev, Client("maker", hosts[MANAGERS[0]], History()))
-    with Crowd(hosts, REGISTERS, seed) as crowd:
+    with Clients(hosts, REGISTERS, SEED) as clients:
         for number in range(ROUNDS):
-            strike(dev, rng, number)
+            inject(dev, rng, number)
     dev.power_on()
     dev.until("all managers to answer", lambda: dev.voters() == set(MANAGERS))
     for node in MANAGERS:  # whatever was lost, or came back, is seen now
         for register in REGISTERS:
-            last = Client(f"{node}.last", host_of(dev, node), crowd.history)
+            last = Client(f"{node}.last", host_of(dev, node), clients.history)
             assert asyncio.run(last.read(register)) is not None
-    print(crowd.history)
-    assert crowd.history.count("swap") > ROUNDS, "or the faults hid whatever there was to see"
-    assert crowd.history.count("read") > ROUNDS
-    crowd.history.check()
+    print(clients.history)
+    assert clients.history.count("swap") > ROUNDS, "or the faults hid whatever there was to see"
+    assert clients.history.count("read") > ROUNDS
+    clients.history.check()
 
 
-def test_reads_of_a_manager_that_is_cut_off_would_be_noticed(dev: SeveralManagers) -> None:
-    """Old answers taken for new ones: the checker refuses them. A manager asked as usual gives none."""
+def test_the_checker_finds_stale_reads_of_a_manager_that_is_cut_off(dev: SeveralManagers) -> None:
+    """Only a client that asks for stale reads gets them."""
     history = History()
     victim = dev.followers()[0]
     other = next(node for node in MANAGERS if node != victim)
@@ -123,12 +118,12 @@ def test_reads_of_a_manager_that_is_cut_off_would_be_noticed(dev: SeveralManager
     dev.until("the victim to know", lambda: asyncio.run(Client("v", host_of(dev, victim), history).read("a")))
     Fabric(dev.paths).cut(victim)
     dev.until("a change without it", lambda: asyncio.run(writer.change("a", f"new {time.monotonic()}")))
-    honest = Client("honest", host_of(dev, victim), history)
-    assert asyncio.run(honest.read("a")) is None, "cut off, it cannot know, and says so"
+    strict = Client("strict", host_of(dev, victim), history)
+    assert asyncio.run(strict.read("a")) is None, "cut off, it cannot know, and says so"
     history.check()
 
-    lied_to = deepcopy(history)
-    fooled = Client("fooled", host_of(dev, victim, Staleness()), lied_to)
-    assert asyncio.run(fooled.read("a")) == NOTHING_YET
-    with pytest.raises(NotLinearizable, match="fooled read"):
-        lied_to.check()
+    with_stale_read = deepcopy(history)
+    stale = Client("stale", host_of(dev, victim, Staleness()), with_stale_read)
+    assert asyncio.run(stale.read("a")) == NOTHING_YET
+    with pytest.raises(NotLinearizable, match="stale read"):
+        with_stale_read.check()

@@ -77,7 +77,7 @@ def test_docker_manages_the_images_of_a_node(dev: DevCluster) -> None:
     assert shown(api, "images", "--format", form, image) == [image]
     assert shown(api, "image", "inspect", "--format", "{{.Os}} {{.RootFS.Type}}", image) == ["linux layers"]
     assert len(shown(api, "history", "-q", image)) == 2
-    dev.covey("service", "create", "--name", "web", "--constraint", "node.hostname==w1", image)
+    dev.create("web", "--constraint", "node.hostname==w1", image)
     busy = docker(api, "rmi", image)
     assert (busy.returncode, "is needed by task" in busy.stderr) == (1, True)
     docker(api, "image", "prune", "-af")
@@ -87,7 +87,7 @@ def test_docker_manages_the_images_of_a_node(dev: DevCluster) -> None:
     assert (usage["images_in_use"], usage["containers_running"]) == (1, 1)
     assert 0 < usage["free_bytes"] < usage["disk_bytes"]
     dev.covey("service", "rm", "web")
-    dev.until("its end", lambda: not dev.remains())
+    dev.until_none("remains of tasks", dev.remains)
     assert f"Untagged: {image}" in docker(api, "rmi", image).stdout
 
 

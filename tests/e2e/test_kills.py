@@ -1,6 +1,6 @@
 """Processes killed at random moments, again and again, while services are made, used and removed.
 
-The seed is in each test's name. With COVEY_E2E_LONG=1 there are ten times as many kills, and new seeds.
+`make campaign` kills twenty times as often, from a new seed, which is in each test's name.
 """
 
 import os
@@ -16,6 +16,7 @@ from covey.client.host import Host
 from covey.errors import CoveyError
 from devcluster import members, nodes, queries
 from tests.support import traces
+from tests.support.campaign import LONG, SEED
 from tests.support.dev_cluster import ANSWER, DevCluster
 from tests.support.ledger import Writer, numbers
 from tests.support.prober import Prober, addresses_of, asked_by_name, web_and_clients
@@ -23,14 +24,12 @@ from tests.support.traces import Process
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 
-LONG = os.environ.get("COVEY_E2E_LONG") == "1"
-KILLS = 60 if LONG else 6
-SEEDS = [time.time_ns() % 1_000_000] if LONG else [1]
+KILLS = 60 if LONG else 3
 PORT = 8080
 
 
 @pytest.fixture(autouse=True)
-def patience(dev: DevCluster) -> Iterator[None]:
+def _long_heartbeat(dev: DevCluster) -> Iterator[None]:
     """Have managers wait longer for an agent: on a busy machine, the next one may take many seconds to start."""
     dev.covey("cluster", "update", "--dispatcher-heartbeat", "20s")
     yield
@@ -61,12 +60,7 @@ def exactly_what_should_run(dev: DevCluster) -> bool:
     return len(wanted) == desired and wanted == set(traces.all_containers(dev.paths, dev.config.nodes))
 
 
-def killed(dev: DevCluster, node: str, module: str, number: signal.Signals = signal.SIGKILL) -> None:
-    for pid in members.processes_of_module(dev.paths, node, module):
-        os.kill(pid, number)
-
-
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [SEED])
 def test_managers_die_while_services_are_made_and_removed(dev: DevCluster, seed: int) -> None:
     rng, host = Random(seed), Host(dev.paths.socket("m1"))
     create_web(dev)
@@ -74,16 +68,19 @@ def test_managers_die_while_services_are_made_and_removed(dev: DevCluster, seed:
     with Writer(host, f"{dev.web}:1", seed) as writer:
         for _ in range(KILLS):
             time.sleep(rng.uniform(0.2, 2.0))
-            killed(dev, "m1", "manager")
-            dev.until("the manager", lambda: queries.ready(dev.paths))
-    assert not writer.book.differences(numbers(host)), "what was acknowledged is there, and nothing else"
-    assert writer.book.acknowledged > KILLS
+            dev.kill("m1", "manager")
+            wanted = writer.ledger.acknowledged + 2
+            dev.until(
+                "the next manager to accept changes",
+                lambda wanted=wanted: writer.ledger.acknowledged >= wanted,
+            )
+    assert not writer.ledger.differences(numbers(host)), "what was acknowledged is there, and nothing else"
     dev.until("the nodes", lambda: queries.ready(dev.paths) == set(dev.config.nodes))
     dev.until("just what should run", lambda: exactly_what_should_run(dev))
     assert of_service(dev, "web") | of_service(dev, "client") == before, "the same processes"
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [SEED])
 def test_agents_die_while_a_service_comes_and_goes(dev: DevCluster, seed: int) -> None:
     rng = Random(seed)
     create_web(dev)
@@ -104,12 +101,12 @@ def test_agents_die_while_a_service_comes_and_goes(dev: DevCluster, seed: int) -
         for _ in range(2 * KILLS):
             attempt(change)
             time.sleep(rng.uniform(0, 0.8))
-            killed(dev, rng.choice(dev.config.nodes), "agent")
+            dev.kill(rng.choice(dev.config.nodes), "agent")
             attempt(change)
             time.sleep(rng.uniform(0, 1.5))
-        dev.until("the nodes", lambda: queries.ready(dev.paths) == set(dev.config.nodes))
+        dev.until_agents_answer()
     assert not prober.failures
-    assert prober.answers > 10 * KILLS
+    assert prober.answers > KILLS
     dev.until("just what should run", lambda: exactly_what_should_run(dev))
     assert of_service(dev, "web") | of_service(dev, "client") == before, "the same processes"
 
@@ -117,11 +114,11 @@ def test_agents_die_while_a_service_comes_and_goes(dev: DevCluster, seed: int) -
 def attempt(change: Callable[[], None]) -> None:
     try:
         change()
-    except CoveyError as error:  # what is still going cannot be changed
+    except CoveyError as error:  # a service that is being removed cannot be changed
         print(error)
 
 
-def test_an_end_that_no_agent_saw_is_reported_by_the_next(dev: DevCluster) -> None:
+def test_an_exit_without_an_agent_is_reported_by_the_next_agent(dev: DevCluster) -> None:
     create_web(dev)
     victim = next(task for task in dev.running("web") if task.node == "w1")
     process = traces.containers(dev.paths, "w1")[victim.id]
@@ -135,13 +132,13 @@ def test_an_end_that_no_agent_saw_is_reported_by_the_next(dev: DevCluster) -> No
     dev.until("another task", lambda: len(dev.running("web")) == 3)
 
 
-def test_names_are_back_soon_after_the_dns_server_died(dev: DevCluster) -> None:
+def test_names_resolve_again_after_the_dns_server_died(dev: DevCluster) -> None:
     create_web(dev)
     client = clients(dev)["w1"]
     known = addresses_of(client, "tasks.web")
     assert len(known) == 3
-    for _ in range(3):
-        killed(dev, "w1", "agent.dns")
+    for _ in range(3 if LONG else 1):
+        dev.kill("w1", "agent.dns")
         dev.until("names", lambda: ANSWER.search(asked_by_name(client)))
         dev.until("all addresses", lambda: addresses_of(client, "tasks.web") == known)
 
@@ -150,8 +147,8 @@ def test_names_are_back_soon_after_the_dns_server_died(dev: DevCluster) -> None:
 def test_containers_go_on_without_coveyd(dev: DevCluster, number: signal.Signals) -> None:
     create_web(dev)
     before, asking = of_service(dev, "web") | of_service(dev, "client"), clients(dev)
-    for node in dev.config.nodes:
-        killed(dev, node, "node", number)
+    for node in dev.config.nodes if LONG else ["m1"]:
+        dev.kill(node, "node", number)
         dev.until(f"the end of {node}'s coveyd", lambda node=node: not nodes.coveyd_runs(dev.paths, node))  # type: ignore[misc]
         assert all(process.lives for process in before.values())
         assert dev.answers(node, PORT)

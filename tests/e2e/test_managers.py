@@ -1,4 +1,4 @@
-"""Three managers as one: who leads, what a manager's death costs, and how managers come and go."""
+"""Three managers: elections, the death of a manager, and changes of the group."""
 
 import asyncio
 import os
@@ -18,6 +18,7 @@ from devcluster import members, nodes, queries
 from devcluster.fabric import Fabric
 from devcluster.paths import address_of
 from tests.support import traces
+from tests.support.campaign import LONG, in_campaign
 from tests.support.ledger import Writer, numbers
 from tests.support.managers import MANAGERS, SeveralManagers, several_managers
 
@@ -34,28 +35,25 @@ def module_cluster() -> Iterator[SeveralManagers]:
 
 @pytest.fixture
 def dev(module_cluster: SeveralManagers) -> Iterator[SeveralManagers]:
-    module_cluster.whole()
     yield module_cluster
-    module_cluster.whole()
+    module_cluster.reset()
 
 
 def create_web(dev: SeveralManagers, replicas: int = 4) -> None:
-    dev.covey(
-        "service", "create", "--name", "web", "--replicas", str(replicas), "--publish", f"{PORT}:80", f"{dev.web}:1"
+    dev.create(
+        "web", "--replicas", str(replicas), "--publish", f"{PORT}:80", f"{dev.web}:1"
     )  # fmt: skip
-    dev.until(f"{replicas} tasks", lambda: len(dev.running("web")) == replicas)
 
 
-def test_people_see_who_leads_and_who_answers(dev: SeveralManagers) -> None:
+def test_node_ls_and_status_show_the_leader_and_unreachable_managers(dev: SeveralManagers) -> None:
     leader = dev.leader()
     dev.until("all to vote and answer", lambda: _all_answer(dev))
     for node in MANAGERS:
+        dev.until(f"{node} to have no advice", lambda node=node: not dev.status(node)["advice"])
         shown = dev.covey("node", "ls", node=node)
         assert [line for line in shown.splitlines() if " Leader " in line and f" {leader} " in line], shown
         assert shown.count(" Reachable ") == 2, shown
-        told = dev.status(node)
-        assert told["has_quorum"]
-        assert not told["advice"]
+        assert dev.status(node)["has_quorum"]
     nodes.power_loss(dev.paths, dev.followers()[0])
     dev.until("a manager to be missed", lambda: " Unreachable " in dev.covey("node", "ls", node=leader))
     assert dev.status(leader)["has_quorum"]
@@ -87,7 +85,7 @@ def test_a_leader_that_demotes_itself_hands_over(dev: SeveralManagers) -> None:
     dev.until_these_vote(set(MANAGERS))
 
 
-@pytest.mark.parametrize("how", ["kill -9", "power loss", "its link", "stalled"])
+@pytest.mark.parametrize("how", ["power loss", "stalled", in_campaign("kill -9"), in_campaign("its link")])
 def test_a_leaders_death_disturbs_no_container_and_loses_no_write(dev: SeveralManagers, how: str) -> None:
     create_web(dev)
     leader = dev.leader()
@@ -96,19 +94,17 @@ def test_a_leaders_death_disturbs_no_container_and_loses_no_write(dev: SeveralMa
     with Writer(Host(dev.paths.socket(other)), f"{dev.web}:1", seed=1, replicas_max=0) as writer:
         _until_acknowledged(dev, writer, 5)
         began = time.monotonic()
-        _strike(dev, leader, how)
-        _until_acknowledged(dev, writer, writer.book.acknowledged + 3)
+        _inject(dev, leader, how)
+        _until_acknowledged(dev, writer, writer.ledger.acknowledged + 3)
         print(f"{how}: three writes more after {time.monotonic() - began:.2f} s")
         dev.until(
             "a new leader", lambda: queries.leader(dev.paths, other) not in ("", leader) or how == "kill -9"
         )
-    assert not writer.book.differences(numbers(Host(dev.paths.socket(other))))
+    assert not writer.ledger.differences(numbers(Host(dev.paths.socket(other))))
     there = traces.all_containers(dev.paths, dev.config.nodes)
     assert {id: there.get(id) for id in before} == before, "the same processes"
     for node in ("w1", other):
         dev.until(f"the port of {node}", lambda node=node: dev.answers(node, PORT))  # type: ignore[misc]
-    nodes.resume(dev.paths, leader)
-    Fabric(dev.paths).heal(leader) if how == "its link" else None
     dev.power_on()
     dev.until("all to vote and answer", lambda: _all_answer(dev))
     dev.until("four tasks", lambda: len(dev.running("web")) == 4)
@@ -120,7 +116,7 @@ def _node_of(dev: SeveralManagers, task_id: str) -> str:
     return next(task.node for task in dev.tasks("web") if task.id == task_id)
 
 
-def _strike(dev: SeveralManagers, node: str, how: str) -> None:
+def _inject(dev: SeveralManagers, node: str, how: str) -> None:
     match how:
         case "kill -9":
             dev.kill_manager(node)
@@ -133,7 +129,7 @@ def _strike(dev: SeveralManagers, node: str, how: str) -> None:
 
 
 def _until_acknowledged(dev: SeveralManagers, writer: Writer, number: int) -> None:
-    dev.until(f"{number} writes", lambda: writer.book.acknowledged >= number)
+    dev.until(f"{number} writes", lambda: writer.ledger.acknowledged >= number)
 
 
 def _all_answer(dev: SeveralManagers) -> bool:
@@ -143,14 +139,14 @@ def _all_answer(dev: SeveralManagers) -> bool:
     )
 
 
-def test_no_status_is_lost_while_nobody_leads(dev: SeveralManagers) -> None:
+def test_no_status_is_lost_without_a_leader(dev: SeveralManagers) -> None:
     create_web(dev)
     victim = next(task for task in dev.running("web") if task.node == "w1")
     process = dev.processes("web")[victim.id]
     for node in MANAGERS:
         nodes.pause(dev.paths, node, "manager")
     os.kill(process.pid, signal.SIGKILL)
-    time.sleep(4)  # longer than a manager may be silent
+    time.sleep(4)  # longer than the heartbeat timeout
     for node in MANAGERS:
         nodes.resume(dev.paths, node)
 
@@ -161,10 +157,10 @@ def test_no_status_is_lost_while_nobody_leads(dev: SeveralManagers) -> None:
     dev.until("another task", lambda: len(dev.running("web")) == 4)
 
 
-def test_nodes_stay_ready_when_managers_take_turns(dev: SeveralManagers) -> None:
+def test_nodes_stay_ready_during_elections(dev: SeveralManagers) -> None:
     create_web(dev)
     before = dev.processes("web")
-    for _ in range(4):
+    for _ in range(4 if LONG else 2):
         leader = dev.leader()
         dev.kill_manager(leader)
         dev.until("a leader that writes", dev.writes)
@@ -172,6 +168,23 @@ def test_nodes_stay_ready_when_managers_take_turns(dev: SeveralManagers) -> None
         assert NodeState.DOWN.name.lower() not in states.values(), states
     dev.until("the nodes", lambda: queries.ready(dev.paths) == set(dev.config.nodes))
     assert dev.processes("web") == before
+
+
+def test_a_quorum_that_comes_back_needs_no_help(dev: SeveralManagers) -> None:
+    create_web(dev)
+    before = dev.processes("web")
+    lost = dev.followers()
+    for node in lost:
+        nodes.power_loss(dev.paths, node)
+    survivor = next(node for node in MANAGERS if node not in lost)
+    dev.until("the loss to be noticed", lambda: not dev.status(survivor)["has_quorum"])
+    for node in lost:
+        nodes.boot(dev.paths, node)
+    dev.until("a write", dev.writes)
+    dev.until("all nodes", lambda: queries.ready(dev.paths) == set(dev.config.nodes))
+    dev.until("all tasks", lambda: len(dev.running("web")) == 4)
+    kept = {id for id, process in before.items() if process.lives}
+    assert kept <= {task.id for task in dev.running("web")}, "what had lived on was kept"
 
 
 def test_a_manager_that_lost_its_disk_comes_back_as_another_member(dev: SeveralManagers) -> None:
@@ -206,14 +219,15 @@ def test_a_manager_leaves_and_the_group_shrinks_first(dev: SeveralManagers) -> N
     dev.until_these_vote(set(MANAGERS))
 
 
+@pytest.mark.campaign
 def test_a_managers_address_is_changed(dev: SeveralManagers) -> None:
     victim = dev.followers()[0]
     old, new = address_of(victim), "10.77.1.99"
-    dev.has_address(victim, new)
+    dev.set_address(victim, new)
     try:
         said = dev.covey("node", "set-address", "--advertise-addr", new, node=victim, timeout_s=120)
         assert new in said
-        dev.has_address(victim, new, old)
+        dev.set_address(victim, new, old)
         dev.until("the others to know", lambda: _all_answer(dev) and _address(dev, victim) == f"{new}:2377")
         leader = dev.leader()
         third = next(node for node in MANAGERS if node not in (victim, leader))
@@ -221,9 +235,9 @@ def test_a_managers_address_is_changed(dev: SeveralManagers) -> None:
         dev.until("a write with the one that moved", dev.writes)
         dev.until("agents to know", lambda: f"{new}:2377" in dev.covey("info", node="w1"))
     finally:
-        dev.has_address(victim, old)
+        dev.set_address(victim, old)
         dev.covey("node", "set-address", "--advertise-addr", old, node=victim, timeout_s=120)
-        dev.has_address(victim, old, new)
+        dev.set_address(victim, old, new)
         # Connections from an address that is gone break only after a while.
         dev.until("writes through it", lambda: dev.writes(victim))
 
@@ -235,7 +249,7 @@ def _address(dev: SeveralManagers, node: str) -> str:
 def test_every_manager_takes_every_command(dev: SeveralManagers) -> None:
     for number, node in enumerate(MANAGERS):
         says = ("sh", "-c", f"echo hello from {number}; exec idle")
-        dev.covey("service", "create", "--name", f"web{number}", dev.tools, *says, node=node)
+        dev.create(f"web{number}", dev.tools, *says, node=node)
     for node in MANAGERS:
         assert queries.services(dev.paths, node) == {"web0", "web1", "web2"}
         assert "web0.1" in dev.covey("service", "ps", "web0", node=node)

@@ -13,21 +13,18 @@ from devcluster import nodes, queries
 from devcluster.fabric import Fabric
 from tests.support.managers import SeveralManagers, several_managers
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(600)]
 
 
 @pytest.fixture
 def dev() -> Iterator[SeveralManagers]:
     with several_managers("lb") as made:
-        made.covey("service", "create", "--name", "web", "--replicas", "2", f"{made.web}:1")
+        made.create("web", "--replicas", "2", f"{made.web}:1")
         yield made
 
 
 def has_quorum(dev: SeveralManagers, node: str) -> bool:
-    try:
-        return bool(dev.status(node)["has_quorum"])
-    except AssertionError:  # nobody answers there yet
-        return False
+    return bool(dev.status(node)["has_quorum"])
 
 
 def test_the_old_group_ends_once_it_hears_of_the_new_cluster(dev: SeveralManagers) -> None:
@@ -65,7 +62,7 @@ def test_the_old_group_ends_once_it_hears_of_the_new_cluster(dev: SeveralManager
     dev.until_these_vote({alone, *old})
 
 
-def test_going_on_alone_comes_to_its_end_whatever_is_killed(dev: SeveralManagers) -> None:
+def test_forcing_a_new_cluster_completes_despite_kills(dev: SeveralManagers) -> None:
     alone, order = "m1", dev.paths.state("m1") / "manager" / "recovery.msgpack"
     for node in ("m2", "m3"):
         nodes.power_loss(dev.paths, node)
@@ -81,10 +78,9 @@ def test_going_on_alone_comes_to_its_end_whatever_is_killed(dev: SeveralManagers
         nodes.power_loss(dev.paths, alone)
         asking.wait(60)
     nodes.boot(dev.paths, alone)
-    if not order.exists() and not has_quorum(dev, alone):  # it had not come so far as to be ordered
-        dev.until("it to answer", lambda: answers(dev, alone))
-        if not has_quorum(dev, alone):
-            dev.covey("init", "--force-new-cluster", node=alone, timeout_s=120)
+    dev.until("it to answer", lambda: dev.status(alone))
+    if not order.exists() and not has_quorum(dev, alone):  # it was killed before it had stored the order
+        dev.covey("init", "--force-new-cluster", node=alone, timeout_s=120)
     dev.until("it to go on alone", lambda: has_quorum(dev, alone) and not order.exists())
     epoch = dev.status(alone)["epoch"]
     assert epoch != 1
@@ -93,11 +89,3 @@ def test_going_on_alone_comes_to_its_end_whatever_is_killed(dev: SeveralManagers
     dev.until("it to start again", lambda: has_quorum(dev, alone))
     assert dev.status(alone)["epoch"] == epoch, "it rose once"
     assert queries.services(dev.paths, alone) == {"web"}
-
-
-def answers(dev: SeveralManagers, node: str) -> bool:
-    try:
-        dev.status(node)
-    except AssertionError:
-        return False
-    return True

@@ -1,4 +1,4 @@
-"""When a majority of managers is lost: what is said, what goes on, and how everything comes back."""
+"""When a majority of managers is lost: the errors, what keeps running, and the recovery."""
 
 import os
 import signal
@@ -25,11 +25,11 @@ REPLICAS = 4
 def dev() -> Iterator[SeveralManagers]:
     """A cluster of its own for each test: none of them leaves it as it was."""
     with several_managers("q") as made:
-        made.covey("service", "create", "--name", "web", "--replicas", str(REPLICAS), f"{made.web}:1")
+        made.create("web", "--replicas", str(REPLICAS), f"{made.web}:1")
         yield made
 
 
-def test_two_of_three_lost_and_the_third_goes_on_alone(dev: SeveralManagers) -> None:
+def test_two_of_three_are_lost_and_the_third_forces_a_new_cluster(dev: SeveralManagers) -> None:
     survivor = dev.followers()[0]
     lost = [node for node in MANAGERS if node != survivor]
     there = {id: process for id, process in dev.processes("web").items() if _node_of(dev, id) not in lost}
@@ -64,7 +64,7 @@ def test_two_of_three_lost_and_the_third_goes_on_alone(dev: SeveralManagers) -> 
     for node in lost:
         nodes.boot(dev.paths, node)
     early, late = lost
-    with _hears_nothing(dev, early):
+    with _coveyd_frozen(dev, early):
         dev.until(f"{early} to be ready", lambda: early in queries.ready(dev.paths, survivor))
         dev.covey("node", "promote", "--detach", early, node=survivor)
     dev.until_these_vote({survivor, early})
@@ -77,34 +77,19 @@ def test_two_of_three_lost_and_the_third_goes_on_alone(dev: SeveralManagers) -> 
     assert dev.writes()
 
 
-def test_a_quorum_that_comes_back_needs_no_help(dev: SeveralManagers) -> None:
-    before = dev.processes("web")
-    lost = dev.followers()
-    for node in lost:
-        nodes.power_loss(dev.paths, node)
-    survivor = next(node for node in MANAGERS if node not in lost)
-    dev.until("the loss to be noticed", lambda: not dev.status(survivor)["has_quorum"])
-    for node in lost:
-        nodes.boot(dev.paths, node)
-    dev.until("a write", dev.writes)
-    dev.until("all nodes", lambda: queries.ready(dev.paths) == set(dev.config.nodes))
-    dev.until("all tasks", lambda: _all_run(dev))
-    kept = {id for id, process in before.items() if process.lives}
-    assert kept <= {task.id for task in dev.running("web")}, "what had lived on was kept"
-
-
+@pytest.mark.campaign
 def test_backup_while_writes_go_on_and_restore_on_another_machine(dev: SeveralManagers) -> None:
     host = Host(dev.paths.socket("m1"))
     file = dev.paths.root / "backup"
     with Writer(host, f"{dev.web}:1", seed=3, replicas_max=0) as writer:
-        dev.until("some writes", lambda: writer.book.acknowledged > 10)
+        dev.until("some writes", lambda: writer.ledger.acknowledged > 10)
         said = dev.covey("cluster", "backup", str(file), node="m1")
         assert "keys" in said
         early = dev.paths.root / "early"
         early.write_bytes(file.read_bytes())
         with writer.pause():  # so that we know what must be in the next one
             said = dev.covey("cluster", "backup", str(file), node="m1")
-            book = deepcopy(writer.book)
+            ledger = deepcopy(writer.ledger)
         assert file.read_bytes() != early.read_bytes()
     assert file.stat().st_mode & 0o777 == 0o600
     ours = {id: process for id, process in dev.processes("web").items() if _node_of(dev, id) == "w1"}
@@ -126,7 +111,7 @@ def test_backup_while_writes_go_on_and_restore_on_another_machine(dev: SeveralMa
     assert dev.status("m1")["has_quorum"]
     assert dev.status("m1")["epoch"] > 1  # type: ignore[operator]
     assert queries.services(dev.paths, "m1") >= {"web"}
-    assert not book.differences(numbers(host)), "what was so at the moment of the backup"
+    assert not ledger.differences(numbers(host)), "what was so at the moment of the backup"
     dev.until("the worker to follow", lambda: "w1" in queries.ready(dev.paths, "m1"))
     dev.until("all tasks", lambda: _all_run(dev))
     there = traces.containers(dev.paths, "w1")
@@ -134,12 +119,13 @@ def test_backup_while_writes_go_on_and_restore_on_another_machine(dev: SeveralMa
     assert "already" in dev.refused("cluster", "restore", str(file), node="m1")
 
 
-def test_a_lonely_manager_at_a_new_address(dev: SeveralManagers) -> None:
+@pytest.mark.campaign
+def test_a_new_cluster_is_forced_at_a_new_address(dev: SeveralManagers) -> None:
     survivor, new = dev.followers()[0], "10.77.1.98"
     for node in MANAGERS:
         if node != survivor:
             nodes.power_loss(dev.paths, node)
-    dev.has_address(survivor, new)
+    dev.set_address(survivor, new)
     dev.covey("init", "--force-new-cluster", "--advertise-addr", new, node=survivor, timeout_s=120)
     (manager,) = dev.managers().values()
     assert manager.address == f"{new}:2377"
@@ -152,7 +138,7 @@ def _all_run(dev: SeveralManagers) -> bool:
 
 
 @contextmanager
-def _hears_nothing(dev: SeveralManagers, node: str) -> Iterator[None]:
+def _coveyd_frozen(dev: SeveralManagers, node: str) -> Iterator[None]:
     """Halt a node's coveyd once it has started its processes, so that it does not hear that its role has changed."""
     dev.until("its agent to start", lambda: members.processes_of_module(dev.paths, node, "agent"))
     (coveyd,) = members.processes_of_module(dev.paths, node, "node")

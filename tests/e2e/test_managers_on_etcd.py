@@ -1,4 +1,4 @@
-"""Managers whose state is kept in etcd: as with Raft, no single death matters, and etcd's own is survived."""
+"""Managers whose state is kept in etcd: the cluster survives the death of a manager, and that of etcd."""
 
 import os
 import signal
@@ -9,7 +9,6 @@ from collections.abc import Iterator
 
 import pytest
 
-from covey.errors import CoveyError
 from covey.model.states import NodeRole
 from devcluster import cgroups, cluster, cluster_config, members, namespaces, nodes, queries, registry
 from devcluster.cluster_config import DevClusterConfig
@@ -73,19 +72,6 @@ def dev() -> Iterator[ManagersOnEtcd]:
         cluster.down(paths)
 
 
-def led(dev: ManagersOnEtcd) -> str:
-    """Who leads; nothing while that is not known."""
-    try:
-        return queries.leader(dev.paths)
-    except CoveyError:
-        return ""
-
-
-def scaled(dev: ManagersOnEtcd, replicas: int) -> None:
-    dev.covey("service", "scale", f"web={replicas}")
-    dev.until(f"{replicas} tasks", lambda: len(dev.running("web")) == replicas)
-
-
 def test_managers_share_a_state_in_etcd(dev: ManagersOnEtcd) -> None:
     dev.until_these_vote({"m1", "m2"})
     for node in ("m1", "m2"):
@@ -96,8 +82,7 @@ def test_managers_share_a_state_in_etcd(dev: ManagersOnEtcd) -> None:
         assert stat.S_IMODE(kept.stat().st_mode) == 0o600
         assert not (dev.paths.state(node) / "manager" / "log.db").exists()
     assert not (dev.paths.state("w1") / "manager").exists()
-    dev.covey("service", "create", "--name", "web", "--replicas", "2", f"{dev.web}:1")
-    dev.until("2 tasks", lambda: len(dev.running("web")) == 2)
+    dev.create("web", "--replicas", "2", f"{dev.web}:1")
     assert dev.covey("service", "ls", "-q", node="m1") == dev.covey("service", "ls", "-q", node="m2")
 
 
@@ -111,9 +96,10 @@ def test_the_other_one_leads_once_the_leader_is_dead(dev: ManagersOnEtcd) -> Non
     print(f"leader dead to next write: {time.monotonic() - began:.1f} s")
     nodes.boot(dev.paths, before)
     dev.until("it to be back", lambda: before in queries.ready(dev.paths, other))
-    scaled(dev, 3)
+    dev.scale("web", 3)
 
 
+@pytest.mark.campaign
 def test_a_paused_leader_is_deposed_and_comes_back_as_a_follower(dev: ManagersOnEtcd) -> None:
     before = dev.leader()
     other = {"m1": "m2", "m2": "m1"}[before]
@@ -130,6 +116,7 @@ def test_a_paused_leader_is_deposed_and_comes_back_as_a_follower(dev: ManagersOn
     dev.until("4 tasks", lambda: len(dev.running("web")) == 4)
 
 
+@pytest.mark.campaign
 def test_a_worker_is_promoted_and_the_leader_demoted(dev: ManagersOnEtcd) -> None:
     assert "w1 is now a manager" in dev.covey("node", "promote", "w1", timeout_s=120)
     dev.until("three managers", lambda: dev.voters() == {"m1", "m2", "w1"})
@@ -139,7 +126,7 @@ def test_a_worker_is_promoted_and_the_leader_demoted(dev: ManagersOnEtcd) -> Non
     dev.until("it to forget", lambda: not (dev.paths.state(leader) / "manager").exists())
     dev.until("another leader", lambda: queries.leader(dev.paths) not in ("", leader))
     assert queries.roles(dev.paths)[leader] is NodeRole.WORKER
-    scaled(dev, 2)
+    dev.scale("web", 2)
     dev.covey("node", "promote", leader, timeout_s=120)
     dev.until("it to be back", lambda: leader in dev.voters())
 
@@ -152,7 +139,7 @@ def test_without_etcd_nothing_changes_and_with_it_all_goes_on(dev: ManagersOnEtc
     assert "web" in dev.covey("service", "ls", "--stale", node=node)
     dev.refused("service", "scale", "--detach", "web=5", node=node)
     dev.start_etcd()
-    dev.until("a leader", lambda: bool(led(dev)))
+    dev.leader()
     assert dev.processes("web") == running
-    dev.covey("service", "scale", "--detach", "web=3")
-    dev.until("3 tasks", lambda: len(dev.running("web")) == 3)
+    dev.covey("service", "scale", "--detach", "web=1")
+    dev.until_ready("web")

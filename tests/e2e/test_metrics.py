@@ -39,14 +39,8 @@ def test_every_node_has_a_page(dev: DevCluster) -> None:
     dev.covey("service", "create", "--detach", "--name", "web", "--replicas", "3", dev.tools)
     desired = ("covey_service_tasks_desired", "process=manager", "service=web")
     running = ("covey_service_tasks_running", "process=manager", "service=web")
-    seen = dict[tuple[str, ...], float]()
-
-    def deployed() -> bool:
-        seen.clear()
-        seen.update(scrape(dev, "m1"))
-        return seen.get(running) == 3
-
-    dev.until("the metrics to show the service", deployed)
+    dev.until("the metrics to show the service", lambda: scrape(dev, "m1").get(running) == 3)
+    seen = scrape(dev, "m1")
     assert seen[desired] == 3
     assert seen["swarm_manager_nodes", "process=manager", "state=ready"] == 3
     assert seen["swarm_manager_leader", "process=manager"] == 1

@@ -1,7 +1,5 @@
-"""What networks hold to while tasks leave, and while no manager is there."""
+"""Names and traffic while tasks stop, and while no manager is there."""
 
-import os
-import signal
 import socket
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -11,18 +9,19 @@ from pathlib import Path
 import pytest
 
 from covey.io import netns
-from devcluster import members, nodes, queries
+from devcluster import nodes, queries
 from devcluster.paths import OUTSIDE, address_of
 from tests.support import traces
 from tests.support.dev_cluster import DevCluster
 from tests.support.echoes import connects, resolved
 from tests.support.holders import addresses
 from tests.support.traces import Process
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
 PORT = 8090
-NO_MANAGER_S = 12.0  # nodes give one up after less
+NO_MANAGER_S = 12.0  # longer than an agent's timeout for its manager
 
 
 def containers(dev: DevCluster, service: str) -> list[Path]:
@@ -36,31 +35,35 @@ def create(dev: DevCluster, name: str, *options: str) -> None:
     )
 
 
-def test_no_node_gives_the_name_of_a_task_that_was_told_to_stop(dev: DevCluster) -> None:
+def test_a_task_leaves_dns_before_it_stops(dev: DevCluster) -> None:
     dev.covey("network", "create", "shop")
     create(dev, "web", "--replicas", "6", "--drain-time", "3s", f"{dev.web}:1")
     create(dev, "rr", "--replicas", "6", "--drain-time", "3s", "--endpoint-mode", "dnsrr", f"{dev.web}:1")
     create(dev, "client", "--mode", "global", dev.tools)
     names = ("tasks.web", "rr", "tasks.rr")
     dev.until("the clients", lambda: set(dev.spread("client")) == set(dev.config.nodes))
-    askers = containers(dev, "client")
-    dev.until("all names", lambda: all(len(resolved(each, name)) == 6 for each in askers for name in names))
+    clients = containers(dev, "client")
+    dev.until("all names", lambda: all(len(resolved(each, name)) == 6 for each in clients for name in names))
     processes = traces.all_containers(dev.paths, dev.config.nodes)
     tasks = {task.id: processes[task.id] for service in ("web", "rr") for task in dev.running(service)}
-    known = {each for name in names for each in resolved(askers[0], name)}
+    dev.until(
+        "all servers",
+        lambda: all(connects(clients[0], at, 80) for name in names for at in resolved(clients[0], name)),
+    )
+    known = {each for name in names for each in resolved(clients[0], name)}
     address = {
         path.name: (addresses(path) & known).pop()
         for service in ("web", "rr")
         for path in containers(dev, service)
     }
 
-    with ThreadPoolExecutor(len(askers)) as pool, ExitStack() as connections:
-        for each in address.values():  # for a task that nobody is connected to is told at once
+    with ThreadPoolExecutor(len(clients)) as pool, ExitStack() as connections:
+        for each in address.values():  # a task without connections would stop at once
             opened = connections.enter_context(
-                netns.socket_inside(askers[0], socket.AF_INET, socket.SOCK_STREAM)
+                netns.socket_inside(clients[0], socket.AF_INET, socket.SOCK_STREAM)
             )
             opened.connect((each, 80))
-        asking = [pool.submit(ask_until_they_ended, each, names, tasks, address) for each in askers]
+        asking = [pool.submit(resolve_until_they_ended, each, names, tasks, address) for each in clients]
         dev.covey("service", "scale", "-d", "web=1", "rr=1")
         for each in asking:
             stale, early = each.result(120)
@@ -68,29 +71,25 @@ def test_no_node_gives_the_name_of_a_task_that_was_told_to_stop(dev: DevCluster)
             assert early == 10, "all names were gone while their tasks lived"
 
 
-def ask_until_they_ended(
-    asker: Path, names: tuple[str, ...], tasks: dict[str, Process], address: dict[str, str]
+def resolve_until_they_ended(
+    client: Path, names: tuple[str, ...], tasks: dict[str, Process], address: dict[str, str]
 ) -> tuple[list[str], int]:
-    """Ask all along until ten of `tasks` have ended: names of ended ones, and how many lost theirs in time."""
-    stale, early, deadline = list[str](), set[str](), time.monotonic() + 60
-    while time.monotonic() < deadline:
+    """Resolve until ten of `tasks` have ended. Returns those that resolved afterwards, and how many ceased to before."""
+    stale, early = list[str](), set[str]()
+
+    def sample() -> bool:
         ended = {id for id, process in tasks.items() if not process.lives}
-        told = {each for name in names for each in resolved(asker, name)}
-        stale += [id for id in ended if address[id] in told]
-        early |= {id for id in tasks if address[id] not in told and tasks[id].lives}
-        if len(ended) == 10:
-            return stale, len(early)
-        time.sleep(0.01)
-    return [*stale, "not all ended within 60 s"], len(early)
+        told = {each for name in names for each in resolved(client, name)}
+        stale.extend(id for id in ended if address[id] in told)
+        early.update(id for id in tasks if address[id] not in told and tasks[id].lives)
+        return len(ended) == 10
 
-
-def kill(dev: DevCluster, module: str) -> None:
-    for pid in members.processes_of_module(dev.paths, "w1", module):
-        os.kill(pid, signal.SIGKILL)
+    wait_until("ten tasks to end", sample)
+    return stale, len(early)
 
 
 def test_a_node_without_managers_keeps_its_traffic(dev: DevCluster) -> None:
-    """Also while its agent and its names' process begin anew: all they need is on the node."""
+    """Also while its agent and its DNS server restart: all they need is on the node."""
     dev.covey("network", "create", "shop")
     workers = ["--constraint", "node.role==worker", "--mode", "global"]
     create(dev, "web", *workers, "--publish", f"{PORT}:80", f"{dev.web}:1")
@@ -98,20 +97,20 @@ def test_a_node_without_managers_keeps_its_traffic(dev: DevCluster) -> None:
     create(dev, "client", *workers, dev.tools)
     for service in ("web", "rr", "client"):
         dev.until(f"{service}", lambda service=service: set(dev.spread(service)) == {"w1", "w2"})  # type: ignore[misc]
-    askers = containers(dev, "client")
+    clients = containers(dev, "client")
     names = {"web": 1, "tasks.web": 2, "rr": 2}
 
     def traffic() -> list[str]:
         """What does not get through, by name from each container, and by port on each node."""
         lost = [
-            f"{address} ({name}) from {asker.name}"
-            for asker in askers
+            f"{address} ({name}) from {client.name}"
+            for client in clients
             for name, number in names.items()
-            for found in [resolved(asker, name)]
+            for found in [resolved(client, name)]
             for address in (found if len(found) == number else {f"{len(found)} addresses"})
-            if not connects(asker, address, 80)
+            if not connects(client, address, 80)
         ]
-        origins = [dev.paths.netns(OUTSIDE), *askers]
+        origins = [dev.paths.netns(OUTSIDE), *clients]
         lost += [
             f"port of {node} from {origin.name}"
             for node in ("w1", "w2")
@@ -120,24 +119,18 @@ def test_a_node_without_managers_keeps_its_traffic(dev: DevCluster) -> None:
         ]
         return lost
 
-    dev.until("all traffic", lambda: not traffic())
+    dev.until_none("lost traffic", traffic)
     nodes.power_loss(dev.paths, "m1")
     over, rounds = time.monotonic() + NO_MANAGER_S, 0
     while time.monotonic() < over:
         assert not traffic()
         rounds += 1
-        if rounds % 20 == 10:
-            kill(dev, "agent")
-        time.sleep(0.05)
-    kill(dev, "agent.dns")
+        if rounds % 50 == 1:
+            dev.kill("w1", "agent")
+        time.sleep(0.1)
+    dev.kill("w1", "agent.dns")
 
-    def names_are_back() -> bool:
-        try:
-            return not traffic()
-        except OSError:  # nobody is there to ask
-            return False
-
-    dev.until("names anew", names_are_back)
+    dev.until_none("lost traffic", traffic)
     nodes.boot(dev.paths, "m1")
     dev.until("all nodes ready", lambda: queries.ready(dev.paths) == set(dev.config.nodes))
     assert not traffic()

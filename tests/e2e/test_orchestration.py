@@ -1,15 +1,11 @@
-"""Jobs, health, histories, going back, stopping and starting, plans and explanations, as people type them."""
+"""Jobs, histories, rollbacks, stop and start, plans and explanations: the details that the docs' pages do not check."""
 
 import pytest
 
 from covey.model.states import TaskState
-from tests.support.dev_cluster import DevCluster
+from tests.support.dev_cluster import SHORT_DELAYS, DevCluster
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
-
-
-def create(dev: DevCluster, name: str, *options: str, version: int = 1) -> str:
-    return dev.covey("service", "create", "--name", name, *options, f"{dev.web}:{version}")
 
 
 def image(dev: DevCluster, name: str) -> str:
@@ -34,24 +30,12 @@ def test_a_job_completes_just_what_was_asked_and_runs_again(dev: DevCluster) -> 
     dev.until("each slot's output twice", lambda: len(wrote()) == 8)
 
 
-def test_a_job_that_falls_short_says_so(dev: DevCluster) -> None:
-    words = ("--mode", "replicated-job", "--restart-condition", "none", dev.tools, "sh", "-c", "exit 3")
-    said = dev.refused("service", "create", "--name", "short", *words)
-    assert "1 of 1 tasks failed" in said
-    assert "exit code 3" in said
-
-
-def test_a_global_job_runs_once_on_every_node(dev: DevCluster) -> None:
-    said = dev.covey(
-        "service", "create", "--name", "each", "--mode", "global-job", dev.tools, "cat", "/etc/hostname"
+def test_history_and_rollback(dev: DevCluster) -> None:
+    dev.create(
+        "hist", "--replicas", "3", "--update-parallelism", "0", "--rollback-parallelism", "0", f"{dev.web}:1"
     )
-    assert "Job each is complete: 3 of 3 tasks" in said
-
-
-def test_a_history_and_the_way_back(dev: DevCluster) -> None:
-    create(dev, "hist", "--replicas", "3", "--update-parallelism", "0", "--rollback-parallelism", "0")
     dev.covey("service", "update", "--image", f"{dev.web}:2", "--env-add", "LEVEL=debug", "hist")
-    dev.covey("service", "scale", "hist=2")
+    dev.scale("hist", 2)
     found = dev.rows("service", "history", "hist")
     assert [(entry["revision"], entry["mark"]) for entry in found] == [
         (3, "current"),
@@ -66,19 +50,20 @@ def test_a_history_and_the_way_back(dev: DevCluster) -> None:
     assert "hist rolls back to revision 1" in dev.covey("service", "rollback", "hist")
     assert image(dev, "hist") == f"{dev.web}:1"
     dev.until("two tasks, as many as there were", lambda: len(dev.running("hist")) == 2)
-    dev.covey("service", "rollback", "--to", "2", "hist")
+    dev.covey("service", "rollback", "--detach", "--to", "2", "hist")
     assert image(dev, "hist") == f"{dev.web}:2"
     assert [entry["restores"] for entry in dev.rows("service", "history", "hist")][:2] == [2, 1]
     assert "77 does not exist" in dev.refused("service", "rollback", "--to", "77", "hist")
 
 
 def test_stop_start_and_restart(dev: DevCluster) -> None:
-    create(dev, "life", "--replicas", "3", "--publish", "8081:80", "--update-parallelism", "0")
+    dev.create("life", "--replicas", "3", "--publish", "8081:80", "--update-parallelism", "0", f"{dev.web}:1")
     before = {task.id for task in dev.running("life")}
     assert "is stopped" in dev.covey("service", "stop", "life")
     assert not dev.running("life")
     assert "0/3 (stopped)" in dev.covey("service", "ls")
-    dev.covey("service", "start", "life")
+    dev.covey("service", "start", "--detach", "life")
+    dev.until_ready("life")
     dev.until("the port to answer again", lambda: dev.answers("w1", 8081))
     between = {task.id for task in dev.running("life")}
     dev.covey("service", "restart", "life")
@@ -89,13 +74,13 @@ def test_stop_start_and_restart(dev: DevCluster) -> None:
 
 
 def test_a_plan_comes_true_and_changes_nothing_itself(dev: DevCluster) -> None:
-    create(dev, "plans", "--replicas", "2")
+    dev.create("plans", "--replicas", "2", f"{dev.web}:1")
     tasks = {task.id for task in dev.running("plans")}
     planned = dev.covey("service", "scale", "--plan", "plans=5")
     lines = [line.split() for line in planned.splitlines() if line.startswith("  create ")]
     assert [line[1] for line in lines] == ["plans.3", "plans.4", "plans.5"]
     assert {task.id for task in dev.running("plans")} == tasks
-    dev.covey("service", "scale", "plans=5")
+    dev.scale("plans", 5)
     new = [task for task in dev.running("plans") if task.id not in tasks]
     # Which of the three gets which node is open; which nodes get one is not.
     assert sorted(task.node for task in new) == sorted(line[3] for line in lines)
@@ -108,7 +93,17 @@ def test_a_plan_comes_true_and_changes_nothing_itself(dev: DevCluster) -> None:
 
 
 def test_why_says_what_would_help_and_it_does(dev: DevCluster) -> None:
-    create(dev, "picky", "-d", "--constraint", "node.labels.disk==ssd")
+    dev.covey(
+        "service",
+        "create",
+        "-d",
+        "--name",
+        "picky",
+        *SHORT_DELAYS,
+        "--constraint",
+        "node.labels.disk==ssd",
+        f"{dev.web}:1",
+    )
     dev.until("an answer", lambda: "label a node disk=ssd" in dev.covey("service", "why", "picky"))
     dev.covey("node", "update", "--label-add", "disk=ssd", "w2")
     dev.until("it to run", lambda: dev.spread("picky") == {"w2": 1})
@@ -119,10 +114,32 @@ def test_why_says_what_would_help_and_it_does(dev: DevCluster) -> None:
 
 
 def test_services_start_in_order(dev: DevCluster) -> None:
-    create(dev, "first", "-d", "--constraint", "node.labels.base==yes")
+    dev.covey(
+        "service",
+        "create",
+        "-d",
+        "--name",
+        "first",
+        *SHORT_DELAYS,
+        "--constraint",
+        "node.labels.base==yes",
+        f"{dev.web}:1",
+    )
     job = ("--mode", "replicated-job", "--depends-on", "first:service_healthy", dev.tools, "true")
     dev.covey("service", "create", "-d", "--name", "once", *job)
-    create(dev, "last", "-d", "--depends-on", "first", "--depends-on", "once:service_completed_successfully")
+    dev.covey(
+        "service",
+        "create",
+        "-d",
+        "--name",
+        "last",
+        *SHORT_DELAYS,
+        "--depends-on",
+        "first",
+        "--depends-on",
+        "once:service_completed_successfully",
+        f"{dev.web}:1",
+    )
     why = "waits for first to start and once to complete, at most 5m"
 
     def last() -> list[tuple[TaskState, str]]:
@@ -140,18 +157,6 @@ def test_services_start_in_order(dev: DevCluster) -> None:
     assert len(dev.running("last")) == 1, "it does not wait again"
 
 
-def test_health_decides_what_counts(dev: DevCluster) -> None:
-    check = ("--health-cmd", "test ! -e /tmp/broken", "--health-interval", "500ms", "--health-retries", "2")
-    create(dev, "site", *check)
-    assert "(healthy)" in dev.covey("service", "ps", "site")
-    sick = ("--health-cmd", "echo no database; false", "--health-interval", "300ms", "--health-retries", "1")
-    said = dev.refused(
-        "service", "create", "--name", "sick", "--restart-condition", "none", *sick, f"{dev.web}:1"
-    )
-    assert "unhealthy" in said
-    assert "no database" in said
-
-
 def test_the_clusters_settings_are_changed_and_impossible_ones_refused(dev: DevCluster) -> None:
     assert "Task history limit: 3" in dev.covey("cluster", "update", "--task-history-limit", "3")
     assert "is out of range; use 0.1s" in dev.refused("cluster", "update", "--dispatcher-heartbeat", "0s")
@@ -159,8 +164,8 @@ def test_the_clusters_settings_are_changed_and_impossible_ones_refused(dev: DevC
     assert "Task history limit: 5" in dev.covey("cluster", "update", "--task-history-limit", "5")
 
 
-def test_what_is_typed_by_habit_does_what_was_meant(dev: DevCluster) -> None:
-    create(dev, "habit", "--detach=true", "--read-only=false")
+def test_dockers_spellings_and_aliases_work(dev: DevCluster) -> None:
+    dev.covey("service", "create", "--name", "habit", "--detach=true", "--read-only=false", f"{dev.web}:1")
     dev.until("it to run", lambda: len(dev.running("habit")) == 1)
     assert "habit" in dev.covey("service", "list", "--filter", "mode=Replicated")
     assert "habit" in dev.covey("service", "update", "--publish-rm", "9999", "habit")
@@ -169,7 +174,7 @@ def test_what_is_typed_by_habit_does_what_was_meant(dev: DevCluster) -> None:
 
 
 def test_a_drained_node_says_when_it_is_empty(dev: DevCluster) -> None:
-    create(dev, "moves", "--replicas", "6")
+    dev.create("moves", "--replicas", "6", f"{dev.web}:1")
     dev.covey("node", "update", "--availability", "drain", "--drain-deadline", "30s", "w1")
     try:
         dev.until("its tasks to move", lambda: dev.spread("moves")["w1"] == 0)

@@ -5,7 +5,6 @@ them tasks that ask their own service; five nodes; a host outside) to every addr
 virtual address, and published by the mesh) and of `rr` (dnsrr, and published in host mode) run on three of the nodes.
 """
 
-import json
 import re
 import socket
 from collections.abc import Iterator
@@ -282,24 +281,7 @@ def deploy(dev: SeveralManagers) -> None:
     dev.covey("network", "create", "--ipv6", "shop")
     dev.covey("network", "create", "--ipv6", "--opt", "encrypted", "vault")
     for name, more in flags.items():
-        create = (
-            "service",
-            "create",
-            "-d",
-            "--name",
-            name,
-            "--mode",
-            "global",
-            "--network",
-            "shop",
-            "--network",
-            "vault",
-        )
-        dev.covey(*create, *more, dev.tools)
-    for name in flags:
-        wanted = set(dev.config.nodes if name == "client" else WITH_TASKS)
-        dev.until(f"{name} on {wanted}", lambda name=name, wanted=wanted: set(dev.spread(name)) == wanted)  # type: ignore[misc]
-    dev.until("every node to know all", lambda: up_to_date(dev))
+        dev.create(name, "--mode", "global", "--network", "shop", "--network", "vault", *more, dev.tools)
     for node in dev.config.nodes:  # or the kernel tells of a few refusals only
         namespaces.run(dev.paths.netns(node), ["sysctl", "-qw", "net.ipv4.icmp_ratemask=0"])
         namespaces.run(dev.paths.netns(node), ["sysctl", "-qw", "net.ipv6.icmp.ratelimit=0"])
@@ -316,15 +298,6 @@ def refusing(dev: SeveralManagers, node: str, family: int) -> bool:
     if family == 6:
         chain, told = ["ip6", "covey_mesh6", f"tcp-{PORTS['mesh']}"], "jump unanswered"
     return told in namespaces.run(dev.paths.netns(node), ["nft", "list", "chain", *chain])
-
-
-def up_to_date(dev: SeveralManagers) -> bool:
-    """Whether every node follows the newest table of both networks."""
-    for network in (*NETWORKS, "ingress"):
-        (told,) = json.loads(dev.covey("network", "inspect", "--verbose", network))
-        if [node for node in told["nodes"] if not node["connected"] or node["behind_entries"]]:
-            return False
-    return True
 
 
 @pytest.mark.parametrize("filtered", [False, True], ids=["frames_unseen", "frames_filtered"])

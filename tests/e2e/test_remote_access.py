@@ -6,12 +6,10 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
-from covey.errors import CoveyError
 from devcluster import cluster, members
 from devcluster.paths import OUTSIDE, address_of
 from tests.support.dev_cluster import DevCluster
@@ -75,11 +73,8 @@ def elsewhere(dev: DevCluster, tmp_path: Path) -> Iterator[Elsewhere]:
 
 
 def _is_replaced(dev: DevCluster, before: list[int]) -> bool:
-    with suppress(CoveyError):
-        return not set(before) & set(members.processes_of_module(dev.paths, "m1", "manager")) and bool(
-            dev.covey("node", "ls", "-q", node="m1")
-        )
-    return False
+    now = members.processes_of_module(dev.paths, "m1", "manager")
+    return not set(before) & set(now) and bool(dev.covey("node", "ls", "-q", node="m1"))
 
 
 def test_people_operate_the_cluster_from_another_machine(elsewhere: Elsewhere, dev: DevCluster) -> None:

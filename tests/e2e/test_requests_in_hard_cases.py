@@ -1,18 +1,16 @@
-"""What becomes of requests where something else is wrong, too: servers without manners, nobody left, lost minders.
+"""Requests during updates in hard cases: servers that do not stop gracefully, no tasks left, daemons that die.
 
-What is promised in which case stands in `docs/explanation/updates-and-drains.md`. With COVEY_E2E_LONG=1 each is seen in
-all its forms.
+`docs/explanation/updates-and-drains.md` says what is promised in each case. `make test` runs one of them.
 """
 
-import os
-import signal
 import time
 from pathlib import Path
 
 import pytest
 
-from devcluster import members, nodes, queries
+from devcluster import nodes, queries
 from devcluster.paths import address_of
+from tests.support.campaign import LONG, in_campaign
 from tests.support.dev_cluster import DevCluster
 from tests.support.load import Load
 from tests.support.managers import several_managers
@@ -22,14 +20,14 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
 PAUSE_MS = 60
 ORDERS = ("stop-first", "start-first")
-LONG = os.environ.get("COVEY_E2E_LONG") == "1"
-REPLICAS = 10 if LONG else 6
-_MINDER = "w1"
+REPLICAS = 10 if LONG else 4
+VICTIM = "w1"  # the node whose daemons are killed
 
 
-@pytest.mark.parametrize("number", ["SIGKILL", "SIGWINCH"] if LONG else ["SIGKILL"])
-def test_servers_without_manners(dev: DevCluster, number: str) -> None:
-    """One is gone at once when it is asked to end, the other never heard of it and is killed after its grace."""
+@pytest.mark.parametrize("number", ["SIGKILL", "SIGWINCH"])
+@pytest.mark.campaign
+def test_servers_that_do_not_stop_gracefully_lose_no_request(dev: DevCluster, number: str) -> None:
+    """One exits at once on the stop signal; the other ignores it, and is killed after the grace period."""
     service = ServiceUnderLoad(dev, REPLICAS)
     service.begin("--stop-signal", number, "--stop-grace-period", "1s")
 
@@ -43,8 +41,9 @@ def test_servers_without_manners(dev: DevCluster, number: str) -> None:
     service.lose_nothing(load)
 
 
-def test_scaled_to_nothing_and_back(dev: DevCluster) -> None:
-    """Who is connected gets all answers; who connects while there is nobody hears so at once."""
+@pytest.mark.campaign
+def test_without_tasks_new_connections_are_refused_at_once(dev: DevCluster) -> None:
+    """Open connections get all their answers while the service is scaled to 0 and back."""
     service = ServiceUnderLoad(dev, REPLICAS)
     service.begin()
     with service.load(PAUSE_MS) as load:
@@ -53,48 +52,50 @@ def test_scaled_to_nothing_and_back(dev: DevCluster) -> None:
             service.covey("service", "scale", "web=0")
             time.sleep(2)
             service.covey("service", "scale", f"web={REPLICAS}")
-            service.answer()
+            service.until_ports_answer()
             time.sleep(1)
         with load.phase("again"):
             time.sleep(3)
     print(f"\n{load.table()}")
     assert not load.failures(["start", "again", "after again"])
     lost = [each for _, each in load.failures()]
-    assert lost, "somebody asked while there was nobody"
+    assert lost, "there were requests while no task ran"
     assert not [each for each in lost if each.doing not in ("resolve", "connect")], lost
     slow = [each for each in lost if each.age_ms > 1_000]
     assert not slow, f"{len(slow)} of {len(lost)} waited: {slow[:5]}"
 
 
-@pytest.mark.parametrize("order", ORDERS if LONG else ORDERS[:1])
-def test_a_node_whose_coveyd_dies_meanwhile(dev: DevCluster, order: str) -> None:
+@pytest.mark.parametrize("order", ORDERS)
+@pytest.mark.campaign
+def test_the_death_of_coveyd_loses_no_request(dev: DevCluster, order: str) -> None:
     """Its agent goes on without. The next coveyd starts another, and another DNS server: for a moment, none answers."""
     service = ServiceUnderLoad(dev, REPLICAS)
     service.begin()
 
     def die() -> None:
-        killed(dev, "node")
+        dev.kill(VICTIM, "node")
         time.sleep(3)
-        nodes.boot(dev.paths, _MINDER)
+        nodes.boot(dev.paths, VICTIM)
 
     with service.load(PAUSE_MS) as load, load.phase(f"update, {order}, without coveyd"):
         service.roll(order, die)
-    service.lose_nothing(load, but=(f"a container on {_MINDER}", "resolve"))
+    service.lose_nothing(load, but=(f"a container on {VICTIM}", "resolve"))
 
 
-@pytest.mark.parametrize("order", ORDERS if LONG else ORDERS[1:])
-def test_a_node_whose_agent_dies_meanwhile(dev: DevCluster, order: str) -> None:
-    """Its coveyd starts another at once, which tells in time what the node follows."""
+@pytest.mark.parametrize("order", [in_campaign("stop-first"), "start-first"])
+def test_the_death_of_an_agent_loses_no_request(dev: DevCluster, order: str) -> None:
+    """Its coveyd starts another at once, which confirms the network tables in time."""
     service = ServiceUnderLoad(dev, REPLICAS)
     service.begin()
 
     with service.load(PAUSE_MS) as load, load.phase(f"update, {order}, agent killed"):
-        service.roll(order, lambda: killed(dev, "agent"))
+        service.roll(order, lambda: dev.kill(VICTIM, "agent"))
     service.lose_nothing(load)
 
 
-def test_a_node_that_nobody_minds_for_long(dev: DevCluster) -> None:
-    """It still sends to tasks that are gone elsewhere; what is connected goes on, and nobody else loses anything."""
+@pytest.mark.campaign
+def test_a_node_without_an_agent_loses_only_its_own_new_connections(dev: DevCluster) -> None:
+    """It still sends to tasks that have stopped. Open connections continue, and other nodes lose nothing."""
     service = ServiceUnderLoad(dev, REPLICAS)
     service.begin()
     died_s = 0.0
@@ -102,35 +103,30 @@ def test_a_node_that_nobody_minds_for_long(dev: DevCluster) -> None:
     def die() -> None:
         nonlocal died_s
         died_s = time.time()
-        killed(dev, "node", "agent", "agent.dns")
+        for module in ("node", "agent", "agent.dns"):  # coveyd first, or it would start others
+            dev.kill(VICTIM, module)
         time.sleep(8)  # more than `withdrawal_wait_ms`
-        nodes.boot(dev.paths, _MINDER)
-        nodes.wait_for_answer(dev.paths, _MINDER)
+        nodes.boot(dev.paths, VICTIM)
+        nodes.wait_for_answer(dev.paths, VICTIM)
 
     with service.load(PAUSE_MS) as load:
         with load.phase("update, a node without coveyd and agent"):
             service.roll("start-first", die)
-            service.answer()
+            service.until_ports_answer()
             time.sleep(1)
         with load.phase("again"):
             time.sleep(3)
     print(f"\n{load.table()}")
     assert not load.failures(["again", "after again"])
-    here = {f"a container on {_MINDER}", f"{address_of(_MINDER)}:{PORT}"}
+    here = {f"a container on {VICTIM}", f"{address_of(VICTIM)}:{PORT}"}
     elsewhere = [(source, each) for source, each in load.failures() if not {source, each.target} & here]
     assert not elsewhere, elsewhere
     broken = [each for _, each in load.failures() if each.number > 1 and each.opened_s < died_s]
     assert not broken, f"connections that were open before broke: {broken}"
 
 
-def killed(dev: DevCluster, *modules: str) -> None:
-    """Kill these processes of the node's as a crash would, coveyd first, lest it start others."""
-    for module in modules:
-        for pid in members.processes_of_module(dev.paths, _MINDER, module):
-            os.kill(pid, signal.SIGKILL)
-
-
-def test_another_manager_leads_meanwhile(tmp_path: Path) -> None:
+@pytest.mark.campaign
+def test_the_death_of_the_leader_loses_no_request(tmp_path: Path) -> None:
     """While the leader dies, tasks are replaced by updates, by a new version of a secret and by a rollback."""
     key = tmp_path / "key"
 

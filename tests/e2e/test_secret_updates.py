@@ -17,7 +17,7 @@ def test_a_secret_that_breaks_a_service_is_rolled_back(dev: DevCluster, tmp_path
     dev.covey("secret", "create", "key", str(file))
     rules = ("--update-failure-action", "rollback", "--update-monitor", "2s", "--rollback-monitor", "1s")
     task = ("--secret", "source=key,mode=0400", "--stop-grace-period", "1s", dev.tools, "sh", "-c", SCRIPT)
-    dev.covey("service", "create", "--name", "web", "--replicas", "2", *rules, *task)
+    dev.create("web", "--replicas", "2", *rules, *task)
 
     file.write_text("bad\n")
     assert "rolled back" in dev.refused("secret", "update", "key", str(file))
@@ -29,7 +29,3 @@ def test_a_secret_that_breaks_a_service_is_rolled_back(dev: DevCluster, tmp_path
     assert "Versions that are deleted: 1, 2\nServices that are updated: web\n" in said
     logs = [line.split() for line in dev.covey("service", "logs", "--raw", "web").splitlines()]
     assert logs[-2:] == [["good-2"], ["good-2"]]
-
-    dev.covey("service", "rm", "web")
-    dev.until("the tasks to go", lambda: not dev.remains())
-    dev.covey("secret", "rm", "key")

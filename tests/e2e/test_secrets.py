@@ -1,23 +1,18 @@
 """Where a secret is on a cluster: in the memory of the containers that use it, and nowhere else."""
 
-import asyncio
 import secrets
 import subprocess
 import time
-from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
+from itertools import cycle
 from pathlib import Path
 from random import Random
-from typing import TypeVar
 
 import pytest
 from msgspec.structs import replace
 
-import covey.wire  # noqa: F401  before grpc
-from covey.client.cluster import ClusterClient, connect
-from covey.client.host import Host
-from covey.errors import CoveyError
+from covey.client.cluster import ClusterClient
 from covey.model.specs import (
     ContainerSpec,
     FileReference,
@@ -28,22 +23,14 @@ from covey.model.specs import (
     UpdateConfig,
 )
 from covey.model.states import FileKind, ServiceModeKind
-from devcluster import cgroups, members, nodes
+from devcluster import cgroups, nodes
 from devcluster.queries import TaskLine
+from tests.support.campaign import LONG
 from tests.support.dev_cluster import DevCluster
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
-T = TypeVar("T")
 SCRIPT = "tr -d '\\n' </run/secrets/db | wc -c; grep -c password= /app.conf; exec idle"
-
-
-def asked(dev: DevCluster, work: Callable[[ClusterClient], Awaitable[T]]) -> T:
-    async def run() -> T:
-        async with connect(Host(dev.paths.socket("m1"))) as client:
-            return await work(client)
-
-    return asyncio.run(run())
 
 
 def places(dev: DevCluster, text: str) -> set[str]:
@@ -81,7 +68,7 @@ def test_a_secret_is_only_in_the_memory_of_its_containers(dev: DevCluster) -> No
             for file in await client.files(kind):
                 await client.remove_file(file.id)
 
-    asked(dev, create)
+    dev.call(create)
     dev.until("a task on each node", lambda: len(dev.running("web")) == len(dev.config.nodes))
     lines = sorted([str(len(text)), "1"] * len(dev.config.nodes))
     dev.until("what they read", lambda: sorted(dev.covey("service", "logs", "--raw", "web").split()) == lines)
@@ -93,26 +80,22 @@ def test_a_secret_is_only_in_the_memory_of_its_containers(dev: DevCluster) -> No
     for node in dev.config.nodes:
         nodes.kill_process(dev.paths, node, "agent")
     assert places(dev, text) == in_memory
-    dev.until("new agents", lambda: all(has_agent(dev, node) for node in dev.config.nodes))
+    dev.until_agents_answer()
     assert {task.id for task in dev.running("web")} == {task.id for task in tasks}
     assert places(dev, text) == in_memory
 
     dev.covey("service", "stop", "web")
     dev.until("the secret to go", lambda: not places(dev, text))
     dev.covey("service", "rm", "web")
-    dev.until("the tasks to go", lambda: not dev.remains())
-    asked(dev, remove)
+    dev.until_none("remains of tasks", dev.remains)
+    dev.call(remove)
     assert not places(dev, text)
-
-
-def has_agent(dev: DevCluster, node: str) -> bool:
-    return bool(members.processes_of_module(dev.paths, node, "agent"))
 
 
 def test_secrets_come_and_go_while_agents_and_managers_die(dev: DevCluster) -> None:
     """Every container has the version that its revision names, whoever was killed meanwhile."""
     rng = Random(1)
-    sent = [f"value {number} of {secrets.token_hex(8)}" for number in range(6)]
+    sent = [f"value {number} of {secrets.token_hex(8)}" for number in range(6 if LONG else 3)]
 
     async def create(client: ClusterClient) -> None:
         await client.create_file(StoredFileSpec(name="key"), sent[0].encode())
@@ -125,31 +108,28 @@ def test_secrets_come_and_go_while_agents_and_managers_die(dev: DevCluster) -> N
         await client.update_file(file.id, file.meta.version, file.spec, text.encode())
 
     def is_renewed(text: str) -> bool:
-        """Ask until it is so: a manager that dies may have carried it out, or not."""
-        with suppress(CoveyError):
-            asked(dev, partial(renew, text=text))
-            return True
-        return False
+        """It is retried: a manager that dies may have carried it out, or not."""
+        dev.call(partial(renew, text=text))
+        return True
 
     def read(task: TaskLine) -> str:
         root = dev.paths.run(task.node) / "files" / task.id
         return (root / "0").read_text() if (root / "0").exists() else ""
 
-    asked(dev, create)
+    dev.call(create)
     dev.until("the tasks", lambda: len(dev.running("web")) == 4)
-    for text in sent[1:]:
-        victim = rng.choice(("agent", "manager", "agent"))
+    for text, victim in zip(sent[1:], cycle(("agent", "manager"))):
         node = "m1" if victim == "manager" else rng.choice(dev.config.nodes)
         dev.until("a new version", partial(is_renewed, text))
         time.sleep(rng.uniform(0, 2))
-        nodes.kill_process(dev.paths, node, victim)
+        dev.kill(node, victim)
     dev.until(
         "the newest version everywhere",
         lambda: [read(task) for task in dev.running("web")] == 4 * [sent[-1]],
         120,
     )
     dev.covey("service", "rm", "web")
-    dev.until("the tasks to go", lambda: not dev.remains())
-    file, _ = asked(dev, lambda client: client.get_file(FileKind.SECRET, "key"))
-    asked(dev, lambda client: client.remove_file(file.id))
+    dev.until_none("remains of tasks", dev.remains)
+    file, _ = dev.call(lambda client: client.get_file(FileKind.SECRET, "key"))
+    dev.call(lambda client: client.remove_file(file.id))
     assert not places(dev, sent[-1])

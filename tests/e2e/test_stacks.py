@@ -2,11 +2,11 @@
 
 import json
 import os
-import subprocess
 from pathlib import Path
 
 import pytest
 
+from tests.support import warm_covey
 from tests.support.dev_cluster import DevCluster
 from tests.support.docker_command import shown
 
@@ -20,14 +20,14 @@ services:
     depends_on: [db]
     configs: [motd]
     stop_grace_period: 1s
-    deploy: {{replicas: 2, update_config: {{monitor: 1s, parallelism: 0}}}}
+    deploy: {{replicas: 2, update_config: {{monitor: 100ms, parallelism: 0}}}}
   db:
     image: {tools}
     command: {command}
     secrets: [{{source: key, mode: 0400}}]
     volumes: ["data:/data"]
     stop_grace_period: 1s
-    deploy: {{update_config: {{monitor: 1s}}}}
+    deploy: {{update_config: {{monitor: 2s}}, rollback_config: {{monitor: 100ms}}}}
   {more}
 volumes:
   data:
@@ -55,20 +55,9 @@ class StackFolder:
 
     def run(self, verb: str, *options: str, code: int = 0) -> str:
         """Return what `covey stack VERB` prints, from another folder than that of the file."""
-        argv = [
-            os.environ.get("COVEY", ".venv/bin/covey"),
-            "stack",
-            verb,
-            "-c",
-            str(self.folder / "stack.yml"),
-        ]
-        done = subprocess.run(
-            [*argv, *options, "shop"],
-            capture_output=True,
-            text=True,
-            timeout=120,
-            env=os.environ | {"COVEY_HOST": f"unix://{self.dev.paths.socket('m1')}"},
-            check=False,
+        arguments = ["stack", verb, "-c", str(self.folder / "stack.yml"), *options, "shop"]
+        done = warm_covey.run(
+            arguments, os.environ | {"COVEY_HOST": f"unix://{self.dev.paths.socket('m1')}"}, 120
         )
         assert done.returncode == code, done.stdout + done.stderr
         return done.stdout + done.stderr
@@ -113,7 +102,7 @@ def test_both_commands_have_the_same_stacks(dev: DevCluster, shop: StackFolder) 
 
     # Removed at once, and deployed again while the last tasks still end.
     assert "Removing network shop_default" in dev.covey("stack", "rm", "--detach", "shop")
-    dev.until("the tasks to go", lambda: not dev.remains())
+    dev.until_none("remains of tasks", dev.remains)
     shown(api, *deploy, folder=shop.folder)
     assert shop.stored() == by_covey
     shown(api, "stack", "rm", "shop")
@@ -157,4 +146,4 @@ def test_updates_prunes_and_failures(dev: DevCluster, shop: StackFolder) -> None
     assert "shop_db.1" in dev.covey("stack", "ps", "shop")
     dev.covey("stack", "rm", "shop")
     assert (dev.rows("service", "ls"), dev.rows("secret", "ls")) == ([], [])
-    dev.until("the nodes to be clean", lambda: not dev.remains())
+    dev.until_none("remains of tasks", dev.remains)

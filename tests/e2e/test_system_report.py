@@ -1,4 +1,4 @@
-"""What somebody gets who was not there: Covey's logs, and the report of a problem. Neither has a secret."""
+"""Covey's logs, and `covey system report`. Neither contains a secret."""
 
 import os
 import signal
@@ -73,5 +73,3 @@ def test_a_report_says_what_is_wrong_and_no_log_has_a_secret(dev: DevCluster, tm
     logs = {node: dev.paths.log(node).read_text(errors="replace") for node in dev.config.nodes}
     for where, text in {**report, **logs}.items():
         assert not [secret for secret in secrets if secret in text], where
-    dev.covey("service", "rm", "shop", "db")
-    dev.covey("secret", "rm", "key")

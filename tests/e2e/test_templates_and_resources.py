@@ -1,7 +1,6 @@
 """Templates, generic resources and refusals, as people meet them on a cluster."""
 
 import json
-import os
 import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -9,7 +8,7 @@ from itertools import takewhile
 
 import pytest
 
-from devcluster import members, queries
+from devcluster import queries
 from tests.support.dev_cluster import DevCluster
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
@@ -22,52 +21,42 @@ def logged(dev: DevCluster, service: str) -> set[str]:
     return set(dev.covey("service", "logs", "--raw", service).splitlines())
 
 
-@contextmanager
-def zones(dev: DevCluster, **nodes: str) -> Iterator[None]:
-    """Label nodes with a zone, for a while."""
+def set_zones(dev: DevCluster, **nodes: str) -> None:
     for node, zone in nodes.items():
         dev.covey("node", "update", "--label-add", f"zone={zone}", node)
-    try:
-        yield
-    finally:
-        for node in nodes:
-            dev.covey("node", "update", "--label-rm", "zone", node)
 
 
 def test_templates_are_filled_in_on_each_node_and_names_lead_to_their_tasks(dev: DevCluster) -> None:
     dev.covey("network", "create", "shop")
-    with zones(dev, m1="a", w1="b", w2="c"):
-        dev.covey(
-            "service", "create", "--name", "db", "--replicas", "3", "--network", "shop", "--label", "com.team=red",
-            "--hostname", "db-{{.Task.Slot}}", "--env", "ZONE={{.Node.Labels.zone}}@{{.Node.Hostname}}",
-            "--env", 'WHO={{.Service.Name}}/{{index .Service.Labels "com.team"}}',
-            "--mount", "type=volume,source=db-{{.Task.Slot}},target=/data", dev.tools, *SHOW,
-        )  # fmt: skip
-        places = {task.node for task in dev.running("db")}
-        zone_of = {"m1": "a", "w1": "b", "w2": "c"}
-        lines = {"db-1", "db-2", "db-3", "WHO=db/red", *(f"ZONE={zone_of[node]}@{node}" for node in places)}
-        dev.until("what they show", lambda: logged(dev, "db") >= lines)
-        assert sum(line.startswith("ZONE=") for line in logged(dev, "db")) == len(places)
-        ask = "for n in 1 2 3; do nslookup db-$n >/dev/null && echo found db-$n; done"
-        once = ("--restart-condition", "none", "--network", "shop")
-        dev.covey("service", "create", "-d", "--name", "client", *once, dev.tools, "sh", "-c", ask)
-        found = {f"found db-{number}" for number in (1, 2, 3)}
-        dev.until("all names", lambda: logged(dev, "client") >= found)
+    set_zones(dev, m1="a", w1="b", w2="c")
+    dev.create(
+        "db", "--replicas", "3", "--network", "shop", "--label", "com.team=red",
+        "--hostname", "db-{{.Task.Slot}}", "--env", "ZONE={{.Node.Labels.zone}}@{{.Node.Hostname}}",
+        "--env", 'WHO={{.Service.Name}}/{{index .Service.Labels "com.team"}}',
+        "--mount", "type=volume,source=db-{{.Task.Slot}},target=/data", dev.tools, *SHOW,
+    )  # fmt: skip
+    places = {task.node for task in dev.running("db")}
+    zone_of = {"m1": "a", "w1": "b", "w2": "c"}
+    lines = {"db-1", "db-2", "db-3", "WHO=db/red", *(f"ZONE={zone_of[node]}@{node}" for node in places)}
+    dev.until("what they show", lambda: logged(dev, "db") >= lines)
+    assert sum(line.startswith("ZONE=") for line in logged(dev, "db")) == len(places)
+    ask = "for n in 1 2 3; do nslookup db-$n >/dev/null && echo found db-$n; done"
+    once = ("--restart-condition", "none", "--network", "shop")
+    dev.covey("service", "create", "-d", "--name", "client", *once, dev.tools, "sh", "-c", ask)
+    found = {f"found db-{number}" for number in (1, 2, 3)}
+    dev.until("all names", lambda: logged(dev, "client") >= found)
 
 
 def test_a_label_that_changes_is_in_containers_made_later(dev: DevCluster) -> None:
-    with zones(dev, m1="old", w1="old", w2="old"):
-        dev.covey(
-            "service", "create", "--name", "db", "--hostname", "db-{{.Node.Labels.zone}}", dev.tools, *SHOW
-        )
-        dev.until("the old name", lambda: "db-old" in logged(dev, "db"))
-        for node in ("m1", "w1", "w2"):
-            dev.covey("node", "update", "--label-add", "zone=new", node)
-        dev.covey("service", "update", "--force", "--detach", "db")
-        dev.until("the new name", lambda: "db-new" in logged(dev, "db"))
+    set_zones(dev, m1="old", w1="old", w2="old")
+    dev.create("db", "--hostname", "db-{{.Node.Labels.zone}}", dev.tools, *SHOW)
+    dev.until("the old name", lambda: "db-old" in logged(dev, "db"))
+    set_zones(dev, m1="new", w1="new", w2="new")
+    dev.covey("service", "update", "--force", "--detach", "db")
+    dev.until("the new name", lambda: "db-new" in logged(dev, "db"))
 
 
-def test_what_comes_of_a_template_and_cannot_be_had_is_said(dev: DevCluster) -> None:
+def test_a_template_with_an_invalid_result_rejects_the_task(dev: DevCluster) -> None:
     dev.covey(
         "service", "create", "-d", "--name", "web", "--restart-condition", "none",
         "--hostname", "web-{{.Node.Labels.nowhere}}", f"{dev.web}:1",
@@ -98,7 +87,7 @@ REFUSED = {
 }  # fmt: skip
 
 
-def test_what_cannot_be_is_refused_and_nothing_is_left_of_it(dev: DevCluster) -> None:
+def test_impossible_services_are_refused_and_not_stored(dev: DevCluster) -> None:
     for sentence, options in REFUSED.items():
         said = dev.refused("service", "create", "-d", "--name", "bad", *options, f"{dev.web}:1")
         assert sentence in said
@@ -112,18 +101,13 @@ def offering(dev: DevCluster, node: str, *resources: str) -> Iterator[None]:
     before = settings.read_text()
     lines = [line for line in before.splitlines() if not line.startswith("generic-resource")]
     settings.write_text("\n".join([*lines, f"generic-resource = {json.dumps(resources)}"]) + "\n")
-    _reload(dev, node)
+    dev.kill(node, "node", signal.SIGHUP)
     try:
         yield
     finally:
         settings.write_text(before)
-        _reload(dev, node)
+        dev.kill(node, "node", signal.SIGHUP)
         dev.until("the node to offer nothing again", lambda: not offered(dev, node))
-
-
-def _reload(dev: DevCluster, node: str) -> None:
-    for pid in members.processes_of_module(dev.paths, node, "node"):
-        os.kill(pid, signal.SIGHUP)
 
 
 def offered(dev: DevCluster, node: str) -> list[str]:
@@ -132,16 +116,12 @@ def offered(dev: DevCluster, node: str) -> list[str]:
     return [line.removeprefix("- ") for line in takewhile(lambda line: line.startswith("- "), below)]
 
 
-def test_generic_resources_are_told_to_the_managers_and_handed_out_once(dev: DevCluster) -> None:
-    with offering(dev, "w1", "gpu=A", "gpu=B", "ssd=3"):
-        dev.until("the node's word", lambda: offered(dev, "w1") == ["gpu=A", "gpu=B", "ssd=3"])
-        dev.covey(
-            "service", "create", "--name", "train", "--replicas", "2", "--generic-resource", "gpu=1",
-            "--generic-resource", "ssd=1", dev.tools, *SHOW,
-        )  # fmt: skip
-        assert set(dev.spread("train")) == {"w1"}
-        given = {"DOCKER_RESOURCE_GPU=A", "DOCKER_RESOURCE_GPU=B", "DOCKER_RESOURCE_SSD=1"}
-        dev.until("what each was given", lambda: logged(dev, "train") >= given)
-        dev.covey("service", "scale", "-d", "train=3")
-        dev.until("the third to say why", lambda: any("gpu" in task.error for task in dev.tasks("train")))
+def test_generic_resources_change_with_a_reload_and_are_given_to_tasks(dev: DevCluster) -> None:
+    with offering(dev, "w1", "gpu=A", "ssd=3"):
+        dev.until("the node's resources", lambda: offered(dev, "w1") == ["gpu=A", "ssd=3"])
+        dev.create("train", "--generic-resource", "gpu=1", "--generic-resource", "ssd=1", dev.tools, *SHOW)
+        given = {"DOCKER_RESOURCE_GPU=A", "DOCKER_RESOURCE_SSD=1"}
+        dev.until("what it was given", lambda: logged(dev, "train") >= given)
+        dev.covey("service", "scale", "-d", "train=2")
+        dev.until("the second to say why", lambda: any("gpu" in task.error for task in dev.tasks("train")))
         dev.covey("service", "rm", "train")

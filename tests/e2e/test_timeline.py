@@ -22,7 +22,7 @@ def names(steps: list[dict[str, Any]]) -> list[str]:
 
 def test_a_start_an_update_and_a_missing_image(dev: DevCluster) -> None:
     dev.covey("network", "create", "front")
-    dev.covey("service", "create", "--quiet", "--name", "web", *CHECK, dev.web + ":1")
+    dev.create("web", *CHECK, dev.web + ":1")
     dev.until(
         "the task to get connections", lambda: names(timelines(dev, "web")[0]["start"])[-1] == "balanced"
     )

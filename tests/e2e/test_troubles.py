@@ -1,4 +1,4 @@
-"""Troubles that users and hosts make: each is named where they look, and harms nothing else."""
+"""Mistakes of users and problems of hosts: each is reported where users look, and harms nothing else."""
 
 import shutil
 import socket
@@ -15,7 +15,7 @@ from covey.io import netns
 from devcluster import members, namespaces, nodes, queries
 from devcluster.fabric import Fabric
 from devcluster.paths import address_of
-from tests.support.dev_cluster import DevCluster
+from tests.support.dev_cluster import SHORT_DELAYS, DevCluster
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
@@ -24,7 +24,7 @@ def error_of(dev: DevCluster, words: str, service: str = "web") -> bool:
     return any(words in task.error for task in dev.tasks(service))
 
 
-def said_by(dev: DevCluster, node: str, words: str) -> bool:
+def has_logged(dev: DevCluster, node: str, words: str) -> bool:
     return words in dev.paths.log(node).read_text()
 
 
@@ -58,8 +58,10 @@ def test_ports_that_programs_of_the_host_have(dev: DevCluster) -> None:
         dev.until("the port of w2", lambda: dev.answers("w2", 8081))
     dev.until("w1, once it is free", lambda: dev.answers("w1", 8081))
     with listening(dev, "w1", 8082):
-        dev.covey("service", "create", "--name", "mesh", "--publish", "8082:80", f"{dev.web}:1")
-        dev.until("the warning", lambda: said_by(dev, "w1", "port 8082/tcp, which a service has published"))
+        dev.create("mesh", "--publish", "8082:80", f"{dev.web}:1")
+        dev.until(
+            "the warning", lambda: has_logged(dev, "w1", "port 8082/tcp, which a service has published")
+        )
         dev.until("an answer, as on every node", lambda: dev.answers("w1", 8082))
     said = dev.refused("service", "create", "--name", "again", "--publish", "8082:80", f"{dev.web}:1")
     assert "8082" in said
@@ -75,11 +77,9 @@ def test_a_firewall_and_a_route_in_the_way_are_named(dev: DevCluster) -> None:
         inside(["ip", "link", "add", "vpn0", "up", "type", "bridge"])
         inside(["ip", "address", "add", "10.200.1.1/16", "dev", "vpn0"])
         dev.covey("network", "create", "--subnet", "10.200.7.0/24", "net1")
-        dev.covey(
-            "service", "create", "--name", "web", "--mode", "global", "--network", "net1", f"{dev.web}:1"
-        )
-        dev.until("the firewall", lambda: said_by(dev, "w1", "theirs/forward (ip) drops forwarded"))
-        dev.until("the route", lambda: said_by(dev, "w1", "routes 10.200.0.0/16 over vpn0"))
+        dev.create("web", "--mode", "global", "--network", "net1", f"{dev.web}:1")
+        dev.until("the firewall", lambda: has_logged(dev, "w1", "theirs/forward (ip) drops forwarded"))
+        dev.until("the route", lambda: has_logged(dev, "w1", "routes 10.200.0.0/16 over vpn0"))
     finally:
         inside(["nft", "delete table ip theirs"])
         inside(["ip", "link", "delete", "vpn0"])
@@ -89,7 +89,7 @@ def test_a_firewall_and_a_route_in_the_way_are_named(dev: DevCluster) -> None:
 
 def test_leaving_and_joining_with_tokens_of_all_kinds(dev: DevCluster) -> None:
     manager = f"{address_of('m1')}:2377"
-    dev.covey("service", "create", "--name", "web", "--replicas", "3", f"{dev.web}:1")
+    dev.create("web", "--replicas", "3", f"{dev.web}:1")
     token = dev.covey("join-token", "-q", "worker").strip()
     before = dev.covey("node", "ls", "-q", "--filter", "name=w2").split()
     try:
@@ -105,7 +105,7 @@ def test_leaving_and_joining_with_tokens_of_all_kinds(dev: DevCluster) -> None:
         ):
             with pytest.raises(CoveyError, match=words):
                 dev.covey("join", "--token", wrong, manager, node="w2")
-        assert said_by(dev, "m1", f"{address_of('w2')} was refused a certificate")
+        assert has_logged(dev, "m1", f"{address_of('w2')} was refused a certificate")
         dev.covey("join-token", "--rotate", "-q", "worker")
         with pytest.raises(CoveyError, match="wrong or was replaced"):
             dev.covey("join", "--token", token, manager, node="w2")
@@ -115,7 +115,7 @@ def test_leaving_and_joining_with_tokens_of_all_kinds(dev: DevCluster) -> None:
         fresh = dev.covey("join-token", "-q", "worker").strip()
         dev.covey("join", "--token", fresh, manager, node="w2")
     dev.until("w2", lambda: "w2" in queries.ready(dev.paths))
-    dev.covey("service", "update", "--force", "web")
+    dev.covey("service", "update", "--detach", "--force", "web")
     dev.until("tasks on w2", lambda: dev.spread("web")["w2"] == 1)
 
 
@@ -159,16 +159,16 @@ def empty(dev: DevCluster, node: str) -> None:
 def test_a_full_disk_of_an_agent(dev: DevCluster) -> None:
     here = ("--constraint", "node.hostname==w2")
     with small_disk(dev, "w2", "40m"):
-        dev.covey("service", "create", "--name", "before", *here, f"{dev.web}:1")
+        dev.create("before", *here, f"{dev.web}:1")
         fill(dev, "w2")
-        dev.covey("service", "create", "-d", "--name", "web", *here, f"{dev.web}:1")
-        dev.covey("service", "create", "-d", "--name", "other", *here, f"{dev.web}:2")
+        dev.covey("service", "create", "-d", "--name", "web", *SHORT_DELAYS, *here, f"{dev.web}:1")
+        dev.covey("service", "create", "-d", "--name", "other", *SHORT_DELAYS, *here, f"{dev.web}:2")
         dev.until("the reason", lambda: error_of(dev, "No space left on device"))
         dev.until("the reason", lambda: error_of(dev, "the disk for images is full", "other"))
         nodes.kill_process(dev.paths, "w2", "agent")
         dev.until("the agent", lambda: members.processes_of_module(dev.paths, "w2", "agent"))
         assert len(dev.running("before")) == 1
-        dev.covey("service", "rm", "before")  # also what a full disk is emptied by
+        dev.covey("service", "rm", "before")  # must work on a full disk, as it frees space
         dev.until("its end", lambda: "before" not in queries.services(dev.paths))
         empty(dev, "w2")
         for service in ("web", "other"):
@@ -177,9 +177,7 @@ def test_a_full_disk_of_an_agent(dev: DevCluster) -> None:
 
 
 def test_a_full_disk_of_a_manager(dev: DevCluster) -> None:
-    dev.covey(
-        "service", "create", "--name", "web", "--publish", "8080:80", "--mode", "global", f"{dev.web}:1"
-    )
+    dev.create("web", "--publish", "8080:80", "--mode", "global", f"{dev.web}:1")
     with small_disk(dev, "m1", "40m"):
         # Only then is its old task known to have ended. Later, no manager could record it.
         dev.until("the new task of m1", lambda: from_m1(dev))
@@ -211,7 +209,8 @@ def test_a_full_disk_of_a_manager(dev: DevCluster) -> None:
         empty(dev, "m1")  # to lead, it must write; whether there was room for so little is chance
         dev.until("the manager", lambda: queries.ready(dev.paths))
         assert queries.services(dev.paths) - unknown == made
-        dev.until("room", lambda: attempted(dev, "last"))
+        last = ("service", "create", "-d", "--name", "last", "--replicas", "0", f"{dev.web}:1")
+        dev.until("a change to be accepted", lambda: dev.covey(*last))
         assert queries.services(dev.paths) - unknown == {*made, "last"}
         dev.sweep()
         seen = queries.status(dev.paths).applied_index
@@ -235,11 +234,3 @@ def from_m1(dev: DevCluster) -> bool:
 
 def managers(dev: DevCluster) -> list[int]:
     return members.processes_of_module(dev.paths, "m1", "manager")
-
-
-def attempted(dev: DevCluster, name: str) -> bool:
-    try:
-        dev.covey("service", "create", "-d", "--name", name, "--replicas", "0", f"{dev.web}:1")
-    except CoveyError:
-        return False
-    return True

@@ -1,8 +1,6 @@
 """A released cluster is upgraded node by node under load, and nobody who uses it notices."""
 
-import asyncio
 import json
-import os
 import re
 import signal
 from collections.abc import Iterator
@@ -12,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from covey.client.cluster import connect
+from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.views import Reachability
 from covey.feature_level import FEATURE_LEVEL
@@ -94,11 +92,11 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
                 _upgrade(dev, release, node)
         _use_a_secret(dev)
 
-    print(f"{writer.book.acknowledged} changes, {writer.book.unanswered} without an answer")
+    print(f"{writer.ledger.acknowledged} changes, {writer.ledger.unanswered} without an answer")
     there = traces.all_containers(dev.paths, dev.config.nodes)
     assert {id: there.get(id) for id in containers} == containers, "the same processes"
-    assert not writer.book.differences(numbers(host)), "what was acknowledged is there, and nothing else"
-    assert writer.book.acknowledged > 20
+    assert not writer.ledger.differences(numbers(host)), "what was acknowledged is there, and nothing else"
+    assert writer.ledger.acknowledged > 20
     service.lose_nothing(load)
     words = ("-m", "covey.cli", "service", "ls", "--format", "json")
     listed = json.loads(release.run(*words, COVEY_HOST=f"unix://{dev.paths.socket('m1')}"))
@@ -109,8 +107,8 @@ def _upgrade(dev: SeveralManagers, release: Release, node: str) -> None:
     rules, containers = _rules(dev, node), traces.containers(dev.paths, node)
     assert any(rules.values())
     _restart(dev, node)
-    dev.until(f"{node} to be whole and new", lambda: _is_new(dev, release, node))
-    dev.until(f"{node} to have its tables in force", lambda: _follows(dev, node))
+    dev.until(f"{node} to run the new code", lambda: _is_new(dev, release, node))
+    dev.until(f"{node} to apply its network tables", lambda: _follows(dev, node))
     assert traces.containers(dev.paths, node) == containers, dev.covey("service", "ps", "web", "client")
     now = _rules(dev, node)
     assert all(set(each) <= set(now[path]) for path, each in rules.items()), "no firewall rule was made anew"
@@ -118,8 +116,7 @@ def _upgrade(dev: SeveralManagers, release: Release, node: str) -> None:
 
 def _restart(dev: SeveralManagers, node: str) -> None:
     """Do as `systemctl restart coveyd` does; wait until the node takes part again."""
-    for pid in members.processes_of_module(dev.paths, node, "node"):
-        os.kill(pid, signal.SIGTERM)
+    dev.kill(node, "node", signal.SIGTERM)
     dev.until(f"the end of {node}'s coveyd", lambda: not nodes.coveyd_runs(dev.paths, node))
     nodes.boot(dev.paths, node)
     nodes.wait_for_answer(dev.paths, node)
@@ -136,7 +133,7 @@ def _depose(dev: SeveralManagers, leader: str) -> None:
     finally:
         nodes.resume(dev.paths, leader)
     dev.until("all managers to answer", lambda: _answering(dev) == set(MANAGERS))
-    dev.until("all agents to answer", lambda: queries.answering(dev.paths) == set(dev.config.nodes))
+    dev.until("all nodes to follow", lambda: all(_follows(dev, node) for node in dev.config.nodes))
 
 
 def _answering(dev: SeveralManagers) -> set[str]:
@@ -167,8 +164,7 @@ def _rules(dev: SeveralManagers, node: str) -> dict[str, list[tuple[str, str]]]:
 def _use(dev: SeveralManagers) -> None:
     """Have every node start a task, find them all by name from every node, and stop them."""
     before = traces.all_containers(dev.paths, dev.config.nodes)
-    create = ("service", "create", "--name", "mixed", "--mode", "global", "--network", "net1")
-    dev.covey(*create, "--drain-time", "0s", f"{dev.web}:1")
+    dev.create("mixed", "--mode", "global", "--network", "net1", "--drain-time", "0s", f"{dev.web}:1")
     for client in dev.running("client"):
         known = partial(addresses_of, before[client.id], "tasks.mixed")
         dev.until(
@@ -180,7 +176,7 @@ def _use(dev: SeveralManagers) -> None:
 
 def _deploy_stack(dev: SeveralManagers, release: Release) -> None:
     """Deploy a stack with a secret, by the released command."""
-    dev.until("the managers to store secrets", lambda: _feature_level(dev) == 2)
+    dev.until("the managers to store secrets", lambda: dev.call(ClusterClient.cluster).feature_level == 2)
     deploy = ("-m", "covey.cli", "stack", "deploy", "-c", str(_stack(dev)), "shop")
     release.run(*deploy, COVEY_HOST=f"unix://{dev.paths.socket('m1')}")
 
@@ -200,8 +196,7 @@ def _read_tasks_as_columns(dev: SeveralManagers, leader: str) -> None:
     assert dev.leader() == leader
     followers, running = dev.followers(), _tasks_with_namespaces(dev)
     before = queries.status(dev.paths, leader, local=True).applied_index
-    dev.covey("service", "create", "-d", "--name", "plain", "--replicas", "3", dev.tools)
-    dev.until("its tasks", lambda: len(dev.running("plain")) == 3)
+    dev.create("plain", "--replicas", "3", dev.tools)
     tasks = partial(dev.covey, "service", "ps", "--format", "{{.ID}} {{.Name}} {{.Node}}", "plain")
     after = queries.status(dev.paths, leader, local=True).applied_index
     for node in followers:
@@ -229,10 +224,21 @@ def _refuse_what_is_new(dev: SeveralManagers, old: str) -> None:
 
 def _use_a_secret(dev: SeveralManagers) -> None:
     """Create a secret now that all nodes are upgraded, and have a task on each node read it."""
-    dev.until("the managers to know of it", lambda: _feature_level(dev) == FEATURE_LEVEL)
+    dev.until(
+        "the managers to know of it", lambda: dev.call(ClusterClient.cluster).feature_level == FEATURE_LEVEL
+    )
     dev.covey("secret", "create", "db", str(_secret(dev)))
-    create = ("service", "create", "--name", "reader", "--mode", "global", "--secret", "db", dev.tools)
-    dev.covey(*create, "sh", "-c", "cat /run/secrets/db; exec idle")
+    dev.create(
+        "reader",
+        "--mode",
+        "global",
+        "--secret",
+        "db",
+        dev.tools,
+        "sh",
+        "-c",
+        "cat /run/secrets/db; exec idle",
+    )
     told = ["a-password"] * len(dev.config.nodes)
     dev.until("the secret", lambda: dev.covey("service", "logs", "--raw", "reader").split() == told)
     dev.covey("service", "rm", "reader")
@@ -249,14 +255,6 @@ def _secret(dev: SeveralManagers) -> Path:
     path = dev.paths.root / "password"
     path.write_text("a-password\n")
     return path
-
-
-def _feature_level(dev: SeveralManagers) -> int:
-    async def ask() -> int:
-        async with connect(Host(dev.paths.socket("m1"))) as client:
-            return (await client.cluster()).feature_level
-
-    return asyncio.run(ask())
 
 
 def _tasks_with_namespaces(dev: SeveralManagers) -> set[str]:

@@ -1,4 +1,4 @@
-"""Whatever people and bad luck do to a cluster's services and networks, at random from a seed."""
+"""Random changes to a cluster's services and networks, and random faults, from a seed."""
 
 import os
 import signal
@@ -15,7 +15,7 @@ from tests.support import traces
 from tests.support.dev_cluster import DevCluster
 
 BASE = ("base1", "base2")  # networks that stay
-PASSING = ("pass1", "pass2", "pass3")  # networks that come and go
+TEMPORARY = ("pass1", "pass2", "pass3")  # networks that come and go
 CLIENT = "client"  # on each node, on the networks that stay
 SERVICES = tuple(f"churn{number}" for number in range(7))
 PORTS = {name: 8300 + number for number, name in enumerate(SERVICES)}
@@ -28,12 +28,12 @@ _MESH = ("preserve", "masquerade", "local")
 
 
 class Churn:
-    """Strikes at a cluster. What is refused, or asked of a manager that is dead just then, is printed and forgotten."""
+    """Takes random steps. A change that is refused, or that no manager answers, is only printed."""
 
     def __init__(self, dev: DevCluster, seed: int) -> None:
         self.dev = dev
         self.rng = Random(seed)
-        self.strikes = 0
+        self.steps = 0
         self._began = time.monotonic()
         self._actions: dict[str, tuple[int, Callable[[], str]]] = {
             "create": (6, self.create),
@@ -47,13 +47,13 @@ class Churn:
             "availability": (2, self.drain_or_activate),
             "kill tasks": (4, self.kill_tasks),
             "kill conmon": (2, self.kill_conmon),
-            "kill names": (2, partial(self.kill, "agent.dns")),
+            "kill dns": (2, partial(self.kill, "agent.dns")),
             "kill agent": (3, partial(self.kill, "agent")),
             "kill coveyd": (2, self.kill_coveyd),
             "kill manager": (2, self.kill_manager),
             "power off": (2, self.power_off),
             "cut": (2, self.cut),
-            "sever": (1, self.sever),
+            "block": (1, self.block),
             "heal": (3, self.heal),
         }
 
@@ -79,11 +79,11 @@ class Churn:
             print(f"        create: {self.create()}")
         self.dev.until("the clients", lambda: set(self.dev.spread(CLIENT)) == set(self.dev.config.nodes))
 
-    def strike(self) -> None:
+    def step(self) -> None:
         """Do one thing at random, and wait a moment or not at all."""
         names = list(self._actions)
         name = self.rng.choices(names, [self._actions[each][0] for each in names])[0]
-        self.strikes += 1
+        self.steps += 1
         try:
             told = self._actions[name][1]()
         except CoveyError as error:
@@ -91,8 +91,8 @@ class Churn:
         print(f"{time.monotonic() - self._began:7.1f} {name}: {told}", flush=True)
         time.sleep(self.rng.choice((0, 0, 0.2, 0.5, 1.5)))
 
-    def make_whole(self) -> None:
-        """Everything on, healed and open to tasks, and updates going on that paused when tasks failed."""
+    def restore(self) -> None:
+        """Start, connect and activate all nodes, and resume the updates that paused when tasks failed."""
         Fabric(self.dev.paths).unblock()
         self.dev.power_on()
         for node in self.dev.config.nodes:
@@ -100,7 +100,7 @@ class Churn:
         for service in queries.paused(self.dev.paths):
             self.dev.covey("service", "update", "-d", service)
 
-    # --- what people do ---
+    # --- changes ---
 
     def create(self) -> str:
         absent = sorted(set(SERVICES) - queries.services(self.dev.paths))
@@ -143,7 +143,7 @@ class Churn:
                 ("--image", f"{self.dev.web}:1"),
                 ("--image", f"{self.dev.web}:2"),
                 ("--force",),
-                ("--env-add", f"AT={self.strikes}"),
+                ("--env-add", f"AT={self.steps}"),
                 ("--publish-rm", "80"),
                 ("--publish-add", f"published={PORTS[name]},target=80,mesh={self.rng.choice(_MESH)}"),
             )
@@ -152,7 +152,7 @@ class Churn:
         return f"{name} {' '.join(words)}"
 
     def change_networks(self) -> str:
-        name, network = self._service(), self.rng.choice(BASE + PASSING)
+        name, network = self._service(), self.rng.choice(BASE + TEMPORARY)
         flag = self.rng.choice(("--network-add", "--network-rm"))
         self.dev.covey("service", "update", "-d", flag, network, name)
         return f"{name} {flag} {network}"
@@ -163,7 +163,7 @@ class Churn:
         return name
 
     def create_network(self) -> str:
-        network = self.rng.choice(PASSING)
+        network = self.rng.choice(TEMPORARY)
         words = self._families()
         words += ["--internal"] if self.rng.random() < 0.3 else []
         words += ["--opt", "encrypted"] if self.rng.random() < 0.3 else []
@@ -171,7 +171,7 @@ class Churn:
         return " ".join((network, *words))
 
     def remove_network(self) -> str:
-        network = self.rng.choice(PASSING)
+        network = self.rng.choice(TEMPORARY)
         self.dev.covey("network", "rm", network)
         return network
 
@@ -181,7 +181,7 @@ class Churn:
         self.dev.covey("node", "update", "--availability", words, node)
         return f"{node} {words}"
 
-    # --- what befalls a cluster ---
+    # --- faults ---
 
     def kill_tasks(self) -> str:
         node = self._node()
@@ -209,7 +209,7 @@ class Churn:
         node = self._node()
         for pid in members.processes_of_module(self.dev.paths, node, "node"):
             _kill(pid, self.rng.choice((signal.SIGKILL, signal.SIGTERM)))
-        # One that is ending answers still: who would make the node whole must not take it for one that runs.
+        # A coveyd that is ending still answers, and `restore` must not take it for one that runs.
         self.dev.until("its end", lambda: not nodes.coveyd_runs(self.dev.paths, node))
         if self.rng.random() < 0.7:
             nodes.boot(self.dev.paths, node)
@@ -233,7 +233,7 @@ class Churn:
         Fabric(self.dev.paths).cut(node)
         return node
 
-    def sever(self) -> str:
+    def block(self) -> str:
         one, other = self.rng.sample(self.dev.config.nodes, 2)
         Fabric(self.dev.paths).block(one, other)
         return f"{one} from {other}"
@@ -245,18 +245,18 @@ class Churn:
             Fabric(self.dev.paths).heal(node)
         return "all that was cut or off"
 
-    # --- what they strike ---
+    # --- targets ---
 
     def _node(self) -> str:
         return self.rng.choice(self.dev.config.nodes)
 
     def _service(self) -> str:
-        """One that is there; an unlikely name if there is none, so that the dice fall alike."""
+        """An existing service, or any name if there is none: each call draws one random number."""
         there = sorted(queries.services(self.dev.paths) & set(SERVICES))
         return self.rng.choice(there or list(SERVICES))
 
     def _some_networks(self) -> list[str]:
-        there = [*BASE, *sorted(queries.networks(self.dev.paths) & set(PASSING))]
+        there = [*BASE, *sorted(queries.networks(self.dev.paths) & set(TEMPORARY))]
         return self.rng.sample(there, self.rng.randint(1, min(3, len(there))))
 
     def _families(self) -> list[str]:

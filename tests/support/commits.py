@@ -1,4 +1,4 @@
-"""The history of a cluster's commits, from the files of a manager that goes on meanwhile."""
+"""The history of a cluster's commits, from the files of a running manager."""
 
 import shutil
 import sqlite3
@@ -17,7 +17,7 @@ from manager.store.tables import Tables
 from manager.store.transaction import Commit
 
 _FILES = ("log.db", "log.db-wal")
-_COPIES = 20  # a copy made while sqlite brings its write-ahead file home is none
+_COPIES = 20  # a copy that is made during a checkpoint of sqlite is corrupt
 
 
 class Commits:
@@ -49,7 +49,7 @@ class Commits:
                     return self._read(Path(folder) / _FILES[0], index)
                 except (Corrupt, sqlite3.Error):
                     continue
-        raise CoveyError(f"no sound copy of the log in {self._manager}, in {_COPIES} tries")
+        raise CoveyError(f"no valid copy of the log in {self._manager}, in {_COPIES} tries")
 
     def _read(self, path: Path, index: int) -> list[RaftEntry]:
         with closing(sqlite3.connect(path)) as database:
@@ -63,7 +63,7 @@ class Commits:
 
 
 class Addresses:
-    """Who has held which address by the managers' word, told commit by commit; a holder is a task, node or service."""
+    """Which task, node or service has held which address, according to the commits."""
 
     def __init__(self) -> None:
         self.twice: list[str] = []

@@ -1,18 +1,24 @@
-"""The dev cluster of a test, used by the commands that any user would type."""
+"""The dev cluster of a test: runs commands on it as a user would, waits for states, and resets it."""
 
+import asyncio
 import json
 import os
 import re
+import signal
 import subprocess
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import TypeVar
 
 import pytest
+from msgspec.structs import replace
 
-from covey.errors import CoveyError
+from covey.client.cluster import ClusterClient, connect
+from covey.client.host import Host
+from covey.errors import CoveyError, Refused
+from covey.model.states import EndpointState, FileKind, TaskState
 from devcluster import cluster, cluster_config, members, nodes, queries
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric, default_publish
@@ -24,6 +30,7 @@ from tests.support.waiting import TIMEOUT_S, wait_until
 Row = dict[str, object]
 ANSWER = re.compile(r"version=(\S+) task=(\S+) node=(\S+) client=(\S+)")
 T = TypeVar("T")
+SHORT_DELAYS = ("--update-monitor", "100ms", "--rollback-monitor", "100ms", "--restart-delay", "100ms")
 
 
 def boot_hosts(paths: ClusterPaths, config: DevClusterConfig) -> None:
@@ -38,7 +45,7 @@ def boot_hosts(paths: ClusterPaths, config: DevClusterConfig) -> None:
 
 @dataclass
 class DevCluster:
-    """A dev cluster, and the questions that tests ask it."""
+    """A running dev cluster."""
 
     paths: ClusterPaths
     config: DevClusterConfig
@@ -53,11 +60,45 @@ class DevCluster:
 
     def covey(self, *arguments: str, node: str = "", timeout_s: float = TIMEOUT_S) -> str:
         """What a command prints; without a node, on the first one whose manager listens."""
-        node = node or next(iter(queries.managing(self.paths)), "m1")
+        node = node or self._manager()
         return cluster.covey(self.paths, node, *arguments, timeout_s=timeout_s, run=warm_covey.run)
 
+    def _manager(self) -> str:
+        return next(iter(queries.managing(self.paths)), "m1")
+
+    def call(self, work: Callable[[ClusterClient], Awaitable[T]]) -> T:
+        """Use the Python client, on the first node whose manager listens."""
+
+        async def run() -> T:
+            async with connect(Host(self.paths.socket(self._manager()))) as client:
+                return await work(client)
+
+        return asyncio.run(run())
+
+    def create(self, name: str, *arguments: str, node: str = "") -> None:
+        """Create a service (not a job) with short delays, which `arguments` may override; wait until it is ready."""
+        self.covey("service", "create", "--detach", "--name", name, *SHORT_DELAYS, *arguments, node=node)
+        self.until_ready(name)
+
+    def scale(self, service: str, replicas: int) -> None:
+        self.covey("service", "scale", "--detach", f"{service}={replicas}")
+        self.until_ready(service)
+
+    def until_ready(self, service: str) -> None:
+        """Wait until exactly the desired tasks run, and all nodes send them traffic.
+
+        Their programs may still be starting: without a health check, wait for the first answer or line, too.
+        """
+        self.until(f"{service} to be ready", lambda: self.call(lambda client: _is_ready(client, service)))
+
+    def kill(self, node: str, module: str, number: int = signal.SIGKILL) -> None:
+        """Send a signal to a node's process, if it runs: `node` (coveyd), `manager`, `agent`, `agent.dns`, `gateway`."""
+        for pid in members.processes_of_module(self.paths, node, module):
+            with suppress(ProcessLookupError):
+                os.kill(pid, number)
+
     def refused(self, *arguments: str, node: str = "") -> str:
-        """The words with which a command is refused."""
+        """The error message of a command that must fail."""
         with pytest.raises(CoveyError) as refused:
             self.covey(*arguments, node=node)
         return str(refused.value)
@@ -93,8 +134,19 @@ class DevCluster:
         """`wait_until`, with the nodes' logs beside a failure."""
         return wait_until(what, check, timeout_s, self.log_tails)
 
+    def until_none(self, what: str, find: Callable[[], object], timeout_s: float = TIMEOUT_S) -> None:
+        """Wait until `find` returns nothing. A failure shows what it found last."""
+        found: object = None
+
+        def none() -> bool:
+            nonlocal found
+            found = find()
+            return not found
+
+        wait_until(f"no {what}", none, timeout_s, lambda: f"found: {found}\n{self.log_tails()}")
+
     def remains(self) -> list[str]:
-        """All that stands on the nodes because of tasks."""
+        """The processes, mounts, files and links that tasks have on the nodes."""
         return [f"{node}: {each}" for node in self.config.nodes for each in traces.remains(self.paths, node)]
 
     def log_tails(self) -> str:
@@ -104,42 +156,77 @@ class DevCluster:
         )
 
     def power_on(self) -> None:
-        """Every node up, healed and ready, whatever the test before did."""
+        """Boot, resume and reconnect all nodes, and wait until their agents answer."""
         for node in self.config.nodes:
+            nodes.resume(self.paths, node)
             nodes.boot(self.paths, node)
             Fabric(self.paths).heal(node)
         for node in self.config.nodes:
             nodes.wait_for_answer(self.paths, node)
         self.until("all nodes ready", lambda: queries.ready(self.paths) >= set(self.config.nodes))
+        self.until_agents_answer()
+
+    def until_agents_answer(self) -> None:
+        """Managers report a node as ready for a while before its agent has reconnected."""
         self.until("all agents to answer", lambda: queries.answering(self.paths) >= set(self.config.nodes))
 
-    def connected(self) -> bool:
-        """Whether all agents have called. Nodes are ready to the managers for a while before that."""
-        with suppress(CoveyError):
-            return f"No problems on {len(self.config.nodes)} nodes" in self.covey("system", "audit")
-        return False
+    def until_audit_is_clean(self) -> None:
+        clean = f"No problems on {len(self.config.nodes)} nodes"
+        self.until("a clean audit", lambda: clean in self.covey("system", "audit"))
+
+    def reset(self) -> None:
+        """Undo what a test did, so that tests can come in any order. Fails if removed tasks leave anything behind."""
+        self.power_on()
+        self.sweep()
+        self.until_none("remains of tasks", self.remains)
+        self.until("secrets, configs and labels to be removed", lambda: self.call(_remove_files_and_labels))
 
     def sweep(self) -> None:
-        """No services and no networks of a test before."""
-        for service in queries.services(self.paths):
-            self.covey("service", "rm", service)
-        self.until("all networks to go", self._no_network)
+        """Remove all services and networks."""
+        self.until(
+            "all services and networks to be removed", lambda: self.call(_remove_services_and_networks)
+        )
 
     def replace_ingress(self, *options: str) -> None:
-        """Have another ingress network, while no service publishes ports."""
-
-        def made() -> bool:
-            with suppress(CoveyError):  # until the old one has gone
-                self.covey("network", "create", "--ingress", *options, "ingress")
-                return True
-            return False
-
+        """Create another ingress network, while no service publishes ports."""
         self.covey("network", "rm", "-f", "ingress")
-        self.until("the old ingress network to go", made)
+        create = ("network", "create", "--ingress", *options, "ingress")
+        self.until("the old ingress network to be removed", lambda: self.covey(*create))
 
-    def _no_network(self) -> bool:
-        """Have every network go that may; one that others have their settings from may after those."""
-        for network in queries.networks(self.paths):
-            with suppress(CoveyError):
-                self.covey("network", "rm", network)
-        return not queries.networks(self.paths)
+
+async def _is_ready(client: ClusterClient, service: str) -> bool:
+    detail = await client.get_service(service)
+    tasks = [task for task in await client.tasks(detail.service.id) if not task.status.state.terminal]
+    running = {task.id for task in tasks if task.status.state == task.desired_state == TaskState.RUNNING}
+    if not 0 < len(running) == len(tasks) == detail.desired:
+        return False
+    for network in await client.networks():
+        state = await client.inspect_network(network.id)
+        for known in (each for each in state.services if each.service_id == detail.service.id):
+            active = {each.task_id for each in known.backends if each.state is EndpointState.ACTIVE}
+            if active != running or any(node.connected and node.behind_entries for node in state.nodes):
+                return False
+    return True
+
+
+async def _remove_services_and_networks(client: ClusterClient) -> bool:
+    """Whether none is left."""
+    services = [detail.service for detail in await client.services()]
+    for service in services:
+        if not service.pending_delete:
+            await client.remove_service(service.id)
+    networks = [network for network in await client.networks() if not network.spec.ingress]
+    for network in networks:
+        with suppress(Refused):  # it is in use by tasks that are stopping, or by another network
+            await client.remove_network(network.id)
+    return not services and not networks
+
+
+async def _remove_files_and_labels(client: ClusterClient) -> bool:
+    for kind in FileKind:
+        for file in await client.files(kind):
+            await client.remove_file(file.id)
+    for node in await client.nodes():
+        if node.spec.labels:
+            await client.update_node(node.id, node.meta.version, replace(node.spec, labels={}))
+    return True

@@ -67,7 +67,7 @@ class History:
 
 @dataclass(frozen=True)
 class Client:
-    """One person at one manager. Reads of a `host` that is asked for stale ones are noted like any other."""
+    """One client of one manager. Reads of a `host` that is asked for stale ones are noted like any other."""
 
     name: str
     host: Host
@@ -126,7 +126,7 @@ def _spec(register: str, image: str) -> ServiceSpec:
     )
 
 
-class Crowd:
+class Clients:
     """Some clients at each of `hosts`, who all use the same registers at once, from a thread."""
 
     def __init__(self, hosts: dict[str, Host], registers: Sequence[str], seed: int) -> None:
@@ -139,7 +139,7 @@ class Crowd:
             for number in range(_PER_MANAGER)
         ]
         self._stopping = threading.Event()
-        self._pool = ThreadPoolExecutor(max_workers=1, thread_name_prefix="crowd")
+        self._pool = ThreadPoolExecutor(max_workers=1, thread_name_prefix="clients")
 
     def __enter__(self) -> Self:
         self._working = self._pool.submit(lambda: asyncio.run(self._work()))
@@ -155,9 +155,9 @@ class Crowd:
     async def _work(self) -> None:
         async with asyncio.TaskGroup() as group:
             for number, client in enumerate(self._clients):
-                group.create_task(self._live(client, number))
+                group.create_task(self._run(client, number))
 
-    async def _live(self, client: Client, number: int) -> None:
+    async def _run(self, client: Client, number: int) -> None:
         rng, written = Random(f"{self._seed} {number}"), 0
         while not self._stopping.is_set():
             register = rng.choice(self._registers)

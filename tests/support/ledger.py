@@ -1,8 +1,8 @@
-"""A client that changes services one after the other, and keeps book of what was acknowledged.
+"""A client that changes services one after the other, and records what was acknowledged.
 
 Every request ends in one of three ways: acknowledged (it must hold from now on), refused (nothing may have
-changed), or unanswered (it may have happened or not, and the next look tells which). So for every name the
-book holds the set of states it may be in; a state outside it is a lost or an invented write.
+changed), or unanswered (it may have happened or not, and the next read tells which). So for every name the
+ledger holds the set of states it may be in; a state outside it is a lost or an invented write.
 """
 
 import asyncio
@@ -27,8 +27,8 @@ _REMOVED = 0.4  # the part of changes that are removals
 
 
 @dataclass
-class Book:
-    """What may be: for each name the numbers its service may carry; GONE stands for no service."""
+class Ledger:
+    """For each name, the numbers that its service may have; GONE stands for no service."""
 
     may_be: dict[str, set[int]] = field(default_factory=dict[str, set[int]])
     acknowledged: int = 0
@@ -36,7 +36,7 @@ class Book:
     refusals: list[str] = field(default_factory=list[str])
 
     def differences(self, seen: dict[str, int]) -> list[str]:
-        """What contradicts the book, in words."""
+        """What contradicts the ledger, as sentences."""
         return [
             f"{name} is at {seen.get(name, GONE)}, and can only be at one of {sorted(states)}"
             for name, states in sorted(self.may_be.items())
@@ -45,14 +45,14 @@ class Book:
 
 
 class Writer:
-    """Creates, changes and removes services `book0`... through the manager at `host`, from a thread."""
+    """Creates, changes and removes services `written0`... through the manager at `host`, from a thread."""
 
     def __init__(self, host: Host, image: str, seed: int, names: int = 6, replicas_max: int = 1) -> None:
-        self.book = Book()
+        self.ledger = Ledger()
         self._host = host
         self._image = image
         self._rng = Random(seed)
-        self._names = [f"book{number}" for number in range(names)]
+        self._names = [f"written{number}" for number in range(names)]
         self._replicas_max = replicas_max
         self._number = 0
         self._stopping = threading.Event()
@@ -87,29 +87,29 @@ class Writer:
         except FailedPrecondition:
             pass  # nobody listens at the moment
         except Unavailable:
-            self.book.unanswered += 1
+            self.ledger.unanswered += 1
 
     async def _change(self, cluster: ClusterClient, name: str) -> None:
-        """Make one request. The book says beforehand what may come of it, and afterwards what did."""
+        """Make one request. The ledger says beforehand what may come of it, and afterwards what did."""
         there = next((d.service for d in await cluster.services() if d.service.name == name), None)
         seen = await numbers_of(cluster)
         found = seen.get(name, GONE)
-        known = self.book.may_be.get(name, {GONE})
+        known = self.ledger.may_be.get(name, {GONE})
         assert found in known, f"{name} is at {found}, and can only be at one of {sorted(known)}"
-        self.book.may_be[name] = {found}
+        self.ledger.may_be[name] = {found}
         if there is not None and there.pending_delete:
             return
         self._number += 1
         new = GONE if there is not None and self._rng.random() < _REMOVED else self._number
-        self.book.may_be[name] = {found, new}
+        self.ledger.may_be[name] = {found, new}
         try:
             await self._ask(cluster, there, self._spec(name, new), new == GONE)
         except Refused as refused:  # a planner was faster: nothing happened
-            self.book.may_be[name] = {found}
-            self.book.refusals.append(str(refused))
+            self.ledger.may_be[name] = {found}
+            self.ledger.refusals.append(str(refused))
         else:
-            self.book.may_be[name] = {new}
-            self.book.acknowledged += 1
+            self.ledger.may_be[name] = {new}
+            self.ledger.acknowledged += 1
 
     @staticmethod
     async def _ask(cluster: ClusterClient, there: Service | None, spec: ServiceSpec, remove: bool) -> None:
@@ -130,11 +130,11 @@ class Writer:
 
 
 async def numbers_of(cluster: ClusterClient) -> dict[str, int]:
-    """The number of every service of a writer that is there to stay."""
+    """The number of every service of a writer that is not being removed."""
     return {
         detail.service.name: int(detail.revision.spec.labels["number"])
         for detail in await cluster.services()
-        if detail.service.name.startswith("book") and not detail.service.pending_delete
+        if detail.service.name.startswith("written") and not detail.service.pending_delete
     }
 
 

@@ -14,6 +14,7 @@ import msgspec
 
 from devcluster import namespaces
 from tests.support.load_generator import Failure, Phase, Report, Settings
+from tests.support.waiting import wait_until
 
 _SCRIPT = Path(__file__).parent / "load_generator.py"
 _END_S = 30.0
@@ -21,33 +22,33 @@ _END_S = 30.0
 
 @dataclass
 class _Generator:
-    """One process that asks, in one network namespace."""
+    """One process that sends requests, in one network namespace."""
 
     source: str
     process: subprocess.Popen[str]
-    said: list[str] = field(default_factory=list[str])
+    output: list[str] = field(default_factory=list[str])
     reading: threading.Thread | None = None
 
-    def ask(self, line: str) -> None:
+    def send(self, line: str) -> None:
         assert self.process.stdin is not None
         self.process.stdin.write(line + "\n")
         self.process.stdin.flush()
 
     def read(self, stream: IO[str]) -> None:
-        """Take down what it says until it ends; in a thread, so that no pipe is ever full."""
-        self.said.extend(stream)
+        """Collect its output until it ends; in a thread, so that no pipe is ever full."""
+        self.output.extend(stream)
 
     def end(self) -> Report:
         assert self.process.stdin is not None
         assert self.reading is not None
         self.process.stdin.close()
         self.reading.join(_END_S)
-        assert self.process.wait(_END_S) == 0, f"the load from {self.source} broke off: {self.said[-20:]}"
-        return msgspec.json.decode(self.said[-1], type=Report)
+        assert self.process.wait(_END_S) == 0, f"the load from {self.source} failed: {self.output[-20:]}"
+        return msgspec.json.decode(self.output[-1], type=Report)
 
 
 class Load:
-    """Load while it is entered. `sources` are network namespaces by name, with what to ask from there."""
+    """Load while it is entered. `sources` are network namespaces by name, with the requests to send from there."""
 
     def __init__(self, sources: Mapping[str, tuple[Path, Settings]]) -> None:
         self._sources = sources
@@ -70,6 +71,7 @@ class Load:
             generator.reading = threading.Thread(target=generator.read, args=(process.stdout,))
             generator.reading.start()
             self._generators.append(generator)
+        wait_until("the load to start", lambda: all("ready\n" in each.output for each in self._generators))
         return self
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
@@ -86,7 +88,7 @@ class Load:
 
     @contextmanager
     def phase(self, name: str) -> Iterator[None]:
-        """Count what is asked meanwhile under this name; what comes after it, apart."""
+        """Count the requests meanwhile under this name, and later ones under `after NAME`."""
         self._enter(name)
         try:
             yield
@@ -95,7 +97,7 @@ class Load:
 
     def _enter(self, name: str) -> None:
         for each in self._generators:
-            each.ask(f"phase {name}")
+            each.send(f"phase {name}")
         self._names.append(name)
 
     def phases(self) -> list[Phase]:
@@ -108,7 +110,7 @@ class Load:
         return found
 
     def failures(self, phases: Sequence[str] = ()) -> list[tuple[str, Failure]]:
-        """What was not answered, with its source; of some phases, or of all."""
+        """The failed requests, with their source; of some phases, or of all."""
         return [
             (source, each)
             for source, report in self.reports.items()

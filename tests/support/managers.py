@@ -1,36 +1,37 @@
-"""A dev cluster of several managers, and what tests ask of it."""
+"""A dev cluster of several managers."""
 
 import json
 import os
 import shutil
-import signal
-import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from covey.client.views import ManagerStatus
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model.states import NodeRole
-from devcluster import cluster, members, nodes, queries
+from devcluster import cluster, queries
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric
 from devcluster.paths import ClusterPaths
-from tests.support import traces
+from tests.support import traces, warm_covey
 from tests.support.dev_cluster import DevCluster, Row
 from tests.support.traces import Process
+from tests.support.waiting import TIMEOUT_S
 
 MANAGERS = ("m1", "m2", "m3")
 
 
 @contextmanager
 def several_managers(name: str, managers: int = 3, workers: int = 1) -> Iterator["SeveralManagers"]:
-    """A whole cluster of its own, removed afterwards."""
+    """A new cluster, which is removed afterwards."""
     paths = ClusterPaths(f"{name}{os.getpid()}"[:20])
     config = DevClusterConfig(managers=managers, workers=workers)
     try:
         cluster.up(paths, config, lambda _step: None)
-        yield SeveralManagers(paths, config)
+        made = SeveralManagers(paths, config)
+        made.until_these_vote(set(config.manager_nodes))
+        made.until_agents_answer()
+        yield made
     finally:
         cluster.down(paths)
 
@@ -40,23 +41,21 @@ class SeveralManagers(DevCluster):
 
     def leader(self) -> str:
         """The node that leads; waits until there is one."""
-        self.until("a leader", lambda: queries.leader(self.paths))
-        return queries.leader(self.paths)
+        return self.until("a leader", lambda: queries.leader(self.paths))
 
     def followers(self) -> list[str]:
         leader = self.leader()
         return [node for node in queries.managing(self.paths) if node != leader]
 
-    def status(self, node: str = "") -> Row:
-        """What `covey cluster status` says of itself, and whether its exit code says that there is a quorum."""
-        node = node or queries.managing(self.paths)[0]
-        argv = [sys.executable, "-m", "covey.cli", "cluster", "status", "--format", "json"]
+    def status(self, node: str) -> Row:
+        """The output of `covey cluster status`, whose exit code must agree. Raises Unavailable if nobody answers."""
         environment = os.environ | {"COVEY_HOST": f"unix://{self.paths.socket(node)}"}
-        done = subprocess.run(argv, capture_output=True, text=True, timeout=60, env=environment, check=False)
-        assert done.stdout, done.stderr
-        (told,) = json.loads(done.stdout)
-        assert done.returncode == (0 if told["has_quorum"] else 1)
-        return dict(told)
+        done = warm_covey.run(["cluster", "status", "--format", "json"], environment, TIMEOUT_S)
+        if not done.stdout:
+            raise Unavailable(done.stderr)
+        (status,) = json.loads(done.stdout)
+        assert done.returncode == (0 if status["has_quorum"] else 1)
+        return dict(status)
 
     def managers(self) -> dict[str, ManagerStatus]:
         """The managers by name, as one that answers knows them; none while none does."""
@@ -69,8 +68,8 @@ class SeveralManagers(DevCluster):
         return {name for name, each in self.managers().items() if each.voter}
 
     def until_these_vote(self, wanted: set[str]) -> None:
-        """Wait for exactly these voters: the manager that is asked may just be hearing of them, or of another leader."""
-        self.until(f"{sorted(wanted)} to be all that vote", lambda: self.voters() == wanted)
+        """Wait for exactly these voters; the manager that is asked may be a little behind."""
+        self.until(f"{sorted(wanted)} to be the voters", lambda: self.voters() == wanted)
 
     def roles(self) -> dict[str, NodeRole]:
         try:
@@ -80,8 +79,7 @@ class SeveralManagers(DevCluster):
 
     def kill_manager(self, node: str) -> None:
         """`kill -9` of a manager's process, which its coveyd starts again."""
-        for pid in members.processes_of_module(self.paths, node, "manager"):
-            os.kill(pid, signal.SIGKILL)
+        self.kill(node, "manager")
 
     def processes(self, service: str) -> dict[str, Process]:
         """The containers of a service, by their tasks."""
@@ -101,26 +99,23 @@ class SeveralManagers(DevCluster):
             return False
         return True
 
-    def whole(self) -> None:
-        """Everything on, healed, ready, and exactly the managers there were at first; no services."""
-        for node in self.config.nodes:
-            nodes.resume(self.paths, node)
+    def reset(self) -> None:
+        """Also undo blocked links, promotions and demotions."""
         Fabric(self.paths).unblock()
-        self.power_on()
+        super().reset()
         wanted = set(self.config.manager_nodes)
         for node, role in self.roles().items():
             if (role is NodeRole.MANAGER) != (node in wanted):
                 self.covey("node", "promote" if node in wanted else "demote", node, timeout_s=120)
-        self.until("all managers to vote", lambda: self.voters() == wanted)
-        self.sweep()
+        self.until_these_vote(wanted)
 
-    def has_address(self, node: str, address: str, no_more: str = "") -> None:
-        """Give a node an address, and take one away. With the first of them, the kernel takes all others."""
-        if no_more:
-            self.exec(node, "ip", "address", "del", f"{no_more}/16", "dev", "eth0")
+    def set_address(self, node: str, address: str, remove: str = "") -> None:
+        """Add an address to a node, and remove `remove`. With a primary address, the kernel removes all others."""
+        if remove:
+            self.exec(node, "ip", "address", "del", f"{remove}/16", "dev", "eth0")
         self.exec(node, "ip", "address", "replace", f"{address}/16", "dev", "eth0")
         assert address in self.exec(node, "ip", "-brief", "address", "show", "eth0")
 
     def wipe(self, node: str, *parts: str) -> None:
-        """Take a part of a disk away from a node that is off."""
+        """Delete a folder of the state of a node that is off."""
         shutil.rmtree(self.paths.state(node).joinpath(*parts))

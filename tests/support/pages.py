@@ -1,4 +1,4 @@
-"""What the docs tell people to type, typed: every `sh` block of a page, in order, in one shell.
+"""Runs the commands of the docs: every `sh` block of a page, in order, in one shell.
 
 A block that cannot be run says why: ```sh no-run: reason
 
@@ -14,7 +14,9 @@ from pathlib import Path
 from devcluster.paths import ClusterPaths
 
 ROOT = Path(__file__).parents[2]
-PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
+PAGES = sorted(
+    (ROOT / "docs").rglob("*.md")
+)  # the README's commands are the tutorial's; `tests/shape` checks that
 BLOCK = re.compile(
     r"^```(?P<info>(?:sh|bash|console|shell)\b[^\n]*)\n(?P<text>.*?)^```$", re.MULTILINE | re.DOTALL
 )
@@ -47,7 +49,7 @@ ON_A_CLUSTER = [page for page in RUN if not makes_its_cluster(page)]
 WITH_THEIR_OWN = [page for page in RUN if makes_its_cluster(page)]
 
 
-def typed(page: Path, paths: ClusterPaths) -> str:
+def run_commands(page: Path, paths: ClusterPaths) -> str:
     """Run a page's commands; returns what was printed."""
     text = "".join(CLUSTER_NAME.sub(f"--name {paths.name}", block) for block in blocks(page)[0])
     prelude = "" if makes_its_cluster(page) else f'eval "$(covey dev env --name {paths.name})"\n'
@@ -65,16 +67,15 @@ def typed(page: Path, paths: ClusterPaths) -> str:
     return done.stdout
 
 
-def look_at(page: Path, said: str) -> None:
-    """See whether a page printed what its reader is led to expect."""
-    for expected in EXPECTED.get(page.name, ()):
-        assert re.search(expected, said), f"{expected!r} is not in what {page.name} prints:\n{said}"
+def check_output(page: Path, output: str) -> None:
+    """Check that a page printed what its text promises."""
+    for expected in EXPECTED[page.name]:
+        assert re.search(expected, output), f"{expected!r} is not in what {page.name} prints:\n{output}"
 
 
-# What a reader is led to expect, besides exit code 0. A page that is renamed leaves its line behind: see below.
+# What each page must print, besides ending with exit code 0.
 EXPECTED = {
-    "README.md": (r"version=1 task=web\.", r"web\.6 .*Running"),
-    "first-cluster.md": (r"version=1 task=web\.", r"client\.1\..* \| version=1 "),
+    "first-cluster.md": (r"version=1 task=web\.", r"client\.1\..* \| version=1 ", r"web\.6 .*Running"),
     "try-on-one-machine.md": (r"version=1 task=web\.",),
     "publish-a-port.md": (
         r"version=1 task=web\.",

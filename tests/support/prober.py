@@ -1,4 +1,4 @@
-"""Asking a service without a pause, by name from containers and by its published port, while things break."""
+"""Sends requests to a service during faults, by name from containers and to its published port."""
 
 import subprocess
 import threading
@@ -9,6 +9,7 @@ from functools import partial
 from itertools import cycle
 from typing import Self
 
+from tests.support import traces
 from tests.support.dev_cluster import ANSWER, DevCluster
 from tests.support.traces import Process
 
@@ -16,7 +17,7 @@ _TIMEOUT_S = 60.0
 
 
 def inside(process: Process, *program: str) -> str:
-    """What a program of the container's own image prints in it; its complaint if it fails."""
+    """What a program of the container's own image prints in it; its error if it fails."""
     enter = ["nsenter", "-t", str(process.pid), "-m", "-n", "-u", "-r", "-w", "--"]
     done = subprocess.run([*enter, *program], capture_output=True, text=True, timeout=_TIMEOUT_S, check=False)
     return (
@@ -36,23 +37,24 @@ def addresses_of(client: Process, name: str) -> list[str]:
 
 
 def web_and_clients(dev: DevCluster, replicas: int, port: int) -> None:
-    """The services `web` and `client` (one on each node), on a network of their own; wait until all run."""
+    """Create the services `web` and `client` (one on each node) on a new network; wait until each task answers."""
     dev.covey("network", "create", "net1")
-    dev.covey(
-        "service", "create", "-d", "--name", "web", "--replicas", str(replicas), "--network", "net1",
-        "--publish", f"{port}:80", f"{dev.web}:1",
-    )  # fmt: skip
-    dev.covey(
-        "service", "create", "-d", "--name", "client", "--mode", "global", "--network", "net1", dev.tools
-    )  # fmt: skip
-    dev.until("the clients", lambda: set(dev.spread("client")) == set(dev.config.nodes))
-    dev.until(f"{replicas} tasks", lambda: len(dev.running("web")) == replicas)
+    dev.create(
+        "web", "--replicas", str(replicas), "--network", "net1", "--publish", f"{port}:80", f"{dev.web}:1"
+    )
+    dev.create("client", "--mode", "global", "--network", "net1", dev.tools)
+    task = dev.running("client")[0]
+    client = traces.containers(dev.paths, task.node)[task.id]
+    for address in dev.until("the addresses of the tasks", partial(addresses_of, client, "tasks.web")):
+        dev.until(
+            f"{address} to answer", lambda at=address: ANSWER.search(asked_by_name(client, f"http://{at}/"))
+        )
     for node in dev.config.nodes:
         dev.until(f"the port of {node}", partial(dev.answers, node, port))
 
 
 class Prober:
-    """Asks as long as it is entered; `failures` are what came instead of answers, with the time of each.
+    """Sends requests while it is entered; `failures` has the time and error of each that failed.
 
     `clients` are containers by their node; the service is `web`, on port 80 by name and `port` on all nodes.
     """

@@ -16,6 +16,7 @@ from devcluster.paths import ClusterPaths
 ROOT = Path(__file__).parents[2]
 FIRST = "ae3156d0b0017004f05a2f95f8f46728faca170f"  # 0.1.0
 LATEST = "e8c6c04a84b1bed1cb21968fb201e7275cbc6303"  # 0.2.0
+_PACKAGES = ("covey", "manager", "agent", "gateway", "node")  # compiled once, as `make setup` does
 
 
 _settings = nodes.settings
@@ -51,6 +52,7 @@ class Release:
         self.commit = commit
         self.folder = folder
         self.variables = {"PYTHONPATH": str(folder)}
+        self.run("-m", "compileall", "-qq", *(str(folder / package) for package in _PACKAGES))
         used = self.run("-c", "import node; print(node.__file__)")
         assert used.startswith(str(folder)), f"Python took {used}"
 

@@ -1,12 +1,14 @@
-"""A service under load on a dev cluster, and everything that is done to services under load."""
+"""A service under load on a dev cluster, and the changes that are made to it meanwhile."""
 
 import time
-from collections.abc import Callable, Sequence, Set
+from collections.abc import Callable, Iterator, Sequence, Set
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
 from covey.errors import FailedPrecondition, Unavailable
-from devcluster.paths import OUTSIDE, address_of
+from devcluster import cgroups
+from devcluster.paths import OUTSIDE, ClusterPaths, address_of
 from devcluster.queries import TaskLine
 from tests.support import load_image
 from tests.support.dev_cluster import DevCluster
@@ -14,12 +16,31 @@ from tests.support.load import Load
 from tests.support.load_generator import Settings
 
 PORT = 8088
-DRAINED = "w2"  # so nobody asks from a container there: it would have to go
+DRAINED = "w2"  # no client runs there, as the drain would stop it
 _TIMEOUT_S = 240.0
 _HEALTH = (
-    "--health-cmd", "wget -q -O /dev/null http://127.0.0.1/", "--health-interval", "2s",
+    "--health-cmd", "wget -q -O /dev/null http://127.0.0.1/", "--health-interval", "10s",
     "--health-start-period", "20s", "--health-start-interval", "200ms",
 )  # fmt: skip
+
+
+@contextmanager
+def _cpu_priority(paths: ClusterPaths) -> Iterator[None]:
+    """Give the cluster ten times its CPU weight.
+
+    No request is lost only if each node confirms a change within `withdrawal_wait_ms`. All nodes are in one cgroup,
+    which would otherwise get no more CPU than one process of another test.
+    """
+    folders = [tree.root / paths.cluster_cgroup for tree in cgroups.cgroup_trees()]
+    files = [folder / name for folder in folders for name in ("cpu.shares", "cpu.weight")]
+    weights = {file: int(file.read_text()) for file in files if file.exists()}
+    for file, weight in weights.items():
+        file.write_text(str(10 * weight))
+    try:
+        yield
+    finally:
+        for file, weight in weights.items():
+            file.write_text(str(weight))
 
 
 class ServiceUnderLoad:
@@ -31,18 +52,15 @@ class ServiceUnderLoad:
         self.image = load_image.push(dev.paths)
 
     def begin(self, *options: str) -> None:
-        """Create the services, `web` with some more options; wait until all answer on every node's port."""
-        covey = self.covey
-        covey("network", "create", "net1")
-        covey(
-            "service", "create", "--name", "web", "--replicas", str(self.replicas), "--network", "net1",
-            "--publish", f"{PORT}:80", *_HEALTH, "--update-parallelism", "2", "--update-monitor", "1s",
-            "--rollback-monitor", "1s", "--rollback-parallelism", "2", *options, f"{self.image}:1",
+        """Create the services, `web` with some more options; wait until every node's port answers."""
+        self.covey("network", "create", "net1")
+        self.dev.create(
+            "web", "--replicas", str(self.replicas), "--network", "net1", "--publish", f"{PORT}:80", *_HEALTH,
+            "--update-parallelism", "2", "--update-monitor", "1s", "--rollback-monitor", "1s",
+            "--rollback-parallelism", "2", *options, f"{self.image}:1",
         )  # fmt: skip
-        covey(
-            "service", "create", "--name", "client", "--mode", "global", "--network", "net1", self.dev.tools
-        )
-        self.answer()
+        self.dev.create("client", "--mode", "global", "--network", "net1", self.dev.tools)
+        self.until_ports_answer()
 
     def lose_nothing(self, load: Load, but: tuple[str, str] = ("", "")) -> None:
         """Fail if a request of a finished load was lost. `but` is the source and the step of allowed failures."""
@@ -52,8 +70,7 @@ class ServiceUnderLoad:
         timeouts = [line for log in logs for line in log if "stopped, but some node may still" in line]
         assert not lost, "\n".join((f"{len(lost)} requests were lost: {lost[:10]}", *timeouts[-10:]))
 
-    def answer(self) -> None:
-        """Wait until every node's port does."""
+    def until_ports_answer(self) -> None:
         for node in self.dev.config.nodes:
             self.dev.until(f"the port of {node}", partial(self.dev.answers, node, PORT))
 
@@ -63,25 +80,26 @@ class ServiceUnderLoad:
         self.replace_tasks(("service", "update", "--detach", *fresh, "web"), meanwhile)
 
     def replace_tasks(self, command: Sequence[str], meanwhile: Callable[[], object]) -> None:
-        """Have a command replace all tasks, and something happen when some have been; wait for the last old one."""
+        """Run a command that replaces all tasks, call `meanwhile` after the first, and wait for the last."""
         old = {task.id for task in self.dev.running("web")}
         self.covey(*command)
-        self.dev.until("the first of the new tasks", lambda: self.news(old))
+        self.dev.until("the first of the new tasks", lambda: self.new_tasks(old))
         meanwhile()
         self.dev.until(
             "all tasks to be new ones, and no others",
-            lambda: len(self.news(old)) == self.replicas and self.standing() == self.news(old),
+            lambda: len(self.new_tasks(old)) == self.replicas and self.unfinished() == self.new_tasks(old),
             _TIMEOUT_S,
         )
 
-    def news(self, old: Set[str]) -> set[str]:
-        """The running tasks that are not among the old ones; none while no manager says."""
+    def new_tasks(self, old: Set[str]) -> set[str]:
+        """The running tasks that are not among the old ones; none while no manager answers."""
         return {id for id in self.ids(lambda task: task.runs) if id not in old}
 
     def covey(self, *arguments: str) -> str:
         return self.dev.covey(*arguments, timeout_s=_TIMEOUT_S)
 
-    def load(self, pause_ms: int, connections: int = 50) -> Load:
+    @contextmanager
+    def load(self, pause_ms: int, connections: int = 50) -> Iterator[Load]:
         """Half from outside, by the port of every node; half from containers, by the name and its tasks' names."""
         asked = [node for node in self.dev.config.nodes if node != DRAINED]
         ports = [f"{address_of(node)}:{PORT}" for node in self.dev.config.nodes]
@@ -90,18 +108,18 @@ class ServiceUnderLoad:
         assert outside.connections >= half
         inside = Settings(["web:80", "tasks.web:80"], each, pause_ms=pause_ms)
         clients = {f"a container on {node}": (self.client(node), inside) for node in asked}
-        return Load({"outside": (self.dev.paths.netns(OUTSIDE), outside), **clients})
+        sources = {"outside": (self.dev.paths.netns(OUTSIDE), outside), **clients}
+        with _cpu_priority(self.dev.paths), Load(sources) as load:
+            yield load
 
     def client(self, node: str) -> Path:
         """The network namespace of the client on a node."""
         (task,) = [each for each in self.dev.running("client") if each.node == node]
         return self.dev.paths.run(node) / "netns" / task.id
 
-    # --- what is done ---
-
     @property
     def changes(self) -> dict[str, Callable[[], object]]:
-        """Everything that stops tasks and starts others, by name; each waits until all is as it is to be."""
+        """Everything that stops tasks and starts others, by name; each waits until the service has converged."""
         update = partial(self.covey, "service", "update")
         stop_first = ("--update-order", "stop-first", "--update-parallelism", "2")
         some = self.replicas // 2
@@ -119,7 +137,7 @@ class ServiceUnderLoad:
         }
 
     def drain(self) -> None:
-        """Take a node's tasks from it and wait until others have taken over; then let it have tasks again."""
+        """Drain a node, wait until others run its tasks, and make it active again."""
         dev = self.dev
         if not dev.spread("web")[DRAINED]:
             self.covey("service", "restart", "web")
@@ -127,18 +145,18 @@ class ServiceUnderLoad:
         self.covey("node", "update", "--availability", "drain", DRAINED)
         dev.until(
             "other nodes to take over",
-            lambda: len(dev.running("web")) == self.replicas and not self.standing(DRAINED),
+            lambda: len(dev.running("web")) == self.replicas and not self.unfinished(DRAINED),
             _TIMEOUT_S,
         )
         self.covey("node", "update", "--availability", "active", DRAINED)
 
-    def standing(self, node: str = "") -> set[str]:
+    def unfinished(self, node: str = "") -> set[str]:
         """The tasks that have not ended, on a node or on all."""
         return self.ids(lambda task: (not node or task.node == node) and not task.state.terminal)
 
-    def ids(self, such: Callable[[TaskLine], bool]) -> set[str]:
-        """The tasks of `web` that are such; none while no manager says."""
+    def ids(self, matches: Callable[[TaskLine], bool]) -> set[str]:
+        """The tasks of `web` that match; none while no manager answers."""
         try:
-            return {task.id for task in self.dev.tasks("web") if such(task)}
+            return {task.id for task in self.dev.tasks("web") if matches(task)}
         except (Unavailable, FailedPrecondition):
             return set()

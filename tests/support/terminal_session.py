@@ -8,11 +8,10 @@ import signal
 import struct
 import subprocess
 import termios
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
-TIMEOUT_S = 60.0
+from tests.support.waiting import TIMEOUT_S, wait_until
 
 
 class TerminalSession:
@@ -44,11 +43,13 @@ class TerminalSession:
 
     def expect(self, text: str) -> None:
         """Wait until the program has written this since the last time, and forget what came before."""
-        deadline = time.monotonic() + TIMEOUT_S
-        while text not in self.screen:
-            assert time.monotonic() < deadline, f"no {text!r} in {self.screen!r}"
-            if select.select([self._fd], [], [], 0.2)[0]:
-                self.screen += os.read(self._fd, 4096).decode(errors="replace")
+
+        def written() -> bool:
+            if select.select([self._fd], [], [], 0)[0]:
+                self.screen += os.read(self._fd, 65536).decode(errors="replace")
+            return text in self.screen
+
+        wait_until(repr(text), written, TIMEOUT_S, lambda: repr(self.screen))
         self.screen = self.screen.partition(text)[2]
 
     def end(self) -> int:

@@ -1,4 +1,4 @@
-"""What the containers of a dev cluster's node have left on the host: found by looking, not by asking Covey."""
+"""What the containers of a dev cluster's node have left on the host, read from the kernel and the disk."""
 
 import json
 import subprocess
@@ -17,7 +17,7 @@ _NODE_LINKS = ("covey_gw0", "covey_in0")
 
 @dataclass(frozen=True, slots=True)
 class Process:
-    """A process that cannot be taken for a later one of the same number."""
+    """A process, with its start time, since pids are reused."""
 
     pid: int
     started: int
@@ -25,19 +25,19 @@ class Process:
     @property
     def lives(self) -> bool:
         """Whether it is still there, and no zombie."""
-        return _look(self.pid) == self
+        return _process(self.pid) == self
 
 
 def containers(place: ClusterPaths, node: str) -> dict[str, Process]:
     """The first process of every container that lives on the node, by its task's id.
 
-    An ended container's number may be another program's by now, so only processes of the node's tasks count.
+    An ended container's pid may be another program's by now, so only processes of the node's tasks count.
     """
     found = {}
     alive = cgroups.processes(f"{place.cgroup(node)}/{members.tasks_group}")
     for written in sorted(place.state(node).glob("containers/*/pid")):
         try:
-            process = _look(int(written.read_text()))
+            process = _process(int(written.read_text()))
         except (FileNotFoundError, ValueError):
             continue  # just being made, or removed
         if process is not None and process.pid in alive:
@@ -50,7 +50,7 @@ def all_containers(place: ClusterPaths, nodes: list[str]) -> dict[str, Process]:
     return {id: process for node in nodes for id, process in containers(place, node).items()}
 
 
-def _look(pid: int) -> Process | None:
+def _process(pid: int) -> Process | None:
     try:
         words = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     except (FileNotFoundError, ProcessLookupError):
@@ -59,7 +59,7 @@ def _look(pid: int) -> Process | None:
 
 
 def remains(place: ClusterPaths, node: str) -> list[str]:
-    """All that stands on the node because of tasks; nothing if it has none."""
+    """The processes, mounts, files and links that tasks have on the node; nothing if it has none."""
     return sorted(_remains(place, node))
 
 

@@ -77,7 +77,7 @@ def _serve(address: str) -> None:
     for module in pkgutil.walk_packages(covey.__path__, "covey."):
         if not module.name.endswith("__main__"):
             import_module(module.name)
-    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # the kernel buries them
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # the kernel reaps the children
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listening:
         listening.bind(address)
         listening.listen(16)
@@ -91,7 +91,7 @@ def _serve(address: str) -> None:
 
 
 def _command(connection: socket.socket) -> int:
-    """Run one command in this process, and tell its exit code."""
+    """Run one command in this process, and send its exit code."""
     from covey.cli.app import main
 
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
