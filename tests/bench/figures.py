@@ -19,7 +19,7 @@ class Figure(Struct):
     row: str
     column: str
     unit: str
-    values: list[float]
+    values: list[int | float]  # a count stays an int in JSON
 
 
 class Benchmark(Struct):

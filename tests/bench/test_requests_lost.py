@@ -19,11 +19,12 @@ PAUSE_MS = 30
 def test_requests_lost(table: Benchmark) -> None:
     table.workload = (
         f"One manager and two workers; one service with {REPLICAS} tasks, a health check, an overlay network and a "
-        f"published port. It goes through these changes in this order. {CLIENTS} clients send HTTP requests without "
+        f"published port. It is updated (stop-first), rolled back, updated (start-first), scaled to half and back, moved "
+        f"off a drained node, and restarted. Meanwhile {CLIENTS} clients send HTTP requests without "
         f"retries, with a pause of {PAUSE_MS} ms: half on new connections and half on reused ones; half from outside to "
         "each node's published port, and half from containers to the virtual address and to `tasks.NAME`."
     )
-    total = "lost in all, with the time between the changes"
+    total = "requests lost"
     table.headlines[total] = (
         "requests lost in updates, a rollback, scaling, a drain and a restart (an "
         "[overloaded machine](docs/reference/performance.md#requests-lost) can lose some)"
@@ -36,11 +37,9 @@ def test_requests_lost(table: Benchmark) -> None:
                 with load.phase(name):
                     change()
     phases = load.phases()
-    for phase in phases:
-        if phase.name in service.changes:
-            table.add(f"lost in: {phase.name}", COVEY, f"of {phase.requests:,}", phase.failed)
     requests = sum(phase.requests for phase in phases)
     table.add(total, COVEY, f"of {requests:,}", sum(phase.failed for phase in phases))
     table.add("the slowest answer", COVEY, "ms", max(phase.worst_ms for phase in phases))
+    print(load.table())
     for source, failure in load.failures()[:20]:
         print(f"lost, sent from {source}: {failure}")

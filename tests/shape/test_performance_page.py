@@ -1,5 +1,7 @@
 """The page and the README say what a run of the benchmarks measured, and what it did not."""
 
+import msgspec
+
 from tests.bench import pages
 from tests.bench.figures import COVEY, DOCKER, Benchmark, Run
 
@@ -14,7 +16,7 @@ def complete_run() -> Run:
     first.add("start", COVEY, "s", 1.0, 2.0, 6.0)
     first.add("start", DOCKER, "s", 24.0)
     first.add("lost", COVEY, "of 100", 0)
-    return run
+    return msgspec.json.decode(msgspec.json.encode(run), type=Run)
 
 
 def test_a_complete_run_has_its_medians_and_no_warning() -> None:
