@@ -334,6 +334,18 @@ def test_nft_itself_reads_our_bytecode_as_it_was_meant(channels: NetnsChannels) 
         assert line in said, said
 
 
+def test_a_packet_that_a_balancing_rule_does_not_translate_is_dropped(channels: NetnsChannels) -> None:
+    """The kernel empties the map of a rule that it replaces, while packets may still be in that rule."""
+    converge(channels, wanted_state())
+    for chain, fallback in (("vip-10.0.0.9", "drop"), ("tcp-80", "tcp dport 80 drop")):
+        listed = run_in(channels.path(TASK) or Path(), "nft", "list", "chain", "ip", "covey_vip", chain)
+        balance, last = (
+            line.partition(" comment ")[0].strip() for line in listed.splitlines() if " comment " in line
+        )
+        assert "dnat" in balance
+        assert last == fallback
+
+
 def test_a_large_table_goes_in_parts(channels: NetnsChannels) -> None:
     want = wanted_state()
     count = 5_000

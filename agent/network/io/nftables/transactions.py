@@ -8,7 +8,18 @@ from itertools import count
 from covey import limits
 
 from ... import names
-from ...firewall import Balance, Chain, DnatTarget, Family, KeyKind, NftRule, NftTable, VerdictMap, VmapJump
+from ...firewall import (
+    Balance,
+    Chain,
+    DnatTarget,
+    Drop,
+    Family,
+    KeyKind,
+    NftRule,
+    NftTable,
+    VerdictMap,
+    VmapJump,
+)
 from ...ops import EditTable, RemoveTable, ReplaceTable
 from ..netlink import (
     NLM_F_APPEND,
@@ -191,12 +202,13 @@ def _elements(
 
 def _rules(table: NftTable, chain: Chain, numbers: Iterator[int]) -> Iterator[NetlinkMessage]:
     """The messages for a chain's rules with their comments, each after the anonymous map that it uses."""
-    for place, rule in enumerate(chain.rules, 1):
+    rules = [each for rule in chain.rules for each in _with_fallback(rule)]
+    for place, rule in enumerate(rules, 1):
         number = next(numbers)
         for statement in rule:
             if isinstance(statement, Balance):
                 yield from _targets(table, statement, number)
-        comment = f"{COMMENT} {chain.digest} {place}/{len(chain.rules)}".encode() + b"\0"
+        comment = f"{COMMENT} {chain.digest} {place}/{len(rules)}".encode() + b"\0"
         yield create(
             NEWRULE,
             text(1, table.name)
@@ -206,6 +218,16 @@ def _rules(table: NftTable, chain: Chain, numbers: Iterator[int]) -> Iterator[Ne
             NLM_F_APPEND,
             table.family,
         )
+
+
+def _with_fallback(rule: NftRule) -> tuple[NftRule, ...]:
+    """Add a rule that drops what a balancing rule matched but did not translate.
+
+    A packet that is in the old rule while a transaction replaces it finds the old rule's map empty. If it went on,
+    conntrack would keep its connection untranslated, and the connection would fail. A dropped SYN is sent again.
+    The added rule is no part of the digest, so chains of earlier releases stay until they change.
+    """
+    return (rule, (*rule[:-1], Drop())) if isinstance(rule[-1], Balance) else (rule,)
 
 
 def _bytecode(table: NftTable, rule: NftRule, number: int) -> bytes:
