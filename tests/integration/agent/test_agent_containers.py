@@ -152,7 +152,7 @@ def test_a_log_is_read_up_to_a_time(tmp_path: Path) -> None:
     play(tmp_path, story)
 
 
-def test_who_does_not_read_events_is_cut_off_and_delays_nobody(tmp_path: Path) -> None:
+def test_a_client_that_reads_no_events_is_disconnected_and_delays_no_other(tmp_path: Path) -> None:
     async def story(node: Node, manager: FakeManager) -> None:
         async with node.agent() as agent:
             await registered(manager)

@@ -102,7 +102,7 @@ def test_a_node_registers_with_the_keys_that_its_tunnels_have(tmp_path: Path) ->
     play(tmp_path, story)
 
 
-def test_tasks_run_tables_are_applied_and_everything_goes_again(tmp_path: Path) -> None:
+def test_tasks_run_tables_are_applied_and_everything_is_removed_again(tmp_path: Path) -> None:
     async def story(node: Node, manager: FakeManager) -> None:
         async with node.agent() as agent:
             await registered(manager)

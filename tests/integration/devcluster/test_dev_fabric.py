@@ -48,10 +48,10 @@ def connects(
     target: str,
     port: int,
     source_port: int = 0,
-    patience_s: float = 1.0,
+    timeout_s: float = 1.0,
     of: Addressing = address_of,
 ) -> bool:
-    """Return whether one member can connect to a TCP port of another within `patience_s`."""
+    """Return whether one member can connect to a TCP port of another within `timeout_s`."""
     family = socket.AF_INET6 if ":" in of(target) else socket.AF_INET
 
     def listen() -> socket.socket:
@@ -60,7 +60,7 @@ def connects(
     def connect() -> bool:
         with socket.socket(family) as client:
             client.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            client.settimeout(patience_s)
+            client.settimeout(timeout_s)
             client.bind((of(source), source_port))
             try:
                 client.connect((of(target), port))
@@ -92,7 +92,7 @@ def datagram_arrives(place: ClusterPaths, source: str, target: str, port: int) -
 @both_families
 def test_open_ports(place: ClusterPaths, port: int, of: Addressing) -> None:
     # A new link may lose the first packets.
-    assert connects(place, OUTSIDE, "m1", port, patience_s=15.0, of=of)
+    assert connects(place, OUTSIDE, "m1", port, timeout_s=15.0, of=of)
 
 
 @pytest.mark.parametrize("port", [22, 2375, 4789, 5000, 7999, 10000, 33000])

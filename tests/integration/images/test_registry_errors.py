@@ -1,4 +1,4 @@
-"""What skopeo makes of registries that refuse, fail or limit, and what we make of that."""
+"""Which errors Covey raises when skopeo meets a registry that refuses, fails or limits requests."""
 
 import asyncio
 

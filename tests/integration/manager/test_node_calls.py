@@ -263,7 +263,9 @@ def test_a_silent_call_ends_once_its_node_is_down() -> None:
         ({}, InvalidArgument, "names neither a node nor a task"),
     ],
 )
-def test_whom_nobody_can_reach_is_refused(fields: dict[str, str], kind: type[Exception], words: str) -> None:
+def test_a_call_to_an_unreachable_target_is_refused(
+    fields: dict[str, str], kind: type[Exception], words: str
+) -> None:
     async def scenario(parts: Parts) -> None:
         async with call_node(parts.channel, request(**fields)) as call:
             with pytest.raises(kind, match=words):

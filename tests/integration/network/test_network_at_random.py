@@ -204,7 +204,7 @@ def assert_no_findings(host: Host, when: str) -> None:
     )
 
 
-@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.campaign)])
 def test_the_kernel_reaches_the_desired_state_after_random_changes(bed: Bed, seed: int) -> None:
     (host,) = bed.hosts
     story = Story(host, seed)

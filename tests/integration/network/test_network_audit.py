@@ -161,7 +161,7 @@ def of_the_owner(host: Host) -> tuple[str, list[str]]:
     return link, sorted(run_in(host.path, "nft", "list", "tables").splitlines())
 
 
-def test_each_fault_is_found_and_put_right_and_nothing_else(bed: Bed) -> None:
+def test_each_fault_is_found_and_repaired_and_nothing_else_changes(bed: Bed) -> None:
     first, second, _ = bed.hosts
     bed.attach(first, "t1", None)
     bed.attach(second, "t2", EndpointState.ACTIVE)

@@ -204,7 +204,7 @@ def test_addresses_and_modes_of_published_ports(bed: Bed) -> None:
     assert len(names_of(ask_tcp(bed.outside, first.ipv6, 8001, 8))) == 1
 
 
-def test_what_a_host_holds_is_audited_and_put_right(bed: Bed) -> None:
+def test_the_state_of_a_host_is_audited_and_repaired(bed: Bed) -> None:
     bed.populate("t1")
     first = bed.hosts[0]
     client = first.task_path("t1")

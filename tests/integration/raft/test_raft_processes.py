@@ -61,7 +61,7 @@ def test_leaders_are_killed_while_they_write(ring: RaftRing) -> None:
     assert [data for data in final if not bytes.fromhex(data).startswith(b"u")] == acknowledged
 
 
-def test_a_paused_leader_is_replaced_and_gives_way_when_it_wakes(ring: RaftRing) -> None:
+def test_a_paused_leader_is_replaced_and_steps_down_when_it_resumes(ring: RaftRing) -> None:
     leader = ring.leader()
     leader.ask("propose", data="01")
     leader.send_signal(signal.SIGSTOP)
@@ -90,7 +90,7 @@ def test_all_members_are_killed_at_once_and_come_back(ring: RaftRing) -> None:
     assert all_agree(ring) == [(b"%04d" % n).hex() for n in range(50)]
 
 
-def test_a_follower_that_was_held_up_disturbs_nobody(ring: RaftRing) -> None:
+def test_a_stalled_follower_causes_no_election(ring: RaftRing) -> None:
     leader = ring.leader()
     term = leader.ask("look")["term"]
     follower = next(member for member in ring.members if member is not leader)

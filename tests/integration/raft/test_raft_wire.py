@@ -262,7 +262,7 @@ def test_a_worker_cannot_take_part() -> None:
     run(test())
 
 
-def test_a_cut_cable_is_noticed_and_mended_connections_are_made_anew(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_frozen_connection_is_detected_and_reconnected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("manager.raft.grpc_transport.RAFT_KEEPALIVE_MS", 200)
     monkeypatch.setattr("manager.raft.grpc_transport.RAFT_SILENCE_TIMEOUT_MS", 700)
 

@@ -150,7 +150,7 @@ def test_what_is_for_strangers_is_dropped(make: Make) -> None:
     run(test())
 
 
-def test_the_other_one_hears_when_a_member_goes(make: Make) -> None:
+def test_a_peer_is_notified_when_a_member_disconnects(make: Make) -> None:
     async def test() -> None:
         async with make() as party:
             await party.meet()
@@ -195,7 +195,7 @@ def test_a_snapshot_that_breaks_off_is_not_taken(make: Make) -> None:
     run(test())
 
 
-def test_a_refused_snapshot_is_heard_of(make: Make) -> None:
+def test_a_refused_snapshot_is_reported_to_the_sender(make: Make) -> None:
     async def test() -> None:
         async with make() as party:
             await party.meet()
@@ -207,7 +207,7 @@ def test_a_refused_snapshot_is_heard_of(make: Make) -> None:
     run(test())
 
 
-def test_a_snapshot_for_nobody_is_an_error(make: Make) -> None:
+def test_a_snapshot_for_an_unknown_member_is_an_error(make: Make) -> None:
     async def test() -> None:
         async with make() as party:
             snapshot = SavedSnapshot(SnapshotMark(9, 2), [b"x"])

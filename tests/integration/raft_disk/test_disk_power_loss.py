@@ -121,7 +121,7 @@ def promises(views: list[View]) -> Check:
     return check
 
 
-@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.campaign)])
 def test_what_was_acknowledged_survives_a_power_loss(tmp_path: Path, seed: int) -> None:
     events = written(tmp_path, seed)
     calls = {event.call for event in events}

@@ -94,7 +94,7 @@ class Manager:
             late.cancel()
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.campaign) for seed in (1, 2))])
 def test_managers_agree_on_one_order_with_nothing_lost_and_nothing_twice(server: Server, seed: int) -> None:
     async def test() -> None:
         rng, numbers = Random(seed), itertools.count()

@@ -72,7 +72,7 @@ def test_a_killed_etcd_comes_back_and_nothing_acknowledged_is_lost() -> None:
     run(test())
 
 
-def test_while_etcd_is_away_nobody_leads_and_writes_say_so() -> None:
+def test_while_etcd_is_down_there_is_no_leader_and_writes_fail() -> None:
     async def test() -> None:
         with running() as server:
             log = await open_leading(server.access())
@@ -93,7 +93,7 @@ def test_while_etcd_is_away_nobody_leads_and_writes_say_so() -> None:
     run(test())
 
 
-def test_what_was_under_way_when_etcd_stalled_is_found_out() -> None:
+def test_a_write_in_flight_when_etcd_stalled_gets_its_result() -> None:
     async def test() -> None:
         with running() as server:
             log = await open_leading(server.access())
@@ -118,7 +118,7 @@ def test_what_was_under_way_when_etcd_stalled_is_found_out() -> None:
     run(test())
 
 
-def test_a_reader_goes_on_over_an_etcd_that_has_forgotten_its_history() -> None:
+def test_a_reader_continues_after_etcd_was_compacted() -> None:
     async def test() -> None:
         with running() as server:
             access = server.access()

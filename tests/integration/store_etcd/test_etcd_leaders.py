@@ -108,7 +108,7 @@ class ObservedEtcd(EtcdClient):
 
 
 @pytest.mark.parametrize("moment", ["while its lease is renewed", "while it is given the leadership"])
-def test_a_manager_that_may_not_lead_any_more_makes_way(server: Server, moment: str) -> None:
+def test_a_manager_that_may_not_lead_any_more_resigns(server: Server, moment: str) -> None:
     async def test() -> None:
         access, keys = server.access(), EtcdKeys("/covey", f"makes-way-{len(moment)}")
         await (await open_leading(access, keys.cluster_id)).close()

@@ -210,7 +210,7 @@ def test_a_host_with_a_new_node_id_removes_its_old_tunnels(tunnels: TunnelBed) -
             WireGuardGo().remove(name)
 
 
-def test_nodes_that_move_to_other_addresses_meet_again(tunnels: TunnelBed) -> None:
+def test_nodes_reconnect_after_their_addresses_change(tunnels: TunnelBed) -> None:
     """Both at once, so that neither is where the other expects it."""
     meets(tunnels)
     for number, host in enumerate(tunnels.members, 1):

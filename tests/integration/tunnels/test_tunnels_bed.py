@@ -59,7 +59,7 @@ def leave(bed: TunnelBed, host: TunnelHost, task: str) -> None:
     host.call("forget", name=bed.network.id)
 
 
-def test_tasks_meet_and_audits_find_nothing(tunnels: TunnelBed) -> None:
+def test_tasks_reach_each_other_and_audits_find_nothing(tunnels: TunnelBed) -> None:
     meets(tunnels)
     for host in tunnels.members:
         wait_for_a_clean_audit(host)

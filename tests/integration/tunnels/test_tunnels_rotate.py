@@ -117,7 +117,7 @@ def test_no_packet_is_lost_across_rotations(tunnels: TunnelBed) -> None:
         wait_for_a_clean_audit(host)
 
 
-def test_keys_overlap_as_long_as_one_has_yet_to_hear(tunnels: TunnelBed) -> None:
+def test_the_old_key_is_kept_while_a_peer_lacks_the_new_one(tunnels: TunnelBed) -> None:
     first, second = tunnels.members
     meets(tunnels)
     with counted(tunnels):
@@ -171,7 +171,7 @@ def test_an_agent_killed_while_keys_change_loses_nothing(tunnels: TunnelBed, pau
         wait_for_a_clean_audit(host)
 
 
-def test_a_process_killed_while_keys_change_is_made_up_for(tunnels: TunnelBed) -> None:
+def test_a_process_killed_during_a_key_rotation_is_restarted(tunnels: TunnelBed) -> None:
     first, second = tunnels.members
     meets(tunnels)
     tunnels.generation = 1

@@ -35,7 +35,7 @@ def test_a_container_without_memory() -> None:
     assert about["com.docker.swarm.task.id"] == "t1"
 
 
-def test_an_end_that_nobody_saw() -> None:
+def test_an_exit_with_an_unknown_code() -> None:
     (die,) = told(running(), ContainerExited("t1", Exit(None)))
     assert die.attributes["exitCode"] == "255"
 

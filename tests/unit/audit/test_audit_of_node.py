@@ -72,7 +72,7 @@ def words(report: AuditReport) -> list[tuple[str, str, bool]]:
     return [(each.kind, each.place, each.repaired) for each in report.findings]
 
 
-def test_nothing_is_amiss() -> None:
+def test_a_healthy_state_has_no_findings() -> None:
     report = audit(Node())
     assert report.findings == ()
     assert report.counts == ()
@@ -183,7 +183,7 @@ def test_processes_that_come_and_go_do_not_hide_where_they_run() -> None:
     assert report.findings == looks[1].findings, "not repaired: others run there now"
 
 
-def test_what_is_worth_knowing_is_told_beside_what_is_amiss() -> None:
+def test_notes_are_reported_beside_findings() -> None:
     first, second = (
         AuditResult(notes=("2 packets were dropped",)),
         AuditResult(notes=("3 packets were dropped",)),

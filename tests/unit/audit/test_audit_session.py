@@ -31,7 +31,7 @@ def session(*, opened: bool = True) -> ManagerSession:
     return made
 
 
-def test_a_question_has_the_node_audited_and_the_answer_goes_up() -> None:
+def test_a_request_starts_an_audit_and_its_result_is_sent_to_the_manager() -> None:
     asked = session()
     assert asked.step(MessageReceived(asked.number, QUESTION)) == (RunAudit(QUESTION),)
     assert asked.step(AuditFinished(ANSWER)) == (SendToManager(asked.number, ANSWER),)

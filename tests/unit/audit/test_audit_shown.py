@@ -30,7 +30,7 @@ DIRTY = ClusterAudit(
 )
 
 
-def test_nothing_amiss() -> None:
+def test_a_healthy_state_has_no_findings() -> None:
     assert audit_text(CLEAN, repair=False) == "No problems on 2 nodes (45 items checked)"
     assert is_clean(CLEAN)
     assert is_complete(CLEAN)
@@ -71,7 +71,7 @@ def test_what_is_unused_is_told_and_no_fault() -> None:
     assert is_clean(told)
 
 
-def test_what_is_worth_knowing_is_told_and_nothing_is_missing_for_it() -> None:
+def test_notes_are_reported_and_are_no_findings() -> None:
     report = AuditReport(compared=1, notes=("3 packets were dropped",))
     told = ClusterAudit((AuditedNode("n1", "host1", report),), AuditReport())
     assert "Note from host1: 3 packets were dropped" in audit_text(told, repair=False)

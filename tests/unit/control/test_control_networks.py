@@ -292,7 +292,7 @@ def publishing() -> tuple[Service, Revision]:
     return Service(id="web", name="web", revision_id="r"), Revision(id="r", service_id="web", spec=spec)
 
 
-def test_who_creates_a_network_twice_hears_of_its_name_and_not_of_its_subnet() -> None:
+def test_a_network_created_twice_is_refused_for_its_name_and_not_its_subnet() -> None:
     tables = Tables()
     draft = Draft(tables)
     spec = NetworkSpec(name="shop", ipam=(IpamConfig(subnet="10.1.0.0/24"),))

@@ -153,7 +153,7 @@ def test_copies_may_be_old_until_somebody_reads(monkeypatch: pytest.MonkeyPatch)
     play(story)
 
 
-def test_who_is_too_slow_is_told_so_and_gets_everything_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_slow_reader_is_told_so_and_gets_everything_again(monkeypatch: pytest.MonkeyPatch) -> None:
     async def story(store: Store, feed: Feed) -> None:
         reader = feed(after={"epoch": 3, "index": store.index}, objects=True)
         await node(store, "a")

@@ -80,7 +80,7 @@ def test_a_vote_outlives_a_restart() -> None:
 # --- figure 2: rules for servers ---
 
 
-def test_a_follower_stands_when_it_hears_nobody_for_a_random_timeout() -> None:
+def test_a_follower_campaigns_after_a_random_election_timeout() -> None:
     waits = set()
     for seed in range(60):
         raft = member(1, seed=seed)
@@ -254,7 +254,7 @@ def test_who_comes_back_after_a_while_does_not_unseat_the_leader() -> None:
     assert network[3].applied == [b"meanwhile"]
 
 
-def test_a_voter_that_hears_a_leader_ignores_who_stands_but_not_one_the_leader_chose() -> None:
+def test_a_voter_with_a_leader_ignores_candidates_except_in_a_leadership_transfer() -> None:
     raft = member(1)
     raft.step(RaftHeartbeat(sender=2, to=1, term=1, commit=0))
     drain(raft)
@@ -316,7 +316,7 @@ def test_a_broken_connection_to_the_leader_shortens_the_wait() -> None:
     assert network.leader.id in (2, 3)
 
 
-def test_a_broken_connection_alone_unseats_nobody() -> None:
+def test_a_broken_connection_alone_does_not_depose_the_leader() -> None:
     network = RaftNetwork(3)
     network.elect(1)
     network.tick(3)
@@ -363,7 +363,7 @@ def test_a_handover_that_takes_an_election_timeout_is_given_up() -> None:
     assert network[3].applied == [b"x"]
 
 
-def test_a_lost_word_to_take_over_is_said_again() -> None:
+def test_a_lost_timeout_now_is_sent_again() -> None:
     network = RaftNetwork(3)
     network.elect(1)
     lost: list[RaftMessage] = []
@@ -386,7 +386,7 @@ def test_leadership_goes_to_voters_only() -> None:
         network[2].core.transfer(1)
 
 
-def test_the_word_to_take_over_counts_only_from_the_leader() -> None:
+def test_timeout_now_counts_only_from_the_leader() -> None:
     network = RaftNetwork(3)
     network.elect(1)
     network[2].core.step(TimeoutNow(sender=3, to=2, term=1))

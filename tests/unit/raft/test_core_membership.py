@@ -294,7 +294,7 @@ def test_a_member_that_is_being_removed_can_be_the_only_one_who_can_lead() -> No
     assert network[2].core.committed_membership.members == members(2).members
 
 
-def test_a_removed_member_disturbs_nobody() -> None:
+def test_a_removed_member_causes_no_election() -> None:
     network = RaftNetwork(3)
     network.elect(1)
     network.isolate(3)

@@ -140,7 +140,7 @@ def test_without_a_leader_nobody_can_tell() -> None:
     assert network[3].reads == [ReadAnswer(7, None)]
 
 
-def test_who_leads_no_more_says_so() -> None:
+def test_a_former_leader_reports_that_it_does_not_lead() -> None:
     raft = member(1, term=3)
     raft.step(ReadRequest(sender=2, to=1, term=3, key=99))
     assert drain(raft) == [ReadReply(sender=1, to=2, term=3, key=99, index=None)]

@@ -100,13 +100,13 @@ def test_a_restarted_leader_may_hear_of_entries_it_had_sent_and_lost() -> None:
     assert drain(raft) == []
 
 
-def test_a_message_for_somebody_else_is_let_pass() -> None:
+def test_a_message_for_another_member_is_ignored() -> None:
     raft = member(1)
     raft.step(RaftHeartbeat(sender=2, to=5, term=3, commit=0))
     assert not raft.has_ready()
 
 
-def test_answers_nobody_waits_for_are_let_pass() -> None:
+def test_unexpected_responses_are_ignored() -> None:
     raft = member(1)
     raft.step(ReadReply(sender=2, to=1, term=0, key=5, index=3))
     raft.step(HeartbeatReply(sender=2, to=1, term=0, read=4))

@@ -160,7 +160,7 @@ def test_all_that_is_taken_arrives_once_in_frames_that_fit(
         assert got == sent[: len(got)] or sending.dropped
 
 
-def test_a_session_says_that_it_lives_only_when_it_has_nothing_else_to_say() -> None:
+def test_a_session_sends_keepalives_only_when_it_is_idle() -> None:
     session = PeerStream(2, 1, now=0.0)
     assert session.take(1.0) is None
     session.send_keepalive()

@@ -108,7 +108,7 @@ def test_a_leader_that_is_cut_off_decides_and_answers_nothing(monkeypatch: pytes
     run(test())
 
 
-def test_who_stays_in_doubt_for_too_long_is_told_so(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_proposal_whose_outcome_stays_unknown_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("manager.raft.loop.raft_loop.RAFT_PROPOSAL_OUTCOME_MS", 100)
 
     async def test() -> None:
@@ -335,7 +335,7 @@ def test_a_leader_that_removes_itself_ends_and_another_leads() -> None:
     run(test())
 
 
-def test_time_that_passed_while_the_loop_was_held_up_counts_once(caplog: pytest.LogCaptureFixture) -> None:
+def test_time_that_passed_while_the_loop_was_blocked_counts_once(caplog: pytest.LogCaptureFixture) -> None:
     async def test() -> None:
         group = Group()
         leader = await group.form(3)

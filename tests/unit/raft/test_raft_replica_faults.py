@@ -238,7 +238,7 @@ def test_a_member_whose_disk_fails_at_the_start_says_so_and_lets_go() -> None:
     run(test())
 
 
-def test_a_member_whose_clock_meets_a_bug_ends_and_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_bug_in_a_tick_ends_the_member_and_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     def broken() -> None:
         raise ZeroDivisionError
 
