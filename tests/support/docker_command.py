@@ -4,10 +4,6 @@ import os
 import subprocess
 from pathlib import Path
 
-import pytest
-
-needs_docker = pytest.mark.programs
-
 
 def client_version() -> int:
     """The major version of the client: 20 on Debian 12, which lacks some commands and options."""

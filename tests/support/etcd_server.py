@@ -58,6 +58,7 @@ class Server:
         arguments += ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]
         cluster = ",".join(f"{member.name}=http://127.0.0.1:{member.peer}" for member in self.members)
         arguments += ["--initial-cluster", cluster, "--logger", "zap", "--log-level", "error"]
+        arguments += ["--bcrypt-cost", "4"]  # with the default, a busy machine checks no password in time
         if self._tls:
             arguments += ["--cert-file", str(self._tls.server[0]), "--key-file", str(self._tls.server[1])]
             arguments += ["--trusted-ca-file", str(self._tls.ca), "--client-cert-auth"]

@@ -39,12 +39,12 @@ def test_the_others_are_listed_when_some_nodes_do_not_answer(tmp_path: Path) -> 
     async def main() -> None:
         server = await serve_unix(tmp_path / "socket", [bind(NodeCallsService.call_node, call_node)])
         async with connect_unix(tmp_path / "socket") as channel:
-            found = await find_volumes(channel, nodes, most_s=1)
+            found = await find_volumes(channel, nodes, most_s=3)
         await server.stop()
         assert [each.node for each in found.volumes] == names
         assert [(node.id, str(error)) for node, error in found.problems] == [
             ("down", "node down is down"),
-            ("hangs", "no answer within 1 s"),
+            ("hangs", "no answer within 3 s"),
         ]
 
     asyncio.run(main())

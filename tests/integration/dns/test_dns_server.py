@@ -148,7 +148,9 @@ def with_feed(node: Node, play: Callable[[DnsFeed], Awaitable[None]]) -> None:
         async with DnsFeed(node.run / "dns.sock", Random(1)) as feed, asyncio.timeout(60):
             await play(feed)
 
-    asyncio.run(main())
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("agent.dns.feed_client.DNS_READY_MS", 60_000)  # the server may still be starting
+        asyncio.run(main())
 
 
 def resolver(task: str, path: Path, *upstreams: Upstream) -> Resolver:
