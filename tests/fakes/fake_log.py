@@ -137,8 +137,8 @@ class FakeLog:
 
     async def newest_snapshot(self) -> Snapshot | None:
         """Find the newest snapshot that is not corrupt."""
-        sound = self.disk.snapshots.keys() - self.disk.corrupt
-        return Snapshot(max(sound), self.disk.snapshots[max(sound)]) if sound else None
+        readable = self.disk.snapshots.keys() - self.disk.corrupt
+        return Snapshot(max(readable), self.disk.snapshots[max(readable)]) if readable else None
 
     async def compact(self, kept: int) -> None:
         """Delete old snapshots, and entries that none of the others needs."""

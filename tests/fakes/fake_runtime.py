@@ -65,7 +65,7 @@ class FakeContainer(Struct):
     state: ContainerState = ContainerState.CREATED
     exit: Exit | None = None
     signals: list[int] = []
-    execs: list[tuple[str, ...]] = []  # under way in it
+    execs: list[tuple[str, ...]] = []  # the commands running in it
     paused: bool = False
     ended: asyncio.Event = field(default_factory=asyncio.Event)
 

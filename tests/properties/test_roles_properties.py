@@ -149,7 +149,7 @@ class World:
 
     def apply(self, membership: RaftMembership) -> None:
         asyncio.run(self.group.change(membership))
-        assert self.group.membership.voters, "somebody votes"
+        assert self.group.membership.voters, "a voter remains"
         assert self.has_quorum(), "the voters that answer are a majority still"
 
 

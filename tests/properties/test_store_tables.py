@@ -133,7 +133,7 @@ def test_a_draft_shows_what_its_transaction_leads_to(first: list[Any], second: l
                 kind: [replace(obj, meta=obj.meta.__class__()) for obj in tables.all(kind)] for kind in KINDS
             }
         else:
-            assert isinstance(outcome, errors.AlreadyExists), "nobody else wrote"
+            assert isinstance(outcome, errors.AlreadyExists), "there was no concurrent write"
 
 
 @given(STEPS)

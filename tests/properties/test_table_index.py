@@ -128,12 +128,17 @@ def test_an_updated_index_equals_one_of_the_whole_table(seed: int, steps: int) -
         facts = with_(facts, tables={**facts.tables, network: changed(rng, place, facts.tables[network])})
         if rng.random() < 0.2:
             continue  # a table that was skipped: the next one is based on it
-        want, anew = desired_namespaces(facts), desired_namespaces(with_(facts, cache=DesiredStateCache()))
-        assert want == anew
+        want, uncached = (
+            desired_namespaces(facts),
+            desired_namespaces(with_(facts, cache=DesiredStateCache())),
+        )
+        assert want == uncached
         assert facts.remote_vteps() == with_(facts, cache=DesiredStateCache()).remote_vteps()
         kernel.run(plan(have, want))
-        assert settled(kernel.read(), want) == settled(anew, anew), "planned from memory, by what was touched"
-        assert plan(kernel.read(), anew) == []
+        assert settled(kernel.read(), want) == settled(uncached, uncached), (
+            "an incremental plan reaches the same state"
+        )
+        assert plan(kernel.read(), uncached) == []
         have = want
 
 

@@ -215,7 +215,7 @@ class World:
         view = self.cluster.tables
         for name, agent in self.agents.items():
             want, held = assignment_set(view, name), agent.held
-            assert agent.session, "nobody was silent"
+            assert agent.session, "no session timed out"
             assert held.tasks.keys() == {each.id for each in want.tasks}
             assert held.endpoints == {each.id: each for each in want.endpoints}
             assert held.networks == {each.id: each for each in want.networks}

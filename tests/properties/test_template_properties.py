@@ -52,12 +52,12 @@ def quoted(text: str) -> str:
 
 @given(texts)
 def test_a_checked_template_can_always_be_filled_in(text: str) -> None:
-    sound = False
+    valid = False
     with suppress(InvalidArgument):
         template.check("hostname", text)
-        sound = True
-    event("sound" if sound else "unsound")
-    if sound:
+        valid = True
+    event("valid" if valid else "invalid")
+    if valid:
         template.expand("hostname", text, FACTS)
 
 

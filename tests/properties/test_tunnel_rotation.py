@@ -128,7 +128,11 @@ class SimCluster:
 
 
 MOVES = st.lists(
-    st.tuples(st.sampled_from(("hear", "look", "shake", "both")), st.integers(0, 3), st.integers(0, 3)),
+    st.tuples(
+        st.sampled_from(("receive_table", "reconcile", "handshake", "both")),
+        st.integers(0, 3),
+        st.integers(0, 3),
+    ),
     max_size=60,
 )
 
@@ -143,11 +147,11 @@ def test_no_packet_is_lost_while_keys_change(count: int, moves: list[tuple[str, 
     nodes = list(cluster.nodes.values())
     for what, one, other in moves:
         node, peer = nodes[one % count], nodes[other % count]
-        if what in ("hear", "both"):
+        if what in ("receive_table", "both"):
             cluster.receive_table(node)
-        if what in ("look", "both"):
+        if what in ("reconcile", "both"):
             node.reconcile(cluster.now_ms)
-        if what == "shake" and node is not peer:
+        if what == "handshake" and node is not peer:
             cluster.handshake(node, peer)
         cluster.now_ms += 1000
         assert cluster.all_reach(), (what, node.id, peer.id)

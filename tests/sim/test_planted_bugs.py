@@ -73,3 +73,9 @@ PLANTS = [
 )
 def test_a_bug_in_raft_is_detected(plant: Plant, profile: str, expected: str) -> None:
     assert_detected(plant, profile, expected)
+
+
+def test_a_bug_that_no_seed_detects_fails_its_test(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("tests.sim.planted._SEEDS_MAX", 2)
+    with pytest.raises(pytest.fail.Exception, match="2 seeds miss acknowledge_without_a_sync"):
+        assert_detected(acknowledge_without_a_sync, "raft", "a message that no check gives")
