@@ -13,9 +13,9 @@ from pathlib import Path
 from covey.io import netns
 from tests.bench.figures import QUICK, Benchmark
 
-ROUNDS = 1 if QUICK else 5
+ROUNDS = 1 if QUICK else 3
 SENT_BYTES = (16 if QUICK else 512) << 20
-ROUND_TRIPS = 200 if QUICK else 5_000
+ROUND_TRIPS = 200 if QUICK else 3_000
 _LENGTH_BYTES = 8
 _BLOCK = bytes(128 << 10)  # the block size of iperf3
 

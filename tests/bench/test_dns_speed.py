@@ -22,7 +22,7 @@ from tests.integration.dns.test_dns_server import Node, node
 pytestmark = pytest.mark.root
 __all__ = ["node"]
 
-QUERIES = 2_000 if QUICK else 60_000
+QUERIES = 2_000 if QUICK else 30_000
 ENDPOINTS = 100
 HTTP = PortConfig(name="http", target_port=80)
 

@@ -11,7 +11,7 @@ import pytest
 from devcluster import nodes
 from devcluster.cluster_config import DevClusterConfig
 from tests.bench.figures import QUICK, REPEATS, Benchmark
-from tests.bench.swarm import Swarm, cores_in_use, in_turn
+from tests.bench.swarm import Swarm, cores_in_use, in_turn, wait_idle
 
 pytestmark = pytest.mark.root
 
@@ -27,6 +27,8 @@ def test_writes(swarms: Sequence[Swarm], table: Benchmark) -> None:
     )
     for swarm in in_turn(swarms):
         ask_a_follower(swarm)
+        swarm.request("POST", "/services/create", swarm.spec(0))  # the first one takes longer
+        wait_idle(swarms)
         percent = 100 * cores_in_use([swarm], IDLE_S) / CLUSTER.managers
         table.add(f"CPU time of an idle manager node, over {IDLE_S} s", swarm.name, "% of a core", percent)
         for clients, row in ((1, "one client"), (20, "20 clients")):

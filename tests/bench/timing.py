@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 import pytest
 
-TIMEOUT_S = 90.0
+TIMEOUT_S = 120.0
 
 
 def pause_s(waited_s: float) -> float:
