@@ -73,7 +73,7 @@ def test_secrets_and_configs(dev: DevCluster) -> None:
         assert (status, "update out of sequence" in message) == (500, True)
         after = get(api, f"/{kind}s/app")["Spec"]
         assert (after["Labels"], after["Templating"]) == ({"c": "d"}, {"Name": "golang"})
-        assert shown(api, "inspect", "--type", kind, "app", "--format", "{{.ID}}") == [stands["ID"]]
+        assert shown(api, kind, "inspect", "app", "--format", "{{.ID}}") == [stands["ID"]]
         dev.create(kind, f"--{kind}=app", f"{dev.web}:1")
         assert "used by service" in refused(api, kind, "rm", "app")
         shown(api, "service", "rm", kind)

@@ -164,27 +164,29 @@ def test_a_too_small_mtu_is_refused_with_the_sizes(tmp_path: Path, tunnels: Tunn
     meets(tunnels)
 
 
-def test_the_kernels_wireguard_is_refused_in_words_or_works(tmp_path: Path) -> None:
+def test_the_kernels_wireguard_works_or_its_absence_is_reported(tmp_path: Path) -> None:
     path = tmp_path / "kernel"
     netns.create(path)
     try:
-        netns.call_inside(path, lambda: _tries(KernelWireGuard()))
+        if not netns.call_inside(path, lambda: _works(KernelWireGuard())):
+            pytest.skip("this kernel has no WireGuard")
     finally:
         netns.delete(path)
 
 
-def _tries(wireguard: KernelWireGuard | WireGuardGo) -> None:
+def _works(wireguard: KernelWireGuard) -> bool:
     try:
         wireguard.create("covey_t0abcdef")
     except TunnelFault as fault:
         assert "WireGuard device covey_t0abcdef" in str(fault)  # noqa: PT017  this kernel has none
         assert wireguard.read("covey_t0abcdef") is None
-        return
+        return False
     tuned = wireguard.read("covey_t0abcdef")
     assert tuned is not None
     assert tuned.public_key == ""
     wireguard.remove("covey_t0abcdef")
     wireguard.close()
+    return True
 
 
 def test_a_host_with_a_new_node_id_removes_its_old_tunnels(tunnels: TunnelBed) -> None:

@@ -15,6 +15,7 @@ from manager.raft.entry import Member
 from manager.raft.ready import RaftRole
 from tests.fakes.fake_group import FakeGroup
 from tests.support import raft_group
+from tests.support.waiting import until
 
 Pair = tuple[RaftGroup, RaftGroup]  # as the leader sees it, member 1, and as a follower does, member 2
 
@@ -36,8 +37,8 @@ async def replica() -> AsyncIterator[Pair]:
     try:
         leader = await group.form(3)
         follower = group.members[2]
-        await raft_group.until(lambda: follower.committed_membership == leader.committed_membership)
-        await raft_group.until(lambda: len(quorum.reachable(leader.status())) == 3)
+        await until(lambda: follower.committed_membership == leader.committed_membership)
+        await until(lambda: len(quorum.reachable(leader.status())) == 3)
         yield leader, follower
     finally:
         await group.stop()
