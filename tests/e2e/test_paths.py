@@ -300,13 +300,13 @@ def refusing(dev: SeveralManagers, node: str, family: int) -> bool:
     return told in namespaces.run(dev.paths.netns(node), ["nft", "list", "chain", *chain])
 
 
-@pytest.mark.parametrize("filtered", [False, True], ids=["frames_unseen", "frames_filtered"])
 @pytest.mark.parametrize("family", FAMILIES)
+@pytest.mark.parametrize("filtered", [True, False], ids=["frames_filtered", "frames_unseen"])
 def test_every_path_leads_where_the_table_says(dev: SeveralManagers, family: int, filtered: bool) -> None:
     paths, table = Paths(dev, family), truth()
     table |= BRIDGED_FRAMES_FILTERED[family] if filtered else {}
-    for node in dev.config.nodes:
-        tables = "iptables" if family == 4 else "ip6tables"
+    # Nodes take up to half a minute to notice this setting, so it changes once, for both families.
+    for node, tables in product(dev.config.nodes, ("iptables", "ip6tables")):
         namespaces.run(
             dev.paths.netns(node), ["sysctl", "-qw", f"net.bridge.bridge-nf-call-{tables}={filtered:d}"]
         )

@@ -20,9 +20,9 @@ LONGEST = tuple(
         "docs_from_the_start",
         "managers",
         "upgrade",
+        "paths",
+        "kills",
         "no_request_lost",
-        "troubles",
-        "faults",
     )
 )
 # These never wait for real time, so they can leave the processors to tests with elections and heartbeats.
