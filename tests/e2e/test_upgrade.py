@@ -111,7 +111,8 @@ def _upgrade(dev: SeveralManagers, release: Release, node: str) -> None:
     dev.until(f"{node} to apply its network tables", lambda: _follows(dev, node))
     assert traces.containers(dev.paths, node) == containers, dev.covey("service", "ps", "web", "client")
     now = _rules(dev, node)
-    assert all(set(each) <= set(now[path]) for path, each in rules.items()), "no firewall rule was made anew"
+    replaced = {path: gone for path, each in rules.items() if (gone := set(each) - set(now[path]))}
+    assert not replaced, "firewall rules were replaced"
 
 
 def _restart(dev: SeveralManagers, node: str) -> None:

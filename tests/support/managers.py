@@ -30,7 +30,6 @@ def several_managers(name: str, managers: int = 3, workers: int = 1) -> Iterator
         cluster.up(paths, config, lambda _step: None)
         made = SeveralManagers(paths, config)
         made.until_these_vote(set(config.manager_nodes))
-        made.until_agents_answer()
         yield made
     finally:
         cluster.down(paths)

@@ -202,7 +202,8 @@ def _elements(
 
 def _rules(table: NftTable, chain: Chain, numbers: Iterator[int]) -> Iterator[NetlinkMessage]:
     """The messages for a chain's rules with their comments, each after the anonymous map that it uses."""
-    rules = [each for rule in chain.rules for each in _with_fallback(rule)]
+    # Only the targets of chains that are jumped to change while packets pass.
+    rules = chain.rules if chain.base else [each for rule in chain.rules for each in _with_fallback(rule)]
     for place, rule in enumerate(rules, 1):
         number = next(numbers)
         for statement in rule:
