@@ -133,7 +133,7 @@ Row = tuple[str, str, str, str]
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """A place that asks: a container of a service, a node, or the outside."""
+    """A client: a container of a service, a node, or the outside."""
 
     kind: str
     node: str
@@ -143,7 +143,7 @@ class Origin:
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """One address asked from one place."""
+    """A request from one client to one address."""
 
     origin: Origin
     protocol: str
@@ -166,7 +166,7 @@ class Question:
 
 
 class Paths:
-    """The deployment, and the addresses of all there is in it."""
+    """The deployed services, and the addresses of their tasks and nodes."""
 
     def __init__(self, dev: SeveralManagers, family: int) -> None:
         place, nodes = dev.paths, dev.config.nodes
@@ -241,7 +241,7 @@ def addresses(path: Path, family: int) -> dict[str, str]:
 
 
 def truth() -> dict[Row, dict[str, str]]:
-    """The rows of the table: by protocol, what comes of a question."""
+    """The rows of the table: the result of a request, by protocol."""
     _, rule, *rows = [line for line in TRUTH.splitlines() if line]
     begins = [match.start() for match in re.finditer("-+", rule)]
     told = {}

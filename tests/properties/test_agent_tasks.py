@@ -98,7 +98,7 @@ class AgentModel:
                 host.step(TasksWithdrawn((id,)))
             case "answer", id, answer if id in host.probes:
                 if answer == "trouble":
-                    host.answer(id, trouble="disk full")
+                    host.answer(id, error="disk full")
                 else:
                     host.answer(id, answer, "words")
             case "fail", id, failure, done if id in host.pending:
@@ -106,7 +106,7 @@ class AgentModel:
                 may_be_done = done and failure is TRANSIENT and not isinstance(host.pending[id], PullImage)
                 host.finish(id, failure, done=may_be_done)
             case "exit", id, code, told if host.containers.get(id) is ContainerState.RUNNING:
-                host.end(id, code, told=told)
+                host.end(id, code, notify=told)
             case "tick", ms:
                 host.tick(ms)
             case ("settle",):
@@ -205,7 +205,7 @@ class AgentModel:
         assert self.host.tasks.records == {}
         assert self.host.containers == {}
         for id in list(self.host.probes):
-            self.host.answer(id, trouble="the container has ended")
+            self.host.answer(id, error="the container has ended")
         assert self.host.tasks.checks.monitors == {}
         assert self.host.tasks.checks.running == set()
         assert {kind for kind, _ in self.host.disk} <= {"revision", "network"}

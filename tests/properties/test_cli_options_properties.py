@@ -19,7 +19,7 @@ from covey.v1.specs_pb2 import ServiceSpec as Message
 from covey.wire.codec import from_message, to_message
 from manager.control import validate
 from tests.support.campaign import examples
-from tests.support.sound_service import SOUND
+from tests.support.valid_service import VALID
 
 VALUES = st.sampled_from(
     "|0|1|2|-1|0.5|nan|1e9|100001|99999999999999999999|1s|5ms|-1s|1m30s|512m|4m|1k|a|web|a=b|=|a=|A=1|gpu=2|gpu=0|gpu=|"
@@ -57,7 +57,7 @@ def check_spec(spec: ServiceSpec) -> None:
     with suppress(InvalidArgument):
         sent = to_message(spec, Message)
         assert not changes(spec, from_message(sent, ServiceSpec))
-    changes(SOUND, spec)
+    changes(VALID, spec)
     with suppress(InvalidArgument):
         validate.check_service(spec)
         event("taken")
@@ -79,7 +79,7 @@ def test_service_update_gives_a_valid_spec_or_an_error(words: list[str]) -> None
     if found is not None:
         found.pop("service")
         with suppress(Refused):
-            check_spec(update_spec(SOUND, found))
+            check_spec(update_spec(VALID, found))
 
 
 @pytest.mark.parametrize(

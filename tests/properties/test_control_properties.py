@@ -20,7 +20,7 @@ from manager.control.feasible import check_feasible
 from manager.store.tables import Tables
 from tests.support.campaign import examples
 from tests.support.cluster_objects import change
-from tests.support.sound_service import SOUND
+from tests.support.valid_service import VALID
 
 WORDS = st.sampled_from(
     "|a|web|/|/srv|..|{{|{{.Task.Slot}}|{{.Node.Labels.x}}|{{-|\0| |=|a=b|NONE|CMD|CMD-SHELL|nofile|"
@@ -80,7 +80,7 @@ def _mutated_once(draw: st.DrawFn, value: Any) -> Any:
     return replace(value, **{name: draw(of_type(hints[name]))})
 
 
-SPECS = st.one_of(of_type(ServiceSpec), mutated(SOUND), mutated(SOUND, 1))
+SPECS = st.one_of(of_type(ServiceSpec), mutated(VALID), mutated(VALID, 1))
 
 
 @settings(max_examples=examples(300))
@@ -112,11 +112,11 @@ NODES = st.lists(st.tuples(LABELS, st.sampled_from(["", "amd64", "x86_64", "arm6
 
 ASKED = st.builds(
     lambda replicas, most, update, ports: replace(
-        SOUND,
-        mode=replace(SOUND.mode, replicas=replicas),
-        task=replace(SOUND.task, placement=replace(SOUND.task.placement, max_replicas_per_node=most)),
-        update=replace(SOUND.update, order=update),
-        endpoint=replace(SOUND.endpoint, ports=ports),
+        VALID,
+        mode=replace(VALID.mode, replicas=replicas),
+        task=replace(VALID.task, placement=replace(VALID.task.placement, max_replicas_per_node=most)),
+        update=replace(VALID.update, order=update),
+        endpoint=replace(VALID.endpoint, ports=ports),
     ),
     st.integers(0, 6),
     st.integers(0, 2),

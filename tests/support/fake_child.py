@@ -1,7 +1,7 @@
 """A fake process for coveyd to supervise: fake_child.py NAME --config FILE [--stop-tasks].
 
 It logs its signals to RUN/NAME.log, and an error if it runs twice at the same time. RUN/NAME.does
-can change its behaviour: `crash` (exit at once), `deaf` (ignore SIGTERM), `fail` (for --stop-tasks), `hang`
+can change its behaviour: `crash` (exit at once), `ignore-term` (SIGTERM), `fail` (for --stop-tasks), `hang`
 (an agent that accepts calls and never responds), `late` (a manager that needs half a second to start).
 """
 
@@ -33,7 +33,7 @@ def main() -> None:
     if "--stop-tasks" in sys.argv:
         say("stop-tasks")
         sys.exit("a task hangs" if does == "fail" else 0)
-    if does == "deaf":
+    if does == "ignore-term":
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
     else:
         signal.signal(signal.SIGTERM, lambda *_: (say("end"), sys.exit(0)))

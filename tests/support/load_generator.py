@@ -1,11 +1,11 @@
-"""Asks a web service without a pause, over many connections at once, and counts every answer that did not come.
+"""Sends requests to a web service over many connections at once, and counts those that fail.
 
-Run it where the clients are to be: `nsenter --net=... python load_generator.py '{"targets": [...], ...}'` (see
-`Settings`). It prints "ready", then reads lines: `phase NAME` has what follows counted under that name, and the end of
-its input ends it. Its last line is a `Report` in JSON.
+Run it in the clients' namespace: `nsenter --net=... python load_generator.py '{"targets": [...], ...}'` (see
+`Settings`). It prints "ready", then reads lines: after `phase NAME`, requests are counted under that name. It stops at
+the end of its input, and prints a `Report` in JSON as its last line.
 
-Half of the workers open a connection for each request; the others send several on one, and close it while it is
-younger than `age_ms`, as clients do that know how long servers wait. Nobody ever asks twice: what fails counts.
+Half of the workers open a connection for each request. The others use keep-alive, and close a connection before it is
+`age_ms` old, like clients that know the server's idle timeout. There are no retries: every failure counts.
 """
 
 import asyncio
@@ -25,7 +25,7 @@ _RESOLVER = ("127.0.0.11", 53)
 
 
 class Settings(msgspec.Struct):
-    """What to ask. `targets` are `HOST:PORT`; a host that is no address is resolved anew for each connection.
+    """The load to send. `targets` are `HOST:PORT`; a host that is no address is resolved anew for each connection.
 
     `slow_ms`: every fourth request takes the server up to so long.
     """
@@ -40,7 +40,7 @@ class Settings(msgspec.Struct):
 
 
 class Failure(msgspec.Struct):
-    """One request without its answer. `number` counts the connection's requests, `task` answered the one before.
+    """A failed request. `number` counts the connection's requests, `task` answered the one before.
 
     The connection was opened at `opened_s`, by the clock.
     """
@@ -58,7 +58,7 @@ class Failure(msgspec.Struct):
 
 
 class Phase(msgspec.Struct):
-    """What was counted under a name; times in milliseconds."""
+    """The counts of one phase; times in milliseconds."""
 
     name: str
     requests: int = 0
@@ -79,11 +79,11 @@ class Report(msgspec.Struct):
 
 
 class Lost(Exception):
-    """A request has no answer."""
+    """A request got no response."""
 
 
 class Connection:
-    """One connection, and how far it has come."""
+    """One connection, and the state of its current request."""
 
     def __init__(self, target: str) -> None:
         self.target = target
@@ -163,7 +163,7 @@ class Load:
         self.began = now
 
     async def work(self, number: int) -> None:
-        """One worker: connection after connection, a while after the others began."""
+        """Open one connection after another. Workers start at different times."""
         rng = random.Random(number)
         targets = itertools.cycle(self.settings.targets)
         for _ in range(number // 2):
@@ -186,7 +186,7 @@ class Load:
             await asyncio.sleep(self.settings.pause_ms / 1000)
 
     async def count(self, connection: Connection, last: bool, rng: random.Random) -> bool:
-        """Make one request, the first with the connection it needs; tell whether it was answered."""
+        """Send one request, connecting first if necessary. Return whether it was answered."""
         phase, began = self.phases[-1], time.monotonic()
         path = f"/?ms={rng.randint(1, self.settings.slow_ms)}" if rng.random() < 0.25 else "/"
         what = ""
@@ -247,7 +247,7 @@ async def lines() -> "asyncio.StreamReader":
 
 
 async def main(settings: Settings) -> Report:
-    """Ask until the input ends."""
+    """Send requests until the input ends."""
     load, told = Load(settings), await lines()
     async with asyncio.TaskGroup() as group:
         for number in range(settings.connections):

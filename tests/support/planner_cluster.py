@@ -72,7 +72,7 @@ class PlannerCluster:
         self.finishes: Callable[[Task], bool] = lambda task: True  # which running tasks of jobs complete now
         self.silent: set[str] = set()  # nodes whose agents do not report
         self.interfere: Callable[[], None] | None = None  # called before a plan is committed
-        self.news: deque[Commit] = deque()  # commits not yet passed to the leader
+        self.undelivered: deque[Commit] = deque()  # commits not yet passed to the leader
         self.narrow = False  # the test limits the objects per pass
         self.commits = 0
         self.refusals = 0
@@ -92,7 +92,7 @@ class PlannerCluster:
         change(draft)
         if transaction := draft.transaction():
             commit = self.tables.commit(transaction, self.now_ns())
-            self.news.append(commit)
+            self.undelivered.append(commit)
 
     def node(self, name: str, cpus: float = 0, memory: int = 0, **labels: str) -> Node:
         node = Node(
@@ -206,7 +206,7 @@ class PlannerCluster:
     def plan(self) -> None:
         """Run the planning passes that are due, and those that they trigger immediately."""
         for _ in range(1000):
-            self.tell()
+            self.deliver_commits()
             wake_at_ms = self.leader.wake_at_ms
             if wake_at_ms is None or wake_at_ms > self.now_ms + 5:
                 self.check(at_rest=True)
@@ -215,20 +215,20 @@ class PlannerCluster:
             self._tick()
         raise AssertionError("the planners never become idle")
 
-    def tell(self) -> None:
+    def deliver_commits(self) -> None:
         """Pass all new commits to the leader."""
-        while self.news:
-            self.leader.step(Changed(self.news.popleft()))
+        while self.undelivered:
+            self.leader.step(Changed(self.undelivered.popleft()))
 
     def _tick(self) -> None:
         if self.between is not None:
             self.between()
-            self.tell()
+            self.deliver_commits()
         for effect in self.leader.step(Tick(self.now_ms)):
             if self.interfere is not None:
                 self.interfere()
             try:
-                self.news.append(self.tables.commit(effect.transaction, self.now_ns()))
+                self.undelivered.append(self.tables.commit(effect.transaction, self.now_ns()))
             except errors.Conflict as error:
                 self.refusals += 1
                 self.leader.step(PlanRefused(error))
@@ -285,12 +285,12 @@ class PlannerCluster:
             if self.now_ms >= until_ms:
                 return
             self.now_ms = max(min(self.now_ms + step_ms, until_ms), self.now_ms)
-            self.tell()
+            self.deliver_commits()
             self._tick()
 
     def new_leader(self, boot_id_of: BootIdOf | None = None) -> None:
         """Start a new leader, which knows only the store and the boot ids of registered agents."""
-        self.news.clear()
+        self.undelivered.clear()
         self.leader = Leader(self.tables, self.rng, self.now_ms, self.now_ns, self.in_turns, boot_id_of)
         if self.in_turns:
             for _turn in self.leader.load(self.tables.objects()):

@@ -219,12 +219,12 @@ class World(PlannerCluster):
 
     # --- the transcript ---
 
-    def tell(self) -> None:
-        for commit in self.news:
+    def deliver_commits(self) -> None:
+        for commit in self.undelivered:
             at = f"{(commit.at_ns // 1_000_000 - self.started_ms) / 1000:6.3f}s"
             for change in commit.changes:
                 self.notes.extend(f"{at} {note}" for note in self._notes(change.before, change.after))
-        super().tell()
+        super().deliver_commits()
 
     def _notes(self, before: Object | None, after: Object | None) -> Iterator[str]:
         if isinstance(before, Task) or isinstance(after, Task):

@@ -211,27 +211,27 @@ class TaskHost:
                 return 100
             case SignalContainer(_, _, number):
                 if self.containers.get(id) is ContainerState.RUNNING and number == 9:
-                    self.end(id, 137, told=False)
+                    self.end(id, 137, notify=False)
             case DetachNetwork():
                 self.attached.discard(id)
             case RemoveContainer():
                 self.containers.pop(id, None)
         return None
 
-    def answer(self, task_id: str, code: int | None = 0, output: str = "", *, trouble: str = "") -> None:
+    def answer(self, task_id: str, code: int | None = 0, output: str = "", *, error: str = "") -> None:
         """Complete a task's pending health check.
 
-        Code None means a timeout; `trouble` is an error that kept it from running.
+        Code None means a timeout; `error` is an error that kept it from running.
         """
         del self.probes[task_id]
         result = ExecResult(code, output, "" if code is not None else "it took longer than 1 s")
-        self.step(ProbeFinished(task_id, None if trouble else result, trouble))
+        self.step(ProbeFinished(task_id, None if error else result, error))
 
-    def end(self, task_id: str, code: int | None, *, told: bool = True) -> None:
-        """Make a running container exit. With `told` False, the agent is not notified yet."""
+    def end(self, task_id: str, code: int | None, *, notify: bool = True) -> None:
+        """Make a running container exit. With `notify` False, the agent is not notified yet."""
         self.containers[task_id] = ContainerState.EXITED
         self.exits[task_id] = Exit(code)
-        if told:
+        if notify:
             self.tell_exit(task_id)
 
     def tell_exit(self, task_id: str) -> None:

@@ -164,7 +164,7 @@ def test_after_a_crash_of_coveyd_only_one_agent_runs(host: Host) -> None:
     host.start("child_stop_ms=1000")
     host.init()
     host.until(lambda: host.running() == ALL)
-    host.does("dns", "deaf")
+    host.does("dns", "ignore-term")
     os.kill(host.process("dns").pid, signal.SIGKILL)
     host.until(lambda: host.process("dns").restarts == 1 and host.process("dns").running)
     for round_ in range(3):
@@ -189,7 +189,7 @@ def test_after_a_crash_right_after_the_start_only_one_agent_runs(host: Host) -> 
 
 def test_a_process_that_ignores_sigterm_is_killed(host: Host) -> None:
     host.start("child_stop_ms=300")
-    host.does("agent", "deaf")
+    host.does("agent", "ignore-term")
     host.init()
     host.until(lambda: host.notes("agent") == ["start n1"])
     assert host.end() == 0

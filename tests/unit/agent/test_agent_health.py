@@ -101,7 +101,7 @@ def test_each_kind_of_failure_of_a_check_is_reported_once() -> None:
         (S.STARTING, H.STARTING, "its health check fails: exit code 7: at 3"),
     ]
     host.tick(1_000)
-    host.answer("t1", trouble="disk full")
+    host.answer("t1", error="disk full")
     assert reported(host, "t1")[-1][2] == "its health check cannot be run: disk full"
     host.tick(10_000)
     host.answer("t1")
@@ -197,7 +197,7 @@ def test_an_exit_ends_the_checks_and_a_late_result_does_no_harm() -> None:
     host.end("t1", 3)
     assert host.state("t1") is S.FAILED
     assert host.reports[-1].status.err == "exit code 3"
-    host.answer("t1", trouble="container t1 has ended meanwhile")
+    host.answer("t1", error="container t1 has ended meanwhile")
     host.run()
     host.step(AssignmentsReceived(full(revisions=[])))
     host.run()
@@ -308,11 +308,11 @@ def test_a_healthy_task_whose_check_cannot_run_stays_healthy_and_reports_it() ->
     host.reports.clear()
     for _ in range(CHECK.retries - 1):
         host.tick(10_000)
-        host.answer("t1", trouble="disk full")
+        host.answer("t1", error="disk full")
     assert host.reports == [], "it may pass"
     for _ in range(3):
         host.tick(10_000)
-        host.answer("t1", trouble="disk full")
+        host.answer("t1", error="disk full")
     assert reported(host, "t1") == [(S.RUNNING, H.HEALTHY, "its health check cannot be run: disk full")]
     host.tick(10_000)
     host.answer("t1")

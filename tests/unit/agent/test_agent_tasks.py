@@ -275,7 +275,7 @@ def test_credentials_never_reach_the_disk_and_are_waited_for_after_a_restart() -
 
 def test_a_restarted_agent_takes_over_and_reports_what_it_missed() -> None:
     host = running("t1", "t2", "t3")
-    host.end("t2", 7, told=False)
+    host.end("t2", 7, notify=False)
     host.containers.pop("t3")
     host = host.restart()
     assert host.attached == {"t1"}

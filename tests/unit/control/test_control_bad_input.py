@@ -48,7 +48,7 @@ from covey.model.states import (
     UpdateOrder,
 )
 from manager.control import validate
-from tests.support.sound_service import SOUND, container, of_mode, ports, task
+from tests.support.valid_service import VALID, container, of_mode, ports, task
 
 M = ServiceModeKind
 START_FIRST = UpdateConfig(order=UpdateOrder.START_FIRST)
@@ -113,20 +113,20 @@ UNSOUND = {
     ),
     # rollouts
     "update-delay: -1 is negative; use 0 or more (0 means no delay)": replace(
-        SOUND, update=UpdateConfig(delay_ns=-1)
+        VALID, update=UpdateConfig(delay_ns=-1)
     ),
-    "rollback-monitor: -1 is negative": replace(SOUND, rollback=UpdateConfig(monitor_ns=-1)),
+    "rollback-monitor: -1 is negative": replace(VALID, rollback=UpdateConfig(monitor_ns=-1)),
     "update-start-deadline: -1 is negative; use 0 or more (0 means no deadline)": replace(
-        SOUND, update=UpdateConfig(start_deadline_ns=-1)
+        VALID, update=UpdateConfig(start_deadline_ns=-1)
     ),
     "update-max-failure-ratio: 1.1 is out of range; use 0 to 1 (0.1 tolerates one failure in ten)": replace(
-        SOUND, update=UpdateConfig(max_failure_ratio=1.1)
+        VALID, update=UpdateConfig(max_failure_ratio=1.1)
     ),
     "update-max-failure-ratio: nan is out of range; use 0 to 1 (0.1 tolerates one failure in ten)": replace(
-        SOUND, update=UpdateConfig(max_failure_ratio=math.nan)
+        VALID, update=UpdateConfig(max_failure_ratio=math.nan)
     ),
     "rollback-failure-action: 'rollback' is not possible, as a rollback cannot be rolled back; use pause": replace(
-        SOUND, rollback=UpdateConfig(failure_action=FailureAction.ROLLBACK)
+        VALID, rollback=UpdateConfig(failure_action=FailureAction.ROLLBACK)
     ),
     "update-order: 'start-first' does not work for a global service with the host-mode port 8080, as a": replace(
         of_mode(M.GLOBAL), endpoint=EndpointSpec(ports=(HOST_PORT,)), update=START_FIRST
@@ -137,7 +137,7 @@ UNSOUND = {
         rollback=START_FIRST,
     ),
     "drain-time: -1 is negative; use 0 or more (0 stops tasks without waiting for their connections)": replace(
-        SOUND, endpoint=EndpointSpec(drain_ns=-1)
+        VALID, endpoint=EndpointSpec(drain_ns=-1)
     ),
     # health
     "health-interval: '999us999ns' is below the minimum of 1ms; use 0 for the image's value or Docker's": health(
@@ -348,11 +348,11 @@ UNSOUND = {
         HOST_PORT, replace(HOST_PORT, target_port=81, published_address="192.0.2.1")
     ),
     "affinity: 'client' does not work with endpoint-mode dnsrr, where clients choose the task; use": replace(
-        SOUND, endpoint=EndpointSpec(mode=EndpointMode.DNSRR, affinity=Affinity.CLIENT)
+        VALID, endpoint=EndpointSpec(mode=EndpointMode.DNSRR, affinity=Affinity.CLIENT)
     ),
     "force: -1 is negative": task(force_update=-1),
     "depends-on: 'db' is given twice; give it once, with the stricter condition": replace(
-        SOUND, depends_on=(Dependency("db"), Dependency("db", DependencyCondition.SERVICE_HEALTHY))
+        VALID, depends_on=(Dependency("db"), Dependency("db", DependencyCondition.SERVICE_HEALTHY))
     ),
 }
 
@@ -365,17 +365,17 @@ def test_invalid_services_are_refused_with_field_value_and_remedy(sentence: str)
 
 
 @pytest.mark.parametrize(
-    "sound",
+    "valid",
     [
-        SOUND,
+        VALID,
         job(),
         of_mode(M.REPLICATED_JOB),
         of_mode(M.REPLICATED_JOB, max_concurrent=7),
         of_mode(M.REPLICATED_JOB, replicas=0, total_completions=3),
         of_mode(M.GLOBAL_JOB),
         of_mode(M.GLOBAL, replicas=0),
-        replace(SOUND, update=START_FIRST, endpoint=EndpointSpec(ports=(HOST_PORT,))),
-        replace(SOUND, update=UpdateConfig(parallelism=0, max_failure_ratio=1.0, start_deadline_ns=0)),
+        replace(VALID, update=START_FIRST, endpoint=EndpointSpec(ports=(HOST_PORT,))),
+        replace(VALID, update=UpdateConfig(parallelism=0, max_failure_ratio=1.0, start_deadline_ns=0)),
         health(),
         health("NONE"),
         health("CMD", "check", ""),
@@ -385,7 +385,7 @@ def test_invalid_services_are_refused_with_field_value_and_remedy(sentence: str)
         container(hostname="{{.Node.Labels.name}}"),
         task(networks=(NetworkAttachmentSpec("n1", ("db_1", "web.example.com", "a." * 126 + "b")),)),
         ports(*[replace(HOST_PORT, published_address=each) for each in ("127.0.0.1", "192.0.2.1")]),
-        replace(SOUND, endpoint=EndpointSpec(affinity=Affinity.CLIENT)),
+        replace(VALID, endpoint=EndpointSpec(affinity=Affinity.CLIENT)),
         asking("node.labels.a==b", "node.labels.a == B", "node.labels.a!=c", "node.labels.b==c"),
         asking("node.platform.arch==x86_64", "node.platform.arch==amd64"),
         asking("node.ip==10.1.0.0/16", "node.ip==10.1.2.0/24", "node.ip!=10.1.2.3", "node.ip!=fd00::/8"),
@@ -396,8 +396,8 @@ def test_invalid_services_are_refused_with_field_value_and_remedy(sentence: str)
         ),
     ],
 )
-def test_valid_services_are_accepted(sound: ServiceSpec) -> None:
-    validate.check_service(sound)
+def test_valid_services_are_accepted(valid: ServiceSpec) -> None:
+    validate.check_service(valid)
 
 
 def test_a_huge_service_is_refused_before_other_checks() -> None:
@@ -551,10 +551,10 @@ ELEMENTS: dict[str, msgspec.Struct] = {
     "depends_on[]": Dependency("db"),
     "endpoint.ports[]": PortConfig(target_port=80),
     "task.container.mounts[]": Mount(source="/srv", target="/d"),
-    "task.container.ulimits[]": SOUND.task.container.ulimits[0],
-    "task.networks[]": SOUND.task.networks[0],
+    "task.container.ulimits[]": VALID.task.container.ulimits[0],
+    "task.networks[]": VALID.task.networks[0],
     "task.placement.platforms[]": Platform("linux", "amd64"),
-    "task.placement.preferences[]": SOUND.task.placement.preferences[0],
+    "task.placement.preferences[]": VALID.task.placement.preferences[0],
     "task.resources.limits.generic[]": GenericResource("gpu", count=1),
     "task.resources.reservations.generic[]": GenericResource("gpu", count=1),
     "task.container.dns": DnsConfig(),
@@ -579,7 +579,7 @@ def leaves(kind: type[msgspec.Struct], prefix: str = "") -> Iterator[str]:
 
 
 def put(value: Any, path: str, new: object, at: str = "") -> Any:
-    """Spoil one field, deep within; the other fields of the one it belongs to are sound."""
+    """Spoil one field, deep within; the other fields of the one it belongs to are valid."""
     name, dot, rest = path.partition(".")
     bare = name.removesuffix("[]")
     where = f"{at}{name}"
@@ -596,7 +596,7 @@ def test_every_field_of_a_service_is_listed_here() -> None:
 
 @pytest.mark.parametrize("path", [path for path, value in BAD.items() if value is not None])
 def test_a_bad_value_in_any_field_is_refused(path: str) -> None:
-    bare = ServiceSpec(name="web", task=replace(SOUND.task, container=ContainerSpec(image="web:1")))
+    bare = ServiceSpec(name="web", task=replace(VALID.task, container=ContainerSpec(image="web:1")))
     validate.check_service(bare)
     with pytest.raises(InvalidArgument):
         validate.check_service(put(bare, path, BAD[path]))

@@ -21,19 +21,19 @@ from covey.model.specs import (
 )
 from covey.model.states import EndpointMode, MountKind, Protocol, PublishMode
 from manager.control import validate
-from tests.support.sound_service import SOUND, container, ports, task
+from tests.support.valid_service import VALID, container, ports, task
 
 UNSOUND = {
     "name: 'a b' is not a valid name; use up to 63 letters, digits, - and _, starting and ending with a": replace(
-        SOUND, name="a b"
+        VALID, name="a b"
     ),
     "name: '' is not a valid name; use up to 63 letters, digits, - and _, starting and ending with a": replace(
-        SOUND, name=""
+        VALID, name=""
     ),
     "labels: 'a=b' is not a valid label key; it needs a name without = and without spaces around it": replace(
-        SOUND, labels={"a=b": ""}
+        VALID, labels={"a=b": ""}
     ),
-    "replicas: -1 is out of range; use 0 to 100000": replace(SOUND, mode=ServiceMode(replicas=-1)),
+    "replicas: -1 is out of range; use 0 to 100000": replace(VALID, mode=ServiceMode(replicas=-1)),
     "demo/Web": container(image="demo/Web"),
     "env: '=x' is not NAME=value": container(env=("=x",)),
     "workdir: 'srv' is not an absolute path; start it with /": container(workdir="srv"),
@@ -111,9 +111,9 @@ UNSOUND = {
         placement=Placement(preferences=(SpreadPreference(spread="zone"),))
     ),
     "network: 'n' is attached twice": task(networks=(NetworkAttachmentSpec(target="n"),) * 2),
-    "update-parallelism: -1 is negative": replace(SOUND, update=UpdateConfig(parallelism=-1)),
+    "update-parallelism: -1 is negative": replace(VALID, update=UpdateConfig(parallelism=-1)),
     "rollback-max-failure-ratio: 2.0 is out of range; use 0 to 1 (0.1 tolerates one failure in ten)": replace(
-        SOUND, rollback=UpdateConfig(max_failure_ratio=2.0)
+        VALID, rollback=UpdateConfig(max_failure_ratio=2.0)
     ),
     "publish: 'sctp' is not supported": ports(PortConfig(protocol=Protocol.SCTP, target_port=1)),
     "publish: 0 is not a container port; use 1 to 65535": ports(PortConfig(published_port=80)),
@@ -133,7 +133,7 @@ UNSOUND = {
 
 
 def test_a_valid_service_is_accepted() -> None:
-    validate.check_service(SOUND)
+    validate.check_service(VALID)
     validate.check_service(
         ports(PortConfig(target_port=80, publish_mode=PublishMode.HOST), mode=EndpointMode.DNSRR)
     )

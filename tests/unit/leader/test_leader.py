@@ -81,13 +81,13 @@ def test_nothing_is_planned_while_a_transaction_is_in_flight() -> None:
     cluster = cluster_of(1)
     leader = cluster.leader
     cluster.create(spec())
-    cluster.tell()
+    cluster.deliver_commits()
     (effect,) = leader.step(Tick(cluster.now_ms + 10))
     cluster.create(replace(spec(name="other"), endpoint=EndpointSpec()))
-    cluster.tell()
+    cluster.deliver_commits()
     assert leader.wake_at_ms is None
     assert leader.step(Tick(cluster.now_ms + 1000)) == ()
-    cluster.news.append(cluster.tables.commit(effect.transaction))
+    cluster.undelivered.append(cluster.tables.commit(effect.transaction))
     leader.step(PlanCommitted())
     cluster.now_ms += 1000
     cluster.plan()
@@ -99,7 +99,7 @@ def test_after_a_refusal_the_plan_is_made_anew_and_nothing_leaks() -> None:
     leader = cluster.leader
     cluster.create(spec(4))
     for _ in range(5):
-        cluster.tell()
+        cluster.deliver_commits()
         cluster.now_ms += 200
         assert leader.step(Tick(cluster.now_ms))
         leader.step(PlanRefused(errors.Conflict("somebody was quicker")))
@@ -121,7 +121,7 @@ def test_a_plan_tolerates_objects_that_were_deleted_meanwhile() -> None:
     doomed = cluster.tables.get(Network, "net-b")
     assert doomed is not None
     cluster.write(lambda draft: draft.put(replace(doomed, pending_delete=True)))
-    cluster.tell()
+    cluster.deliver_commits()
     cluster.now_ms += 200
     (effect,) = cluster.leader.step(Tick(cluster.now_ms))
     assert Key(Network, "net-b") in effect.transaction.delete
@@ -135,7 +135,7 @@ def test_a_plan_tolerates_objects_that_were_deleted_meanwhile() -> None:
 def test_a_refusal_other_than_a_conflict_is_retried_after_a_delay() -> None:
     cluster = cluster_of(1)
     cluster.create(spec())
-    cluster.tell()
+    cluster.deliver_commits()
     cluster.now_ms += 10
     assert cluster.leader.step(Tick(cluster.now_ms))
     cluster.leader.step(PlanRefused(errors.ResourceExhausted("the disk is full")))
@@ -169,7 +169,7 @@ def test_the_size_of_plans_recovers_after_refusals() -> None:
     cluster.run(1)
     for _ in range(15):
         cluster.scale(service_id, 2 if len(cluster.live(service_id)) == 1 else 1)
-        cluster.tell()
+        cluster.deliver_commits()
         cluster.now_ms = max(cluster.now_ms, cluster.leader.wake_at_ms or 0)
         assert cluster.leader.step(Tick(cluster.now_ms))
         cluster.leader.step(PlanRefused(errors.Conflict("a task changed")))
@@ -204,7 +204,7 @@ def test_each_tick_runs_one_planner() -> None:
     cluster = cluster_of(1, in_turns=True)
     leader = cluster.leader
     cluster.create(spec())
-    cluster.tell()
+    cluster.deliver_commits()
     now_ms = cluster.now_ms + 10
     assert [len(leader.step(Tick(now_ms))) for _ in range(4)] == [0, 0, 1, 0]
 
@@ -235,16 +235,16 @@ def test_a_leader_plans_for_commits_that_arrive_with_its_own() -> None:
     cluster = cluster_of(1)
     for name, publishes in (("web", False), ("shop", True)):
         service_id = cluster.create(replace(spec(1, name), endpoint=EndpointSpec()))
-        cluster.tell()
+        cluster.deliver_commits()
         (effect,) = cluster.leader.step(Tick(cluster.leader.wake_at_ms or 0))
-        cluster.news.append(cluster.tables.commit(effect.transaction))
+        cluster.undelivered.append(cluster.tables.commit(effect.transaction))
         cluster.leader.step(PlanCommitted())
         if publishes:
             ports = (PortConfig(target_port=80),)
             cluster.update(
                 service_id, lambda old, ports=ports: replace(old, endpoint=EndpointSpec(ports=ports))
             )
-        cluster.tell()
+        cluster.deliver_commits()
         assert (cluster.leader.wake_at_ms is not None) == publishes
         cluster.now_ms += 10
         cluster.plan()
@@ -257,7 +257,7 @@ def test_observing_a_change_twice_changes_nothing() -> None:
     cluster.run(1)
     task = cluster.tasks("svc-web")[0]
     cluster.report(task, TaskState.FAILED)
-    (commit,) = cluster.news
+    (commit,) = cluster.undelivered
     cluster.leader.step(Changed(commit))
     cluster.run(10)
     assert len(cluster.running("svc-web")) == 3
@@ -268,7 +268,7 @@ def test_an_endpoint_that_could_not_be_made_active_is_made_so_next_time() -> Non
     service_id = cluster.create(spec(1))
     cluster.plan()
     cluster.report(cluster.tasks(service_id)[0], TaskState.RUNNING)
-    cluster.tell()
+    cluster.deliver_commits()
     cluster.now_ms += 10
     (effect,) = cluster.leader.step(Tick(cluster.now_ms))
     assert {type(obj) for obj in effect.transaction.put} == {Endpoint}

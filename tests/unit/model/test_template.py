@@ -23,7 +23,7 @@ FACTS = Facts(
     task_slot="3",
 )
 
-SOUND = {
+VALID = {
     "": "",
     "plain }} text": "plain }} text",
     "web-{{.Task.Slot}}": "web-3",
@@ -90,10 +90,10 @@ UNSOUND = {
 }
 
 
-@pytest.mark.parametrize("text", SOUND)
+@pytest.mark.parametrize("text", VALID)
 def test_a_template_is_filled_in_as_go_does(text: str) -> None:
     template.check("hostname", text)
-    assert template.expand("hostname", text, FACTS) == SOUND[text]
+    assert template.expand("hostname", text, FACTS) == VALID[text]
 
 
 @pytest.mark.parametrize("text", UNSOUND)

@@ -172,7 +172,7 @@ def test_a_node_that_changes_while_a_plan_puts_tasks_there() -> None:
         cluster.interfere = None
         cluster.set_node("w1", disk="hdd")
         cluster.describe("w1", nano_cpus=CPU)
-        cluster.tell()
+        cluster.deliver_commits()
 
     cluster.interfere = once
     cluster.create(web(placement=Placement(constraints=("node.labels.disk == ssd",))))

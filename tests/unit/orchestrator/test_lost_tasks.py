@@ -37,7 +37,7 @@ def test_a_node_lost_while_its_tasks_are_on_their_way_to_it(how: str) -> None:
     def once() -> None:
         cluster.interfere = None
         lose(cluster, how)
-        cluster.tell()  # and the leader hears of it before its own plan is committed
+        cluster.deliver_commits()  # and the leader hears of it before its own plan is committed
 
     cluster.interfere = once
     cluster.run(2)

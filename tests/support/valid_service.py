@@ -27,7 +27,7 @@ from covey.model.specs import (
 )
 from covey.model.states import EndpointMode, MountKind, Protocol, ServiceModeKind
 
-SOUND = ServiceSpec(
+VALID = ServiceSpec(
     name="web",
     labels={"team": "a"},
     task=TaskSpec(
@@ -82,17 +82,17 @@ SOUND = ServiceSpec(
 
 def container(**changes: Any) -> ServiceSpec:
     """The service, with other fields of its container."""
-    return task(container=replace(SOUND.task.container, **changes))
+    return task(container=replace(VALID.task.container, **changes))
 
 
 def task(**changes: Any) -> ServiceSpec:
     """The service, with other fields of its task."""
-    return replace(SOUND, task=replace(SOUND.task, **changes))
+    return replace(VALID, task=replace(VALID.task, **changes))
 
 
 def ports(*published: PortConfig, mode: EndpointMode = EndpointMode.VIP) -> ServiceSpec:
     """The service, published in another way."""
-    return replace(SOUND, endpoint=EndpointSpec(mode=mode, ports=published))
+    return replace(VALID, endpoint=EndpointSpec(mode=mode, ports=published))
 
 
 def of_mode(kind: ServiceModeKind, **changes: Any) -> ServiceSpec:
