@@ -91,7 +91,7 @@ def test_encrypted(table: Benchmark) -> None:
     with TemporaryDirectory(prefix=f"cvb{os.getpid()}-") as directory:
         found, why = find_wireguard(Path(directory), f"bench{os.getpid()}")
         if found is None:
-            pytest.skip(why)
+            pytest.fail(why)
 
     table.workload = (
         f"The same two tasks on an encrypted network (WireGuard: {found.kind}). "

@@ -89,7 +89,13 @@ class DevCluster:
 
         Their programs may still be starting: without a health check, wait for the first answer or line, too.
         """
-        self.until(f"{service} to be ready", lambda: self.call(lambda client: _is_ready(client, service)))
+
+        def is_ready() -> bool:
+            # After a power loss, managers report the node's tasks as running until its agent is back.
+            tasks = self.call(lambda client: _ready_tasks(client, service))
+            return bool(tasks) and tasks <= traces.all_containers(self.paths, self.config.nodes).keys()
+
+        self.until(f"{service} to be ready", is_ready)
 
     def kill(self, node: str, module: str, number: int = signal.SIGKILL) -> None:
         """Send a signal to a node's process, if it runs: `node` (coveyd), `manager`, `agent`, `agent.dns`, `gateway`."""
@@ -194,19 +200,20 @@ class DevCluster:
         self.until("the old ingress network to be removed", lambda: self.covey(*create))
 
 
-async def _is_ready(client: ClusterClient, service: str) -> bool:
+async def _ready_tasks(client: ClusterClient, service: str) -> set[str]:
+    """The ids of a service's tasks if the managers take it as ready; otherwise none."""
     detail = await client.get_service(service)
     tasks = [task for task in await client.tasks(detail.service.id) if not task.status.state.terminal]
     running = {task.id for task in tasks if task.status.state == task.desired_state == TaskState.RUNNING}
     if not 0 < len(running) == len(tasks) == detail.desired:
-        return False
+        return set()
     for network in await client.networks():
         state = await client.inspect_network(network.id)
         for known in (each for each in state.services if each.service_id == detail.service.id):
             active = {each.task_id for each in known.backends if each.state is EndpointState.ACTIVE}
             if active != running or any(node.connected and node.behind_entries for node in state.nodes):
-                return False
-    return True
+                return set()
+    return running
 
 
 async def _remove_services_and_networks(client: ClusterClient) -> bool:

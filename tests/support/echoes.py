@@ -17,7 +17,7 @@ from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from itertools import count
+from itertools import count, cycle
 from pathlib import Path
 from typing import Self, TypeVar
 
@@ -36,6 +36,9 @@ _CATCHING_UP_S = 10.0
 _ATTEMPTS = 3  # attempts before a timeout
 KERNEL = "kernel"
 _echoes = count(1)
+# Each request has its own source port. One port from one address to two nodes is a documented limit of the mesh, which
+# ports that the kernel chooses would meet now and then among thousands of requests.
+_source_ports = cycle(range(10_000, 30_000))
 
 
 @dataclass(frozen=True, slots=True)
@@ -194,6 +197,7 @@ def _connect(origin: Path, family: int, protocol: str, address: str, port: int, 
     kind = {"tcp": socket.SOCK_STREAM, "udp": socket.SOCK_DGRAM}[protocol]
     with netns.socket_inside(origin, FAMILIES[family], kind) as client:
         client.settimeout(timeout_s)
+        client.bind((_ANY_ADDRESS[family], next(_source_ports)))
         client.connect((address, port))  # so that answers from other addresses are dropped
         receive = partial(client.recv, 2000)
         answer = _exchange(client, b"?", receive, timeout_s) if protocol == "udp" else receive()
