@@ -26,6 +26,6 @@ Rules:
 
 * An answer comes from tables in memory, and never waits.
 * A name that is ours is never asked elsewhere.
-* Every queue, message and wait has a limit in `covey/limits.py`. Whatever a container sends, the worst that can happen
-  is that it gets no answer.
+* Every queue, message and wait has a limit, in `covey/limits.py` or at the top of its module. Whatever a container
+  sends, the worst that can happen is that it gets no answer.
 """
