@@ -21,6 +21,7 @@ def session_cluster() -> Iterator[DevCluster]:
         cluster.up(paths, config, lambda _step: None)
         made = DevCluster(paths, config)
         made.until_agents_answer()
+        made.until_gateways_answer()
         yield made
     finally:
         cluster.down(paths)

@@ -114,8 +114,9 @@ def test_a_node_without_managers_is_audited_and_repaired_locally(dev: DevCluster
     dev.until("the agent to answer again", lambda: "No problems on 1 node (" in local(dev))
     nodes.boot(dev.paths, "m1")
     dev.until_audit_is_clean()
+    dev.until_ready("web")  # the task of m1 is replaced
     assert before in {task.id for task in dev.running("web")}
-    assert dev.answers("w1", 8089)
+    dev.until("the port of w1", lambda: dev.answers("w1", 8089))
 
 
 def local(dev: DevCluster, *options: str) -> str:

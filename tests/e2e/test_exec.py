@@ -191,6 +191,7 @@ def test_a_session_ends_only_with_its_manager_or_agent() -> None:
             assert process.communicate(b"b\n", timeout=TIMEOUT_S)[0] == b"b\n"
         for node, module, why in ((holder, "manager", b""), (task.node, "agent", b"run the command again")):
             dev.until("the managers", lambda: len(dev.followers()) == 2)
+            dev.until_agents_answer()
             with session(holder) as process:
                 dev.kill(node, module)
                 error = process.stderr.read() if process.stderr is not None else b""

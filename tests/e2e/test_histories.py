@@ -97,7 +97,8 @@ def test_three_managers_are_linearizable_under_faults(dev: SeveralManagers) -> N
         for number in range(ROUNDS):
             inject(dev, rng, number)
     dev.power_on()
-    dev.until("all managers to answer", lambda: dev.voters() == set(MANAGERS))
+    dev.until_these_vote(set(MANAGERS))
+    dev.until_managers_answer()
     for node in MANAGERS:  # whatever was lost, or came back, is seen now
         for register in REGISTERS:
             last = Client(f"{node}.last", host_of(dev, node), clients.history)

@@ -139,7 +139,7 @@ def test_without_etcd_nothing_changes_and_with_it_all_goes_on(dev: ManagersOnEtc
     assert "web" in dev.covey("service", "ls", "--stale", node=node)
     dev.refused("service", "scale", "--detach", "web=5", node=node)
     dev.start_etcd()
-    dev.leader()
+    dev.until_managers_answer()
     assert dev.processes("web") == running
     dev.covey("service", "scale", "--detach", "web=1")
     dev.until_ready("web")

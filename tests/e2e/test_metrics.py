@@ -36,7 +36,7 @@ def test_every_node_has_a_page(dev: DevCluster) -> None:
     for node in ("w1", "w2"):
         dev.until(f"all of {node}'s metrics", lambda node=node: up(dev, node) == node_processes)
 
-    dev.covey("service", "create", "--detach", "--name", "web", "--replicas", "3", dev.tools)
+    dev.create("web", "--replicas", "3", "--replicas-max-per-node", "1", dev.tools)
     desired = ("covey_service_tasks_desired", "process=manager", "service=web")
     running = ("covey_service_tasks_running", "process=manager", "service=web")
     dev.until("the metrics to show the service", lambda: scrape(dev, "m1").get(running) == 3)

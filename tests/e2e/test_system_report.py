@@ -32,6 +32,10 @@ def test_a_report_says_what_is_wrong_and_no_log_has_a_secret(dev: DevCluster, tm
     try:
         file.write_text(f'{settings}log-level = "info,manager.control=debug,covey=debug"\n')
         os.kill(coveyd, signal.SIGHUP)
+        dev.until(
+            "the manager to log calls",
+            lambda: dev.covey("node", "ls") and "calls ListNodes" in dev.paths.log("m1").read_text(),
+        )
         dev.covey("secret", "create", "key", str(data))
         given = ("--secret", "key", "--env", f"PASSWORD={ENVIRONMENT}")
         dev.covey("service", "create", "-d", "--name", "shop", *given, f"{dev.paths.registry}/demo/wep:1")

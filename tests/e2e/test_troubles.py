@@ -94,9 +94,8 @@ def test_leaving_and_joining_with_tokens_of_all_kinds(dev: DevCluster) -> None:
     before = dev.covey("node", "ls", "-q", "--filter", "name=w2").split()
     try:
         dev.covey("leave", node="w2")
-        dev.until("tasks elsewhere", lambda: dev.spread("web").total() == 3)
-        assert "w2" not in dev.spread("web")
         assert "w2" not in queries.ready(dev.paths), "it said so itself"
+        dev.until("tasks elsewhere", lambda: (on := dev.spread("web")).total() == 3 and "w2" not in on)
         head, digest, secret = token.rsplit("-", 2)
         for wrong, words in (
             ("COVEY-1", "token is damaged"),

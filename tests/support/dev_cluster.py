@@ -25,6 +25,7 @@ from devcluster.fabric import Fabric, default_publish
 from devcluster.paths import OUTSIDE, ClusterPaths, address_of, ipv6_of
 from devcluster.queries import TaskLine
 from tests.support import traces, warm_covey
+from tests.support.unix_http import ask
 from tests.support.waiting import TIMEOUT_S, wait_until
 
 Row = dict[str, object]
@@ -176,6 +177,13 @@ class DevCluster:
         """Managers report a node as ready for a while before its agent has reconnected."""
         self.until("all agents to answer", lambda: queries.answering(self.paths) >= set(self.config.nodes))
 
+    def until_gateways_answer(self) -> None:
+        """A node's gateway may still be starting when its agent answers."""
+        sockets = [self.paths.docker_socket(node) for node in self.config.nodes]
+        self.until(
+            "all gateways to answer", lambda: all(ask(each, "/_ping")[0].status == 200 for each in sockets)
+        )
+
     def until_audit_is_clean(self) -> None:
         clean = f"No problems on {len(self.config.nodes)} nodes"
         self.until("a clean audit", lambda: clean in self.covey("system", "audit"))
@@ -183,6 +191,7 @@ class DevCluster:
     def reset(self) -> None:
         """Undo what a test did, so that tests can come in any order. Fails if removed tasks leave anything behind."""
         self.power_on()
+        self.until_gateways_answer()
         self.sweep()
         self.until_none("remains of tasks", self.remains)
         self.until("secrets, configs and labels to be removed", lambda: self.call(_remove_files_and_labels))

@@ -70,6 +70,13 @@ class SeveralManagers(DevCluster):
         """Wait for exactly these voters; the manager that is asked may be a little behind."""
         self.until(f"{sorted(wanted)} to be the voters", lambda: self.voters() == wanted)
 
+    def until_managers_answer(self) -> None:
+        """Wait until each manager knows a leader. One that is still starting is a voter all the same."""
+        self.until(
+            "all managers to know a leader",
+            lambda: all(queries.leader(self.paths, node) for node in self.config.manager_nodes),
+        )
+
     def roles(self) -> dict[str, NodeRole]:
         try:
             return queries.roles(self.paths)
@@ -107,6 +114,7 @@ class SeveralManagers(DevCluster):
             if (role is NodeRole.MANAGER) != (node in wanted):
                 self.covey("node", "promote" if node in wanted else "demote", node, timeout_s=120)
         self.until_these_vote(wanted)
+        self.until_managers_answer()
 
     def set_address(self, node: str, address: str, remove: str = "") -> None:
         """Add an address to a node, and remove `remove`. With a primary address, the kernel removes all others."""
