@@ -15,6 +15,7 @@ import re
 import socket
 import sys
 import time
+from contextlib import suppress
 from ipaddress import ip_address
 
 import dnslib
@@ -42,7 +43,8 @@ class Settings(msgspec.Struct):
 class Failure(msgspec.Struct):
     """A failed request. `number` counts the connection's requests, `task` answered the one before.
 
-    The connection was opened at `opened_s`, by the clock.
+    The connection was opened at `opened_s`, by the clock. `stale_address`: connecting to a task's own address failed,
+    and DNS no longer gives that address.
     """
 
     phase: str
@@ -55,6 +57,7 @@ class Failure(msgspec.Struct):
     local_port: int
     task: str
     opened_s: float
+    stale_address: bool = False
 
 
 class Phase(msgspec.Struct):
@@ -131,8 +134,8 @@ def _length(head: bytes) -> int:
     return int(found[1])
 
 
-async def resolved(name: str) -> str:
-    """One of a name's addresses, as a container's resolver gives them now."""
+async def resolved(name: str) -> list[str]:
+    """A name's addresses, as a container's resolver gives them now."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as opened:
         loop = asyncio.get_running_loop()
         await loop.sock_connect(opened, _RESOLVER)
@@ -141,7 +144,15 @@ async def resolved(name: str) -> str:
     addresses = [str(each.rdata) for each in answer.rr]
     if not addresses:
         raise Lost(f"no address for {name}: {dnslib.RCODE[answer.header.rcode]}")
-    return addresses[0]
+    return addresses
+
+
+async def is_stale(name: str, address: str) -> bool:
+    """Whether DNS answers for `tasks.NAME`, and no longer with this address."""
+    with suppress(OSError, Lost):
+        async with asyncio.timeout(1):
+            return name.startswith("tasks.") and address not in await resolved(name)
+    return False
 
 
 class Load:
@@ -196,7 +207,7 @@ class Load:
                     phase.connections += 1
                     host, _, port = connection.target.rpartition(":")
                     connection.doing = "resolve"
-                    address = host if _is_address(host) else await resolved(host)
+                    address = host if _is_address(host) else (await resolved(host))[0]
                     connection.doing = "connect"
                     await connection.connect(address, int(port))
                 await connection.ask(path, last)
@@ -209,16 +220,17 @@ class Load:
         self.tasks.setdefault(phase.name, set()).add(connection.task)
         if what:
             phase.failed += 1
-            self.note(connection, phase, what)
+            stale = connection.doing == "connect" and await is_stale(host, address)
+            self.note(connection, phase, what, stale)
         return not what
 
-    def note(self, connection: Connection, phase: Phase, what: str) -> None:
+    def note(self, connection: Connection, phase: Phase, what: str, stale: bool) -> None:
         if len(self.failures) < 200:
             now = time.time()
             at = time.strftime("%H:%M:%S", time.gmtime(now)) + f".{int(now % 1 * 1000):03}"
             about = (connection.doing, connection.number, connection.age_ms, connection.port, connection.task)
             opened_s = now - connection.age_ms / 1000
-            self.failures.append(Failure(phase.name, at, connection.target, what, *about, opened_s))
+            self.failures.append(Failure(phase.name, at, connection.target, what, *about, opened_s, stale))
 
     def report(self) -> Report:
         self.phases[-1].seconds = time.monotonic() - self.began

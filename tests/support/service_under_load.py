@@ -22,6 +22,7 @@ _HEALTH = (
     "--health-cmd", "wget -q -O /dev/null http://127.0.0.1/", "--health-interval", "10s",
     "--health-start-period", "20s", "--health-start-interval", "200ms",
 )  # fmt: skip
+_STALE_ADDRESSES_MAX = 2
 
 
 @contextmanager
@@ -63,9 +64,15 @@ class ServiceUnderLoad:
         self.until_ports_answer()
 
     def lose_nothing(self, load: Load, but: tuple[str, str] = ("", "")) -> None:
-        """Fail if a request of a finished load was lost. `but` is the source and the step of allowed failures."""
+        """Fail if a request of a finished load was lost. `but` is the source and the step of allowed failures.
+
+        A client that is held up between resolving `tasks.NAME` and connecting may find the task gone. That is a
+        documented limit, and rare. A few such failures pass; if DNS were updated too late, there would be many.
+        """
         print(f"\n{load.table()}")
         lost = [(source, each) for source, each in load.failures() if (source, each.doing) != but]
+        if len(lost) <= _STALE_ADDRESSES_MAX and all(each.stale_address for _, each in lost):
+            return
         logs = (self.dev.paths.log(node).read_text().splitlines() for node in self.dev.config.nodes)
         timeouts = [line for log in logs for line in log if "stopped, but some node may still" in line]
         assert not lost, "\n".join((f"{len(lost)} requests were lost: {lost[:10]}", *timeouts[-10:]))
