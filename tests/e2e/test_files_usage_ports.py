@@ -60,7 +60,9 @@ def test_files(dev: DevCluster, task: TaskLine, tmp_path: Path) -> None:
     )
     assert [each.returncode for each in there] == [0, 0], there
     assert (tmp_path / "again").read_bytes() == big.read_bytes()
-    assert "there is no /nothing" in docker(api, "cp", f"{task.id}:/nothing", str(tmp_path)).stderr
+    refusal = docker(api, "cp", f"{task.id}:/nothing", str(tmp_path)).stderr
+    # Older clients, such as Debian 12's, have words of their own for a 404.
+    assert "there is no /nothing" in refusal or f"No such container:path: {task.id}:/nothing" in refusal
 
 
 def test_usage(dev: DevCluster, task: TaskLine) -> None:
