@@ -13,6 +13,7 @@ from tests.support.docker_command import shown
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
 STACK = """
+version: "3.8"  # Docker 20.10 needs it
 services:
   web:
     image: {web}:{version}
@@ -94,7 +95,7 @@ def test_both_commands_have_the_same_stacks(dev: DevCluster, shop: StackFolder) 
     assert "Stack shop is complete" in shop.run("deploy")
     dev.until("the port of w1", lambda: dev.answers("w1", 8080))
     by_covey, tasks = shop.stored(), {task.id for task in dev.running("shop_web")}
-    deploy = ("stack", "deploy", "--detach=true", "-c", "stack.yml", "shop")
+    deploy = ("stack", "deploy", "-c", "stack.yml", "shop")
     shown(api, *deploy, folder=shop.folder)
     assert "No changes" in shop.run("deploy")
     assert {task.id for task in dev.running("shop_web")} == tasks, "nothing restarts"
