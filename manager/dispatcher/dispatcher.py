@@ -53,8 +53,8 @@ from manager.timeline import AssignmentTimes
 SESSION_QUEUE_MESSAGES_MAX = 10_000
 DISPATCHER_EVENTS_MAX = 20_000  # waiting to be handled; above this, managers stop reading from agents
 YIELD_AFTER_MS = 20  # work that takes longer lets other work run in between
-PLANNER_RETRY_MS = 100  # after a transaction failed for another reason than a conflict; then doubled
-PLANNER_RETRY_MS_MAX = 5_000
+COMMIT_RETRY_MS = 100  # after a transaction failed for another reason than a conflict; then doubled
+COMMIT_RETRY_MS_MAX = 5_000
 
 log = logging.getLogger(__name__)
 
@@ -315,7 +315,7 @@ class Dispatcher:
                 else:
                     write_statuses(draft, item.reports, self._times, now_ns)
 
-        pause_ms = PLANNER_RETRY_MS
+        pause_ms = COMMIT_RETRY_MS
         while True:
             try:
                 return await self._store.update(write)
@@ -324,4 +324,4 @@ class Dispatcher:
             except ResourceExhausted as error:
                 log.warning("status updates cannot be committed now: %s; retrying in %d ms", error, pause_ms)
                 await asyncio.sleep(pause_ms / 1000)
-                pause_ms = min(2 * pause_ms, PLANNER_RETRY_MS_MAX)
+                pause_ms = min(2 * pause_ms, COMMIT_RETRY_MS_MAX)
