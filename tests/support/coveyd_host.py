@@ -131,13 +131,29 @@ class Host:
         return next((p for p in self.info().processes if p.name == name), node_pb2.ProcessInfo(name=name))
 
     def running(self) -> set[str]:
-        return {process.name for process in self.info().processes if process.running}
+        """Return the processes that coveyd runs, once each of them handles its signals.
+
+        coveyd reports a process as soon as it is forked. A SIGTERM at that moment would end it without a note.
+        """
+
+        def started() -> list[set[str]]:
+            running = [process for process in self.info().processes if process.running]
+            ready = all(self._has_started(process) for process in running)
+            return [{process.name for process in running}] if ready else []
+
+        return wait_until("the processes to start", started, details=self.log)[0]
+
+    def _has_started(self, process: node_pb2.ProcessInfo) -> bool:
+        lines = self._lines(process.name)
+        return any(line.startswith("start ") and line.endswith(f" {process.pid}") for line in lines)
+
+    def _lines(self, name: str) -> list[str]:
+        path = self.run / f"{name}.log"
+        return path.read_text().splitlines() if path.exists() else []
 
     def notes(self, name: str) -> list[str]:
         """Return the log of a fake child process, without process ids."""
-        path = self.run / f"{name}.log"
-        lines = path.read_text().splitlines() if path.exists() else []
-        return [line.rpartition(" ")[0] for line in lines]
+        return [line.rpartition(" ")[0] for line in self._lines(name)]
 
     def does(self, name: str, what: str) -> None:
         (self.run / f"{name}.does").write_text(what)

@@ -27,7 +27,9 @@ def a_worker() -> Iterator[tuple[FakeManagers, Host, str]]:
     with fake_managers() as authority, Host(own_network=False) as host:
         host.start()
         request = node_pb2.JoinRequest(token=authority.token, address=authority.address)
-        yield authority, host, host.ask(NodeDaemonService.join, request).node_id
+        node_id = host.ask(NodeDaemonService.join, request).node_id
+        host.until(lambda: host.running() == WORKER)
+        yield authority, host, node_id
 
 
 def restarted(host: Host) -> node_pb2.InfoResponse:
