@@ -1,18 +1,25 @@
 """The settings of a health check: each comes from the service's spec, or else from the image's HEALTHCHECK."""
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from agent.images.images import ImageConfig, ImageHealthcheck
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.specs import HealthCheck
+from covey.model.specs import HealthCheck, ServiceSpec
 
+CHECKS_PER_DEADLINE_MIN = 4  # a container with fewer checks within its start deadline gets early ones
+EARLY_CHECKS_PER_DEADLINE_MIN = 10
+EARLY_INTERVAL_MS_MAX = 5_000
 DEFAULT_SHELL = ("/bin/sh", "-c")
 _REMEDY = "give the service its own health check, or turn it off (--no-healthcheck)"
 
 
 class Check(Struct, frozen=True, gc=False):
-    """A complete health check. It is saved on disk with its task."""
+    """A complete health check. It is saved on disk with its task.
+
+    `early_interval_ms` is the time between early checks, see `with_early_checks`; 0 if there are none.
+    """
 
     argv: tuple[str, ...]
     interval_ms: int
@@ -20,6 +27,7 @@ class Check(Struct, frozen=True, gc=False):
     start_period_ms: int
     start_interval_ms: int
     retries: int
+    early_interval_ms: int = 0
 
 
 def check_of(spec: HealthCheck | None, image: ImageConfig) -> Check | None:
@@ -48,6 +56,23 @@ def check_of(spec: HealthCheck | None, image: ImageConfig) -> Check | None:
         _pause_ms(wanted.start_interval_ns or default.start_interval_ns or limits.health_start_interval_ns),
         wanted.retries or default.retries or limits.health_retries,
     )
+
+
+def with_early_checks(check: Check, spec: ServiceSpec) -> Check:
+    """Add checks of a starting container, if the regular ones are too rare for the start deadline of its service.
+
+    Other containers get none. People rely on the first interval to outlast a setup during which the check passes too
+    soon, such as the temporary server of PostgreSQL's image.
+    """
+    deadlines_ns = [each.start_deadline_ns for each in (spec.update, spec.rollback) if each.start_deadline_ns]
+    if not deadlines_ns:
+        return check
+    deadline_ns = min(deadlines_ns)
+    longest_ms = max(check.interval_ms, check.start_interval_ms if check.start_period_ms else 0)
+    if longest_ms * CHECKS_PER_DEADLINE_MIN <= _ms(deadline_ns):
+        return check
+    early_ms = min(EARLY_INTERVAL_MS_MAX, _pause_ms(deadline_ns // EARLY_CHECKS_PER_DEADLINE_MIN))
+    return replace(check, early_interval_ms=early_ms)
 
 
 def _argv(test: tuple[str, ...], image: ImageConfig) -> tuple[str, ...] | None:

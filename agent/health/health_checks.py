@@ -49,12 +49,12 @@ class HealthChecks:
     def begin(self, task_id: str, check: Check, now_ms: int) -> None:
         """Start to check a container that has just been started."""
         monitor = self.monitors[task_id] = HealthMonitor(check, now_ms)
-        self._schedule(task_id, now_ms + monitor.pause_ms(now_ms))
+        self._schedule(task_id, monitor.plan_next_check(now_ms))
 
     def take_over(self, task_id: str, check: Check, state: HealthState, now_ms: int) -> None:
         """Continue to check a container that the previous agent started. Its start period begins again."""
         monitor = self.monitors[task_id] = HealthMonitor(check, now_ms, state)
-        self._schedule(task_id, now_ms + int(monitor.pause_ms(now_ms) * _fraction(task_id)))
+        self._schedule(task_id, monitor.plan_next_check(now_ms, _fraction(task_id)))
 
     def end(self, task_id: str) -> None:
         """Stop checking the container. A check under way still counts until it has ended."""
@@ -86,7 +86,7 @@ class HealthChecks:
             monitor.keep_result(event.result, now_ms)
         else:
             monitor.not_run += 1
-        self._schedule(event.task_id, now_ms + monitor.pause_ms(now_ms))
+        self._schedule(event.task_id, monitor.plan_next_check(now_ms))
         return monitor
 
     def _schedule(self, task_id: str, at_ms: int) -> None:

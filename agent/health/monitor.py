@@ -28,15 +28,29 @@ class HealthMonitor:
     check: Check
     since_ms: int  # when the container was started, or taken over
     state: HealthState = HealthState.STARTING
-    failures: int = 0  # checks in a row that failed, without those of the start period
+    failures: int = 0  # checks in a row that failed, without early ones and those of the start period
     failure: str = ""  # how the last check failed; empty if it passed
     failure_kind: str = ""  # the same without the check's output
     not_run: int = 0  # checks in a row that could not be run, which says nothing about the container
     recent: deque[CompletedCheck] = field(default_factory=lambda: deque(maxlen=limits.health_results_kept))
     _started_ms: int = 0  # when the last check was started
+    _regular_ms: int = 0  # when the next regular check is due
+    _is_early: bool = False  # the last check was started before that, so it counts only if it passes
+
+    def plan_next_check(self, now_ms: int, fraction: float = 1.0) -> int:
+        """Return when the next check is due, after a `fraction` of the pause. Call it when the last one has ended.
+
+        Early checks do not move the regular ones, so a container is unhealthy no sooner than without them.
+        """
+        starting = self.state is HealthState.STARTING
+        if not (starting and self._is_early):
+            self._regular_ms = now_ms + int(self.pause_ms(now_ms) * fraction)
+        if starting and self.check.early_interval_ms:
+            return min(self._regular_ms, now_ms + int(self.check.early_interval_ms * fraction))
+        return self._regular_ms
 
     def pause_ms(self, now_ms: int) -> int:
-        """How long to wait for the next check. Call it when the last one has ended."""
+        """The time between two regular checks."""
         starting = self.state is HealthState.STARTING
         if starting and now_ms - self.since_ms < self.check.start_period_ms:
             return self.check.start_interval_ms
@@ -44,7 +58,7 @@ class HealthMonitor:
 
     def probe_started(self, now_ms: int) -> None:
         """A check has been started."""
-        self._started_ms = now_ms
+        self._started_ms, self._is_early = now_ms, now_ms < self._regular_ms
 
     def keep_result(self, result: ExecResult, now_ms: int) -> None:
         """Keep the result of a check that has just ended, for people."""
@@ -61,7 +75,7 @@ class HealthMonitor:
             describe_failure(replace(result, output="")),
         )
         starting = self.state is HealthState.STARTING
-        if starting and self._started_ms - self.since_ms < self.check.start_period_ms:
+        if starting and (self._is_early or self._started_ms - self.since_ms < self.check.start_period_ms):
             return
         self.failures += 1
         if self.failures >= self.check.retries:

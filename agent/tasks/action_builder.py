@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from agent.dns.feed import Resolver
-from agent.health.check import check_of
+from agent.health.check import check_of, with_early_checks
 from agent.network.networks import Sandbox
 from covey.model.signals import signal_number
 from covey.model.states import HealthState
@@ -95,7 +95,8 @@ class ActionBuilder:
                 facts = self.assignments.template_facts(record.task)
             container = replace(container, files=container_files(spec, record.files, facts))
         record.stop_signal = container.stop_signal
-        record.check = check_of(revision.spec.task.container.health, record.image.config)
+        check = check_of(revision.spec.task.container.health, record.image.config)
+        record.check = None if check is None else with_early_checks(check, revision.spec)
         record.health = HealthState.NONE if record.check is None else HealthState.STARTING
         return CreateContainer(record.task.id, container, resolver)
 

@@ -68,6 +68,19 @@ def test_a_task_is_starting_until_it_is_healthy() -> None:
     assert host.reports[-1].status.pid == 100
 
 
+def test_an_image_with_a_long_interval_is_checked_before_the_start_deadline() -> None:
+    hourly = ImageHealthcheck(("CMD", "ask"), interval_ns=3_600_000_000_000, retries=1)
+    host = TaskHost(image=LocalImage("i", ("/l",), ImageConfig(cmd=("serve",), healthcheck=hourly)))
+    host.settle()
+    host.step(AssignmentsReceived(full(task("t1"))))
+    host.run()
+    host.tick(5_000)
+    host.answer("t1", 1, "not yet")
+    host.tick(5_000)
+    host.answer("t1")
+    assert reported(host, "t1")[-1] == (S.RUNNING, H.HEALTHY, "")
+
+
 def test_the_images_health_check_is_used_too() -> None:
     config = ImageConfig(cmd=("serve",), healthcheck=ImageHealthcheck(("CMD-SHELL", "ask me")))
     host = TaskHost(image=LocalImage("i", ("/l",), config))

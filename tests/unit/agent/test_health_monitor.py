@@ -1,9 +1,13 @@
 """Docker's rules for health checks, for one container and for many."""
 
-from agent.health.check import Check
+import pytest
+from msgspec.structs import replace
+
+from agent.health.check import Check, with_early_checks
 from agent.health.health_checks import HEALTH_PROBES_AT_ONCE, HealthChecks, Probe, ProbeFinished
 from agent.health.monitor import HealthMonitor
 from agent.runtime.runtime import ExecResult
+from covey.model.specs import ServiceSpec, UpdateConfig
 from covey.model.states import HealthState
 
 H = HealthState
@@ -149,3 +153,55 @@ def test_a_healthy_container_has_no_start_period_after_a_restart() -> None:
         checks.due_probes(100_000)
         checks.handle_result(ProbeFinished("t1", SICK), 0)
     assert checks.monitors["t1"].state is H.UNHEALTHY
+
+
+HOUR_MS = 3_600_000
+HOURLY = replace(CHECK, interval_ms=HOUR_MS, start_period_ms=0)
+
+
+def with_deadline(check: Check, seconds: int) -> Check:
+    config = UpdateConfig(start_deadline_ns=seconds * 10**9)
+    return with_early_checks(check, ServiceSpec(update=config, rollback=config))
+
+
+def first_verdict(check: Check, ready_ms: float) -> tuple[HealthState, int, int | None]:
+    """Check a container that is ready at some time. Returns its health, since when, and when it is checked next."""
+    checks, now_ms = HealthChecks(), 0
+    checks.begin("t1", check, now_ms)
+    while checks.monitors["t1"].state is H.STARTING:
+        assert checks.wake_ms is not None
+        now_ms = checks.wake_ms
+        checks.due_probes(now_ms)
+        checks.handle_result(ProbeFinished("t1", WELL if now_ms >= ready_ms else SICK), now_ms)
+    return checks.monitors["t1"].state, now_ms, checks.wake_ms
+
+
+@pytest.mark.parametrize(
+    "check",
+    [
+        HOURLY,
+        replace(HOURLY, retries=1),
+        replace(HOURLY, start_period_ms=5_000),
+        replace(HOURLY, start_period_ms=HOUR_MS, start_interval_ms=HOUR_MS),
+    ],
+)
+@pytest.mark.parametrize(("deadline_s", "ready_ms", "seen_ms"), [(300, 292_000, 295_000), (4, 3_000, 3_400)])
+def test_a_slow_starter_with_rare_checks_is_healthy_before_the_deadline(
+    check: Check, deadline_s: int, ready_ms: int, seen_ms: int
+) -> None:
+    state, at_ms, next_ms = first_verdict(with_deadline(check, deadline_s), ready_ms)
+    assert state is H.HEALTHY
+    assert at_ms <= seen_ms
+    assert next_ms == at_ms + HOUR_MS
+
+
+@pytest.mark.parametrize("start_period_ms", [0, 7_500])
+def test_early_checks_make_no_container_unhealthy_sooner(start_period_ms: int) -> None:
+    check = replace(HOURLY, interval_ms=101_000, start_period_ms=start_period_ms)
+    never = float("inf")
+    assert first_verdict(with_deadline(check, 300), never) == first_verdict(check, never)
+
+
+def test_checks_that_fit_the_deadline_get_no_early_ones() -> None:
+    assert with_deadline(CHECK, 300) == CHECK
+    assert with_deadline(HOURLY, 0) == HOURLY
