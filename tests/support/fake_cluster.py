@@ -91,6 +91,7 @@ class FakeCluster:
             store="raft",
         )
         self.silent_registries = {"silent.example"}
+        self.digests = dict[str, str]()  # by tag; all others have the same one
         self._ready = threading.Event()
         self._thread = threading.Thread(target=lambda: asyncio.run(self._main()))
         self._loop: asyncio.AbstractEventLoop
@@ -160,7 +161,7 @@ class FakeCluster:
     async def _resolve(self, image: Reference, auth: RegistryAuth | None) -> ResolvedImage:
         if image.registry in self.silent_registries:
             raise Unavailable(f"{image.registry} does not answer")
-        return ResolvedImage("sha256:" + "a" * 64)
+        return ResolvedImage(self.digests.get(image.tag, "sha256:" + "a" * 64))
 
     async def _status(
         self, request: control_pb2.GetClusterStatusRequest, caller: Caller

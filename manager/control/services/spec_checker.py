@@ -86,7 +86,7 @@ class SpecChecker:
                 found = await self._resolve_image(image, container.registry_auth)
             except (Refused, Unavailable) as error:
                 last = last_image(self._store, image) if isinstance(error, Unavailable) else None
-                last = last or known
+                last = last or (known if known and known.digest else None)
                 found = last or ResolvedImage("")
                 outcome = (
                     f"The service uses the image that this tag stood for last, {found.digest}, which nodes have."

@@ -15,6 +15,7 @@ from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, Refused
 from covey.feature_level import FILES, needed_by_managers
 from covey.io.registry import ResolvedImage
+from covey.model import reference
 from covey.model.specs import NetworkSpec, ServiceSpec, StoredFileSpec
 from covey.model.stacks import IMAGE_LABEL, NewFile
 from covey.v1 import control_pb2 as pb
@@ -105,12 +106,13 @@ class StackServer:
             if (service := present.get(spec.name)) is not None:
                 before = current_revision(self._store, service).spec
                 spec = with_credentials(self._store, service.id, spec)
-                if before.labels.get(IMAGE_LABEL) == spec.labels.get(IMAGE_LABEL):
+                if _has_same_image(before, spec):
                     placement = before.task.placement
                     known = ResolvedImage(before.task.container.image_digest, placement.platforms)
                     resolve = when == pb.RESOLVE_IMAGES_ALWAYS
+            is_pinned = bool(spec.task.container.image_digest)  # the file has a tag and a digest
             async with places:
-                return await specs.with_digest(spec, resolve, known)
+                return await specs.with_digest(spec, resolve and not is_pinned, known)
 
         found = await asyncio.gather(*map(look_up, stack.services))
         warnings = dict.fromkeys(text for _, texts in found for text in texts)
@@ -156,6 +158,19 @@ class StackServer:
             )
             for name, result in zip(changing, results, strict=True)
         }
+
+
+def _has_same_image(present: ServiceSpec, wanted: ServiceSpec) -> bool:
+    """Tell whether a service has the image of its file, so that its digest can stay.
+
+    The label only says what the file had last time: `service update --image` leaves it as it is.
+    """
+    has, wants = present.task.container, wanted.task.container
+    return (
+        present.labels.get(IMAGE_LABEL) == wanted.labels.get(IMAGE_LABEL)
+        and reference.parse(has.image) == reference.parse(wants.image)
+        and wants.image_digest in ("", has.image_digest)
+    )
 
 
 def _changes_service(part: DeployedPart) -> bool:
