@@ -1,16 +1,20 @@
-"""Finds the object that is meant by an id, by the beginning of an id, or by a name; and the other way round, names."""
+"""Finds the object that is meant by an id, by the beginning of an id, or by a name; and the other way round, names.
 
-from collections.abc import Sequence
+With `in_spec`, the text is a reference in a spec. There the beginning of an id counts only if it `abbreviates` the id.
+"""
+
+from collections.abc import Iterable, Sequence
 from typing import TypeVar
 
 from covey.errors import InvalidArgument, NotFound
+from covey.ids import abbreviates, short_id_text
 from covey.model import predefined
 from covey.model.names import node_name
 from covey.model.objects import Network, Node, Service, StoredFile
 from covey.model.states import FileKind
 from manager.store.view import BY_NAME, View, file_key
 
-T = TypeVar("T", Node, Service, Network)
+T = TypeVar("T", Node, Service, Network, StoredFile)
 
 
 def find_service(view: View, text: str) -> Service:
@@ -18,7 +22,7 @@ def find_service(view: View, text: str) -> Service:
     return _find(view, Service, "service", text)
 
 
-def find_network(view: View, text: str) -> Network:
+def find_network(view: View, text: str, *, in_spec: bool = False) -> Network:
     """Find a network by id, name or unambiguous prefix of an id, including those that every node has.
 
     Networks that are being removed are found by name, too: they are still listed, and nobody else can have their names.
@@ -28,7 +32,7 @@ def find_network(view: View, text: str) -> Network:
     for network in view.all(Network) if not view.find(Network, BY_NAME, text) else ():
         if network.pending_delete and network.spec.name.casefold() == text.casefold():
             return network
-    return _find(view, Network, "network", text)
+    return _find(view, Network, "network", text, in_spec=in_spec)
 
 
 def find_node(view: View, text: str) -> Node:
@@ -36,19 +40,14 @@ def find_node(view: View, text: str) -> Node:
     return _find(view, Node, "node", text)
 
 
-def find_file(view: View, kind: FileKind, text: str) -> StoredFile:
+def find_file(view: View, kind: FileKind, text: str, *, in_spec: bool = False) -> StoredFile:
     """Find a secret or config by id, name or unambiguous prefix of an id."""
-    noun = kind.name.lower()
     found = view.get(StoredFile, text)
-    candidates = [found] if found is not None else list(view.find(StoredFile, BY_NAME, file_key(kind, text)))
-    if not candidates and text:
-        candidates = [file for file in view.all(StoredFile) if file.id.startswith(text)]
-    candidates = [file for file in candidates if file.spec.kind is kind]
-    if len(candidates) > 1:
-        raise InvalidArgument(f"{noun} {text!r} is ambiguous: {_ids(candidates)}; use the full id")
-    if not candidates:
-        raise NotFound(f"there is no {noun} {text!r}; `covey {noun} ls` lists them")
-    return candidates[0]
+    if found is not None and found.spec.kind is kind:
+        return found
+    noun, named = kind.name.lower(), view.find(StoredFile, BY_NAME, file_key(kind, text))
+    files = (file for file in view.all(StoredFile) if file.spec.kind is kind)
+    return _only(named or _by_prefix(files, noun, text, in_spec=in_spec), noun, text)
 
 
 def name_of_node(view: View, node_id: str) -> str:
@@ -63,18 +62,25 @@ def name_of_service(view: View, service_id: str) -> str:
     return service.name if service is not None else service_id
 
 
-def _find(view: View, kind: type[T], noun: str, text: str) -> T:
+def _find(view: View, kind: type[T], noun: str, text: str, *, in_spec: bool = False) -> T:
     found = view.get(kind, text)
     if found is not None:
         return found
     named = view.find(kind, BY_NAME, text)
-    candidates = named or [item for item in view.all(kind) if text and item.id.startswith(text)]
+    return _only(named or _by_prefix(view.all(kind), noun, text, in_spec=in_spec), noun, text)
+
+
+def _by_prefix(items: Iterable[T], noun: str, text: str, *, in_spec: bool) -> list[T]:
+    found = [item for item in items if text and item.id.startswith(text)]
+    if in_spec and found and not abbreviates(text, found[0].id):
+        raise NotFound(short_id_text(noun, text))
+    return found
+
+
+def _only(candidates: Sequence[T], noun: str, text: str) -> T:
     if len(candidates) > 1:
-        raise InvalidArgument(f"{noun} {text!r} is ambiguous: {_ids(candidates)}; use the full id")
+        ids = ", ".join(item.id for item in candidates[:5])
+        raise InvalidArgument(f"{noun} {text!r} is ambiguous: {ids}; use the full id")
     if not candidates:
         raise NotFound(f"there is no {noun} {text!r}; `covey {noun} ls` lists them")
     return candidates[0]
-
-
-def _ids(candidates: Sequence[Node | Service | Network | StoredFile]) -> str:
-    return ", ".join(item.id for item in candidates[:5])

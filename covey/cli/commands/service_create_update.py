@@ -1,7 +1,7 @@
 """`covey service create` and `covey service update`."""
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -13,9 +13,11 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict, under_free_name
 from covey.client.views import ServiceDetail
+from covey.errors import NotFound
+from covey.ids import abbreviates, short_id_text
 from covey.io import text_files
 from covey.model.names import default_name
-from covey.model.specs import ServiceSpec
+from covey.model.specs import FileReference, ServiceSpec
 from covey.model.states import ServiceModeKind, UpdateState
 from covey.parse import container, environment
 
@@ -239,7 +241,7 @@ async def _changed(
 ) -> tuple[ServiceSpec, list[str]]:
     """Apply the given options to the spec of a service, and return notes about those without effect.
 
-    Networks are replaced by their ids.
+    Networks are replaced by their ids; secrets and configs to remove, by their names.
     """
     spec, notes = before.revision.spec, list[str]()
     wanted = dict(chosen)
@@ -253,9 +255,14 @@ async def _changed(
         ]
     if "network_add" in wanted:
         wanted["network_add"] = [
-            replace(added, target=(await cluster.get_network(added.target)).network.id)
-            for added in wanted["network_add"]
+            replace(added, target=await _network_id(cluster, added.target)) for added in wanted["network_add"]
         ]
+    for option, files in (
+        ("secret_rm", spec.task.container.secrets),
+        ("config_rm", spec.task.container.configs),
+    ):
+        if option in wanted:
+            wanted[option] = [_file_name(files, text) for text in wanted[option]]
     if wanted.get("with_registry_auth"):
         wanted.update(registry_login_option(wanted.get("image", spec.task.container.image)))
     options = _meant(wanted)
@@ -276,5 +283,20 @@ def _from_files(paths: tuple[Path, ...]) -> list[str]:
 async def _attached(cluster: ClusterClient, spec: ServiceSpec, name: str) -> str:
     """Return the id of one of the service's networks, given its name or id; nothing if the service is not on it."""
     targets = {attachment.target for attachment in spec.task.networks}
-    network_id = name if name in targets else (await cluster.get_network(name)).network.id
+    network_id = name if name in targets else await _network_id(cluster, name)
     return network_id if network_id in targets else ""
+
+
+async def _network_id(cluster: ClusterClient, text: str) -> str:
+    """Return the id of the network that a spec means. Looking one up takes shorter beginnings of ids than specs do."""
+    network = (await cluster.get_network(text)).network
+    if network.spec.name.casefold() != text.casefold() and not abbreviates(text, network.id):
+        raise NotFound(short_id_text("network", text))
+    return network.id
+
+
+def _file_name(files: Sequence[FileReference], text: str) -> str:
+    """Return the name of one of the service's secrets or configs if `text` is its id, and else `text`."""
+    if any(file.name == text for file in files):
+        return text
+    return next((file.name for file in files if abbreviates(text, file.file)), text)

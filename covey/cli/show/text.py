@@ -2,7 +2,8 @@
 
 from collections.abc import Iterable, Sequence
 
-SHORT_ID_CHARS = 12
+from covey.ids import SHORT_LENGTH
+
 _GAP = "   "
 _ELLIPSIS = "…"
 _ERROR_CHARS = 60
@@ -32,7 +33,7 @@ def table(headers: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 def short(identifier: str, whole: bool = False) -> str:
     """Return the first 12 characters of an id. All commands accept this form."""
-    return identifier if whole else identifier[:SHORT_ID_CHARS]
+    return identifier if whole else identifier[:SHORT_LENGTH]
 
 
 def first_few(names: Sequence[str]) -> str:

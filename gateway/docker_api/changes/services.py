@@ -11,7 +11,8 @@ from covey.client.retry import retry_on_conflict, under_free_name
 from covey.docker_json import DockerServiceSpec
 from covey.docker_json.parse.registry import registry_auth
 from covey.docker_json.parse.services import network_names, new_service, updated_service, without_effect
-from covey.errors import FailedPrecondition
+from covey.errors import FailedPrecondition, NotFound
+from covey.ids import abbreviates, short_id_text
 from covey.model.names import default_name
 from covey.model.specs import ServiceSpec
 
@@ -75,7 +76,11 @@ async def _remove(request: ChangeRequest, wanted: str) -> DockerAnswer:
 
 def _networks(request: ChangeRequest, spec: DockerServiceSpec) -> dict[str, str]:
     """Return the ids of the networks of a service. Clients may give their names, as `docker stack deploy` does."""
-    return {name: request.read.find_network(name).id for name in network_names(spec)}
+    found = {name: request.read.find_network(name) for name in network_names(spec)}
+    for name, network in found.items():
+        if name != network.spec.name and not abbreviates(name, network.id):
+            raise NotFound(short_id_text("network", name))
+    return {name: network.id for name, network in found.items()}
 
 
 def _with_login(request: ChangeRequest, spec: ServiceSpec) -> ServiceSpec:

@@ -67,7 +67,7 @@ def with_files(draft: Draft, spec: ServiceSpec, present: Collection[FileReferenc
 
 
 def _pinned(draft: Draft, kind: FileKind, reference: FileReference) -> FileReference:
-    file = find_file(draft, kind, reference.file)
+    file = find_file(draft, kind, reference.file, in_spec=True)
     numbers = [version.number for version in file.versions]
     if reference.version and reference.version not in numbers:
         noun = kind.name.lower()

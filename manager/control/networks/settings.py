@@ -43,7 +43,7 @@ def with_settings(draft: Draft, spec: NetworkSpec) -> NetworkSpec:
     """Return the spec with the settings of the network that it names, and check the result."""
     if not spec.config_from:
         return spec
-    source = find_network(draft, spec.config_from)
+    source = find_network(draft, spec.config_from, in_spec=True)
     if not source.spec.config_only:
         raise invalid(
             "config-from",

@@ -164,7 +164,7 @@ def _with_networks(draft: Draft, spec: ServiceSpec) -> ServiceSpec:
     """Return the spec with its networks given by id. Refuses networks that a service cannot use."""
     attachments, networks = [], []
     for attachment in spec.task.networks:
-        network = find_network(draft, attachment.target)
+        network = find_network(draft, attachment.target, in_spec=True)
         _check_joinable(network)
         if network.spec.driver == network_options.MACVLAN:
             check_macvlan_ports(spec, network.spec.name)

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import Any
 
 import pytest
 
@@ -73,3 +74,39 @@ def test_what_cannot_be_deployed_is_named_whole(fake_cluster: FakeCluster, tmp_p
         ]
     )
     assert listed(fake_cluster, "service", "ls") == []
+
+
+def container_of(cluster: FakeCluster) -> dict[str, Any]:
+    (service,) = listed(cluster, "service", "ls")
+    return dict(service["spec"]["task"]["container"])
+
+
+def test_tag_and_digest_agree_after_an_update_by_hand(fake_cluster: FakeCluster, tmp_path: Path) -> None:
+    one, two, pinned = (f"sha256:{digit * 64}" for digit in "123")
+    fake_cluster.digests = {"1": one, "2": two}
+
+    def deployed(image: str, resolve: str) -> tuple[str, str]:
+        file = tmp_path / "stack.yml"
+        file.write_text(f"services: {{web: {{image: '{image}'}}}}")
+        covey(fake_cluster, "stack", "deploy", "-d", "-c", str(file), f"--resolve-image={resolve}", "shop")
+        container = container_of(fake_cluster)
+        return container["image"], container["image_digest"]
+
+    assert deployed("web:1", "always") == ("web:1", one)
+    for resolve, digest in (("changed", one), ("never", "")):
+        covey(fake_cluster, "service", "update", "-d", "--image", "web:2", "shop_web")
+        assert deployed("web:1", resolve) == ("web:1", digest)
+    assert deployed(f"web:1@{pinned}", "always") == ("web:1", pinned)
+
+
+def test_updates_take_no_short_beginning_of_an_id(fake_cluster: FakeCluster, tmp_path: Path) -> None:
+    (tmp_path / "key").write_text("x")
+    secret = covey(fake_cluster, "secret", "create", "key", str(tmp_path / "key"))[0]
+    network = covey(fake_cluster, "network", "create", "front")[0]
+    covey(fake_cluster, "service", "create", "-d", "--name=web", "--network=front", "--secret=key", "web")
+    update = ("service", "update", "-d", "web")
+    for flag in ("--network-add", "--network-rm"):
+        assert "at least 12 characters" in covey(fake_cluster, *update, flag, network[:11], code=1)[1]
+    assert "not found" in covey(fake_cluster, *update, "--secret-rm", secret[:11])[1]
+    assert not covey(fake_cluster, *update, "--network-rm", network[:12], "--secret-rm", secret[:12])[1]
+    assert not container_of(fake_cluster)["secrets"]

@@ -57,6 +57,7 @@ WRONG = (
     (post("/services/create", WEB | {"Mode": {"Replicated": {"Replicas": "2"}}}), 400, "Replicas"),
     (post("/services/create", WEB | {"Mode": {"Replicated": {"Replicas": -2}}}), 400, "-2 is out of range"),
     (post("/services/create", {"Name": "web"}), 400, "image"),
+    (post("/services/create", WEB | {"Networks": [{"Target": "00"}]}), 404, "at least 12 characters of an id"),
     (post("/services/web/update", WEB), 400, "invalid service version ''"),
     (post("/nodes/m1/update?version=x", {}), 400, "invalid node version 'x'"),
     (post("/swarm/update?version=99", {"Name": "default"}), 500, "update out of sequence"),
