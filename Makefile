@@ -10,7 +10,7 @@ tests = $(wildcard $(addprefix tests/,$(1)))
 
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
-.PHONY: help setup demo test check bench campaign vm sim proto docs clean lock gates python
+.PHONY: help setup demo test check bench campaign newest vm sim proto docs clean lock gates python
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  make %-7s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -41,9 +41,13 @@ bench: setup  ## measure, and write performance.md and the README's figures (as 
 	@COVEY_BENCH_JSON=docs/reference/performance.json $(PYTEST) -s --tb=short --durations=0 --durations-min=5 tests/bench; \
 		status=$$?; $(BIN)/python docs/reference/generate.py && exit $$status
 
-campaign: setup  ## kills and faults at random, for a long time (as root); COVEY_E2E_SEED=n repeats one
+campaign: setup newest  ## kills and faults at random, for a long time (as root); COVEY_E2E_SEED=n repeats one
 	@COVEY_E2E_LONG=1 $(PYTEST) -s tests/properties tests/e2e
 	@COVEY_E2E_LONG=1 $(PYTEST) -m campaign $(call tests,unit sim integration)
+
+newest:  ## the tests that need no root, on the newest Python; COVEY_PYTHON=path names the interpreter
+	@tests/newest_python.sh -n 2 --dist worksteal -m "not root and not programs" $(call tests,shape unit properties scenarios sim integration)
+	@test "$$(id -u)" != 0 || tests/newest_python.sh tests/integration/runtime/test_stored_volumes.py
 
 vm: setup  ## what only a host with systemd can show, on one that is emulated here: half an hour or more (as root)
 	@$(PYTEST) -x -s $(call tests,vm)
