@@ -136,12 +136,11 @@ class VolumeOperations:
                 f"volume {request.name} is in use by {_named(users)}; stop the service until the volume is restored "
                 "(`covey service stop`), or force it"
             )
-        await self._volumes.restore(request.name, _archive(call), None if request.force else uses)
+        warnings = await self._volumes.restore(request.name, _archive(call), None if request.force else uses)
         found = {each.name: each for each in await self._volumes.list()}
         restored = found.get(request.name, VolumeRecord(request.name))
-        yield NodeCallResponse(
-            volumes=VolumeList(volumes=[self._message(restored, await volume_users(self._node))])
-        )
+        message = self._message(restored, await volume_users(self._node))
+        yield NodeCallResponse(volumes=VolumeList(volumes=[message], warnings=warnings))
 
     def _message(self, volume: VolumeRecord, users: Users, size: int = -1) -> Volume:
         return Volume(

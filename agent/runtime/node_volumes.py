@@ -68,10 +68,10 @@ class NodeVolumes(Protocol):
         """Yield the volume's files as a tar archive. Raises `NotFound`."""
         ...
 
-    async def restore(self, name: str, archive: AsyncIterator[bytes], uses: int | None) -> None:
+    async def restore(self, name: str, archive: AsyncIterator[bytes], uses: int | None) -> Sequence[str]:
         """Replace the volume's files by those of a tar archive, or leave them as they are if that fails.
 
-        The volume is created if it is not there. With `uses` None, containers may use it meanwhile.
+        The volume is created if it is not there. With `uses` None, containers may use it meanwhile. Returns warnings.
         """
         ...
 

@@ -12,6 +12,7 @@ import sys
 _SYS_OPENAT2 = 437
 _RESOLVE_IN_ROOT = 0x10
 _RESOLVE_NO_MAGICLINKS = 0x02
+_RESOLVE_NO_SYMLINKS = 0x04
 _libc = ctypes.CDLL(None, use_errno=True)
 # The kernel refuses a path with `..` if anything on the host was renamed or mounted meanwhile. On a busy host that is one
 # attempt in ten.
@@ -47,9 +48,13 @@ class _OpenHow(ctypes.Structure):
     ]
 
 
-def open_below(root: int, path: str | bytes, flags: int) -> int:
-    """Open `path` as a process would whose root is the folder that `root` is open for. Raises OSError as os.open does."""
-    how = _OpenHow(flags | os.O_CLOEXEC, 0, _RESOLVE_IN_ROOT | _RESOLVE_NO_MAGICLINKS)
+def open_below(root: int, path: str | bytes, flags: int, *, follow_links: bool = True) -> int:
+    """Open `path` as a process would whose root is the folder that `root` is open for. Raises OSError as os.open does.
+
+    Without `follow_links`, a symbolic link anywhere in the path gives ELOOP.
+    """
+    links = _RESOLVE_NO_MAGICLINKS if follow_links else _RESOLVE_NO_SYMLINKS
+    how = _OpenHow(flags | os.O_CLOEXEC, 0, _RESOLVE_IN_ROOT | links)
     size = ctypes.c_size_t(ctypes.sizeof(how))
     number = 0
     for _ in range(_TRIES):

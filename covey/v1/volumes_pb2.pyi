@@ -15,10 +15,12 @@ class ListVolumes(_message.Message):
     def __init__(self, sizes: _Optional[bool] = ..., name: _Optional[str] = ...) -> None: ...
 
 class VolumeList(_message.Message):
-    __slots__ = ("volumes",)
+    __slots__ = ("volumes", "warnings")
     VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
     volumes: _containers.RepeatedCompositeFieldContainer[Volume]
-    def __init__(self, volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ...) -> None: ...
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Volume(_message.Message):
     __slots__ = ("name", "driver", "labels", "options", "created_ns", "mountpoint", "bytes", "users", "anonymous")

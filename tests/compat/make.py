@@ -4,13 +4,15 @@
     in that worktree, set `log_entries_between_snapshots = 60` in covey/limits.py, so that there is a snapshot
     .venv/bin/python -m tests.compat.make FOLDER       as root
 
-Add the modules of that release to `log_parts.txt` as well.
+Add the modules of that release to `log_parts.txt` as well. `volume.tar.gz` is that release's backup of
+`odd_tree.make_volume`, and `volume.json` what `odd_tree.describe_volume` says of the tree.
 
 The cluster is one of `covey dev`. What it is asked for is as various as what is stored: change it freely for a later
 release, and leave the files of earlier ones as they are. They hold keys and certificates of that cluster alone.
 """
 
 import asyncio
+import gzip
 import json
 import os
 import re
@@ -22,6 +24,9 @@ import sys
 import time
 from pathlib import Path
 from tempfile import TemporaryDirectory
+
+from agent.runtime.oci.io import volume_files
+from tests.support import odd_tree
 
 from . import reading
 
@@ -109,6 +114,16 @@ def main(folder: Path) -> None:
     with TemporaryDirectory() as copy:  # what is opened is written to
         found = asyncio.run(reading.everything(shutil.copytree(folder, Path(copy) / "stored")))
     (folder / "contents.json").write_text(json.dumps(found, indent=1, ensure_ascii=False) + "\n")
+    back_up_volume(folder, volume_files.__file__)
+
+
+def back_up_volume(folder: Path, program: str) -> None:
+    """Store the backup that a release's `volume_files.py` makes of an odd tree, and the tree's description."""
+    with TemporaryDirectory() as place:
+        tree = odd_tree.make_volume(Path(place, "tree"))
+        archive = subprocess.check_output([sys.executable, "-I", "-S", "-X", "utf8", program, "pack", tree])
+        (folder / "volume.tar.gz").write_bytes(gzip.compress(archive))
+        (folder / "volume.json").write_text(json.dumps(odd_tree.describe_volume(tree), indent=1) + "\n")
 
 
 def _copy(home: Path, folder: Path) -> None:

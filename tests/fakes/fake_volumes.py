@@ -65,11 +65,12 @@ class FakeVolumes:
             raise NotFound(f"there is no volume {name} on this node")
         yield self.stored[name].archive
 
-    async def restore(self, name: str, archive: AsyncIterator[bytes], uses: int | None) -> None:
+    async def restore(self, name: str, archive: AsyncIterator[bytes], uses: int | None) -> Sequence[str]:
         """Keep the archive."""
         received = b"".join([piece async for piece in archive])
         self._check(name, uses)
         self.stored.setdefault(name, FakeVolume(VolumeRecord(name))).archive = received
+        return ()
 
     def _check(self, name: str, uses: int | None) -> None:
         if uses not in (None, self.used[name]):

@@ -36,16 +36,28 @@ def _is_in_clone(commit: str) -> bool:
     return subprocess.run(argv, cwd=ROOT, capture_output=True, timeout=60, check=False).returncode == 0
 
 
+def _require(commit: str) -> None:
+    if not _is_in_clone(commit):
+        pytest.skip(
+            f"the released commit is not in this clone, so the upgrade from {commit[:7]} is not tested; "
+            "it needs git and the whole history (git fetch --unshallow)"
+        )
+
+
+def released_file(path: str, commit: str = LATEST) -> bytes:
+    """Return one file of a release; without that commit in the clone, the test is skipped."""
+    _require(commit)
+    return subprocess.run(
+        ["git", "show", f"{commit}:{path}"], cwd=ROOT, capture_output=True, check=True
+    ).stdout
+
+
 class Release:
     """The code of a commit in a folder. Python finds it before the checkout's where `variables` are set."""
 
     def __init__(self, folder: Path, commit: str = LATEST) -> None:
         """Unpack it; without that commit in the clone, the test is skipped and says what to do."""
-        if not _is_in_clone(commit):
-            pytest.skip(
-                f"the released commit is not in this clone, so the upgrade from {commit[:7]} is not tested; "
-                "it needs git and the whole history (git fetch --unshallow)"
-            )
+        _require(commit)
         archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=True).stdout
         folder.mkdir()
         subprocess.run(["tar", "x", "-C", str(folder)], input=archive, check=True)

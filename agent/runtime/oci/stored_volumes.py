@@ -117,7 +117,7 @@ class StoredVolumes:
             except VolumeFault as error:
                 raise Unavailable(f"volume {name} cannot be read: {error}") from error
 
-    async def restore(self, name: str, archive: AsyncIterator[bytes], uses: int | None) -> None:
+    async def restore(self, name: str, archive: AsyncIterator[bytes], uses: int | None) -> Sequence[str]:
         """See `NodeVolumes.restore`."""
         with self._alone(name, "restored"):
             known = await asyncio.to_thread(self._records.read, name)
@@ -126,22 +126,26 @@ class StoredVolumes:
             restored = False
             try:
                 async with self._mounted(volume) as directory:
-                    await self._replace_files(volume, directory, archive, uses)
+                    warnings = await self._replace_files(volume, directory, archive, uses)
                 restored = True
+                for warning in warnings:
+                    _log.warning("volume %s: %s", name, warning)
+                return warnings
             finally:
                 if known is None and not restored:
                     self._delete(await _to_the_end(asyncio.to_thread(self._records.hide, name)))
 
     async def _replace_files(
         self, volume: VolumeRecord, directory: Path, archive: AsyncIterator[bytes], uses: int | None
-    ) -> None:
+    ) -> Sequence[str]:
         # On the same file system, so that the files can be renamed.
         stage = directory / STAGE if volume.options else directory.with_name("restore")
         await self._tidy(volume.name, directory, stage)
         try:
-            await unpack(stage, archive)
+            warnings = await unpack(stage, archive)
             with self._records.closed(volume.name, uses):
                 await _to_the_end(work_on_files("exchange", directory, stage))
+            return warnings
         except VolumeFault as error:
             raise InvalidArgument(f"volume {volume.name} stays as it was: {error}") from error
         finally:

@@ -100,8 +100,8 @@ def _written(path: Path | None) -> Iterator[BinaryIO]:
 def restore(host: Host, name: str, file: Path | None, force: bool, node: str) -> None:
     """Replace all files of a volume by those of a tar archive: FILE, or standard input.
 
-    The volume is created if it does not exist. Until the archive has come whole, its files stay as they are. A compressed
-    archive is recognized.
+    The volume is created if it does not exist. Until the archive has come whole, its files stay as they are. One that is
+    cut or damaged is refused. It may be compressed with gzip, bzip2 or xz.
     """
     if file is None and sys.stdin.isatty():
         raise click.UsageError("standard input is a terminal; name a file, or use a pipe")
@@ -115,9 +115,10 @@ def restore(host: Host, name: str, file: Path | None, force: bool, node: str) ->
                 wanted = RestoreVolume(name=name, force=force)
                 request = NodeCallRequest(node_id=node_id, restore_volume=wanted)
                 async with call_node(chosen.channel, request) as call:
-                    restored = (await call.upload(_pieces(fd))).volumes.volumes
+                    restored = (await call.upload(_pieces(fd))).volumes
         echo(name)
-        if users := [user.task_name for volume in restored for user in volume.users]:
+        print_warnings(restored.warnings)
+        if users := [user.task_name for volume in restored.volumes for user in volume.users]:
             print_notes(
                 [f"{listed(users)} may still know the old files; `covey service restart` replaces tasks"]
             )

@@ -20,10 +20,14 @@ GONE = (errno.ENOENT, errno.ESTALE)
 
 @contextmanager
 def naming(verb: str, path: bytes) -> Iterator[None]:
-    """Raise what goes wrong in the block as one of our errors: `cannot VERB PATH`, why, and what to do."""
+    """Raise what goes wrong in the block as one of our errors: `cannot VERB PATH`, why, and what to do.
+
+    Its cause is the system's error, with the path as `filename`.
+    """
     try:
         yield
     except OSError as error:
+        error.filename = shown(path)
         raise _fault(f"cannot {verb} {shown(path)}: {error.strerror}", error.errno or 0) from error
 
 

@@ -3,14 +3,15 @@
 import errno
 import os
 import stat
-from collections.abc import Generator, Iterator
-from contextlib import suppress
+import sys
+from collections.abc import Collection, Generator, Iterator
 from dataclasses import dataclass, field
 
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
 from covey.io.rooted_paths import is_of_kernel, mount_id
 
+from . import attributes
 from .entry import ArchivedKind, ArchiveEntry, padding, shown
 from .faults import GONE, naming
 from .tar_headers import END, header
@@ -25,7 +26,7 @@ _KINDS = {
     stat.S_IFCHR: ArchivedKind.CHARACTER_DEVICE,
     stat.S_IFBLK: ArchivedKind.BLOCK_DEVICE,
 }
-_CAPABILITIES = "security.capability"
+_PATH_BYTES_MAX = 4095  # of the kernel, so a file with a longer one could not be unpacked
 _SECTOR_BYTES = 512  # the unit of st_blocks, whatever the file system's own
 
 
@@ -36,7 +37,7 @@ class _OpenFolder:
     fd: int
     path: bytes
     device: int
-    left: "os._ScandirIterator[str]"
+    left: Generator[str, None, None]
 
 
 @dataclass(slots=True)
@@ -44,32 +45,40 @@ class Packing:
     """Packs what `place` is open for (with O_PATH is enough), under `name`.
 
     With `sparse`, holes of files are left out, which some programs cannot read. With `one_mount`, so is what is mounted
-    below. Sockets are always left out, the content of /proc and the like, and files that are gone before their turn.
+    below. Sockets are always left out, the content of /proc and the like, and files that are gone before their turn, and
+    the names in `without` of the folder itself.
+
+    With `exact`, all extended attributes and holes are kept. Entries are sorted and say nothing of the moment, so the
+    same files give the same bytes. If one cannot be packed as it is, the archive stops there, without its end marker.
     """
 
     place: int
     name: bytes
     sparse: bool = True
     one_mount: bool = False
+    exact: bool = False
+    without: Collection[str] = ()
     _links: dict[tuple[int, int], bytes] = field(default_factory=dict)
     _shrunk: bytes = b""
 
     def pieces(self) -> Generator[bytes, None, None]:
         """Yield the archive in pieces of at most `ARCHIVE_READ_BYTES`, but for headers.
 
-        Raises an error that names the file if one cannot be read. One that shrinks meanwhile is filled with zeros, and
-        reported at the end.
+        Raises an error that names the file if one cannot be read. Unless `exact`, one that shrinks meanwhile is filled
+        with zeros, and reported at the end.
         """
         stack = list[_OpenFolder]()
         try:
             yield from self._item(self.place, self.name, stack)
             while stack:
-                entry = next(stack[-1].left, None)
-                if entry is None:
+                name = next(stack[-1].left, None)
+                if name is None:
                     _close(stack.pop())
                     continue
-                path = stack[-1].path + os.fsencode(entry.name)
-                place = _open(entry.name, stack[-1].fd, path)
+                if len(stack) == 1 and name in self.without:
+                    continue
+                path = stack[-1].path + os.fsencode(name)
+                place = self._open(name, stack[-1].fd, path)
                 if place >= 0:
                     try:
                         yield from self._item(place, path, stack)
@@ -84,45 +93,74 @@ class Packing:
                 f"{shown(self._shrunk)} became shorter while it was copied, so its copy ends with zeros; copy it again"
             )
 
+    def _open(self, name: str, folder: int, path: bytes) -> int:
+        """Open a file for its status only, as opening a device or a fifo can do something. Return -1 if it is gone."""
+        if self.exact and len(path) > _PATH_BYTES_MAX:
+            raise FailedPrecondition(
+                f"the path {shown(path[:100])}... has more than {_PATH_BYTES_MAX} bytes; move that file higher up"
+            )
+        with naming("read", path):
+            try:
+                return os.open(name, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=folder)
+            except OSError as error:
+                # A file server also says ESTALE of all files when it has lost its export.
+                if error.errno in ((errno.ENOENT,) if self.exact else GONE):
+                    return -1
+                raise
+
     def _item(self, place: int, path: bytes, stack: list[_OpenFolder]) -> Iterator[bytes]:
         """Yield one entry with its data. If it is a folder, put it on the stack."""
-        status = os.fstat(place)
-        kind = _KINDS.get(stat.S_IFMT(status.st_mode))
-        if kind is None:
-            return
-        entry = ArchiveEntry(
-            path, kind, stat.S_IMODE(status.st_mode), status.st_uid, status.st_gid, status.st_mtime_ns
-        )
-        if status.st_nlink > 1 and kind is not ArchivedKind.FOLDER:
-            first = self._links.setdefault((status.st_dev, status.st_ino), path)
-            if first is not path:
-                entry.kind, entry.target = ArchivedKind.HARD_LINK, first
-                yield header(entry)
+        with naming("read", path):
+            status = os.fstat(place)
+            kind = _KINDS.get(stat.S_IFMT(status.st_mode))
+            if kind is None:
                 return
-        if kind is ArchivedKind.FILE:
-            if self._is_left_out(place, is_other_device=False):
+            entry = ArchiveEntry(
+                path, kind, stat.S_IMODE(status.st_mode), status.st_uid, status.st_gid, status.st_mtime_ns
+            )
+            if status.st_nlink > 1 and kind is not ArchivedKind.FOLDER:
+                first = self._links.setdefault((status.st_dev, status.st_ino), path)
+                if first is not path:
+                    entry.kind, entry.target = ArchivedKind.HARD_LINK, first
+                    yield header(entry)
+                    return
+            if kind is ArchivedKind.FILE:
+                if not self._is_left_out(place, is_other_device=False):
+                    yield from self._file(place, entry, status)
                 return
-            yield from self._file(place, entry, status)
-        elif kind is ArchivedKind.FOLDER:
-            if len(stack) >= limits.archive_depth_max:
-                raise FailedPrecondition(
-                    f"{shown(path)} is below {len(stack)} folders, which is the limit; copy it separately"
-                )
-            entry.name = path + b"/"
-            if stack and self._is_left_out(place, status.st_dev != stack[-1].device):
-                yield header(entry)
-                return
-            with naming("read", path):
-                folder = os.open(f"/proc/self/fd/{place}", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-            stack.append(_OpenFolder(folder, entry.name, status.st_dev, os.scandir(folder)))
-            entry.attributes = _attributes(folder)
-            yield header(entry)
-        else:
+            if kind is ArchivedKind.FOLDER:
+                self._enter(place, entry, status.st_dev, stack)
+            elif self.exact:
+                entry.attributes = attributes.read_all(attributes.path_of(place))
             if kind is ArchivedKind.SYMBOLIC_LINK:
                 entry.target = os.readlink(b"", dir_fd=place)
             elif kind in (ArchivedKind.CHARACTER_DEVICE, ArchivedKind.BLOCK_DEVICE):
                 entry.device = os.major(status.st_rdev), os.minor(status.st_rdev)
             yield header(entry)
+
+    def _enter(self, place: int, entry: ArchiveEntry, device: int, stack: list[_OpenFolder]) -> None:
+        """Complete a folder's entry, and put it on the stack unless its content is left out."""
+        if len(stack) >= limits.archive_depth_max and not self.exact:
+            raise FailedPrecondition(
+                f"{shown(entry.name)} is below {len(stack)} folders, which is the limit; copy it separately"
+            )
+        entry.name += b"/"
+        if stack and self._is_left_out(place, device != stack[-1].device):
+            return
+        folder = os.open(attributes.path_of(place), os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        stack.append(_OpenFolder(folder, entry.name, device, self._names(folder, entry.name)))
+        entry.attributes = self._attributes(folder)
+
+    def _names(self, folder: int, path: bytes) -> Generator[str, None, None]:
+        with naming("read", path):
+            if self.exact:
+                yield from sorted(os.listdir(folder), key=os.fsencode)
+                return
+            with os.scandir(folder) as entries:
+                yield from (each.name for each in entries)
+
+    def _attributes(self, file: int) -> dict[str, bytes]:
+        return attributes.read_all(file) if self.exact else attributes.read_portable(file)
 
     def _is_left_out(self, place: int, is_other_device: bool) -> bool:
         """Return whether the content of a folder is left out, or a file."""
@@ -131,21 +169,23 @@ class Packing:
         return is_other_device and is_of_kernel(place)
 
     def _file(self, place: int, entry: ArchiveEntry, status: os.stat_result) -> Iterator[bytes]:
-        with naming("read", entry.name):
-            file = os.open(f"/proc/self/fd/{place}", os.O_RDONLY | os.O_CLOEXEC)
+        file = os.open(attributes.path_of(place), os.O_RDONLY | os.O_CLOEXEC)
         try:
-            entry.size, entry.attributes = status.st_size, _attributes(file)
-            if self.sparse and status.st_blocks * _SECTOR_BYTES < status.st_size:
-                entry.pieces = _data_pieces(file, status.st_size)
+            entry.size, entry.attributes = status.st_size, self._attributes(file)
+            if self.exact:  # the number of blocks can hide small holes
+                entry.pieces = _data_pieces(file, entry.size, sys.maxsize)
+            elif self.sparse and status.st_blocks * _SECTOR_BYTES < entry.size:
+                entry.pieces = _data_pieces(file, entry.size, limits.archive_pieces_max)
+            if entry.pieces is not None and os.fstat(file).st_size < entry.size:
+                self._has_shrunk(entry)  # what it has lost looks like a hole
             yield header(entry)
             written = 0
             for offset, length in entry.pieces or [(0, entry.size)]:
                 written += length
                 while length > 0:
-                    with naming("read", entry.name):
-                        data = os.pread(file, min(length, ARCHIVE_READ_BYTES), offset)
+                    data = os.pread(file, min(length, ARCHIVE_READ_BYTES), offset)
                     if not data:
-                        self._shrunk = self._shrunk or entry.name
+                        self._has_shrunk(entry)
                         data = bytes(min(length, ARCHIVE_READ_BYTES))
                     yield data
                     offset, length = offset + len(data), length - len(data)
@@ -153,6 +193,13 @@ class Packing:
                 yield bytes(padding(written))
         finally:
             os.close(file)
+
+    def _has_shrunk(self, entry: ArchiveEntry) -> None:
+        if self.exact:
+            raise Unavailable(
+                f"{shown(entry.name)} became shorter while it was read; try again, or stop what writes to it first"
+            )
+        self._shrunk = self._shrunk or entry.name
 
 
 def batches(pieces: Generator[bytes, None, None]) -> Generator[bytes, None, None]:
@@ -169,34 +216,15 @@ def batches(pieces: Generator[bytes, None, None]) -> Generator[bytes, None, None
         yield b"".join(joined)
 
 
-def _open(name: str, folder: int, path: bytes) -> int:
-    """Open a file for its status only, as opening a device or a fifo can do something. Return -1 if it is gone."""
-    with naming("read", path):
-        try:
-            return os.open(name, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=folder)
-        except OSError as error:
-            if error.errno in GONE:
-                return -1
-            raise
-
-
 def _close(folder: _OpenFolder) -> None:
     folder.left.close()
     os.close(folder.fd)
 
 
-def _attributes(file: int) -> dict[str, bytes]:
-    """Return the extended attributes that mean the same elsewhere."""
-    with suppress(OSError):  # some file systems have none
-        names = [name for name in os.listxattr(file) if name.startswith("user.") or name == _CAPABILITIES]
-        return {name: os.getxattr(file, name) for name in names}
-    return {}
-
-
-def _data_pieces(file: int, size: int) -> list[tuple[int, int]] | None:
+def _data_pieces(file: int, size: int, most: int) -> list[tuple[int, int]] | None:
     """Return where a file has data: offsets and lengths. None if there are too many, or the file system does not tell."""
     found, end = list[tuple[int, int]](), 0
-    while end < size and len(found) < limits.archive_pieces_max:
+    while end < size and len(found) < most - 1:
         try:
             start = os.lseek(file, end, os.SEEK_DATA)
             end = min(os.lseek(file, start, os.SEEK_HOLE), size)
@@ -206,4 +234,6 @@ def _data_pieces(file: int, size: int) -> list[tuple[int, int]] | None:
             return [*found, (size, 0)]
         if start < size:
             found.append((start, end - start))
-    return found if end >= size and found != [(0, size)] else None
+    if end < size or found in ([], [(0, size)]):
+        return None
+    return [*found, (size, 0)]  # GNU tar takes the file's size from the last piece

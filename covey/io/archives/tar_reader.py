@@ -4,6 +4,7 @@ The parsers are generators: they yield when they need data, and resume after `Ar
 thread for a slow sender.
 """
 
+import re
 from collections.abc import Generator
 from typing import TypeVar
 
@@ -11,16 +12,21 @@ from covey import limits
 from covey.errors import InvalidArgument
 
 from .entry import BLOCK_BYTES, ArchivedKind, ArchiveEntry, padding, shown
+from .tar_headers import CHECKED_NAME, extended_name
 
 R = TypeVar("R")
 Steps = Generator[None, None, R]
 """A generator that yields when it needs more data, and returns R."""
 
 _ATTRIBUTE = "SCHILY.xattr."
+_ESCAPED = re.compile("%(25|3D)")  # in the name of an attribute, as GNU tar writes it
+_ZEROS = bytes(BLOCK_BYTES)
 _KINDS = {kind.value: kind for kind in ArchivedKind} | {b"\0": ArchivedKind.FILE, b"7": ArchivedKind.FILE}
 _OWNER_MAX = 2**32 - 1  # chown(2) takes this one for "unchanged"
 _SIZE_MAX = 2**60
 _BROKEN_OFF = "the archive ends in the middle of a file, so it was not sent completely; copy it again"
+_NO_END = "the archive is empty or ends in the middle: its end marker is missing; copy or make it again"
+_DAMAGED_HEADER = "the archive has a damaged header; make it again"
 
 
 class ArchiveInput:
@@ -67,10 +73,16 @@ class ArchiveInput:
 
 
 class TarReader:
-    """Reads the headers of an archive. The data of each file must be taken from `input` before the next header."""
+    """Reads the headers of an archive. The data of each file must be taken from `input` before the next header.
 
-    def __init__(self, input: ArchiveInput) -> None:
+    Like Docker, it takes the end of the data for the end of the archive, and ignores what follows a block of zeros. With
+    `exact`, the archive must have an entry, end with two such blocks, and be followed by nothing but zeros. Headers and
+    sparse files then have no limits, as the files of a volume have none.
+    """
+
+    def __init__(self, input: ArchiveInput, *, exact: bool = False) -> None:
         self.input = input
+        self._exact = exact
         self._defaults = dict[str, bytes]()
         self._any = False
 
@@ -79,26 +91,48 @@ class TarReader:
 
         Raises `InvalidArgument` if this is no archive.
         """
-        records = dict(self._defaults)
+        records, is_begun = dict(self._defaults), False
         while not (yield from self.input.at_end()):
             block = yield from self.input.exactly(BLOCK_BYTES)
-            if not any(block):
+            if block == _ZEROS:
+                if self._exact:
+                    yield from self._end(is_begun)
                 return None
             self._check(block)
             kind, size = block[156:157], _number(block[124:136])
-            if kind in (b"x", b"g", b"L", b"K"):
-                data = yield from self._long_header(size)
-                if kind in (b"x", b"g"):
-                    found = _records(data)
-                    records |= found
-                    self._defaults |= found if kind == b"g" else {}
-                else:
-                    records["path" if kind == b"L" else "linkpath"] = data.partition(b"\0")[0]
-                continue
-            return (yield from self._entry(block, kind, size, records))
+            if kind not in (b"x", b"g", b"L", b"K"):
+                return (yield from self._entry(block, kind, size, records))
+            data = yield from self._long_header(block, size)
+            is_begun = is_begun or kind != b"g"
+            if kind in (b"x", b"g"):
+                found = _records(data)
+                records |= found
+                self._defaults |= found if kind == b"g" else {}
+            else:
+                records["path" if kind == b"L" else "linkpath"] = data.partition(b"\0")[0]
+        if self._exact:
+            raise InvalidArgument(_NO_END)
         if not self._any:
             raise InvalidArgument("there is no data; send a tar archive")
         return None
+
+    def _end(self, is_in_entry: bool) -> Steps[None]:
+        """Read all that follows a block of zeros. Raises `InvalidArgument` if that was not the end of a whole archive."""
+        zeros = 0
+        while data := bytes((yield from self.input.some(_SIZE_MAX))):
+            if data.count(0) != len(data):
+                raise InvalidArgument(
+                    "the archive is damaged, or several were joined: data follow its end marker; make it again"
+                )
+            zeros += len(data)
+        if zeros < BLOCK_BYTES:
+            raise InvalidArgument(_NO_END)
+        if is_in_entry:
+            raise InvalidArgument(_DAMAGED_HEADER)
+        if not self._any:
+            raise InvalidArgument(
+                "the archive has nothing but zeros; if no files are meant, make one of an empty directory"
+            )
 
     def _check(self, block: bytes) -> None:
         """Raise `InvalidArgument` if the checksum is wrong. It is the sum of all bytes, with blanks for itself."""
@@ -106,17 +140,19 @@ class TarReader:
             raise InvalidArgument(
                 "the archive is damaged; make it again"
                 if self._any
-                else "the data is no tar archive; make one with tar"
+                else "the data is no tar archive, or a damaged one; make one with tar"
             )
         self._any = True
 
-    def _long_header(self, size: int) -> Steps[bytes]:
-        if size > limits.archive_header_bytes_max:
+    def _long_header(self, block: bytes, size: int) -> Steps[bytes]:
+        if size > limits.archive_header_bytes_max and not self._exact:
             raise InvalidArgument(
                 f"the archive has a header of {size} bytes, and at most {limits.archive_header_bytes_max} are read"
             )
-        data = yield from self.input.exactly(size + padding(size))
-        return data[:size]
+        data = (yield from self.input.exactly(size + padding(size)))[:size]
+        if size < 0 or (block.startswith(CHECKED_NAME) and not block.startswith(extended_name(data))):
+            raise InvalidArgument(_DAMAGED_HEADER)
+        return data
 
     def _entry(self, block: bytes, kind: bytes, size: int, records: dict[str, bytes]) -> Steps[ArchiveEntry]:
         name = block[:100].partition(b"\0")[0]
@@ -138,12 +174,12 @@ class TarReader:
             records.get("linkpath", block[157:257].partition(b"\0")[0]),
             (_number(block[329:337]), _number(block[337:345])) if kind in (b"3", b"4") else (0, 0),
             {
-                key.removeprefix(_ATTRIBUTE): value
+                _ESCAPED.sub(lambda found: chr(int(found[1], 16)), key.removeprefix(_ATTRIBUTE)): value
                 for key, value in records.items()
                 if key.startswith(_ATTRIBUTE)
             },
         )
-        _check_numbers(entry)
+        _check_values(entry)
         if entry.kind is ArchivedKind.FILE and name.endswith(
             b"/"
         ):  # from before there were folders in archives
@@ -168,7 +204,7 @@ class TarReader:
             following = yield from self.input.exactly(BLOCK_BYTES)
             numbers += _pairs(following[:504])
             more = following[504]
-            _check_pieces(len(numbers) // 2)
+            self._check_pieces(len(numbers) // 2)
         _set_pieces(entry, numbers, real_size)
 
     def _new_sparse(self, entry: ArchiveEntry, real_size: int) -> Steps[None]:
@@ -183,14 +219,23 @@ class TarReader:
             *lines, text = text.split(b"\n")
             numbers += map(_whole, lines[: wanted - len(numbers) if len(numbers) else None])
             if numbers:
-                _check_pieces(numbers[0])
+                self._check_pieces(numbers[0])
                 wanted = 1 + 2 * numbers[0]
         entry.size -= read
         _set_pieces(entry, numbers[1:wanted], real_size)
 
+    def _check_pieces(self, count: int) -> None:
+        if count > limits.archive_pieces_max and not self._exact:
+            raise InvalidArgument(
+                f"the archive has a sparse file of {count} pieces, and at most {limits.archive_pieces_max} are read; "
+                "make it without --sparse"
+            )
 
-def _check_numbers(entry: ArchiveEntry) -> None:
-    """Raise `InvalidArgument` if a number is out of the kernel's range."""
+
+def _check_values(entry: ArchiveEntry) -> None:
+    """Raise `InvalidArgument` if a number is out of the kernel's range, or a text is none that it takes."""
+    if b"\0" in entry.target or any("\0" in name for name in entry.attributes):
+        raise InvalidArgument(f"the archive is damaged at {shown(entry.name)}; make it again")
     owners, seconds = (entry.uid, entry.gid, *entry.device), abs(entry.modified_ns) // 1_000_000_000
     if min(*owners, entry.size) < 0 or max(owners) >= _OWNER_MAX or max(entry.size, seconds) >= _SIZE_MAX:
         raise InvalidArgument(f"the archive is damaged at {shown(entry.name)}; make it again")
@@ -205,18 +250,14 @@ def _set_pieces(entry: ArchiveEntry, numbers: list[int], real_size: int) -> None
             break
         end = offset + length
     else:
-        if end <= real_size and sum(length for _, length in pieces) == entry.size and not len(numbers) % 2:
+        if (
+            end <= real_size < _SIZE_MAX
+            and sum(length for _, length in pieces) == entry.size
+            and not len(numbers) % 2
+        ):
             entry.pieces, entry.size = pieces, real_size
             return
     raise InvalidArgument(f"the archive is damaged at {shown(entry.name)}; make it again")
-
-
-def _check_pieces(count: int) -> None:
-    if count > limits.archive_pieces_max:
-        raise InvalidArgument(
-            f"the archive has a sparse file of {count} pieces, and at most {limits.archive_pieces_max} are read; make it "
-            "without --sparse"
-        )
 
 
 def _pairs(data: bytes) -> list[int]:
@@ -232,7 +273,7 @@ def _records(data: bytes) -> dict[str, bytes]:
         record = data[:length].partition(b" ")[2]
         key, equals, value = record[:-1].partition(b"=")
         if not equals or record[-1:] != b"\n":
-            raise InvalidArgument("the archive has a damaged header; make it again")
+            raise InvalidArgument(_DAMAGED_HEADER)
         found[key.decode(errors="surrogateescape")] = value
         data = data[length:]
     return found
@@ -254,7 +295,7 @@ def _binary(field: bytes) -> int:
 
 def _whole(text: bytes) -> int:
     if not text.isdigit() or len(text) > 20:
-        raise InvalidArgument("the archive has a damaged header; make it again")
+        raise InvalidArgument(_DAMAGED_HEADER)
     return int(text)
 
 

@@ -1,21 +1,24 @@
 """Writes the files of a tar archive below a folder, while the archive comes in.
 
 A file gets its name only when it is complete, and so does a new folder at the top of the archive with all that is in it.
-So an archive that breaks off, or does not fit on the disk, leaves no half files behind.
+So an archive that breaks off, or does not fit on the disk, leaves no half files behind. An `exact` archive is unpacked
+into a new folder instead, which the caller throws away if it fails.
 """
 
 import errno
 import os
 import shutil
 import stat
+import time
+from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass
-from secrets import token_hex
 
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io.rooted_paths import mount_id, open_below
 
+from . import attributes
 from .compression import Decompression
 from .entry import ArchivedKind, ArchiveEntry, padding, shown
 from .faults import naming
@@ -38,18 +41,23 @@ class UnpackRules:
     - `keep_kinds`: refuse to replace a folder by something else, and the other way round.
     - `keep_owners`: files belong to whom the archive says. Else to `owner`, or without one, to us.
     - `privileged`: make devices and programs with setuid. Else the former are left out.
+    - `exact`: the folder becomes the copy of a volume. It gets the owner, mode and time of the entry `.`, and every file
+      all of its extended attributes. The archive must be whole (see `TarReader`), and name no file by an absolute path
+      or through a symbolic link.
     """
 
     keep_kinds: bool = True
     keep_owners: bool = False
     owner: tuple[int, int] | None = None
     privileged: bool = False
+    exact: bool = False
 
 
 class Unpacking:
     """Unpacks into `folder`, as a process sees it whose root `root` is open for. It must exist.
 
-    Symbolic links lead nowhere outside the root. Names that point upward are refused.
+    Symbolic links lead nowhere outside the root. Names that point upward are refused. `left_out` has the devices that
+    were not made; `refused_attributes`, of an exact archive, how many files could not be given each attribute.
     """
 
     def __init__(self, root: int, folder: bytes, rules: UnpackRules) -> None:
@@ -65,6 +73,8 @@ class Unpacking:
         with naming("open", folder):
             self._parent: tuple[PathParts, int] = ((), self._open((), os.O_PATH))
         self.left_out = list[str]()
+        self.refused_attributes = Counter[str]()
+        self._times = dict[PathParts, tuple[int, int]]()  # of folders that an exact archive may return to
         self.bytes = 0
         self._steps: Steps[None] | None = self._work()
         next(self._steps)
@@ -77,6 +87,10 @@ class Unpacking:
     def finish(self) -> None:
         """Finish the work, as no more data come. Raises `InvalidArgument` if the archive is not complete."""
         self.add(b"")
+        if (
+            self._steps is not None
+        ):  # else the archive has had its end marker, and what follows does not count
+            self._decompression.require_end()
         self._go_on(b"")
 
     def _go_on(self, data: bytes) -> None:
@@ -103,16 +117,21 @@ class Unpacking:
             self._parent = ((), -1)
 
     def _work(self) -> Steps[None]:
-        reader = TarReader(self._input)
+        reader = TarReader(self._input, exact=self._rules.exact)
         yield
         while (entry := (yield from reader.next())) is not None:
-            parts = _parts(entry.name)
+            parts = self._parts(entry.name)
             self._leave_folders(parts)
             if parts:
                 yield from self._entry(parts, entry)
             elif entry.kind is not ArchivedKind.FOLDER:
                 raise InvalidArgument("the archive has a file without a name; make it again")
-        self._leave_folders(())
+            elif self._rules.exact:
+                self._enter_folder(parts, entry)
+        self._leave_folders(None)
+        for parts, times in self._times.items():
+            with naming("write", self._shown(parts)):
+                os.utime(attributes.path_of(self._enter(parts)), ns=times)
         top = self._enter(())
         for name, staged in list(self._staged.items()):
             with naming("make", self._shown((name,))):
@@ -130,26 +149,22 @@ class Unpacking:
             if entry.kind is ArchivedKind.FOLDER:
                 if not exists:
                     self._make_folder(parent, parts)
-                self._entered.append((parts, entry))
+                self._enter_folder(parts, entry)
             elif entry.kind is ArchivedKind.HARD_LINK:
-                self._link(parent, name, _parts(entry.target))
+                self._link(parent, name, self._parts(entry.target))
             elif entry.kind is ArchivedKind.SYMBOLIC_LINK:
                 os.symlink(entry.target, name, dir_fd=parent)
-                if owner := self._owner(entry):
-                    os.chown(name, *owner, dir_fd=parent, follow_symlinks=False)
-                os.utime(name, ns=entry.times, dir_fd=parent, follow_symlinks=False)
+                self._describe_special(parent, name, entry)
             elif entry.kind is not ArchivedKind.FIFO and not self._rules.privileged:
                 self.left_out.append(shown(entry.name))
             else:
                 os.mknod(name, _SPECIAL[entry.kind] | 0o600, os.makedev(*entry.device), dir_fd=parent)
-                if owner := self._owner(entry):
-                    os.chown(name, *owner, dir_fd=parent, follow_symlinks=False)
-                os.chmod(name, entry.mode & _PERMISSIONS, dir_fd=parent)
-                os.utime(name, ns=entry.times, dir_fd=parent, follow_symlinks=False)
+                self._describe_special(parent, name, entry)
 
     def _file(self, parent: int, parts: PathParts, entry: ArchiveEntry) -> Steps[None]:
-        """Write a file under another name, and rename it once it is complete."""
-        unfinished = _unfinished_name()
+        """Write a file. Unless the archive is exact, it has another name until it is complete."""
+        name = self._real(parts)[-1]
+        unfinished = name if self._rules.exact else _unfinished_name()
         with naming("write", self._shown(parts)):
             file = os.open(
                 unfinished, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600, dir_fd=parent
@@ -163,7 +178,8 @@ class Unpacking:
                     os.ftruncate(file, entry.size)
                 yield from self._input.skip(padding(size))
                 self._describe(file, entry)
-                os.rename(unfinished, self._real(parts)[-1], src_dir_fd=parent, dst_dir_fd=parent)
+                if unfinished != name:
+                    os.rename(unfinished, name, src_dir_fd=parent, dst_dir_fd=parent)
                 self.bytes += size
             except BaseException:
                 with suppress(OSError):
@@ -182,22 +198,36 @@ class Unpacking:
                 written = os.pwrite(file, data, offset)
                 data, offset = data[written:], offset + written
 
-    def _describe(self, file: int, entry: ArchiveEntry) -> None:
+    def _describe(self, file: int | str, entry: ArchiveEntry) -> None:
         """Set a file's owner, mode, attributes and time, in this order, as each can clear what follows."""
         if owner := self._owner(entry):
             try:
-                os.fchown(file, *owner)
+                os.chown(file, *owner)
             except PermissionError:
                 if os.geteuid() == 0:
                     raise
                 # Only root can change a file's owner; `cp --archive` ignores that failure, too.
-        kept = _FOLDER_PERMISSIONS if entry.kind is ArchivedKind.FOLDER else _PERMISSIONS
-        os.fchmod(file, entry.mode if self._rules.privileged else entry.mode & kept)
-        for name, value in entry.attributes.items():
-            if name.startswith("user.") or (name == "security.capability" and self._rules.privileged):
-                with suppress(OSError):  # not every file system has them
-                    os.setxattr(file, name, value)
+        if entry.kind is not ArchivedKind.SYMBOLIC_LINK:
+            kept = _FOLDER_PERMISSIONS if entry.kind is ArchivedKind.FOLDER else _PERMISSIONS
+            os.chmod(file, entry.mode if self._rules.privileged else entry.mode & kept)
+        if not self._rules.exact:
+            for name, value in entry.attributes.items():
+                if attributes.is_portable(name) and (
+                    name != attributes.CAPABILITIES or self._rules.privileged
+                ):
+                    with suppress(OSError):  # not every file system has them
+                        os.setxattr(file, name, value)
+        elif entry.attributes:
+            self.refused_attributes.update(attributes.set_all(file, entry.attributes))
         os.utime(file, ns=entry.times)
+
+    def _describe_special(self, parent: int, name: bytes, entry: ArchiveEntry) -> None:
+        """Describe a symbolic link, fifo or device. A link that somebody has put in its place is not followed."""
+        place = os.open(name, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=parent)
+        try:
+            self._describe(attributes.path_of(place), entry)
+        finally:
+            os.close(place)
 
     def _owner(self, entry: ArchiveEntry) -> tuple[int, int] | None:
         return (entry.uid, entry.gid) if self._rules.keep_owners else self._rules.owner
@@ -236,13 +266,13 @@ class Unpacking:
             _require_no_mount(parent, name)
             if was_folder:
                 shutil.rmtree(name, dir_fd=parent)
-            elif entry.kind is not ArchivedKind.FILE:
+            elif entry.kind is not ArchivedKind.FILE or self._rules.exact:
                 os.unlink(name, dir_fd=parent)
         return False
 
     def _make_folder(self, parent: int, parts: PathParts) -> None:
         """Make a folder that only we can use until all is in it. At the top, it gets its name at the end."""
-        if len(parts) == 1:
+        if len(parts) == 1 and not self._rules.exact:
             self._staged[parts[0]] = _unfinished_name()
         os.mkdir(self._real(parts)[-1], 0o700, dir_fd=parent)
 
@@ -257,7 +287,7 @@ class Unpacking:
                 if not parts:
                     raise
                 self._make_folder(self._enter(parts[:-1]), parts)
-                self._entered.append((parts, ArchiveEntry(b"", ArchivedKind.FOLDER, 0o755)))
+                self._enter_folder(parts, ArchiveEntry(b"", ArchivedKind.FOLDER, 0o755, 0, 0, time.time_ns()))
                 folder = self._open(parts, os.O_PATH)
         if self._parent[1] >= 0:
             os.close(self._parent[1])
@@ -266,11 +296,24 @@ class Unpacking:
 
     def _open(self, parts: PathParts, flags: int) -> int:
         path = b"/".join((self._folder or b".", *self._real(parts)))
-        return open_below(self._root, path, flags | os.O_DIRECTORY)
+        try:
+            return open_below(self._root, path, flags | os.O_DIRECTORY, follow_links=not self._rules.exact)
+        except OSError as error:
+            if error.errno != errno.ELOOP or not self._rules.exact:
+                raise
+            raise InvalidArgument(
+                f"{shown(self._shown(parts))} in the archive leads through a symbolic link; make the archive anew"
+            ) from None
 
-    def _leave_folders(self, parts: PathParts) -> None:
-        """Finish the folders that the next entry is not in."""
-        while self._entered and self._entered[-1][0] != parts[: len(self._entered[-1][0])]:
+    def _enter_folder(self, parts: PathParts, entry: ArchiveEntry) -> None:
+        """Have a folder described when all is in it. If its entry follows its content, that entry counts."""
+        if self._entered and self._entered[-1][0] == parts:
+            self._entered.pop()
+        self._entered.append((parts, entry))
+
+    def _leave_folders(self, parts: PathParts | None) -> None:
+        """Finish the folders that the next entry is not in; with None, all."""
+        while self._entered and (parts is None or self._entered[-1][0] != parts[: len(self._entered[-1][0])]):
             folder, entry = self._entered.pop()
             with naming("write", self._shown(folder)):
                 file = self._open(folder, os.O_RDONLY)
@@ -278,6 +321,8 @@ class Unpacking:
                     self._describe(file, entry)
                 finally:
                     os.close(file)
+            if self._rules.exact:
+                self._times[folder] = entry.times
 
     def _real(self, parts: PathParts) -> PathParts:
         """Return the temporary path of an entry."""
@@ -286,16 +331,19 @@ class Unpacking:
     def _shown(self, parts: PathParts) -> bytes:
         return b"/".join((self._folder.rstrip(b"/"), *parts)) or b"/"
 
-
-def _parts(name: bytes) -> PathParts:
-    parts = tuple(part for part in name.split(b"/") if part not in (b"", b"."))
-    if b".." in parts:
-        raise InvalidArgument(f"the archive has {shown(name)}, which points upward; make it without `..`")
-    if b"\0" in name or len(parts) > limits.archive_depth_max:
-        raise InvalidArgument(
-            f"the archive has a name that no file can have, {shown(name[:100])}; leave it out"
-        )
-    return parts
+    def _parts(self, name: bytes) -> PathParts:
+        parts = tuple(part for part in name.split(b"/") if part not in (b"", b"."))
+        if self._rules.exact and (b".." in parts or name.startswith(b"/")):
+            raise InvalidArgument(
+                f"{shown(name)} in the archive leads out of the volume; make the archive with `tar -C DIRECTORY -c .`"
+            )
+        if b".." in parts:
+            raise InvalidArgument(f"the archive has {shown(name)}, which points upward; make it without `..`")
+        if b"\0" in name or (len(parts) > limits.archive_depth_max and not self._rules.exact):
+            raise InvalidArgument(
+                f"the archive has a name that no file can have, {shown(name[:100])}; leave it out"
+            )
+        return parts
 
 
 def _require_no_mount(parent: int, name: bytes) -> None:
@@ -309,4 +357,4 @@ def _require_no_mount(parent: int, name: bytes) -> None:
 
 
 def _unfinished_name() -> bytes:
-    return f".covey-copy-{token_hex(6)}".encode()
+    return f".covey-copy-{os.urandom(6).hex()}".encode()

@@ -3,6 +3,8 @@
 import asyncio
 import os
 import shutil
+import subprocess
+import sys
 import tarfile
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
@@ -18,7 +20,9 @@ from covey import limits
 from covey.errors import AlreadyExists, Conflict, CoveyError, FailedPrecondition, InvalidArgument, Unavailable
 from covey.model.specs import Mount
 from covey.model.states import MountKind
+from tests.support import odd_tree
 from tests.support.container_bed import ContainerBed
+from tests.support.released import released_file
 
 from .test_oci_inside_container import said
 
@@ -100,6 +104,45 @@ def test_an_archive_there_and_back_is_the_same_to_the_byte(bed: ContainerBed) ->
             assert await backed_up(volumes, name) == archive
         assert not (bound / "old").exists()
         assert bed.traces() == [], "nothing stays mounted"
+        await bed.runtime.close()
+
+    asyncio.run(main())
+
+
+def test_the_latest_release_restores_our_backups_and_we_its(tmp_path: Path) -> None:
+    released = tmp_path / "released.py"
+    released.write_bytes(released_file("agent/runtime/oci/io/volume_files.py"))
+    tree = tmp_path / "tree"
+    fill(tree)
+    odd_tree.make_volume(tree / "odd")
+    for each in (tree / "odd", tree / "odd/deep"):  # the release's restore passes them on to the files
+        os.removexattr(each, "system.posix_acl_default")
+    os.setxattr(tree / "out", "trusted.of_link", b"\xff", follow_symlinks=False)
+    os.setxattr(tree / "file", "security.capability", bytes([1, 0, 0, 2, 0, 4]).ljust(20, b"\0"))
+    python = [sys.executable, "-I", "-S", "-X", "utf8"]
+    ours = Path(volume_files.__file__)
+    for packer, unpacker in ((released, ours), (ours, released)):
+        archive = subprocess.check_output([*python, packer, "pack", tree])
+        subprocess.run([*python, unpacker, "unpack", tmp_path / packer.stem], input=archive, check=True)
+        assert odd_tree.describe_volume(tmp_path / packer.stem / "new") == odd_tree.describe_volume(tree)
+
+
+def test_attributes_that_the_file_system_lacks_are_left_out_with_a_warning(bed: ContainerBed) -> None:
+    async def main() -> None:
+        await bed.runtime.open()
+        volumes = bed.runtime.volumes
+        fill(volumes.mountpoint(await volumes.create(VolumeRecord("data"))))
+        archive = await backed_up(volumes, "data")
+        assert not await volumes.restore("data", pieces(archive), None)
+        plain = bed.directory / "plain"
+        plain.mkdir()
+        mounts.mount("ramfs", plain, "ramfs")
+        await volumes.create(
+            VolumeRecord("plain", options={"type": "none", "device": str(plain), "o": "bind"})
+        )
+        [warning] = await volumes.restore("plain", pieces(archive), None)
+        assert warning.endswith("were left out: user.bytes of 1 file")
+        assert (plain / "file").read_text() == "text\n"
         await bed.runtime.close()
 
     asyncio.run(main())

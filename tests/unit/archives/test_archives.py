@@ -1,12 +1,14 @@
 """Archives: there and back, with other programs, and with what is damaged, hostile or breaks off."""
 
+import bz2
 import gzip
 import io
+import lzma
 import os
 import subprocess
 import tarfile
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -133,6 +135,9 @@ def test_links_lead_nowhere_outside(tmp_path: Path) -> None:
         (made(entry("new/x"), data=b"x" * 9_000)[:5_000], "not sent completely"),
         (gzip.compress(made(entry("new/x")))[:40] + b"?" * 90, "damaged"),
         (gzip.compress(made(entry("new/x"), data=os.urandom(9_000)))[:5_000], "not sent completely"),
+        (gzip.compress(made(entry("new/x"))[:512])[:-8], "not sent completely"),
+        (gzip.compress(made(entry("new/x"))[:512]) + b"and something else", "other data follow"),
+        (made(entry("new/x", tarfile.SYMTYPE, "x" * 200 + "\0")), "damaged at new/x"),
         (made(entry("/".join("a" * 600) + "/x")), "no file can have"),
         (made(entry("n" * 300)), "File name too long"),
         (made(entry("folder")), "folder is a folder"),
@@ -151,6 +156,35 @@ def test_what_is_refused_leaves_nothing_behind(tmp_path: Path, data: bytes, word
     assert {key: value[3:] for key, value in after.items()} == {
         key: value[3:] for key, value in before.items()
     }
+
+
+@pytest.mark.parametrize("compress", [gzip.compress, bz2.compress, lzma.compress])
+@pytest.mark.parametrize("piece", [1, 65_537])
+def test_all_compressed_streams_are_read(
+    tmp_path: Path, compress: Callable[[bytes], bytes], piece: int
+) -> None:
+    data = made(entry("a"), entry("b"), data=b"x" * 600_064)
+    between = 512 + 600_064
+    streams = compress(data[:between]) + compress(b"") + bytes(8) + compress(data[between:])
+    unpack(streams + b"what follows does not count", tmp_path, piece=piece)
+    assert {each.name: each.stat().st_size for each in tmp_path.iterdir()} == {"a": 600_064, "b": 600_064}
+
+
+def test_a_copy_needs_no_end_marker_and_may_begin_like_bzip2(tmp_path: Path) -> None:
+    unpack(made(entry("BZh9"))[:512], tmp_path)
+    assert os.listdir(tmp_path) == ["BZh9"]
+
+
+def test_a_link_in_the_place_of_a_new_fifo_is_not_followed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A container can change its files while they are unpacked."""
+    (tmp_path / "root").mkdir()
+    (tmp_path / "secret").touch(0o600)
+    monkeypatch.setattr(os, "mknod", lambda name, *_, dir_fd: os.symlink("../secret", name, dir_fd=dir_fd))
+    with suppress(CoveyError):  # older kernels change the mode of a link
+        unpack(made(entry("fifo", tarfile.FIFOTYPE)), tmp_path / "root")
+    assert (tmp_path / "secret").stat().st_mode & 0o777 == 0o600
 
 
 def test_kinds_are_replaced_on_request(tmp_path: Path) -> None:

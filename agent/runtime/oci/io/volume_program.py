@@ -48,14 +48,14 @@ async def pack(directory: Path) -> AsyncGenerator[bytes, None]:
         await program.end()
 
 
-async def unpack(stage: Path, archive: AsyncIterator[bytes]) -> None:
-    """Make the files of a tar archive in `stage`. Raises `VolumeFault`."""
+async def unpack(stage: Path, archive: AsyncIterator[bytes]) -> list[str]:
+    """Make the files of a tar archive in `stage`. Returns warnings. Raises `VolumeFault`."""
     program = _Program("unpack", stage, has_output=False)
     try:
         with suppress(BrokenPipeError):  # it has found a fault, and `finish` says which
             async for piece in archive:
                 await program.write(piece)
-        await program.finish()
+        return await program.finish()
     finally:
         await program.end()
 
@@ -96,13 +96,14 @@ class _Program:
             except BlockingIOError:
                 await _within(limits.volume_stall_s, _wait_writable(self._pipe.fileno()))
 
-    async def finish(self) -> None:
-        """Wait until it has done its work."""
+    async def finish(self) -> list[str]:
+        """Wait until it has done its work. Returns its warnings."""
         self._pipe.close()
         code = await _within(limits.volume_work_timeout_s, wait_ended(self._child))
+        text = os.pread(self._errors, limits.program_error_chars_max, 0).decode(errors="replace").strip()
         if code != 0:
-            text = os.pread(self._errors, limits.program_error_chars_max, 0).decode(errors="replace")
-            raise VolumeFault(text.strip() or f"exit code {code}")
+            raise VolumeFault(text or f"exit code {code}")
+        return text.splitlines()
 
     async def end(self) -> None:
         """Kill it if it still runs. One that waits for a file server may take a while to end: it is left behind."""
