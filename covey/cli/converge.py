@@ -1,7 +1,10 @@
 """Waits until a service has converged, for a limited time."""
 
 import asyncio
+import time
+from collections.abc import Callable
 from contextlib import aclosing
+from functools import partial
 
 from covey import limits
 from covey.client.cluster import ClusterClient
@@ -14,26 +17,37 @@ from .show.service_convergence import ConvergeGoal, assess_service
 
 
 async def converge(
-    cluster: ClusterClient, service_id: str, goal: ConvergeGoal, screen: ProgressDisplay, timeout_s: float
+    cluster: ClusterClient,
+    service_id: str,
+    goal: ConvergeGoal,
+    screen: ProgressDisplay,
+    timeout_s: float,
+    revision_before: int = 0,
 ) -> Progress:
     """Wait until the service has reached its goal and kept it for a while. Return the last assessment.
 
     Raises FailedPrecondition if the update has failed or the time is up, NotFound if the service
     is removed, and Unavailable if the manager is lost. The operation continues in all cases.
+    For `revision_before`, see `assess_service`.
     """
     loop = asyncio.get_running_loop()
     watching = _Watching(cluster, service_id)
+    assess = partial(assess_service, goal=goal, revision_before=revision_before)
     reader = loop.create_task(watching.run())
     try:
         with screen:
-            return await _until_steady(watching, goal, screen, loop.time() + timeout_s, timeout_s)
+            return await _until_steady(watching, assess, screen, loop.time() + timeout_s, timeout_s)
     finally:
         reader.cancel()
         await asyncio.gather(reader, return_exceptions=True)
 
 
 async def _until_steady(
-    watching: "_Watching", goal: ConvergeGoal, screen: ProgressDisplay, deadline: float, timeout_s: float
+    watching: "_Watching",
+    assess: Callable[[Progress], Convergence],
+    screen: ProgressDisplay,
+    deadline: float,
+    timeout_s: float,
 ) -> Progress:
     loop = asyncio.get_running_loop()
     steady_at: float | None = None
@@ -41,22 +55,22 @@ async def _until_steady(
         moment = watching.moment()
         now = loop.time()
         if moment is not None:
-            state = assess_service(moment, goal)
+            state = assess(moment)
             if state.failure:
                 raise FailedPrecondition(state.failure)
-            steady_at = (steady_at or now + limits.converge_stable_ms / 1000) if state.converged else None
+            steady_at = (steady_at or now + state.steady_s(time.time_ns())) if state.converged else None
             screen.show(state, 0 if state.final else (steady_at or now) - now)
             if steady_at is not None and (state.final or now >= steady_at):
                 return moment
         if now >= deadline:
-            raise FailedPrecondition(_too_late(moment, goal, timeout_s))
+            raise FailedPrecondition(_too_late(moment, assess, timeout_s))
         await watching.news(min(deadline, steady_at or deadline, now + 1) - now)
 
 
-def _too_late(moment: Progress | None, goal: ConvergeGoal, timeout_s: float) -> str:
+def _too_late(moment: Progress | None, assess: Callable[[Progress], Convergence], timeout_s: float) -> str:
     if moment is None:
         return f"no news of the service for {timeout_s:.0f} s; the operation continues in the background"
-    state: Convergence = assess_service(moment, goal)
+    state = assess(moment)
     name = moment.detail.service.name
     return (
         f"not done after {timeout_s:.0f} s ({state.summary or 'not all tasks are running'}); the operation continues "

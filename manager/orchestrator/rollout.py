@@ -151,7 +151,7 @@ def _tracker_of(
 
     A rollout that just begins takes over slots in which another one had got half way. New tasks that merely do not run
     yet are not monitored. A new leader, which did not see the rollout begin, watches all new tasks, and measures
-    failures against all slots.
+    failures against all slots. An update that continues after a pause watches them too: they may be why it paused.
     """
     rollout, now_ms = ctx.tracker.rollout, ctx.plan.now_ms
     generation, rollback = ctx.revision.restart_generation, rollout_outcome.is_rollback(ctx)
@@ -165,7 +165,7 @@ def _tracker_of(
     rollout = ctx.tracker.rollout = RolloutTracker(generation, rollback, last_progress_ms=now_ms)
     begun_by_another_leader = in_progress and not ctx.tracker.seen_before
     for key, (new, old) in tasks.items():
-        if begun_by_another_leader:
+        if begun_by_another_leader or (in_progress and not rollback):
             rollout.first_running_ms.update((task.id, None) for task in new)
         if new and (old or (in_progress and new[0].status.state < TaskState.RUNNING)):
             rollout.start_slot(key, new[0].id, now_ms)

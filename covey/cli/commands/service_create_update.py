@@ -213,7 +213,7 @@ async def _update(cluster: ClusterClient, service: str, chosen: dict[str, Any]) 
         return _unchanged(before)
     restarts = after.revision.restart_generation != before.revision.restart_generation
     goal = ConvergeGoal.UPDATE if restarts else ConvergeGoal.TASKS
-    return WaitTarget(before.service.id, before.service.name, goal)
+    return WaitTarget(before.service.id, before.service.name, goal, revision_before=before.revision.number)
 
 
 def _unchanged(before: ServiceDetail) -> WaitTarget:
@@ -229,7 +229,7 @@ def _unchanged(before: ServiceDetail) -> WaitTarget:
         case _:
             again = f"`covey service update --force {name}` restarts its tasks anyway"
             echo(f"No changes: {name} already has these settings; {again}.", err=True)
-            return WaitTarget(before.service.id, name)
+            return WaitTarget(before.service.id, name, revision_before=before.revision.number)
 
 
 def _resolves(chosen: Mapping[str, Any]) -> bool:

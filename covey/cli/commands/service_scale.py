@@ -35,7 +35,9 @@ def scale(host: Host, targets: tuple[str, ...], planned: bool, detach: bool, qui
                     await request_and_print_plan(cluster, spec, detail)
                     return
                 await cluster.update_service(detail.service.id, detail.service.meta.version, spec)
-                waited.append(WaitTarget(detail.service.id, detail.service.name))
+                waited.append(
+                    WaitTarget(detail.service.id, detail.service.name, revision_before=detail.revision.number)
+                )
                 echo(f"{name} scaled to {wanted[name]}")
 
             await for_each(wanted, lambda name: retry_on_conflict(lambda: act(name)))

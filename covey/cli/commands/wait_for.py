@@ -18,12 +18,13 @@ from ..show.tasks import wanted_completions
 
 @dataclass(frozen=True, slots=True)
 class WaitTarget:
-    """A service to wait for, and the goal."""
+    """A service to wait for, and the goal. `revision_before` is the number of the revision that an update found."""
 
     service_id: str
     name: str
     goal: ConvergeGoal = ConvergeGoal.TASKS
     timeout_s: float = limits.converge_timeout_s
+    revision_before: int = 0
 
 
 def stop_target(detail: ServiceDetail) -> WaitTarget:
@@ -44,7 +45,14 @@ def wait_for(host: Host, services: Sequence[WaitTarget], quiet: bool) -> None:
         async def work(service: WaitTarget = service) -> Progress:
             async with connect(host) as cluster:
                 shown = choose_display(quiet)
-                return await converge(cluster, service.service_id, service.goal, shown, service.timeout_s)
+                return await converge(
+                    cluster,
+                    service.service_id,
+                    service.goal,
+                    shown,
+                    service.timeout_s,
+                    service.revision_before,
+                )
 
         try:
             moment = run(work)

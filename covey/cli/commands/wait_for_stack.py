@@ -51,7 +51,8 @@ async def _error_of(cluster: ClusterClient, step: StackStep, display: StackDispl
     """Wait for a service. Returns why it does not run as it should; empty if it does."""
     goal = ConvergeGoal.UPDATE if step.replaces_tasks else ConvergeGoal.TASKS
     try:
-        await converge(cluster, step.id, goal, ServiceLine(display, step.name), limits.converge_timeout_s)
+        line = ServiceLine(display, step.name)
+        await converge(cluster, step.id, goal, line, limits.converge_timeout_s, step.revision_before)
     except CoveyError as error:
         return str(error)
     return ""

@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from covey import limits
 from covey.client.views import ServiceDetail
 from covey.model.states import TaskState
 
@@ -29,7 +30,8 @@ class Convergence:
     """How far a service has converged.
 
     `failure` says why waiting longer does not help, if so. `summary` replaces the usual line about the number
-    of tasks. If `final`, a converged service does not have to be watched any longer.
+    of tasks. If `final`, a converged service does not have to be watched any longer. `restarted_at_ns` is when
+    a task last began to run in place of one that failed quickly, by the clock of its node.
     """
 
     slots: tuple[SlotProgress, ...]
@@ -38,6 +40,12 @@ class Convergence:
     failure: str = ""
     summary: str = ""
     final: bool = False
+    restarted_at_ns: int = 0
+
+    def steady_s(self, now_ns: int) -> float:
+        """Return how long a converged service must stay so. A restarted task must show that it does not fail again."""
+        ran_ms = max(0, now_ns - self.restarted_at_ns) // 1_000_000
+        return max(limits.converge_stable_ms, limits.restart_stable_ms - ran_ms) / 1000
 
     @property
     def running(self) -> int:

@@ -36,12 +36,15 @@ class ConvergeGoal(Enum):
     ROLLBACK = auto()
 
 
-def assess_service(progress: Progress, goal: ConvergeGoal) -> Convergence:
+def assess_service(progress: Progress, goal: ConvergeGoal, revision_before: int = 0) -> Convergence:
     """Assess the current state of a service.
 
     Each slot that should have a task counts with its newest one; with an UPDATE in progress, only if that has the
     newest revision. A slot whose last task has ended, and which gets no other one, counts as well: it is done if the
     task completed, and a problem if it failed.
+
+    `revision_before` is the number of the revision that an update, a scale or a deploy found. Even if such a request
+    needs no new tasks, it has failed if a rollout pauses or is rolled back: the service is not as it was asked for.
     """
     detail = progress.detail
     if detail.service.stopped:
@@ -61,7 +64,7 @@ def assess_service(progress: Progress, goal: ConvergeGoal) -> Convergence:
         desired, ended = detail.desired, ended[: max(0, detail.desired - len(slots))]
     slots += ended
 
-    problem = _problem(progress, slots, goal)
+    problem = _problem(progress, slots, goal, revision_before)
     old_tasks_running = replaces_tasks and any(
         not task.desired_state.wants_up and TaskState.STARTING <= task.status.state <= TaskState.RUNNING
         for task in progress.tasks
@@ -70,17 +73,27 @@ def assess_service(progress: Progress, goal: ConvergeGoal) -> Convergence:
     # A global service may match no node at all. Then nothing is desired, and it has converged with no tasks.
     ok = sum(slot.ok for slot in slots)
     complete = ok == desired and len(slots) <= max(desired, ok)
-    return Convergence(slots, desired, settled and complete, problem)
+    restarted_ns = _last_restart_ns(progress) if revision_before else 0
+    return Convergence(slots, desired, settled and complete, problem, restarted_at_ns=restarted_ns)
 
 
-def _failed_rollout(progress: Progress, goal: ConvergeGoal) -> str:
-    """Say why the requested rollout has failed, if it has. Earlier rollouts do not matter."""
-    update = progress.detail.service.update_status
+def _last_restart_ns(progress: Progress) -> int:
+    """Return when a task last began to run after one that failed soon after its start; 0 if none did."""
+    restarted = (task for task in progress.tasks if task.quick_ends and task.desired_state.wants_up)
+    return max((task.status.at_ns for task in restarted), default=0)
+
+
+def _failed_rollout(progress: Progress, goal: ConvergeGoal, revision_before: int) -> str:
+    """Say why the requested rollout has failed, if it has. A rollback from before the request does not matter."""
+    update, revision = progress.detail.service.update_status, progress.detail.revision
     problem = _FAILED_UPDATES.get(update.state, "")
     rolled_back_as_requested = (
         goal is ConvergeGoal.ROLLBACK and update.state is UpdateState.ROLLBACK_COMPLETED
     )
-    if not problem or rolled_back_as_requested or goal is ConvergeGoal.TASKS:
+    if not problem or rolled_back_as_requested:
+        return ""
+    rolled_back_since = revision.restores and revision.number > revision_before
+    if goal is ConvergeGoal.TASKS and not (revision_before and (update.state.paused or rolled_back_since)):
         return ""
     if update.state is UpdateState.ROLLBACK_COMPLETED:
         return problem + _last_failure(progress)
@@ -117,12 +130,14 @@ def _assess_stopped(progress: Progress) -> Convergence:
     return Convergence(slots, 0, not slots, problem, summary=summary, final=True)
 
 
-def _problem(progress: Progress, slots: tuple[SlotProgress, ...], goal: ConvergeGoal) -> str:
+def _problem(
+    progress: Progress, slots: tuple[SlotProgress, ...], goal: ConvergeGoal, revision_before: int
+) -> str:
     """Say why waiting longer does not help, if so: every slot that is not ok has failed for good."""
     detail = progress.detail
     if problem := removal_text(detail):
         return problem
-    if problem := _failed_rollout(progress, goal):
+    if problem := _failed_rollout(progress, goal, revision_before):
         return problem
     if detail.service.allocation_error:
         return detail.service.allocation_error

@@ -206,7 +206,12 @@ class _StackWriter:
         assert present is not None, "an update removes no service"
         after = current_revision(self._draft, present)
         if after.id == before.id:
-            return DeployedPart(STACK_ACTION_KEEP, "service", service.id, spec.name)
+            if service.update_status.state.paused:
+                noun = "rollback" if service.update_status.state.rollback else "update"
+                self._warnings.append(f"service {spec.name} has no changes, so its paused {noun} continues")
+            return DeployedPart(
+                STACK_ACTION_KEEP, "service", service.id, spec.name, revision_before=before.number
+            )
         names = {network.id: network.spec.name for network in self._draft.all(Network)}
         return DeployedPart(
             STACK_ACTION_UPDATE,

@@ -110,3 +110,22 @@ def test_updates_take_no_short_beginning_of_an_id(fake_cluster: FakeCluster, tmp
     assert "not found" in covey(fake_cluster, *update, "--secret-rm", secret[:11])[1]
     assert not covey(fake_cluster, *update, "--network-rm", network[:12], "--secret-rm", secret[:12])[1]
     assert not container_of(fake_cluster)["secrets"]
+
+
+@pytest.mark.parametrize("action", ["pause", "rollback"])
+def test_a_bad_image_fails_every_deploy(fake_cluster: FakeCluster, tmp_path: Path, action: str) -> None:
+    def deploy(image: str, code: int) -> str:
+        file = tmp_path / "stack.yml"
+        rules = (
+            f"update_config: {{monitor: 50ms, failure_action: {action}}}, rollback_config: {{monitor: 50ms}}"
+        )
+        file.write_text(f"services: {{web: {{image: {image}, deploy: {{{rules}}}}}}}")
+        return "".join(covey(fake_cluster, "stack", "deploy", "-c", str(file), "shop", code=code))
+
+    deploy("web", 0)
+    for _ in range(3):
+        assert "it is broken" in deploy("broken", 1)
+    if action == "pause":
+        for words in (("scale", "shop_web=1"), ("update", "--label-add=a=b", "shop_web")):
+            assert "the update is paused" in covey(fake_cluster, "service", *words, code=1)[1]
+    assert "Stack shop is complete" in deploy("web", 0)

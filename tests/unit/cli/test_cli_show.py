@@ -95,6 +95,35 @@ def test_a_paused_update_has_failed() -> None:
     assert not verdict.converged
 
 
+def test_a_request_that_needs_no_new_tasks_fails_with_a_paused_rollout() -> None:
+    for state in (UpdateState.PAUSED, UpdateState.ROLLBACK_PAUSED):
+        paused = moment(task(1, revision="old"), task(2, revision="old"), update=state)
+        assert "is paused" in assess_service(paused, ConvergeGoal.TASKS, revision_before=2).failure
+        assert assess_service(paused, ConvergeGoal.TASKS).converged, "a start asks for no revision"
+
+
+def test_only_a_rollback_since_the_request_is_its_failure() -> None:
+    back = moment(task(1), task(2), update=UpdateState.ROLLBACK_COMPLETED)
+
+    def failure(revision_before: int, restores: int = 1) -> str:
+        revision = replace(back.detail.revision, number=3, restores=restores)
+        progress = replace(back, detail=replace(back.detail, revision=revision))
+        return assess_service(progress, ConvergeGoal.TASKS, revision_before).failure
+
+    assert "was rolled back" in failure(2)
+    assert not failure(3), "the files from before were deployed"
+    assert not failure(2, restores=0), "the service was scaled during the rollback"
+
+
+def test_a_task_that_follows_quick_failures_must_run_for_longer() -> None:
+    def steady_s(quick_ends: int, now_s: int) -> float:
+        again = replace(task(1, created=100 * S), quick_ends=quick_ends)
+        return assess_service(moment(again, desired=1), ConvergeGoal.TASKS, 1).steady_s(now_s * S)
+
+    assert [steady_s(0, 101), steady_s(1, 101), steady_s(1, 500)] == [2, 9, 2]
+    assert steady_s(1, 5) == 10, "the node's clock is ahead"
+
+
 def test_a_service_that_is_being_removed_is_not_waited_for() -> None:
     running = moment(task(1), task(2))
     service = replace(running.detail.service, pending_delete=True)
