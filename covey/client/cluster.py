@@ -235,6 +235,14 @@ class ClusterClient:
         request = pb.RollBackServiceRequest(service_id=service_id, version=version, revision=revision)
         return (await self._change(ControlService.roll_back_service, request)).revision
 
+    async def roll_back_together(self, services: Sequence[tuple[str, int, int]]) -> None:
+        """Roll back services that exchange ports in one change. Each is given as for `roll_back_service`."""
+        (service_id, version, revision), *others = services
+        request = pb.RollBackServiceRequest(service_id=service_id, version=version, revision=revision)
+        for service_id, version, revision in others:
+            request.together.add(service_id=service_id, version=version, revision=revision)
+        await self._change(ControlService.roll_back_service, request)
+
     async def stop_service(self, service_id: str) -> None:
         """Stop all tasks of a service, and keep everything else."""
         await self._change(ControlService.stop_service, pb.StopServiceRequest(service_id=service_id))

@@ -5,6 +5,9 @@ from msgspec.structs import replace
 from covey.model.objects import Task, TaskStatus
 from covey.model.states import TaskState
 
+UNTIL_REMOVED = "which is being removed; it is free when the tasks of that service have ended"
+"""The end of an allocation error that passes by itself, so that commands go on waiting."""
+
 
 def with_reason(task: Task, status: TaskStatus) -> TaskStatus:
     """Return the new status of `task`, with the reasons in its old status that still apply.

@@ -394,6 +394,10 @@ class PortConfig(Spec, frozen=True):
             apart and self.published_address != other.published_address
         )
 
+    def excludes(self, other: "PortConfig") -> bool:
+        """Return whether two services cannot have these ports. In host mode they can, on different nodes."""
+        return self.meets(other) and PublishMode.INGRESS in (self.publish_mode, other.publish_mode)
+
 
 def published_twice(ports: Iterable[PortConfig]) -> PortConfig | None:
     """Return a port that uses the same number on the same address as an earlier one, if there is one."""

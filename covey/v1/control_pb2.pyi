@@ -352,6 +352,18 @@ class RemoveServiceResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class RollBackServiceRequest(_message.Message):
+    __slots__ = ("service_id", "version", "revision", "together")
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    TOGETHER_FIELD_NUMBER: _ClassVar[int]
+    service_id: str
+    version: int
+    revision: int
+    together: _containers.RepeatedCompositeFieldContainer[ServiceRollback]
+    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., revision: _Optional[int] = ..., together: _Optional[_Iterable[_Union[ServiceRollback, _Mapping]]] = ...) -> None: ...
+
+class ServiceRollback(_message.Message):
     __slots__ = ("service_id", "version", "revision")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]

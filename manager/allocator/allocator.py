@@ -28,7 +28,7 @@ from manager.store.view import BY_NODE, BY_SERVICE
 
 from . import endpoints, subnets
 from .addresses import AddressPools
-from .ports import PublishedPorts, ports_still_used
+from .ports import PublishedPorts, older_revisions, ports_still_used, without_moved_ports
 
 # Enum lookups are slow, and these are made for each task.
 _NEW, _PENDING, _ASSIGNED, _RUNNING = TaskState.NEW, TaskState.PENDING, TaskState.ASSIGNED, TaskState.RUNNING
@@ -201,10 +201,14 @@ class Allocator:
     def _plan_services(self, draft: Draft) -> None:
         if self._retry_blocked:
             self._dirty_services |= self._incomplete_services
-        for service_id in sorted(self._dirty_services):
-            service = draft.get(Service, service_id)
-            if service is not None and not service.pending_delete:
-                self._plan_service(draft, service)
+        found = (draft.get(Service, id) for id in sorted(self._dirty_services))
+        services = {each.id: each for each in found if each is not None and not each.pending_delete}
+        for service in without_moved_ports(draft, list(services.values())):
+            services[service.id] = service
+            draft.put(service)
+            self._ports.observe(service.id, service)
+        for service in services.values():
+            self._plan_service(draft, service)
         self._dirty_services.clear()
 
     def _plan_service(self, draft: Draft, service: Service) -> None:
@@ -216,7 +220,7 @@ class Allocator:
         try:
             ports = self._ports.allocate(service, wanted, reserved)
             if set(service.ports) - set(ports):
-                left = ports_still_used(service, wanted, ports, _older_revisions(draft, service))
+                left = ports_still_used(service, wanted, ports, older_revisions(draft, service))
                 ports = (*left, *ports)
                 if left:
                     self._incomplete_services.add(service.id)
@@ -327,13 +331,6 @@ class _Needs:
             error = service.allocation_error if revision.id == service.revision_id else ""
             known = self._known[revision.id] = error, endpoints.network_ids(revision.spec, self._ingress_id)
         return known
-
-
-def _older_revisions(draft: Draft, service: Service) -> list[Revision]:
-    """List the older revisions of which a service has tasks that have not ended."""
-    tasks = draft.find(Task, BY_SERVICE, service.id)
-    ids = {task.revision_id for task in tasks if not task.status.state.terminal} - {service.revision_id}
-    return [revision for id in sorted(ids) if (revision := draft.get(Revision, id))]
 
 
 def _is_to_be_allocated(network: Network) -> bool:

@@ -2,17 +2,22 @@
 
 Ports of one number that are published on different addresses of the hosts are different ports. A health port is
 taken as an ingress port is.
+
+A port that a service has, but does not ask for any more, goes to another one in the same pass (`without_moved_ports`).
+So two services can swap their ports.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import ResourceExhausted
-from covey.model.objects import Revision, Service
+from covey.model.objects import Revision, Service, Task
+from covey.model.reasons import UNTIL_REMOVED
 from covey.model.specs import PortConfig
 from covey.model.states import Protocol, PublishMode
+from manager.store.view import BY_SERVICE, View
 
 PortNumber = tuple[Protocol, int]
 PortIdentity = tuple[Protocol, int, PublishMode, str]
@@ -65,8 +70,52 @@ def ports_still_used(
     return tuple(port for port in left if not any(port.meets(each) for each in now))
 
 
+def older_revisions(view: View, service: Service) -> list[Revision]:
+    """List the older revisions of which a service has tasks that have not ended."""
+    tasks = view.find(Task, BY_SERVICE, service.id)
+    ids = {task.revision_id for task in tasks if not task.status.state.terminal} - {service.revision_id}
+    return [revision for id in sorted(ids) if (revision := view.get(Revision, id))]
+
+
+def claimed_ports(view: View, service: Service) -> list[PortConfig]:
+    """List the ports that a service asks for or keeps, with its health ports. It gives up all others."""
+    revision = view.get(Revision, service.revision_id)
+    assert revision is not None, f"the current revision of service {service.name} is there"
+    wanted = revision.spec.endpoint.ports
+    ports = with_numbers(wanted, service)
+    if set(service.ports) - set(ports):
+        ports += ports_still_used(service, wanted, ports, older_revisions(view, service))
+    return [each for port in ports for each in port.opened() if each.published_port]
+
+
+def without_moved_ports(view: View, services: Sequence[Service]) -> Iterator[Service]:
+    """Yield those of `services` that give up a port which another of them claims, as they are without it."""
+    claims = {service.id: claimed_ports(view, service) for service in services}
+    for service in services:
+        own = set(map(_place, claims[service.id]))
+        held = (each for port in service.ports for each in port.opened())
+        moved = {
+            port
+            for port in held
+            if _place(port) not in own
+            and any(
+                port.excludes(each) for id, theirs in claims.items() if id != service.id for each in theirs
+            )
+        }
+        if moved:
+            kept = (port for port in service.ports if port not in moved)
+            ports = (
+                replace(port, health_port=0) if moved.intersection(port.opened()) else port for port in kept
+            )
+            yield replace(service, ports=tuple(ports))
+
+
 def _identity(port: PortConfig) -> PortIdentity:
     return port.protocol, port.target_port, port.publish_mode, port.published_address
+
+
+def _place(port: PortConfig) -> tuple[Protocol, int, PublishMode, str]:
+    return port.protocol, port.published_port, port.publish_mode, port.published_address
 
 
 class PublishedPorts:
@@ -80,7 +129,7 @@ class PublishedPorts:
         self._ingress: dict[PortNumber, set[str]] = {}
         self._host: dict[PortNumber, set[str]] = {}
         self._by_service: dict[str, tuple[PortConfig, ...]] = {}
-        self._names: dict[str, str] = {}
+        self._services: dict[str, Service] = {}
         self._last_given = limits.published_port_last
 
     def observe(self, id: str, service: Service | None) -> None:
@@ -100,9 +149,9 @@ class PublishedPorts:
         for port in ports:
             self._holders_by_number(port).setdefault((port.protocol, port.published_port), set()).add(id)
         if service is not None and ports:
-            self._by_service[id], self._names[id] = ports, service.name
+            self._by_service[id], self._services[id] = ports, service
         else:
-            self._names.pop(id, None)
+            self._services.pop(id, None)
 
     def differences(self, right: "PublishedPorts") -> Iterator[str]:
         """Say where this cache differs from one that is `right`."""
@@ -152,24 +201,20 @@ class PublishedPorts:
             what = RESERVED.get(key, "the VXLAN port")
             raise ResourceExhausted(f"port {text} is {what}; publish another one")
         holder = self._holder(service_id, port, port.published_port)
-        if holder:
-            raise ResourceExhausted(f"port {text} is taken by service {holder}; publish another one")
+        if holder is not None:
+            rest = f", {UNTIL_REMOVED}" if holder.pending_delete else "; publish another one"
+            raise ResourceExhausted(f"port {text} is taken by service {holder.name}{rest}")
 
-    def _holder(self, service_id: str, port: PortConfig, number: int) -> str:
-        """Name another service that prevents publishing this number; empty if none does."""
+    def _holder(self, service_id: str, port: PortConfig, number: int) -> Service | None:
+        """Find another service that prevents publishing this number."""
         key = (port.protocol, number)
         holders: set[str] = set(self._ingress.get(key, ()))
         if port.publish_mode is PublishMode.INGRESS:
             holders |= self._host.get(key, set())
         asked = replace(port, published_port=number)
         others = (id for id in sorted(holders) if id != service_id)
-        return next((self._names[id] for id in others if self._conflicts(id, asked)), "")
-
-    def _conflicts(self, service_id: str, port: PortConfig) -> bool:
-        """Tell whether a service publishes a port that conflicts with `port`."""
-        return any(
-            each.meets(port) and PublishMode.INGRESS in (each.publish_mode, port.publish_mode)
-            for each in self._by_service[service_id]
+        return next(
+            (self._services[id] for id in others if any(map(asked.excludes, self._by_service[id]))), None
         )
 
     def _dynamic(self, service_id: str, port: PortConfig, taken: set[PortNumber]) -> int:

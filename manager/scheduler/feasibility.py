@@ -7,7 +7,8 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from covey.model.objects import Node, Revision, Service, Task
-from manager.store.view import BY_NODE, View
+from covey.model.states import Protocol, TaskState
+from manager.store.view import BY_NODE, BY_SERVICE, View
 
 from .demand import Demand, Reservation, demand_of, occupies_node
 from .node_set import NodeInfo, NodeSet
@@ -33,12 +34,38 @@ def check_feasibility(view: View, service: Service) -> Feasibility:
 
 
 def fits_in_place_of(view: View, service: Service, old: Task) -> bool:
-    """Tell whether a node could take a task of the current revision if an old task were not there."""
+    """Tell whether a node could take a task of the current revision if an old task were not there.
+
+    Nor do tasks count that wait for a host port of the old task before they give up their own. Otherwise two services
+    that swap their ports would wait for each other.
+    """
     group, node = read_group(view, (service.id, service.revision_id)), view.get(Node, old.node_id)
     if group is None or node is None:
         return False
-    others = (task for task in view.find(Task, BY_NODE, node.id) if task.id != old.id)
+    others = [task for task in view.find(Task, BY_NODE, node.id) if task.id != old.id]
+    if group.demand.ports:
+        others = [task for task in others if not _waits_for_port(view, task, old)]
     return not reject(group, _build_node_set(view, (node,), others).sorted())
+
+
+def _waits_for_port(view: View, task: Task, old: Task) -> bool:
+    """Tell whether a task of another service has a replacement that finds no node and needs a host port of `old`."""
+    service = view.get(Service, task.service_id)
+    if service is None or service.id == old.service_id or task.revision_id == service.revision_id:
+        return False
+    return any(
+        each.status.state is TaskState.PENDING
+        and each.desired_state.wants_up
+        and each.node_id in ("", old.node_id)
+        and _host_ports(view, each) & _host_ports(view, old)
+        for each in view.find(Task, BY_SERVICE, service.id)
+    )
+
+
+def _host_ports(view: View, task: Task) -> set[tuple[Protocol, int]]:
+    revision = view.get(Revision, task.revision_id)
+    ports = () if revision is None else demand_of(revision, view.get(Service, task.service_id)).ports
+    return {(protocol, number) for protocol, number, _ in ports}
 
 
 def build_node_set(view: View) -> NodeSet:

@@ -1,7 +1,7 @@
 """`covey stack deploy` and `covey stack diff`."""
 
 import os
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 import click
 from click import echo
@@ -9,10 +9,11 @@ from msgspec.structs import replace
 
 from covey.client.cluster import connect
 from covey.client.host import Host
-from covey.client.views import ResolveImages, StackDeployment
+from covey.client.views import ResolveImages, ServiceDetail, StackDeployment
 from covey.compose import convert, load_stack, read_file
 from covey.model.names import name_fault
-from covey.model.stacks import StackSpecs
+from covey.model.specs import ServiceSpec
+from covey.model.stacks import StackSpecs, stack_of
 
 from ..app import SomeFailedError, print_notes, print_warnings, run
 from ..options import EnumChoice, detach, example
@@ -89,7 +90,9 @@ def deploy(
         _print_plan(host, name, specs, resolve_image, prune=prune)
         return
     prunes_later = prune and restores
-    done = _deploy(host, name, specs, resolve_image, prune=prune and not prunes_later)
+    done = _deploy(
+        host, name, specs, resolve_image, prune=prune and not prunes_later, frees_ports=prunes_later
+    )
     _print_messages(done, specs, prunes=prune)
     if not quiet:
         echo("\n".join(done_lines(name, done)))
@@ -107,16 +110,40 @@ def deploy(
 
 
 def _deploy(
-    host: Host, name: str, specs: StackSpecs, resolve: ResolveImages, *, prune: bool
+    host: Host,
+    name: str,
+    specs: StackSpecs,
+    resolve: ResolveImages,
+    *,
+    prune: bool,
+    frees_ports: bool = False,
 ) -> StackDeployment:
     async def work() -> StackDeployment:
         async with connect(host) as cluster:
             # A stack of this name may just have been removed. Its networks stay until its last tasks have ended.
             await wait_for_networks(cluster, {network.name for network in specs.networks})
             await check_external(cluster, specs)
-            return await cluster.deploy_stack(name, specs, resolve, prune=prune)
+            leaving = _without_moved_ports(name, specs, await cluster.services()) if frees_ports else ()
+            wanted = replace(specs, services=(*specs.services, *leaving))
+            return await cluster.deploy_stack(name, wanted, resolve, prune=prune)
 
     return run(work)
+
+
+def _without_moved_ports(
+    name: str, specs: StackSpecs, present: Sequence[ServiceDetail]
+) -> Iterator[ServiceSpec]:
+    """Yield the services that will be pruned later, if they must give up ports now, as they are without these."""
+    members = {spec.name for spec in specs.services}
+    asked = [port for spec in specs.services for port in spec.endpoint.ports if port.published_port]
+    for spec in (each.revision.spec for each in present):
+        if stack_of(spec.labels) == name and spec.name not in members:
+            ports = spec.endpoint.ports
+            kept = tuple(
+                port for port in ports if not any(own.meets(each) for own in port.opened() for each in asked)
+            )
+            if kept != ports:
+                yield replace(spec, endpoint=replace(spec.endpoint, ports=kept))
 
 
 def _print_plan(host: Host, name: str, specs: StackSpecs, resolve: ResolveImages, *, prune: bool) -> None:

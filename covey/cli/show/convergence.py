@@ -4,6 +4,7 @@ from dataclasses import dataclass
 
 from covey import limits
 from covey.client.views import ServiceDetail
+from covey.model.reasons import UNTIL_REMOVED
 from covey.model.states import TaskState
 
 
@@ -56,6 +57,12 @@ class Convergence:
 def removal_text(detail: ServiceDetail) -> str:
     """Return a message if the service is being removed."""
     return "the service is being removed" if detail.service.pending_delete else ""
+
+
+def allocation_text(detail: ServiceDetail) -> str:
+    """Return a message if the service lacks a port or an address, unless waiting helps."""
+    error = detail.service.allocation_error
+    return "" if error.endswith(UNTIL_REMOVED) else error
 
 
 def completing_text(slot: SlotProgress, service: str) -> str:

@@ -5,7 +5,7 @@ from covey.client.views import Progress, ServiceDetail
 from covey.model.objects import Task
 from covey.model.states import TaskState
 
-from .convergence import Convergence, SlotProgress, crash_loop_text, removal_text
+from .convergence import Convergence, SlotProgress, allocation_text, crash_loop_text, removal_text
 from .tasks import wanted_completions
 from .text import short
 
@@ -65,8 +65,8 @@ def _problem(
     name = detail.service.name
     if problem := removal_text(detail):
         return problem
-    if detail.service.allocation_error:
-        return detail.service.allocation_error
+    if problem := allocation_text(detail):
+        return problem
     looping = [slot for slot in active if slot.crash_loops]
     if looping and len(looping) == len(active):
         return crash_loop_text(looping[0], name)

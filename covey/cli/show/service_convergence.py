@@ -8,7 +8,14 @@ from covey.model.objects import Task
 from covey.model.states import HealthState, TaskState, UpdateState
 
 from ..options import enum_text
-from .convergence import Convergence, SlotProgress, completing_text, crash_loop_text, removal_text
+from .convergence import (
+    Convergence,
+    SlotProgress,
+    allocation_text,
+    completing_text,
+    crash_loop_text,
+    removal_text,
+)
 from .job_convergence import assess_job
 from .tasks import is_global
 from .text import short
@@ -139,8 +146,8 @@ def _problem(
         return problem
     if problem := _failed_rollout(progress, goal, revision_before):
         return problem
-    if detail.service.allocation_error:
-        return detail.service.allocation_error
+    if problem := allocation_text(detail):
+        return problem
     failing = [slot for slot in slots if not slot.ok]
     if not failing or not all(slot.gave_up or slot.crash_loops or slot.keeps_completing for slot in failing):
         return ""

@@ -1,6 +1,10 @@
-"""Creates, changes and removes services in a draft, as people ask."""
+"""Creates, changes and removes services in a draft, as people ask.
 
-from collections.abc import Collection, Sequence
+Where several services change at once, ports can move among them. `together` then has their names: the ports of these are
+no obstacle, and the caller calls `check_ports` when it has written all of them.
+"""
+
+from collections.abc import Container, Sequence
 from random import Random
 
 from msgspec.structs import replace
@@ -10,8 +14,9 @@ from covey.ids import new_id
 from covey.model import network_options, predefined, reference
 from covey.model.addressing import is_ipv6
 from covey.model.objects import Network, Revision, Service
-from covey.model.specs import NetworkAttachmentSpec, PortConfig, ServiceSpec, files_of
+from covey.model.specs import NetworkAttachmentSpec, ServiceSpec, files_of
 from covey.model.states import PublishMode
+from manager.allocator.ports import claimed_ports
 from manager.control.feasible import check_feasible
 from manager.control.files.references import with_files
 from manager.control.networks.macvlan import check_macvlan_ports
@@ -34,10 +39,12 @@ from manager.store.view import BY_SERVICE, View
 from .details import current_revision
 
 
-def create_service(draft: Draft, spec: ServiceSpec, rng: Random, author: str = "") -> Service:
+def create_service(
+    draft: Draft, spec: ServiceSpec, rng: Random, author: str = "", *, together: Container[str] = ()
+) -> Service:
     """Store a new service with its first revision. The spec has been validated."""
     check_feasible(draft, spec)
-    _check_ports(draft, "", spec.endpoint.ports)
+    check_ports(draft, spec, None, together)
     service_id = new_id(rng)
     revision = first_revision(service_id, with_files(draft, _with_networks(draft, spec)), rng, author=author)
     service = adopt(Service(id=service_id, name=spec.name), None, revision)
@@ -55,6 +62,7 @@ def update_service(
     *,
     force: bool = False,
     author: str = "",
+    together: Container[str] = (),
 ) -> None:
     """Give a service a new spec, as a new revision. If nothing has changed, resume a paused update instead.
 
@@ -68,7 +76,7 @@ def update_service(
             draft.put(after)
         return
     check_feasible(draft, spec, current.spec)
-    _check_ports(draft, service_id, set(spec.endpoint.ports) - set(current.spec.endpoint.ports))
+    check_ports(draft, spec, current.spec, together)
     revision = next_revision(service, current, spec, rng, author=author)
     draft.put(revision)
     draft.put(adopt(service, current, revision))
@@ -101,6 +109,7 @@ def roll_back_service(
     *,
     now_ns: int,
     author: str = "",
+    together: Container[str] = (),
 ) -> Revision:
     """Bring back an older revision: the one with a number, or with 0 the one before. Returns it.
 
@@ -113,10 +122,25 @@ def roll_back_service(
     revision = with_present_files(draft, current, revision)
     spec = _with_networks(draft, revision.spec)  # they may have been removed
     check_feasible(draft, spec, current.spec)
-    _check_ports(draft, service_id, set(spec.endpoint.ports) - set(current.spec.endpoint.ports))
+    check_ports(draft, spec, current.spec, together)
     draft.put(revision)
     draft.put(begin_rollback(service, current, revision, now_ns))
     return to
+
+
+def roll_back_together(
+    draft: Draft, wanted: Sequence[tuple[str, int, int]], rng: Random, *, now_ns: int, author: str = ""
+) -> list[Revision]:
+    """Roll back services, each given by its id, its version and the number of a revision. Returns these revisions."""
+    before = [current_revision(draft, _get_service(draft, id)).spec for id, _, _ in wanted]
+    names = {spec.name for spec in before}
+    restored = [
+        roll_back_service(draft, id, version, number, rng, now_ns=now_ns, author=author, together=names)
+        for id, version, number in wanted
+    ]
+    for revision, spec in zip(restored, before, strict=True):
+        check_ports(draft, revision.spec, spec)
+    return restored
 
 
 def stop_service(draft: Draft, service_id: str) -> None:
@@ -228,18 +252,20 @@ def _check_joinable(network: Network) -> None:
         raise FailedPrecondition(f"network: {network.spec.name!r} is being removed; use another one")
 
 
-def _check_ports(draft: Draft, service_id: str, wanted: Collection[PortConfig]) -> None:
-    """Refuse a port that another service has or has asked for, so that people hear of it at once.
+def check_ports(
+    view: View, spec: ServiceSpec, before: ServiceSpec | None, together: Container[str] = ()
+) -> None:
+    """Refuse a new port of a service that another one keeps or has asked for, so that people hear of it at once.
 
     The allocator has the last word: it also notices services that ask for the same port at the same time.
     """
-    numbered = [port for port in wanted if port.published_port]
-    for other in draft.all(Service) if numbered else ():
-        if other.id == service_id or other.pending_delete:
+    new = (port for port in spec.endpoint.ports if before is None or port not in before.endpoint.ports)
+    numbered = [each for port in new for each in port.opened() if each.published_port]
+    for other in view.all(Service) if numbered else ():
+        if other.name == spec.name or other.name in together or other.pending_delete:
             continue
-        for port in (*other.ports, *current_revision(draft, other).spec.endpoint.ports):
-            met = [mine.publish_mode for mine in numbered if mine.meets(port)]
-            if met and PublishMode.INGRESS in (*met, port.publish_mode):
+        for port in claimed_ports(view, other):
+            if any(map(port.excludes, numbered)):
                 text = f"{port.published_port}/{port.protocol.name.lower()}"
                 raise ResourceExhausted(f"port {text} is taken by service {other.name}; publish another one")
 

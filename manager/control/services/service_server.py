@@ -113,20 +113,16 @@ class ServiceServer:
     async def _roll_back_service(
         self, request: pb.RollBackServiceRequest, caller: Caller
     ) -> pb.RollBackServiceResponse:
-        brought_back = await self._store.update(
-            lambda draft: changes.roll_back_service(
-                draft,
-                request.service_id,
-                request.version,
-                request.revision,
-                self._rng,
-                now_ns=time.time_ns(),
-                author=self._author(draft, caller),
+        wanted = [(request.service_id, request.version, request.revision)]
+        wanted += [(each.service_id, each.version, each.revision) for each in request.together]
+        restored = await self._store.update(
+            lambda draft: changes.roll_back_together(
+                draft, wanted, self._rng, now_ns=time.time_ns(), author=self._author(draft, caller)
             )
         )
-        name = name_of_service(self._store, request.service_id)
-        log.info("%s rolled back service %s to revision %d", caller, name, brought_back.number)
-        return pb.RollBackServiceResponse(revision=brought_back.number)
+        for revision in restored:
+            log.info("%s rolled back service %s to revision %d", caller, revision.spec.name, revision.number)
+        return pb.RollBackServiceResponse(revision=restored[0].number)
 
     async def _stop_service(self, request: pb.StopServiceRequest, caller: Caller) -> pb.StopServiceResponse:
         await self._store.update(lambda draft: changes.stop_service(draft, request.service_id))

@@ -23,7 +23,7 @@ from covey.v1.control_pb2 import (
 from manager.control.files.changes import create_file, roll_services, update_file
 from manager.control.networks.changes import create_network
 from manager.control.networks.settings import settings_of
-from manager.control.services.changes import create_service, remove_service, update_service
+from manager.control.services.changes import check_ports, create_service, remove_service, update_service
 from manager.control.services.dependency_warnings import dependency_warnings
 from manager.control.services.details import current_revision
 from manager.control.services.port_warnings import port_warnings
@@ -97,6 +97,7 @@ class _StackWriter:
 
     def write(self) -> Deployment:
         present = services_of(self._draft, self._stack.name)
+        before = {name: current_revision(self._draft, each).spec for name, each in present.items()}
         parts = list[DeployedPart]()
         if self._stack.services:  # first, so that others can have their ports
             parts += self._others(present)
@@ -107,6 +108,7 @@ class _StackWriter:
             parts += self._try(f"{noun} {file.spec.name}", partial(self._file, file))
         for spec in self._stack.services:
             parts += self._try(f"service {spec.name}", partial(self._service, spec, present.get(spec.name)))
+        self._check_ports(parts, before)
         self._raise_refusals()
         mine = {service.id for service in present.values()}
         for renewed in self._renewed:  # services of other stacks can use them, too
@@ -137,6 +139,27 @@ class _StackWriter:
                     remove_service(self._draft, service.id)
                 action = STACK_ACTION_REMOVE if self._stack.prune else STACK_ACTION_KEEP
                 yield DeployedPart(action, "service", service.id, name)
+
+    def _check_ports(self, parts: list[DeployedPart], before: dict[str, ServiceSpec]) -> None:
+        """Refuse ports that two services have now that all are written. Until then, ports may be on the move.
+
+        Left out are services that were refused, and those of other parts: a large stack was checked as a whole.
+        """
+        written = {
+            part.name: part.id
+            for part in parts
+            if part.kind == "service" and part.name in self._stack.members
+        }
+        unwritten = self._stack.members - written.keys()
+        for name, id in written.items():
+            service = self._draft.get(Service, id)
+            assert service is not None, "the service was just written"
+            try:
+                check_ports(
+                    self._draft, current_revision(self._draft, service).spec, before.get(name), unwritten
+                )
+            except Refused as error:
+                self._refusals.append(type(error)(f"service {name}: {error}"))
 
     # --- networks ----------------------------------------------------------------------------------
 
@@ -197,11 +220,19 @@ class _StackWriter:
         if service is None:
             for other in self._draft.find(Service, BY_NAME, spec.name):
                 self._check_owner(current_revision(self._draft, other).spec.labels)
-            service = create_service(self._draft, spec, self._rng, self._author)
+            service = create_service(self._draft, spec, self._rng, self._author, together=self._stack.members)
             return DeployedPart(STACK_ACTION_CREATE, "service", service.id, spec.name)
         before = current_revision(self._draft, service)
         spec = self._with_present_versions(with_kept_settings(spec, before.spec), before.spec)
-        update_service(self._draft, service.id, service.meta.version, spec, self._rng, author=self._author)
+        update_service(
+            self._draft,
+            service.id,
+            service.meta.version,
+            spec,
+            self._rng,
+            author=self._author,
+            together=self._stack.members,
+        )
         present = self._draft.get(Service, service.id)
         assert present is not None, "an update removes no service"
         after = current_revision(self._draft, present)

@@ -129,3 +129,31 @@ def test_a_bad_image_fails_every_deploy(fake_cluster: FakeCluster, tmp_path: Pat
         for words in (("scale", "shop_web=1"), ("update", "--label-add=a=b", "shop_web")):
             assert "the update is paused" in covey(fake_cluster, "service", *words, code=1)[1]
     assert "Stack shop is complete" in deploy("web", 0)
+
+
+def test_moved_ports_return_if_the_stack_does_not_run(fake_cluster: FakeCluster, tmp_path: Path) -> None:
+    file = tmp_path / "stack.yml"
+    rules = (
+        "update_config: {monitor: 50ms}, rollback_config: {monitor: 50ms}, restart_policy: {condition: none}"
+    )
+
+    def deploy(*options: str, code: int = 0, **services: tuple[str, int]) -> dict[str, int]:
+        lines = [
+            f"  {name}: {{image: {image}, ports: ['{port}:80'], deploy: {{{rules}}}}}"
+            for name, (image, port) in services.items()
+        ]
+        file.write_text("\n".join(["services:", *lines]))
+        covey(fake_cluster, "stack", "deploy", "-c", str(file), *options, "shop", code=code)
+        found = listed(fake_cluster, "service", "ls")
+        return {each["name"]: each["spec"]["endpoint"]["ports"][0]["published_port"] for each in found}
+
+    before = deploy(a=("web", 80), b=("web", 81), old=("web", 82))
+    swapped = {"a": ("web", 81), "b": ("web", 80)}
+    careful = ("--prune", "--rollback-on-failure")
+    assert deploy("--prune", "--plan", code=0, **swapped, new=("web", 82)) == before
+    assert deploy(*careful, code=1, **swapped, new=("broken", 82)) == before
+    assert deploy(*careful, code=0, **swapped, new=("web", 82)) == {
+        "shop_a": 81,
+        "shop_b": 80,
+        "shop_new": 82,
+    }

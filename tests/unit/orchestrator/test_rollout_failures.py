@@ -241,6 +241,18 @@ def test_a_paused_rollout_can_be_resumed() -> None:
     assert message_of(cluster, service_id) == "update completed"
 
 
+def test_a_resumed_update_pauses_again_if_its_task_fails_again() -> None:
+    cluster, service_id = started(1, monitor_ns=30 * SECOND_NS)
+    new_image(cluster, service_id)
+    for _ in range(2):
+        cluster.run(2)
+        (task,) = cluster.running(service_id)
+        cluster.report(task, TaskState.FAILED)
+        cluster.run(RESTART_S + 2)
+        assert state_of(cluster, service_id) is UpdateState.PAUSED
+        cluster.resume(service_id)
+
+
 def test_a_rollback_that_people_ask_for_goes_by_its_own_rules() -> None:
     cluster, service_id = started(4)
     cluster.update(service_id, lambda s: replace(s, rollback=UpdateConfig(parallelism=0)))
