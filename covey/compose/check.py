@@ -27,7 +27,28 @@ def check_stack(stack: Stack, problems: Problems) -> None:
                 f"a {service.deploy.mode} service runs on every node; leave this out",
             )
         _check_names(stack, service, path, problems)
+        _check_restart(service, (*path, "restart"), problems)
     _check_order(stack, problems)
+
+
+def _check_restart(service: ComposeService, path: Path, problems: Problems) -> None:
+    """Warn if tasks are not restarted as `restart` says. Docker's stacks ignore `no`, and any value beside a policy."""
+    if not service.restart:
+        return
+    word, _, times = service.restart.partition(":")
+    condition = {"no": "none", "on-failure": "on-failure"}.get(word, "any")
+    policy = service.deploy.restart_policy
+    if policy is None:
+        if word != "no":
+            return
+        outcome = "tasks are restarted; write deploy.restart_policy: {condition: none}"
+    elif (policy.condition or "any") == condition and int(times or 0) in (0, policy.max_attempts):
+        return
+    else:
+        outcome = "deploy.restart_policy counts instead; say it there"
+    problems.warn(
+        problems.place_of(path), path, f"{service.restart!r} has no effect, as in Docker's stacks: {outcome}"
+    )
 
 
 def _check_order(stack: Stack, problems: Problems) -> None:

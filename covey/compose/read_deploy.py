@@ -103,8 +103,10 @@ def device(item: StackItem) -> ComposeGenericResource:
             case "device_ids":
                 wanted = len(texts(entry))
                 entry.warn("which devices a task gets is the scheduler's choice; write count instead")
-            case "driver" | "options":
+            case "driver":
                 pass
+            case "options":
+                entry.warn("this has no effect; leave it out")
             case _ if not key.startswith("x-"):
                 raise InvalidArgument(
                     f"there is no key {key!r}; there are capabilities, count and device_ids"

@@ -32,6 +32,10 @@ def volume(item: StackItem) -> ComposeServiceVolume:
             f"the target {found.target!r} is not an absolute path; write it like data:/var/lib/data"
         )
     item.problems.places[(*item.path[:-1], found.target)] = item.place
+    if found.type == "volume" and not found.source and found.volume not in (None, ComposeVolumeOptions()):
+        item.warn(
+            "the options of a volume without a source have no effect, as in Docker's stacks; name a volume"
+        )
     if found.type != "bind":
         return found
     if not found.source:
@@ -56,7 +60,11 @@ def _short_volume(item: StackItem) -> ComposeServiceVolume:
     is_path = source[0] in "./~"
     read_only, bind, options_of_volume = False, None, None
     for option in ",".join(options).split(",") if options else ():
-        if option in _PROPAGATIONS:
+        if option in (("nocopy",) if is_path else _PROPAGATIONS):
+            item.warn(
+                f"the option {option!r} has no effect on a {'path' if is_path else 'volume'}; leave it out"
+            )
+        elif option in _PROPAGATIONS:
             bind = ComposeBindOptions(propagation=option)
         elif option in ("ro", "rw"):
             read_only = option == "ro"

@@ -58,8 +58,8 @@ _IPAM = part(
     {
         "config": each(_SUBNET),
         "driver": word("default"),
-        "options": pairs,
     },
+    {"options": "leave it out"},
 )
 
 

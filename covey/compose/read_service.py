@@ -107,6 +107,15 @@ def _command(item: StackItem) -> tuple[str, ...]:
     return texts(item) if isinstance(item.node.value, list) else container.command(text(item))
 
 
+def _entrypoint(item: StackItem) -> tuple[str, ...]:
+    found = _command(item)
+    if not found:
+        item.warn(
+            "this is empty, so the image's entrypoint stays, as in Docker's stacks; write the program here"
+        )
+    return found
+
+
 def _health_test(item: StackItem) -> tuple[str, ...]:
     if not isinstance(item.node.value, list):
         return ("CMD-SHELL", text(item))
@@ -137,10 +146,17 @@ def _health(item: StackItem) -> ComposeHealthCheck:
     return found
 
 
+def _required(item: StackItem) -> None:
+    if not truth(item):
+        item.warn(
+            "false has no effect: tasks wait for this service as for any other; leave the dependency out"
+        )
+
+
 _CONDITIONS = ("service_started", "service_healthy", "service_completed_successfully")
 _DEPENDENCY = part(
     ComposeDependency,
-    {"condition": word(*_CONDITIONS), "required": truth},
+    {"condition": word(*_CONDITIONS), "required": _required},
     {"restart": "a service is not restarted when one that it depends on is updated"},
 )
 
@@ -308,7 +324,7 @@ _OWN: Mapping[str, Reader] = {
     **{key: _READERS_BY_TYPE[kind] for key, (kind, _) in PASS_THROUGH.items()},
     "image": checked(container.image),
     "command": _command,
-    "entrypoint": _command,
+    "entrypoint": _entrypoint,
     "environment": optional_pairs,
     "labels": pairs,
     "ports": published,
@@ -356,6 +372,7 @@ def service(item: StackItem) -> ComposeService:
     own = ComposeService(**{key: value for key, value in found.items() if key in _OWN})
     variables = _with_values(item, found.get("env_file", {})) | _with_values(item, own.environment)
     security = ("no-new-privileges",) if found.get("no_new_privileges") else ()
+    _warn_of_short_keys(item, own.deploy, found)
     return replace(
         own,
         environment=variables,
@@ -363,6 +380,24 @@ def service(item: StackItem) -> ComposeService:
         security_opt=(*own.security_opt, *security),
         deploy=_with_short_keys(own.deploy, found),
     )
+
+
+def _warn_of_short_keys(item: StackItem, deploy: ComposeDeploy, found: Mapping[str, Any]) -> None:
+    """Warn of keys of plain Compose files for which `deploy` has another value."""
+    most, least = deploy.resources.limits, deploy.resources.reservations
+    for key, other, value in (
+        ("scale", "replicas", deploy.replicas),
+        ("cpus", "resources.limits.cpus", most.cpus or None),
+        ("mem_limit", "resources.limits.memory", most.memory or None),
+        ("pids_limit", "resources.limits.pids", most.pids or None),
+        ("mem_reservation", "resources.reservations.memory", least.memory or None),
+        ("gpus", "resources.reservations", least.generic_resources or None),
+    ):
+        if key in found and value not in (None, found[key]):
+            path = (*item.path, key)
+            item.problems.warn(
+                item.problems.place_of(path), path, f"this has no effect; deploy.{other} counts instead"
+            )
 
 
 def _with_short_keys(deploy: ComposeDeploy, found: Mapping[str, Any]) -> ComposeDeploy:

@@ -19,6 +19,10 @@ from .problems import Place, Problems
 from .scalars import Scalar, resolve
 
 _MERGE = "<<"
+_KNOWN_TAGS = ("str", "!", "int", "float", "bool", "null", "timestamp", "seq", "map")
+_TAG_REMEDIES = dict.fromkeys(
+    ("!reset", "!override"), "values of earlier files are merged as without it, so change them there"
+)
 _STANDARD_TAG = "tag:yaml.org,2002:"
 _TYPOGRAPHIC = re.compile("[\u201c\u201d\u201e\u201f\u2018\u2019\u201a\u00ab\u00bb]")
 _LOADER: Any = getattr(yaml, "CLoader", yaml.Loader)  # its events only; nothing is constructed
@@ -109,6 +113,12 @@ class _Builder:
             raise InvalidArgument(f"{place}: this is nested deeper than {limits.stack_depth_max} levels")
         if event.anchor:
             self._anchors[event.anchor] = None
+        if event.tag and str(event.tag).removeprefix(_STANDARD_TAG) not in _KNOWN_TAGS:
+            self._problems.warn(
+                place,
+                (),
+                f"the tag {event.tag} has no effect; {_TAG_REMEDIES.get(event.tag, 'leave it out')}",
+            )
         if isinstance(event, yaml.ScalarEvent):
             node = self._scalar(event, place)
         elif isinstance(event, yaml.SequenceStartEvent):
@@ -137,8 +147,6 @@ class _Builder:
     def _scalar(self, event: Any, place: Place) -> YamlNode:
         text: str = event.value
         tag = str(event.tag or "").removeprefix(_STANDARD_TAG)
-        if tag and tag not in ("str", "!", "int", "float", "bool", "null", "timestamp"):
-            self._problems.warn(place, (), f"the tag {event.tag} has no effect; leave it out")
         is_text = tag in ("str", "!") or (bool(event.style) and tag in ("", "binary"))
         if not event.style and text[:1] and _TYPOGRAPHIC.match(text) and _TYPOGRAPHIC.match(text[-1]):
             self._problems.warn(

@@ -1,0 +1,73 @@
+"""A setting that would change what runs, and does not, is named in a warning."""
+
+import pytest
+
+from covey.compose import convert
+from covey.model.states import RestartCondition
+from tests.support.stack_files import load, reader
+
+ANY, NONE, ON_FAILURE = RestartCondition.ANY, RestartCondition.NONE, RestartCondition.ON_FAILURE
+
+
+def web(settings: str) -> str:
+    return f"services: {{db: {{image: db}}, web: {{image: web, {settings}}}}}\nvolumes: {{data: }}\n"
+
+
+def warnings(*files: str) -> list[str]:
+    return [str(each) for each in load(*files).warnings]
+
+
+@pytest.mark.parametrize(
+    ("restart", "policy", "condition", "is_warned"),
+    [
+        ("'no'", "", ANY, True),
+        ("no", "", ANY, True),
+        ("false", "", ANY, True),
+        ("always", "", ANY, False),
+        ("unless-stopped", "", ANY, False),
+        ("on-failure:3", "", ON_FAILURE, False),
+        ("'no'", "{condition: none}", NONE, False),
+        ("'no'", "{delay: 1s}", ANY, True),
+        ("always", "{delay: 1s}", ANY, False),
+        ("always", "{condition: none}", NONE, True),
+        ("on-failure:3", "{condition: on-failure}", ON_FAILURE, True),
+        ("on-failure:3", "{condition: on-failure, max_attempts: 3}", ON_FAILURE, False),
+    ],
+)
+def test_restart(restart: str, policy: str, condition: RestartCondition, is_warned: bool) -> None:
+    """The policy is in a second file, as where somebody adapts a plain Compose file."""
+    loaded = load(web(f"restart: {restart}"), web(f"deploy: {{restart_policy: {policy} }}"))
+    assert convert(loaded, "shop", reader({})).services[1].task.restart.condition is condition
+    said = [(each.key, "deploy.restart_policy" in each.message) for each in loaded.warnings]
+    assert said == [("services.web.restart", True)] * is_warned
+
+
+@pytest.mark.parametrize(
+    ("file", "said"),
+    [
+        (web("entrypoint: []"), "entrypoint: this is empty, so the image's entrypoint stays"),
+        (web("entrypoint: ''"), "entrypoint: this is empty, so the image's entrypoint stays"),
+        (web("depends_on: {db: {required: false}}"), "required: false has no effect"),
+        (web("ports: !override ['80:80']"), "the tag !override has no effect; values of earlier files"),
+        (web("environment: !reset {}"), "the tag !reset has no effect; values of earlier files"),
+        (web("scale: 2, deploy: {replicas: 0}"), "scale: this has no effect; deploy.replicas counts"),
+        (web("mem_limit: 1g, deploy: {resources: {limits: {memory: 2g}}}"), "mem_limit: this has no effect"),
+        (web("volumes: ['./a:/a:nocopy']"), "'nocopy' has no effect on a path"),
+        (web("volumes: ['data:/a:rshared']"), "'rshared' has no effect on a volume"),
+        (web("volumes: [{target: /a, volume: {nocopy: true}}]"), "a volume without a source have no effect"),
+        (web("") + "networks: {default: {ipam: {options: {a: b}}}}", "ipam.options: this has no effect"),
+        (
+            web("deploy: {resources: {reservations: {devices: [{capabilities: [gpu], options: {a: b}}]}}}"),
+            "options: this has no effect",
+        ),
+    ],
+)
+def test_other_settings(file: str, said: str) -> None:
+    (warning,) = warnings(file)
+    assert said in warning
+
+
+def test_settings_that_agree_are_not_warned_of() -> None:
+    assert not warnings(
+        web("scale: 2, deploy: {replicas: 2}, depends_on: {db: {required: true}}, ports: !!seq []")
+    )
