@@ -120,7 +120,7 @@ node_events_waiting = 1_024  # for one reader; a slower one is cut off
 
 # --- files, usage and ports of tasks -----------------------------------------------------------------
 archive_message_bytes = 512 * 1024  # more than for terminals, as each message has its price
-archive_header_bytes_max = 1024 * 1024  # for the name and the attributes of one file in an archive
+archive_header_bytes_max = 1024 * 1024  # for the name and the attributes of one file that is copied
 archive_depth_max = 500  # folders within folders: each that is being copied is open
 usage_period_ms_min = 200  # between two readings of what tasks use
 usage_period_ms = 1_000  # of `covey stats` and Docker's API

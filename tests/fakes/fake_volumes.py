@@ -24,6 +24,7 @@ class FakeVolumes:
     def __init__(self, stored: dict[str, FakeVolume]) -> None:
         self.stored = stored
         self.used = Counter[str]()
+        self.warnings: Sequence[str] = ()  # of each restore
 
     async def list(self) -> Sequence[VolumeRecord]:
         """All volumes."""
@@ -70,7 +71,7 @@ class FakeVolumes:
         received = b"".join([piece async for piece in archive])
         self._check(name, uses)
         self.stored.setdefault(name, FakeVolume(VolumeRecord(name))).archive = received
-        return ()
+        return self.warnings
 
     def _check(self, name: str, uses: int | None) -> None:
         if uses not in (None, self.used[name]):

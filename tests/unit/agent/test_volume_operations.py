@@ -167,7 +167,9 @@ def test_files_are_only_restored_while_no_task_uses_them() -> None:
     backup = NodeCallRequest(back_up_volume=BackUpVolume(name="data-1"))
     assert [each.data for each in node.call(backup)] == [b"abc"]
     restore.restore_volume.force = True
+    node.runtime.volumes.warnings = ["attributes were left out"]
     (answer,) = node.call(restore, END)
+    assert answer.volumes.warnings == ["attributes were left out"]
     assert [each.task_id for each in answer.volumes.volumes[0].users] == ["t1"]
 
 
