@@ -11,6 +11,7 @@ field, member of an enumeration, kind of object, or format of the log:
 * 1: release 0.1.0.
 * 2: release 0.2.0. Besides the fields with `since=2`: secrets and configs, and managers read log entries that have new
   tasks as columns.
+* 3: not released yet. Besides the fields with `since=3`: the locations of volumes, which agents of this level report.
 """
 
 from collections.abc import Iterable, Sequence
@@ -19,15 +20,15 @@ from typing import NamedTuple, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.model.objects import Cluster, FileContent, StoredFile, Task
+from covey.model.objects import Cluster, FileContent, StoredFile, Task, VolumeLocation
 from covey.option import DeclaredField, Option, fields_of
 
 S = TypeVar("S", bound=Struct)
 
-FEATURE_LEVEL = 2
+FEATURE_LEVEL = 3
 """The level of this release."""
 
-KINDS_SINCE: dict[type[Struct], int] = {StoredFile: 2, FileContent: 2}
+KINDS_SINCE: dict[type[Struct], int] = {StoredFile: 2, FileContent: 2, VolumeLocation: 3}
 """The levels of the kinds of objects that the first release did not have."""
 
 
@@ -48,6 +49,7 @@ STACKS = Feature(2, "covey stack")
 CLIENT_CERTIFICATES = _feature(Cluster, "client_certificates", "client certificates")
 REGISTRY_LOGINS = _feature(Cluster, "registry_logins", "logins at registries")
 TIMELINES = _feature(Task, "timeline", "time lines")
+VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volumes")
 
 
 def cluster_level(clusters: Iterable[Cluster]) -> int:

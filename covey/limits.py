@@ -137,6 +137,7 @@ missing_dependency_ms = (
 )
 drain_ns = 5_000_000_000  # how long the connections of a task that will stop may continue
 drain_deadline_ns = 60_000_000_000  # how long the tasks of a drained node may wait for replacements
+data_wait_ns = 120_000_000_000  # how long a task waits for the node of its volume, unless it waits for ever
 restart_backoff_failures = 3  # quick failures in a row before the restart delay doubles each time
 restart_backoff_ms_min = 1_000  # starting point for doubling if the restart delay is shorter
 restart_backoff_ms_max = 300_000

@@ -9,9 +9,11 @@ from pathlib import Path
 from random import Random
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import Corrupt, InvalidArgument
+from covey.feature_level import FEATURE_LEVEL
 from covey.identity import (
     Identity,
     NodeIdentity,
@@ -25,7 +27,7 @@ from covey.identity import (
 from covey.ids import new_id
 from covey.model.bootstrap import ClusterBootstrap, ClusterContent
 from covey.model.objects import Cluster, JoinSecrets, Network, Node, NodeDescription, RootCa
-from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec, NodeSpec
+from covey.model.specs import ClusterSpec, DataWait, IpamConfig, NetworkSpec, NodeSpec
 from covey.model.states import Availability, NodeRole
 from manager.api.backup import archive
 from manager.control.clusters import check_cluster
@@ -83,8 +85,8 @@ def cluster_spec(
         subnet_prefix_length=length,
         vxlan_port=port,
         address_pools_ipv6=tuple(map(str, of_ipv6)),
-        **settings,
     )
+    spec = replace(spec, **settings)
     check_cluster(spec)
     return spec
 
@@ -100,7 +102,8 @@ def create_cluster(
     certificate = sign_request(root, request, identity, now_ns, spec.node_certificate_ns)
     cluster = Cluster(
         id=cluster_id,
-        spec=spec,
+        spec=replace(spec, data_wait=spec.data_wait or DataWait()),
+        feature_level=FEATURE_LEVEL,
         root_ca=RootCa(
             certificate_pem=root.certificate_pem.decode(),
             key_pem=root.key_pem.decode(),

@@ -8,7 +8,16 @@ from covey import limits
 from covey.errors import Interrupted
 from covey.model.audit import AuditReport
 from covey.model.host_files import HostFile
-from covey.model.objects import Cluster, ClusterVersion, Network, Node, Revision, StoredFile, Task
+from covey.model.objects import (
+    Cluster,
+    ClusterVersion,
+    Network,
+    Node,
+    Revision,
+    StoredFile,
+    Task,
+    VolumeLocation,
+)
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, RegistryAuth, ServiceSpec, StoredFileSpec
 from covey.model.stacks import StackSpecs
 from covey.model.states import FileKind, NodeRole
@@ -165,6 +174,12 @@ class ClusterClient:
         for page in await self._pages(ControlService.list_nodes, pb.ListNodesRequest()):
             found += [from_message(node, Node) for node in page.nodes]
         return found
+
+    async def list_volume_locations(self, name: str = "", node_id: str = "") -> list[VolumeLocation]:
+        """Return what the managers know of all volumes, or of those with this name, or on this node."""
+        request = pb.ListVolumeLocationsRequest(name=name, node_id=node_id)
+        pages = await self._pages(ControlService.list_volume_locations, request)
+        return [from_message(each, VolumeLocation) for page in pages for each in page.locations]
 
     async def get_node(self, node: str) -> Node:
         """Return a node by id, unambiguous prefix of an id, or hostname."""

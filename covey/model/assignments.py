@@ -57,3 +57,12 @@ class TaskReport(Part, frozen=True):
     task_id: str = ""
     status: TaskStatus = TaskStatus()
     timeline: Timeline = Timeline()
+
+
+class ReportedVolume(Part, frozen=True):
+    """A named volume of a node, as its agent reports it. `VolumeLocation` explains the fields."""
+
+    name: str = ""
+    used: bool = False
+    shared: bool = False
+    restored_ns: int = 0

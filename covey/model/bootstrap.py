@@ -26,6 +26,7 @@ from covey.model.objects import (
     Service,
     StoredFile,
     Task,
+    VolumeLocation,
 )
 
 T = TypeVar("T", bound=Object)
@@ -57,6 +58,7 @@ class ClusterContent(Part, frozen=True):
     endpoints: tuple[Endpoint, ...] = ()
     files: tuple[StoredFile, ...] = ()
     contents: tuple[FileContent, ...] = ()
+    volumes: tuple[VolumeLocation, ...] = ()
 
     def objects(self) -> Iterator[Object]:
         """Give all objects, the cluster last."""
@@ -68,6 +70,7 @@ class ClusterContent(Part, frozen=True):
         yield from self.endpoints
         yield from self.files
         yield from self.contents
+        yield from self.volumes
         yield self.cluster
 
 
@@ -96,6 +99,7 @@ def content_of(cluster: Cluster, objects: Sequence[Object]) -> ClusterContent:
         endpoints=of(Endpoint),
         files=of(StoredFile),
         contents=of(FileContent),
+        volumes=of(VolumeLocation),
     )
 
 

@@ -22,7 +22,15 @@ from covey.model.specs import (
     ServiceSpec,
     StoredFileSpec,
 )
-from covey.model.states import EndpointState, HealthState, NodeRole, NodeState, TaskState, UpdateState
+from covey.model.states import (
+    DataState,
+    EndpointState,
+    HealthState,
+    NodeRole,
+    NodeState,
+    TaskState,
+    UpdateState,
+)
 from covey.option import Option
 
 
@@ -283,6 +291,15 @@ class Timeline(Part, frozen=True):
     placement: str = ""
 
 
+class MissingData(Part, frozen=True):
+    """A volume that a task cannot have, and the node that has it. `node_name` outlives the node."""
+
+    volume: str = ""
+    node_id: str = ""
+    node_name: str = ""
+    state: DataState = DataState.AWAITED
+
+
 class Task(Part, frozen=True):
     """One run of a service's container on one node. It runs at most once.
 
@@ -290,6 +307,7 @@ class Task(Part, frozen=True):
     each node has one task. `desired_state` never goes back; it is COMPLETE for tasks of a job. A restart
     creates a new task in the same slot. `generic` are the generic resources assigned to the task. `quick_ends`
     is the number of previous tasks in the slot that failed in a row soon after they had started.
+    `missing_data` is set while it waits for the node of its volume, and if it got another node instead.
     """
 
     id: str = ""
@@ -303,6 +321,7 @@ class Task(Part, frozen=True):
     generic: tuple[GenericResource, ...] = ()
     quick_ends: int = 0
     timeline: Annotated[Timeline, Option(since=2)] = Timeline()
+    missing_data: Annotated[MissingData | None, Option(since=3)] = None
 
 
 class Subnet(Part, frozen=True):
@@ -380,7 +399,67 @@ def content_id(file_id: str, version: int) -> str:
     return f"{file_id}.{version}"
 
 
-Object = Cluster | Node | Service | Revision | Task | Network | Endpoint | StoredFile | FileContent
+class VolumeClaim(Part, frozen=True):
+    """A slot whose tasks return to a volume. `service` is a name, so that the claim outlives the service.
+
+    `constraints` are those of the service that the node has satisfied. If one of them fails later, the node has changed,
+    and the slot waits. Any other that fails is new: people have sent the service elsewhere.
+    """
+
+    service: str = ""
+    slot: int = 0
+    constraints: tuple[str, ...] = ()
+
+
+class VolumeMove(Part, frozen=True):
+    """A move of volumes that is under way."""
+
+    id: str = ""
+    to_node_id: str = ""
+
+
+class VolumeLocation(Part, frozen=True):
+    """A named volume on one node. Its id is `location_id(node_id, name)`; `name` has no templates any more.
+
+    The node's agent says that the volume exists (`reported`), whether it holds data (`used`), whether its files are on
+    a file server or in memory (`shared`), and when a backup was last restored to it (`restored_ns`, only compared with
+    itself).
+
+    `superseded`: its slots went on with another copy, so this is old data. `restored_on` is the node on which a backup
+    was restored since this copy was last in use. While there is a `move`, no task may use the volume.
+    """
+
+    id: str = ""
+    meta: Meta = Meta()
+    name: str = ""
+    node_id: str = ""
+    claims: tuple[VolumeClaim, ...] = ()
+    reported: bool = False
+    used: bool = False
+    shared: bool = False
+    restored_ns: int = 0
+    superseded: bool = False
+    restored_on: str = ""
+    move: VolumeMove | None = None
+
+
+def location_id(node_id: str, name: str) -> str:
+    """Return the id of a volume's location."""
+    return f"{node_id}.{name}"
+
+
+Object = (
+    Cluster
+    | Node
+    | Service
+    | Revision
+    | Task
+    | Network
+    | Endpoint
+    | StoredFile
+    | FileContent
+    | VolumeLocation
+)
 
 KINDS: tuple[type[Object], ...] = (
     Cluster,
@@ -392,4 +471,5 @@ KINDS: tuple[type[Object], ...] = (
     Endpoint,
     StoredFile,
     FileContent,
+    VolumeLocation,
 )

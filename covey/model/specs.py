@@ -33,8 +33,12 @@ from covey.option import Bounds, Option, between, not_negative
 _SECOND_NS = 1_000_000_000
 _ROOT_CERTIFICATE_H = limits.root_certificate_days * 24
 
+FOREVER_NS = 2**63 - 1
+"""The duration of a wait without end."""
+
 _NO_PREFIX = Option(label="")
 _NO_LIMIT = not_negative("0 means no limit")
+_DATA_WAIT = Bounds(0, FOREVER_NS, "is not a time to wait; use 0s or more, or forever", shown=duration_text)
 _FILE_MODE = Bounds(0, 0o7777, "is not a file mode; write one like 1770", shown=oct)
 _HEALTH_DURATION = Option(
     unset_at_zero=True,
@@ -300,7 +304,10 @@ class SpreadPreference(Spec, frozen=True):
 
 
 class Placement(Spec, frozen=True):
-    """Where tasks may run, and where they should. `max_replicas_per_node` 0 means no limit."""
+    """Where tasks may run, and where they should. `max_replicas_per_node` 0 means no limit.
+
+    `data_wait_ns` is how long a task waits for the node that has its volume; None means the cluster's setting.
+    """
 
     constraints: Annotated[tuple[str, ...], Option(label="constraint")] = ()
     preferences: Annotated[tuple[SpreadPreference, ...], Option(label="placement-pref")] = ()
@@ -308,6 +315,7 @@ class Placement(Spec, frozen=True):
         int, Option(label="replicas-max-per-node", unset_at_zero=True, bounds=_NO_LIMIT)
     ] = 0
     platforms: Annotated[tuple[Platform, ...], Option(label="platform")] = ()
+    data_wait_ns: Annotated[int | None, Option(since=3, managers_only=True, bounds=_DATA_WAIT)] = None
 
 
 class NetworkAttachmentSpec(Spec, frozen=True):
@@ -519,10 +527,20 @@ class NetworkSpec(Spec, frozen=True):
     config_from: str = ""
 
 
+class DataWait(Spec, frozen=True):
+    """How long tasks wait for the nodes that have their volumes: in services with one replica, and in all others."""
+
+    single_ns: Annotated[int, Option(label="data-wait", bounds=_DATA_WAIT)] = FOREVER_NS
+    others_ns: Annotated[int, Option(label="data-wait", bounds=_DATA_WAIT)] = limits.data_wait_ns
+
+
 class ClusterSpec(Spec, frozen=True):
     """Settings of the whole cluster. Address pools and the VXLAN port cannot be changed after `covey init`.
 
     Without `address_pools_ipv6`, a pool of unique local addresses is derived from the id of the cluster.
+
+    Clusters that earlier releases created have no `data_wait` until somebody sets it. Their tasks wait for
+    `limits.data_wait_ns`, and leave a drained node at once.
     """
 
     address_pools: tuple[str, ...] = (limits.address_pool_default,)
@@ -541,3 +559,4 @@ class ClusterSpec(Spec, frozen=True):
         limits.tunnel_rotation_s * 1_000_000_000
     )
     address_pools_ipv6: tuple[str, ...] = ()
+    data_wait: Annotated[DataWait | None, Option(since=3)] = None

@@ -205,6 +205,19 @@ class MountKind(IntEnum):
     TMPFS = 2
 
 
+class DataState(IntEnum):
+    """What has become of a task that cannot run where its data is.
+
+    AWAITED: it waits for that node. RELEASED: it waits no longer, so it, or the task that replaces it, may go elsewhere.
+    EMPTY: it got another node, with an empty volume. OTHER_COPY: it got a node that has another copy of the volume.
+    """
+
+    AWAITED = 0
+    RELEASED = 1
+    EMPTY = 2
+    OTHER_COPY = 3
+
+
 class PullPolicy(IntEnum):
     """When a node asks the registry for the image of a task: if it does not have it, each time, or never."""
 

@@ -2,9 +2,66 @@
 
 from collections.abc import Mapping
 
+from . import template
+from .objects import Node, Task
+from .specs import Mount, ServiceSpec
+from .states import MountKind
+
 ANONYMOUS_LABEL = "com.docker.volume.anonymous"
 """Docker's label for volumes that were created without a name."""
 _BIND = {"bind", "rbind"}
+_SHARED_TYPES = frozenset(
+    """
+    9p afs beegfs ceph cifs davfs fuse gfs2 glusterfs gpfs lustre nfs nfs4 ocfs2 ramfs smb3 smbfs tmpfs virtiofs
+    """.split()
+)
+
+
+def is_shared(file_system: str) -> bool:
+    """Tell whether a type of file system keeps its files on a server or in memory, and so on no node's disk.
+
+    Those of FUSE (`fuse.glusterfs`) count as such, since nearly all of them reach a server.
+    """
+    return file_system.partition(".")[0] in _SHARED_TYPES
+
+
+def local_mounts(spec: ServiceSpec) -> tuple[Mount, ...]:
+    """Return the mounts of volumes that keep their data on a node from one task to the next, as far as the spec says."""
+    return tuple(
+        mount
+        for mount in spec.task.container.mounts
+        if mount.kind is MountKind.VOLUME
+        and mount.source
+        and not is_shared(mount.volume_options.get("type", ""))
+        and not _uses(mount, ".Task.ID", ".Task.Name")
+    )
+
+
+def writes_files(spec: ServiceSpec) -> bool:
+    """Tell whether a task can write files that outlive it: in a named volume of any kind, or by a bind mount."""
+    return any(mount.source and not mount.read_only for mount in spec.task.container.mounts)
+
+
+def volume_name(mount: Mount, spec: ServiceSpec, task: Task, node: Node) -> str:
+    """Return the name that the volume of a mount has for a task on a node."""
+    if "{{" not in mount.source:
+        return mount.source
+    return template.expand("mount source", mount.source, template.facts_of(spec, task, node))
+
+
+def depends_on_node(mount: Mount) -> bool:
+    """Tell whether the volume of a mount has another name on each node."""
+    return _uses(mount, ".Node.")
+
+
+def _uses(mount: Mount, *prefixes: str) -> bool:
+    """Tell whether the source of a mount has a template for a field or label that begins like one of these."""
+    if "{{" not in mount.source:
+        return False
+    parts = (each for each in template.parts("mount source", mount.source) if not isinstance(each, str))
+    return any(
+        (each.name if isinstance(each, template.Field) else each.of).startswith(prefixes) for each in parts
+    )
 
 
 def options_fault(options: Mapping[str, str]) -> tuple[str, str] | None:

@@ -229,6 +229,20 @@ class ListNodesResponse(_message.Message):
     nodes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Node]
     def __init__(self, nodes: _Optional[_Iterable[_Union[_objects_pb2.Node, _Mapping]]] = ...) -> None: ...
 
+class ListVolumeLocationsRequest(_message.Message):
+    __slots__ = ("name", "node_id")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    node_id: str
+    def __init__(self, name: _Optional[str] = ..., node_id: _Optional[str] = ...) -> None: ...
+
+class ListVolumeLocationsResponse(_message.Message):
+    __slots__ = ("locations",)
+    LOCATIONS_FIELD_NUMBER: _ClassVar[int]
+    locations: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeLocation]
+    def __init__(self, locations: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ...) -> None: ...
+
 class GetNodeRequest(_message.Message):
     __slots__ = ("node",)
     NODE_FIELD_NUMBER: _ClassVar[int]

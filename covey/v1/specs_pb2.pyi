@@ -296,16 +296,18 @@ class SpreadPreference(_message.Message):
     def __init__(self, spread: _Optional[str] = ...) -> None: ...
 
 class Placement(_message.Message):
-    __slots__ = ("constraints", "preferences", "max_replicas_per_node", "platforms")
+    __slots__ = ("constraints", "preferences", "max_replicas_per_node", "platforms", "data_wait_ns")
     CONSTRAINTS_FIELD_NUMBER: _ClassVar[int]
     PREFERENCES_FIELD_NUMBER: _ClassVar[int]
     MAX_REPLICAS_PER_NODE_FIELD_NUMBER: _ClassVar[int]
     PLATFORMS_FIELD_NUMBER: _ClassVar[int]
+    DATA_WAIT_NS_FIELD_NUMBER: _ClassVar[int]
     constraints: _containers.RepeatedScalarFieldContainer[str]
     preferences: _containers.RepeatedCompositeFieldContainer[SpreadPreference]
     max_replicas_per_node: int
     platforms: _containers.RepeatedCompositeFieldContainer[Platform]
-    def __init__(self, constraints: _Optional[_Iterable[str]] = ..., preferences: _Optional[_Iterable[_Union[SpreadPreference, _Mapping]]] = ..., max_replicas_per_node: _Optional[int] = ..., platforms: _Optional[_Iterable[_Union[Platform, _Mapping]]] = ...) -> None: ...
+    data_wait_ns: int
+    def __init__(self, constraints: _Optional[_Iterable[str]] = ..., preferences: _Optional[_Iterable[_Union[SpreadPreference, _Mapping]]] = ..., max_replicas_per_node: _Optional[int] = ..., platforms: _Optional[_Iterable[_Union[Platform, _Mapping]]] = ..., data_wait_ns: _Optional[int] = ...) -> None: ...
 
 class NetworkAttachmentSpec(_message.Message):
     __slots__ = ("target", "aliases")
@@ -508,8 +510,16 @@ class NetworkSpec(_message.Message):
     config_from: str
     def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., driver: _Optional[str] = ..., attachable: _Optional[bool] = ..., internal: _Optional[bool] = ..., ingress: _Optional[bool] = ..., ipam: _Optional[_Iterable[_Union[IpamConfig, _Mapping]]] = ..., options: _Optional[_Mapping[str, str]] = ..., ipv4: _Optional[bool] = ..., ipv6: _Optional[bool] = ..., config_only: _Optional[bool] = ..., config_from: _Optional[str] = ...) -> None: ...
 
+class DataWait(_message.Message):
+    __slots__ = ("single_ns", "others_ns")
+    SINGLE_NS_FIELD_NUMBER: _ClassVar[int]
+    OTHERS_NS_FIELD_NUMBER: _ClassVar[int]
+    single_ns: int
+    others_ns: int
+    def __init__(self, single_ns: _Optional[int] = ..., others_ns: _Optional[int] = ...) -> None: ...
+
 class ClusterSpec(_message.Message):
-    __slots__ = ("address_pools", "subnet_prefix_length", "vxlan_port", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "address_pools_ipv6")
+    __slots__ = ("address_pools", "subnet_prefix_length", "vxlan_port", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "address_pools_ipv6", "data_wait")
     ADDRESS_POOLS_FIELD_NUMBER: _ClassVar[int]
     SUBNET_PREFIX_LENGTH_FIELD_NUMBER: _ClassVar[int]
     VXLAN_PORT_FIELD_NUMBER: _ClassVar[int]
@@ -518,6 +528,7 @@ class ClusterSpec(_message.Message):
     NODE_CERTIFICATE_NS_FIELD_NUMBER: _ClassVar[int]
     TUNNEL_ROTATION_NS_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_POOLS_IPV6_FIELD_NUMBER: _ClassVar[int]
+    DATA_WAIT_FIELD_NUMBER: _ClassVar[int]
     address_pools: _containers.RepeatedScalarFieldContainer[str]
     subnet_prefix_length: int
     vxlan_port: int
@@ -526,4 +537,5 @@ class ClusterSpec(_message.Message):
     node_certificate_ns: int
     tunnel_rotation_ns: int
     address_pools_ipv6: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., address_pools_ipv6: _Optional[_Iterable[str]] = ...) -> None: ...
+    data_wait: DataWait
+    def __init__(self, address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., address_pools_ipv6: _Optional[_Iterable[str]] = ..., data_wait: _Optional[_Union[DataWait, _Mapping]] = ...) -> None: ...

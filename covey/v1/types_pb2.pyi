@@ -112,6 +112,13 @@ class MountKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     MOUNT_KIND_VOLUME: _ClassVar[MountKind]
     MOUNT_KIND_TMPFS: _ClassVar[MountKind]
 
+class DataState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    DATA_STATE_AWAITED: _ClassVar[DataState]
+    DATA_STATE_RELEASED: _ClassVar[DataState]
+    DATA_STATE_EMPTY: _ClassVar[DataState]
+    DATA_STATE_OTHER_COPY: _ClassVar[DataState]
+
 class PullPolicy(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     PULL_POLICY_MISSING: _ClassVar[PullPolicy]
@@ -195,6 +202,10 @@ DEPENDENCY_CONDITION_SERVICE_COMPLETED_SUCCESSFULLY: DependencyCondition
 MOUNT_KIND_BIND: MountKind
 MOUNT_KIND_VOLUME: MountKind
 MOUNT_KIND_TMPFS: MountKind
+DATA_STATE_AWAITED: DataState
+DATA_STATE_RELEASED: DataState
+DATA_STATE_EMPTY: DataState
+DATA_STATE_OTHER_COPY: DataState
 PULL_POLICY_MISSING: PullPolicy
 PULL_POLICY_ALWAYS: PullPolicy
 PULL_POLICY_NEVER: PullPolicy

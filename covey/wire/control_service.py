@@ -78,6 +78,14 @@ class ControlService:
         OPERATORS,
         ServedBy.UP_TO_DATE,
     )
+    list_volume_locations = ServerStream(
+        name,
+        "ListVolumeLocations",
+        control_pb2.ListVolumeLocationsRequest,
+        control_pb2.ListVolumeLocationsResponse,
+        OPERATORS,
+        ServedBy.UP_TO_DATE,
+    )
     get_node = Unary(
         name,
         "GetNode",

@@ -31,6 +31,8 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
                 field, new, f"cannot replace {old!r}: it is fixed when a cluster is created; keep it"
             )
     check_cluster(spec)
+    if spec.data_wait is None:  # an older client, which does not know the setting
+        spec = replace(spec, data_wait=present.spec.data_wait)
     changed = replace(present, spec=spec)
     draft.put(changed)
     return changed

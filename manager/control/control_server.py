@@ -24,6 +24,7 @@ from manager.control.services.details import task_message
 from manager.control.services.service_server import ServiceServer
 from manager.control.services.spec_checker import RequireFeature, ResolveImage, SpecChecker
 from manager.control.stacks.stack_server import StackServer
+from manager.control.volumes.volume_server import VolumeServer
 from manager.group.roles.raft_group import RaftGroup, group_state
 from manager.store.lookup import find_node, name_of_node
 from manager.store.store import Store
@@ -63,6 +64,7 @@ class ControlServer:
             store, rng, SpecChecker(store, resolve_image, require_feature), node_id, require_feature
         )
         self._networks = NetworkServer(store, rng, applied_versions, require_feature)
+        self._volumes = VolumeServer(store)
         self._join_token = join_token
         self._group = group
         self._require_feature = require_feature
@@ -73,6 +75,7 @@ class ControlServer:
             *self._services.bindings(),
             *self._stacks.bindings(),
             *self._networks.bindings(),
+            *self._volumes.bindings(),
             bind(ControlService.get_cluster, self._get_cluster),
             bind(ControlService.update_cluster, self._update_cluster),
             bind(ControlService.get_join_token, self._get_join_token),

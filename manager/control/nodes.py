@@ -15,6 +15,7 @@ from manager.group.roles.raft_group import GroupState
 from manager.raft.entry import Member
 from manager.store.draft import Draft
 from manager.store.view import View
+from manager.volumes.claims import forget_node
 
 
 def update_node(
@@ -46,6 +47,7 @@ def remove_node(draft: Draft, node_id: str, force: bool) -> None:
     if node.status.state is NodeState.READY and not force:
         remedy = "run `covey leave` on it or stop it first, or use --force"
         raise FailedPrecondition(f"node {name} is still up; {remedy}")
+    forget_node(draft, node_id, name)
     draft.delete(Node, node_id)
 
 

@@ -17,12 +17,16 @@ from covey.model.objects import (
     Service,
     StoredFile,
     Task,
+    VolumeLocation,
 )
 from covey.model.specs import RegistryAuth
 from covey.v1 import control_pb2 as pb
 from covey.wire.codec import message_fields
 from manager.control.services.details import without_credentials
 from manager.store.transaction import Change
+
+HIDDEN_KINDS = (FileContent, VolumeLocation)
+"""What the feed leaves out: the data of secrets and configs, and a kind that released readers cannot skip."""
 
 
 def visible_change(change: Change) -> dict[str, Any]:
@@ -60,5 +64,5 @@ def _visible_fields(item: Object) -> dict[str, Any]:
             return {"endpoint": message_fields(item)}
         case StoredFile():
             return {"file": message_fields(item)}
-        case FileContent():
-            raise AssertionError("the data of secrets and configs is left out")
+        case FileContent() | VolumeLocation():
+            raise AssertionError("the hidden kinds are left out")

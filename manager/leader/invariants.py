@@ -20,7 +20,9 @@ from covey.model.objects import (
     Service,
     StoredFile,
     Task,
+    VolumeLocation,
     content_id,
+    location_id,
 )
 from covey.model.specs import PortConfig, files_of
 from covey.model.states import (
@@ -39,7 +41,7 @@ from manager.store.view import BY_SERVICE, BY_TASK, View
 
 def validate(view: View, *, at_rest: bool = True) -> list[str]:
     """List everything that is wrong."""
-    always = (_references, _files, _addresses, _subnets, _ports, _slots, _jobs, _nodes)
+    always = (_references, _files, _addresses, _subnets, _ports, _slots, _jobs, _nodes, _volumes)
     checks = (*always, _endpoints, _stopped, _capacity) if at_rest else always
     return [wrong for check in checks for wrong in check(view)]
 
@@ -251,3 +253,17 @@ def _nodes(view: View) -> Iterator[str]:
     for (node_id, kind, value), times in named.items():
         if times > 1:
             yield f"{kind} {value} of node {node_id} is given to {times} tasks"
+
+
+def _volumes(view: View) -> Iterator[str]:
+    """A slot claims one copy of a volume at most. Nobody claims old data, or a volume on a file server."""
+    claimed: Counter[tuple[str, int, str]] = Counter()
+    for location in view.all(VolumeLocation):
+        if location.id != location_id(location.node_id, location.name):
+            yield f"volume {location.name} of node {location.node_id} is stored as {location.id}"
+        if location.claims and (location.superseded or location.shared):
+            yield f"volume {location.name} of node {location.node_id} is claimed, but it is superseded or shared"
+        claimed.update((claim.service, claim.slot, location.name) for claim in location.claims)
+    for (service, slot, name), times in claimed.items():
+        if times > 1:
+            yield f"{service}.{slot} claims {times} copies of volume {name}"

@@ -23,6 +23,7 @@ What is looked at when:
 | a task changes in any way | its service, if it is in a rollout or leaves a drained node |
 | a service changes, or one of its tasks does | those that wait for it |
 | a node joins, changes or goes | the services with tasks on it, and all global ones |
+| a volume comes, goes or is moved | the services with tasks on its node, and those that claim it |
 | a timer is over: a restart's delay, a deadline | the service that set it |
 
 What is done for one service, in this order (`Orchestrator._reconcile`). Each step sees what those before it did:
@@ -30,7 +31,8 @@ What is done for one service, in this order (`Orchestrator._reconcile`). Each st
 | step | what it decides | file |
 |---|---|---|
 | 1 | whether its tasks may start, or wait for other services | `start_order`, `dependency_graph`, `outage` |
-| 2 | which tasks must leave their node: it is lost, or they do not fit there any more | `eviction` |
+| 2 | where the data of its slots is, and whether they wait for that node | `slot_claims`, `data_wait` |
+| | which tasks must leave their node: it is lost, or they do not fit there any more | `eviction` |
 | 3 | which slots there should be | `wanted_slots` (of a job: `jobs`) |
 | 4 | what follows a task that ended, and how much later | `restart`, `backoff` |
 | 5 | which old tasks are replaced by new ones | `rollout` |

@@ -3,6 +3,7 @@
 * A running task of a replicated service gets a *replacement* on another node. With stop-first the old task is told to
   stop once the replacement is prepared, with start-first once it runs. The last task of a service that still serves waits
   in any case until one of the replacements serves. While the replacement finds no node, or fails, the old task runs on.
+* If the replacement waits for its data on the drained node, the old task stops at once: the drain must complete.
 * A task of a job runs to its end if it can.
 * All others stop at once (`eviction`): those of global services, whose slot is the node, and those that do not run yet.
 
@@ -16,6 +17,7 @@ If the node is set to active before that, it keeps the tasks that still run ther
 from collections.abc import Mapping
 
 from covey import limits
+from covey.model.missing_data import awaited_data
 from covey.model.objects import Node, Task
 from covey.model.states import Availability, HealthState, NodeState, TaskState, UpdateOrder
 
@@ -97,6 +99,9 @@ def _hand_over(ctx: ServiceContext, slot: Slot, leaving: list[Task]) -> None:
     if not all(is_replacement(ctx, other, task) for task in leaving for other in replacements):
         return  # a rollout has made them: it decides when the old one stops
     replacement = max(replacements, key=lambda task: task.status.state)
+    if awaited_data(replacement):
+        ctx.set_desired(slot, leaving, TaskState.SHUTDOWN)
+        return
     if not is_ready(ctx, replacement):
         return
     if _starts_first(ctx, replacement) or not _is_last_serving(ctx, slot):

@@ -2,7 +2,8 @@
 
 There are two reasons. The task says in its status which one it was.
 
-* Its node is *lost*: down, removed or drained. What runs on a drained node may stay for a while (`drain`).
+* Its node is *lost*: down, removed or drained. What runs on a drained node may stay for a while (`drain`),
+  and so may what has its data on a node that is down (`data_wait`).
 * Its node has changed so that the task does not fit there any more. Somebody took a label off a node. Or a host came back
   with less memory, another processor, without its GPU or without what encrypts. Where there is not enough for all, the
   newest tasks go until the rest fits.
@@ -14,12 +15,13 @@ from collections import Counter
 
 from covey.model import network_options
 from covey.model.constraint import parse_all
+from covey.model.missing_data import awaited_data
 from covey.model.names import node_name
 from covey.model.objects import Endpoint, Network, Node, Revision, Task
 from covey.model.platforms import made_for
 from covey.model.specs import GenericResource, Resources
 from covey.model.states import Availability, NodeState, TaskState
-from manager.store.view import BY_NODE, BY_TASK, View
+from manager.store.view import BY_NODE, BY_SERVICE, BY_TASK, View
 
 from . import drain
 from .service_context import ServiceContext
@@ -46,7 +48,7 @@ def stop_lost_tasks(ctx: ServiceContext) -> None:
         for task in slot.tasks:
             if known.get(task.node_id) is False or task.status.state >= TaskState.COMPLETE:
                 continue
-            if not plan.is_lost(task.node_id) or drain.is_leaving(ctx, task):
+            if not plan.is_lost(task.node_id) or drain.is_leaving(ctx, task) or awaited_data(task):
                 continue
             if task.desired_state.wants_up:
                 task = plan.set_desired(task, TaskState.SHUTDOWN)
@@ -70,6 +72,29 @@ def stop_unfit_tasks(ctx: ServiceContext) -> None:
                 known[key] = _why_unfit(ctx, task)
             if why := ctx.plan.evictions.get(task.id) or known[key]:
                 slot.put(ctx.plan.set_desired(task, TaskState.SHUTDOWN, f"stopped: {why}"))
+
+
+def stop_unplaced_tasks(ctx: ServiceContext) -> None:
+    """Stop tasks that find no node by placement rules which have changed since. Their replacements have the new ones.
+
+    A change of placement alone needs no new tasks, so no rollout would come for these.
+    """
+    current = ctx.revision
+    outdated = {
+        revision.id
+        for revision in ctx.plan.draft.find(Revision, BY_SERVICE, ctx.service.id)
+        if revision.restart_generation == current.restart_generation and _rules(revision) != _rules(current)
+    }
+    for slot in ctx.slots.values() if outdated and not ctx.service.update_status.state.paused else ():
+        if ctx.plan.exhausted:
+            return
+        stuck = [t for t in slot.live if t.revision_id in outdated and not t.node_id and t.status.err]
+        ctx.set_desired(slot, stuck, TaskState.SHUTDOWN)
+
+
+def _rules(revision: Revision) -> object:
+    placement = revision.spec.task.placement
+    return placement.constraints, placement.max_replicas_per_node, placement.platforms
 
 
 def _why_unfit(ctx: ServiceContext, task: Task) -> str:

@@ -15,7 +15,7 @@ from covey.model.objects import Task
 from covey.model.specs import UpdateConfig
 from covey.model.states import HealthState, RestartCondition, TaskState
 
-from . import backoff
+from . import backoff, data_wait
 from .service_context import ServiceContext
 from .slots import LiveTasks, Slot, SlotKey, is_live
 from .trackers import Retry, RolloutTracker, SlotUpdate
@@ -102,7 +102,7 @@ def _is_awaited(
     if not config.start_deadline_ns:
         return True
     has_to_wait = ctx.service.awaited or _waits_for_slow_stop(ctx, slot, task)
-    if task.desired_state < TaskState.RUNNING and has_to_wait:
+    if (task.desired_state < TaskState.RUNNING and has_to_wait) or data_wait.will_give_up(ctx, task):
         update.held_back = True
         return True
     if update.held_back:

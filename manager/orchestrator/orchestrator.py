@@ -3,15 +3,29 @@
 from collections.abc import Iterable
 from random import Random
 
+from msgspec.structs import replace
+
 from covey import limits
-from covey.model.objects import Cluster, Network, Node, Object, Revision, Service, Task
+from covey.model.objects import Cluster, Network, Node, Object, Revision, Service, Task, VolumeLocation
 from covey.model.states import NodeState, TaskState
 from manager.allocator.allocator import differ_in_addresses
 from manager.store.draft import Draft
 from manager.store.transaction import Change
-from manager.store.view import BY_NODE, BY_SERVICE, View
+from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
 
-from . import backoff, deletion, drain, eviction, jobs, reaper, restart, rollout, start_order
+from . import (
+    backoff,
+    data_wait,
+    deletion,
+    drain,
+    eviction,
+    jobs,
+    reaper,
+    restart,
+    rollout,
+    slot_claims,
+    start_order,
+)
 from .dependency_graph import WaitingServices
 from .outage import BootIdOf, OutageDetector
 from .plan_context import PlanContext, loses_tasks
@@ -38,6 +52,7 @@ class Orchestrator:
         self._watched: set[str] = set()  # services in a rollout or a drain: every new state of a task matters
         self._global: set[str] = set()  # global services: every change of a node matters
         self._waiting = WaitingServices()  # every change of those that they wait for matters
+        self._removed_services: dict[str, set[str]] = {}  # by name; their tasks are stopping
         self._removed_networks: set[str] = set()  # to be deleted once nobody uses them
         self._check_networks = False
         # By node; None until the next pass, which has a clock.
@@ -60,6 +75,10 @@ class Orchestrator:
                 self._observe_service(change.id, before, after)
             elif kind is Node:
                 self._observe_node(change.id, before, after)
+            elif kind is VolumeLocation:
+                self._observe_location(before, after)
+            elif kind is Cluster and _changes_data_rules(before, after):
+                self._dirty |= dict.fromkeys(service.id for service in self._view.all(Service))
             elif kind is Network and isinstance(after, Network) and after.pending_delete:
                 self._removed_networks.add(after.id)
             if self._removed_networks and (kind is Network or after is None):
@@ -70,10 +89,33 @@ class Orchestrator:
         if service is not None and isinstance(before, Service) and differ_in_addresses(before, service):
             return  # no decision here depends on them; each new service gets them with its first plan
         self._waiting.observe(id, service)
+        if service is not None and service.pending_delete:
+            self._removed_services.setdefault(service.name, set()).add(id)
+        elif service is None and isinstance(before, Service):
+            removed = self._removed_services.get(before.name, set())
+            removed.discard(id)
+            if not removed:
+                self._removed_services.pop(before.name, None)
         if service is not None:
             self._dirty[id] = None
             if self._waiting:
                 self._mark_those_waiting_for(service)
+
+    def _observe_location(self, before: Object | None, after: Object | None) -> None:
+        if (
+            isinstance(before, VolumeLocation)
+            and isinstance(after, VolumeLocation)
+            and replace(before, claims=after.claims, used=after.used, meta=after.meta) == after
+        ):
+            return  # the scheduler has placed a task, and its agent has prepared it
+        location = after or before
+        assert isinstance(location, VolumeLocation), "a change has a before or an after"
+        self._changed_nodes.add(location.node_id)
+        for name in sorted({claim.service for claim in location.claims}):
+            self._mark_named(name)
+
+    def _mark_named(self, name: str) -> None:
+        self._dirty |= dict.fromkeys(service.id for service in self._view.find(Service, BY_NAME, name))
 
     def _observe_task(self, before: Object | None, after: Object | None) -> None:
         if self._waiting and isinstance(after, Task):
@@ -85,6 +127,8 @@ class Orchestrator:
                 self._dirty[before.service_id] = None
             return
         had_node = False
+        if after.missing_data is not None:
+            self._dirty[after.service_id] = None
         if isinstance(before, Task):
             had_node = bool(before.node_id)
             if backoff.is_stable(before, after):
@@ -259,8 +303,12 @@ class Orchestrator:
             self._watched.discard(service_id)
             if deletion.remove_service(plan, service, tasks):
                 self._forget(service_id)
+            self._mark_named(service.name)  # its successor may wait for these tasks
         else:
-            self._reconcile(build_service_context(plan, service, tracker, tasks))
+            ctx = build_service_context(plan, service, tracker, tasks)
+            for removed_id in sorted(self._removed_services.get(service.name, ())):
+                ctx.note_predecessors(plan.draft.find(Task, BY_SERVICE, removed_id))
+            self._reconcile(ctx)
         if plan.exhausted:
             plan.wake_at(plan.now_ms)
         wake_ms = plan.take_wake()
@@ -271,8 +319,12 @@ class Orchestrator:
         """Bring the tasks of a service in line with what it should have, step by step."""
         id, plan, draining = ctx.service.id, ctx.plan, False
         start_order.update_awaited(ctx)
+        if ctx.volumes:
+            slot_claims.update_claims(ctx)
+            data_wait.update_waits(ctx)
         eviction.stop_lost_tasks(ctx)
         eviction.stop_unfit_tasks(ctx)
+        eviction.stop_unplaced_tasks(ctx)
         if ctx.service.stopped:
             _stop_service(ctx)
         elif ctx.is_job:
@@ -337,6 +389,13 @@ def _start_ready_tasks(ctx: ServiceContext) -> None:
         if ctx.plan.exhausted:
             return
         restart.start_ready_task(ctx, slot)
+
+
+def _changes_data_rules(before: Object | None, after: Object | None) -> bool:
+    """Tell whether a change of the cluster begins the tracking of volumes, or changes how long tasks wait for them."""
+    if not (isinstance(before, Cluster) and isinstance(after, Cluster)):
+        return False
+    return (before.feature_level, before.spec.data_wait) != (after.feature_level, after.spec.data_wait)
 
 
 def _is_same_for_tasks(before: Node, after: Node) -> bool:

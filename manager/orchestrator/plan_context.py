@@ -7,7 +7,8 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.ids import new_id
-from covey.model.objects import Node, Revision, Task, TaskStatus
+from covey.model.missing_data import awaited_data
+from covey.model.objects import MissingData, Node, Revision, Task, TaskStatus
 from covey.model.states import Availability, NodeState, TaskState
 from covey.model.timeline import Stage
 from manager.store.draft import Draft
@@ -103,6 +104,7 @@ class PlanContext:
         desired: TaskState,
         message: str = "created",
         quick_ends: int = 0,
+        missing_data: MissingData | None = None,
     ) -> Task:
         """Write a new task of `revision` into the draft."""
         task = Task(
@@ -114,6 +116,7 @@ class PlanContext:
             desired_state=desired,
             status=TaskStatus(state=TaskState.NEW, message=message, at_ns=self.now_ns),
             quick_ends=quick_ends,
+            missing_data=missing_data,
         )
         self.draft.put(task)
         self.objects_left -= _objects_of(revision)
@@ -125,6 +128,8 @@ class PlanContext:
         told = state >= TaskState.SHUTDOWN and task.desired_state.wants_up and not task.status.state.terminal
         timed = with_stop(self.draft, task, self.now_ns) if told else task
         after = replace(timed, desired_state=state)
+        if told and awaited_data(task):
+            after = replace(after, missing_data=None, status=replace(task.status, err=""))
         if why:
             after = replace(after, status=replace(task.status, err=why))
         if state >= TaskState.SHUTDOWN and task.status.state < TaskState.ASSIGNED:
@@ -132,20 +137,20 @@ class PlanContext:
                 state=TaskState.SHUTDOWN, message="stopped before it had a node", err=why, at_ns=self.now_ns
             )
             after = replace(with_stage(self.draft, after, Stage.STOPPED, self.now_ns), status=ended)
-        if after != task:
-            self.draft.put(after)
-            self.objects_left -= 2
-        return after
+        return self.put(after) if after != task else after
+
+    def put(self, task: Task) -> Task:
+        """Write a changed task."""
+        self.draft.put(task)
+        self.objects_left -= 2
+        return task
 
     def orphan(self, task: Task) -> Task:
         """End a task whose node is gone for good."""
         status = TaskStatus(
             state=TaskState.ORPHANED, message="its node is gone", err=task.status.err, at_ns=self.now_ns
         )
-        after = replace(with_stage(self.draft, task, Stage.STOPPED, self.now_ns), status=status)
-        self.draft.put(after)
-        self.objects_left -= 2
-        return after
+        return self.put(replace(with_stage(self.draft, task, Stage.STOPPED, self.now_ns), status=status))
 
     def delete(self, task: Task) -> None:
         """Delete a task."""

@@ -191,8 +191,9 @@ def start_ready_task(ctx: ServiceContext, slot: Slot) -> None:
 
 
 def _stopping_before(ctx: ServiceContext, slot: Slot, task: Task) -> list[Task]:
-    """List the other tasks of a slot that may still run."""
-    return [other for other in slot.tasks if other.id != task.id and ctx.may_still_run(other)]
+    """List the other tasks of a slot that may still run, also those that were removed."""
+    others = [other for other in slot.tasks if other.id != task.id and ctx.may_still_run(other)]
+    return others + ctx.predecessors.get(slot.key, [])
 
 
 def _earliest_start_ms(ctx: ServiceContext, slot: Slot, task: Task) -> int:

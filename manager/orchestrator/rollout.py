@@ -26,7 +26,7 @@ from covey.model.specs import UpdateConfig
 from covey.model.states import TaskState, UpdateOrder
 from manager.scheduler.feasibility import fits_in_place_of
 
-from . import drain, monitor, rollout_outcome
+from . import data_wait, drain, monitor, rollout_outcome
 from .service_context import ServiceContext
 from .slots import LiveTasks, Slot, SlotKey, age_key
 from .trackers import RolloutTracker
@@ -194,12 +194,13 @@ def _may_stop_old(ctx: ServiceContext, new: Task, old: tuple[Task, ...], *, star
     """Tell whether the old tasks of a slot may be told to stop, for the new one to take over."""
     if not any(task.status.state is TaskState.RUNNING for task in old):
         return True
-    if start_first:
-        return drain.is_serving(new)
     finds_no_node = new.status.state is TaskState.PENDING and new.status.err
-    if finds_no_node:  # it may find one where the old task is, once that is gone
-        return any(fits_in_place_of(ctx.plan.draft, ctx.service, task) for task in old)
-    return new.status.state >= TaskState.READY
+    with_data = data_wait.data_nodes(ctx, new) if finds_no_node else None
+    if finds_no_node and not (start_first and with_data is None):
+        # It may find one where the old task is, once that is gone. With its data there, start-first has no other way.
+        places = [task for task in old if with_data is None or task.node_id in with_data]
+        return any(fits_in_place_of(ctx.plan.draft, ctx.service, task) for task in places)
+    return drain.is_serving(new) if start_first else new.status.state >= TaskState.READY
 
 
 def _start_next(

@@ -7,7 +7,10 @@ from covey import limits
 from covey.model.constraint import parse_all
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.platforms import made_for
-from covey.model.states import TaskState
+from covey.model.states import DataState, TaskState
+from covey.model.volumes import writes_files
+from manager.store.view import BY_SERVICE
+from manager.volumes.service_volumes import ServiceVolumes, volumes_of
 
 from .plan_context import PlanContext
 from .slots import Slot, SlotKey, age_key, slot_key
@@ -36,6 +39,10 @@ class ServiceContext:
     """See `_exceeds_max_replicas`."""
     missing_slots: int = 0
     """How many slots are to be opened once everything else is done: see `wanted_slots.SlotsToOpen`."""
+    predecessors: dict[SlotKey, list[Task]] = field(default_factory=dict[SlotKey, list[Task]])
+    """Tasks that were removed with their slot or their service, and may still write files. New ones wait for them."""
+    volumes: dict[str, ServiceVolumes] = field(default_factory=dict[str, ServiceVolumes])
+    """The local volumes of those revisions that have any."""
 
     @property
     def is_global(self) -> bool:
@@ -132,11 +139,17 @@ class ServiceContext:
         message: str = "created",
         quick_ends: int = 0,
     ) -> Task:
-        """Make a new task in a slot. While the service waits for others, it is only prepared."""
-        if self.service.awaited:
+        """Make a new task in a slot. While the service waits for others, it is only prepared.
+
+        If the slot's last task was released from waiting for its data, the new one does not wait either.
+        """
+        last = slot.newest if self.volumes else None
+        missing = None if last is None else last.missing_data
+        released = missing if missing is not None and missing.state is DataState.RELEASED else None
+        if self.service.awaited or slot.key in self.predecessors:
             desired = min(desired, TaskState.READY)
         number, node_id = slot.key
-        task = self.plan.create(revision, number, node_id, desired, message, quick_ends)
+        task = self.plan.create(revision, number, node_id, desired, message, quick_ends, released)
         slot.put(task)
         return task
 
@@ -150,6 +163,12 @@ class ServiceContext:
         for task in slot.tasks:
             self.removing.append(self.plan.set_desired(task, TaskState.REMOVE))
         del self.slots[slot.key]
+
+    def note_predecessors(self, tasks: Iterable[Task]) -> None:
+        """Have new tasks wait for those of these removed tasks that may still write files."""
+        for task in tasks:
+            if self.may_still_run(task) and writes_files(self.plan.revision(task.revision_id).spec):
+                self.predecessors.setdefault(slot_key(self.revision.spec.mode.kind, task), []).append(task)
 
 
 def meets_constraints(revision: Revision, node: Node) -> bool:
@@ -188,4 +207,9 @@ def build_service_context(
         in_order = [(0, node_id) for node_id in sorted([key[1] for key in slots])]
     else:
         in_order = [(number, "") for number in sorted([key[0] for key in slots])]
-    return ServiceContext(plan, service, revision, tracker, {key: slots[key] for key in in_order}, removing)
+    ctx = ServiceContext(plan, service, revision, tracker, {key: slots[key] for key in in_order}, removing)
+    ctx.note_predecessors(removing)
+    for each in plan.draft.find(Revision, BY_SERVICE, service.id):
+        if (volumes := volumes_of(plan.draft, service, each)) is not None:
+            ctx.volumes[each.id] = volumes
+    return ctx

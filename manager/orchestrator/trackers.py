@@ -102,6 +102,8 @@ class ServiceTracker:
     """Since when its tasks wait for the services that it depends on."""
     starts_anew: bool = False
     """Set after an outage, until the store says that its tasks wait for the services that it depends on."""
+    data_awaited_since_ms: dict[SlotKey, int] = field(default_factory=dict[SlotKey, int])
+    """Since when a slot waits for the node that has its data."""
     stable_tasks: set[str] = field(default_factory=set[str])
     """Tasks that ended after they had run for a while: their restarts are not delayed more and more."""
     was_stopped: bool = False
@@ -134,6 +136,8 @@ class ServiceTracker:
         """Drop the timers of deleted tasks, and the restarts in slots other than these."""
         for key in [key for key in self.restarts_ms if key not in slots]:
             del self.restarts_ms[key]
+        for key in [key for key in self.data_awaited_since_ms if key not in slots]:
+            del self.data_awaited_since_ms[key]
         for timers in (self.start_at_ms, self.waiting_since_ms):
             for id in [id for id in timers if is_gone(id)]:
                 del timers[id]

@@ -3,10 +3,12 @@
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import count, islice
+from itertools import chain, count, islice
 
 from covey.model.objects import Node, Revision, Service
 from covey.model.states import Availability, NodeState, ServiceModeKind, TaskState
+from covey.model.volumes import writes_files
+from manager.volumes.claims import claimed_slots
 
 from .plan_context import PlanContext
 from .service_context import ServiceContext
@@ -76,8 +78,12 @@ def _removal_order(ctx: ServiceContext) -> list[Slot]:
 
     First those that are on no node or on a drained one. Then those on the nodes with the most tasks of the service, so
     that the rest is spread evenly; among equals those that do not run, then the highest numbers.
+
+    Slots with volumes go by their numbers alone. So fewer replicas always mean the same slots, with the same data.
     """
     slots = list(ctx.slots.values())
+    if ctx.volumes and claimed_slots(ctx.plan.draft, ctx.service):
+        return sorted(slots, key=lambda slot: slot.key, reverse=True)
     tasks_on: Counter[str] = Counter()
     ranked: list[tuple[int, bool, int, Slot]] = []
     running_on = {slot.key: _running_on(slot) for slot in slots}
@@ -98,10 +104,17 @@ def _running_on(slot: Slot) -> str:
 
 
 def _free_numbers(ctx: ServiceContext) -> Iterator[int]:
-    """Count the free slots from the lowest number up. One whose last task still stops is not free."""
-    taken = {key[0] for key in ctx.slots}
-    taken.update(task.slot for task in ctx.removing if not task.status.state.terminal)
-    return (number for number in count(1) if number not in taken)
+    """Count the free slots from the lowest number up, those with data first.
+
+    One whose last task still stops is not free, unless that writes files: then the new task must come after it.
+    """
+    with_data = claimed_slots(ctx.plan.draft, ctx.service) if ctx.volumes else []
+    stopping = {task.slot for task in ctx.removing if not task.status.state.terminal}
+    stopping -= {*with_data, *(key[0] for key in ctx.predecessors)}
+    taken = stopping | {key[0] for key in ctx.slots}
+    passed = {*taken, *with_data}
+    others = (number for number in count(1) if number not in passed)
+    return chain([number for number in with_data if number not in taken], others)
 
 
 # --- many new slots ---
@@ -133,7 +146,7 @@ def first_slots(plan: PlanContext, service: Service) -> SlotsToOpen | None:
     if service.previous_revision_id or service.awaited or service.stopped or service.pending_delete:
         return None
     revision = plan.revision(service.revision_id)
-    if revision.spec.mode.kind is not ServiceModeKind.REPLICATED:
+    if revision.spec.mode.kind is not ServiceModeKind.REPLICATED or writes_files(revision.spec):
         return None
     return SlotsToOpen(service, revision, count(1), revision.spec.mode.replicas)
 
@@ -143,7 +156,7 @@ def _fills_more_than_a_pass(ctx: ServiceContext, missing: int) -> bool:
 
     Rollouts and drains take note of new slots, and look at the whole service in each pass anyway.
     """
-    in_progress = ctx.service.update_status.state.in_progress or ctx.plan.drain_until_ms
+    in_progress = ctx.service.update_status.state.in_progress or ctx.plan.drain_until_ms or ctx.predecessors
     return missing > ctx.plan.objects_left // 2 and not in_progress
 
 

@@ -10,7 +10,9 @@ so that every node ends up with as equal a number of the service's tasks as poss
 
 | file | what it has |
 |---|---|
-| `scheduler` | which groups wait, when they are retried, and what is written |
+| `scheduler` | which groups wait, when they are retried, and in which order |
+| `plan_writer` | what is written |
+| `data_placement` | tasks with local volumes: each goes where its data is, or waits |
 | `filters` | which nodes can take a task: one small class for each reason |
 | `preferences` | which of those nodes are filled first: one small class for each reason |
 | `placement` | filters, preferences and spreading together, for one group |
@@ -36,7 +38,7 @@ What always holds:
 * A global service's task already has its node, which is only checked.
 * `node_set` is a cache of the store. Observing the same thing twice does not change it.
 
-Where new things go: devices and the topology of volumes are filters, with what they reserve in `demand` and
+Where new things go: devices are filters, with what they reserve in `demand` and
 `node_set`. Bin-packing and affinities are preferences. Priorities decide in which order `Scheduler.plan` takes the
 groups; which tasks they may push out is for `manager.orchestrator.eviction`. Rebalancing is the orchestrator's.
 """

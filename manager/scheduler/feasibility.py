@@ -6,6 +6,7 @@ It asks the scheduler's own filters, about the nodes and tasks that a view has. 
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from covey.model.missing_data import awaited_data
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.states import Protocol, TaskState
 from manager.store.view import BY_NODE, BY_SERVICE, View
@@ -13,7 +14,7 @@ from manager.store.view import BY_NODE, BY_SERVICE, View
 from .demand import Demand, Reservation, demand_of, occupies_node
 from .node_set import NodeInfo, NodeSet
 from .placement import RejectedNodes, reject
-from .task_group import read_group
+from .task_group import DataNodes, TaskGroup, read_group
 
 
 class Feasibility(NamedTuple):
@@ -24,9 +25,12 @@ class Feasibility(NamedTuple):
 
 
 def check_feasibility(view: View, service: Service) -> Feasibility:
-    """Ask about every node, for a task of the service's current revision."""
+    """Ask about every node, for a task of the service's current revision. If one waits for its data, for that one."""
     group = read_group(view, (service.id, service.revision_id))
     assert group is not None, f"the current revision of service {service.name} is there"
+    waiting = next(filter(awaited_data, view.find(Task, BY_SERVICE, service.id)), None)
+    if group.volumes is not None and waiting is not None and (data := group.volumes.find(waiting)).copies:
+        group.data_nodes = DataNodes(data.nodes)
     infos = build_node_set(view).sorted()
     ruled_out = reject(group, infos)
     rejected = {info for nodes in ruled_out.values() for info in nodes}
@@ -66,6 +70,16 @@ def _host_ports(view: View, task: Task) -> set[tuple[Protocol, int]]:
     revision = view.get(Revision, task.revision_id)
     ports = () if revision is None else demand_of(revision, view.get(Service, task.service_id)).ports
     return {(protocol, number) for protocol, number, _ in ports}
+
+
+def fits_once_stopped(group: TaskGroup, task: Task, node: Node) -> bool:
+    """Tell whether a node could take a task without those before it in its slot, and without those that are stopping."""
+    others = (
+        each
+        for each in group.view.find(Task, BY_NODE, node.id)
+        if each.desired_state.wants_up and (each.service_id, each.slot) != (task.service_id, task.slot)
+    )
+    return not reject(group, _build_node_set(group.view, (node,), others).sorted())
 
 
 def build_node_set(view: View) -> NodeSet:

@@ -10,14 +10,16 @@ from typing import NamedTuple, Protocol
 
 from covey.feature_level import needed_by_agents, newest
 from covey.model.constraint import Constraint
+from covey.model.names import listed
 from covey.model.network_options import MACVLAN, encrypted, parent
 from covey.model.platforms import made_for
 from covey.model.specs import Platform
 from covey.model.states import Availability, NodeState
+from manager.store.lookup import name_of_node
 
 from .demand import Demand
 from .node_set import NodeInfo
-from .task_group import TaskGroup
+from .task_group import DataNodes, TaskGroup
 
 UNLIMITED = 1 << 40
 _GIB = 1 << 30
@@ -50,6 +52,35 @@ class Filter(Protocol):
     def explain(self, nodes: Sequence[NodeInfo]) -> Reason:
         """Say why these nodes (at least one) can take none."""
         ...
+
+
+class VolumeFilter:
+    """The node has the data of the task. `data_placement` says which nodes do, for one task after another."""
+
+    name = "volume"
+
+    def __init__(self) -> None:
+        self._group: TaskGroup | None = None
+        self._nodes = DataNodes(frozenset())
+
+    def prepare(self, group: TaskGroup) -> Hashable:
+        """It applies to tasks whose volumes exist somewhere."""
+        self._group, self._nodes = group, group.data_nodes or self._nodes
+        return group.data_nodes
+
+    def capacity(self, info: NodeInfo) -> int:
+        """Nothing on other nodes."""
+        if info.node.id not in self._nodes.ids:
+            return 0
+        return 1 if self._nodes.one_each else UNLIMITED
+
+    def explain(self, nodes: Sequence[NodeInfo]) -> Reason:
+        """Name the nodes that have the data."""
+        assert self._group is not None, "a filter is set before it is asked"
+        if not self._nodes.ids:
+            return Reason("no node has all of its volumes", "bring them together: covey volume move")
+        names = sorted(name_of_node(self._group.view, id) for id in self._nodes.ids)
+        return Reason(f"its data is on {listed(names)}")
 
 
 class ReadyFilter:
@@ -394,6 +425,7 @@ class MaxReplicasFilter:
 
 
 FILTERS: tuple[type[Filter], ...] = (
+    VolumeFilter,
     ConstraintFilter,
     PlatformFilter,
     FeatureFilter,

@@ -1,22 +1,20 @@
 """The scheduler: which groups of tasks wait for a node, when they are tried, and what is written."""
 
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Container, Iterable
 from itertools import islice
 
-from msgspec.structs import replace
-
-from covey.model.objects import Endpoint, Node, Revision, Service, Task, TaskStatus, Timeline
-from covey.model.reasons import with_reason
+from covey.model.objects import Cluster, Node, Revision, Service, Task, VolumeLocation
 from covey.model.states import TaskState
 from manager.store.draft import Draft
 from manager.store.transaction import Change
-from manager.store.view import BY_TASK, View
-from manager.timeline import can_store, planned_timeline
+from manager.store.view import BY_SERVICE, View
 
+from .data_placement import DataPlacer
 from .demand import Demand, Reservation, demand_of, occupies_node
-from .node_set import NodeInfo, NodeSet
+from .node_set import NodeSet
 from .pending_reason import explain, explain_bound
 from .placement import Placer, describe_choice, reject
+from .plan_writer import PlanWriter
 from .recent_failures import RecentFailures
 from .task_group import GroupKey, TaskGroup, read_group
 
@@ -40,6 +38,7 @@ class Scheduler:
         self._bound: dict[str, str] = {}  # pending tasks of global services, and their nodes
         self._dirty: set[GroupKey] = set()  # to be tried in any case
         self._dirty_bound: set[str] = set()
+        self._with_volumes: set[GroupKey] = set()  # of `_pending`, as far as they have been tried
         self._tried: dict[GroupKey, int] = {}  # the version of `_nodes` at which a group was last tried
         self._tried_bound = -1
         self._explained_ms: dict[GroupKey, int] = {}  # when the reason was last written
@@ -68,6 +67,9 @@ class Scheduler:
                 key = (after.id, after.revision_id)
                 if key in self._pending:
                     self._dirty.add(key)
+                self._dirty.update(key for key in self._with_volumes if key[0] == after.id)
+            elif kind is VolumeLocation or kind is Cluster:
+                self._dirty.update(self._with_volumes if kind is VolumeLocation else self._pending)
 
     def _observe_task(self, task: Task, view: View) -> None:
         if task.status.state is not _PENDING:
@@ -89,7 +91,7 @@ class Scheduler:
         else:
             key, reason = (task.service_id, task.revision_id), task.status.err
             group = self._pending.setdefault(key, {})
-            if not reason or task.id not in group:
+            if not reason or task.id not in group or task.missing_data is not None:
                 self._dirty.add(key)
             group[task.id] = reason
 
@@ -119,6 +121,7 @@ class Scheduler:
         for by_group in (self._tried, self._explained_ms, self._due_ms):
             by_group.pop(key, None)
         self._dirty.discard(key)
+        self._with_volumes.discard(key)
 
     @property
     def busy(self) -> bool:
@@ -142,9 +145,9 @@ class Scheduler:
         `blocked` tasks lack an address or a port, and are left alone.
         """
         self._failures.set_time(now_ms)
-        writer = _PlanWriter(draft, self._nodes, now_ns, objects_max)
+        writer = PlanWriter(draft, self._nodes, now_ns, objects_max)
         self._plan_bound(draft, writer, blocked)
-        for key in list(self._pending):
+        for key in sorted(self._pending, key=lambda key: not self._has_claims(draft, key)):
             if writer.left <= 0:
                 self._dirty.update(key for key in self._pending if key not in self._tried)
                 return
@@ -152,7 +155,12 @@ class Scheduler:
             if key in self._dirty or due or self._tried.get(key) != self._nodes.version:
                 self._plan_group(draft, writer, key, now_ms, blocked)
 
-    def _plan_bound(self, draft: Draft, writer: "_PlanWriter", blocked: Container[str]) -> None:
+    def _has_claims(self, draft: Draft, key: GroupKey) -> bool:
+        """Tell whether a group's service has data somewhere. It goes first: others could take the room that it needs."""
+        service = draft.get(Service, key[0])
+        return service is not None and bool(draft.find(VolumeLocation, BY_SERVICE, service.name))
+
+    def _plan_bound(self, draft: Draft, writer: PlanWriter, blocked: Container[str]) -> None:
         """Check the nodes of global services' tasks."""
         again = self._tried_bound != self._nodes.version
         todo = list(self._bound) if again else [id for id in self._bound if id in self._dirty_bound]
@@ -176,18 +184,24 @@ class Scheduler:
         self._tried_bound = self._nodes.version
 
     def _plan_group(
-        self, draft: Draft, writer: "_PlanWriter", key: GroupKey, now_ms: int, blocked: Container[str]
+        self, draft: Draft, writer: PlanWriter, key: GroupKey, now_ms: int, blocked: Container[str]
     ) -> None:
         self._dirty.discard(key)
         self._due_ms.pop(key, None)
         group = read_group(draft, key)
-        pending = (task for id in self._pending[key] if id not in blocked and (task := draft.get(Task, id)))
-        tasks = list(islice(pending, writer.left + 1))  # thousands may follow
-        if group is None or not tasks:
+        if group is None:
             self._tried[key] = self._nodes.version
             return
         group.failing_nodes = self._failures.failing_nodes(key[1], now_ms)
         group.last_failure_ms = self._failures.last_failure_ms(key[1])
+        pending = (task for id in self._pending[key] if id not in blocked and (task := draft.get(Task, id)))
+        if group.volumes is not None:
+            self._plan_with_volumes(draft, writer, key, group, list(pending))
+            return
+        tasks = list(islice(pending, writer.left + 1))  # thousands may follow
+        if not tasks:
+            self._tried[key] = self._nodes.version
+            return
         batch = tasks[: writer.left]
         replaced = self._nodes.nodes_of_slots(group.service.id, [task.slot for task in batch])
         nodes = self._nodes.sorted()
@@ -204,10 +218,21 @@ class Scheduler:
         elif len(batch) < len(tasks):
             self._dirty.add(key)
 
+    def _plan_with_volumes(
+        self, draft: Draft, writer: PlanWriter, key: GroupKey, group: TaskGroup, tasks: list[Task]
+    ) -> None:
+        self._with_volumes.add(key)
+        self._tried[key] = self._nodes.version
+        placed = DataPlacer(draft, self._nodes, self._placer, writer, group).place(tasks)
+        if writer.left <= 0:
+            self._dirty.add(key)
+        for task in placed:
+            self._forget(task)
+
     def _explain(
         self,
         draft: Draft,
-        writer: "_PlanWriter",
+        writer: PlanWriter,
         key: GroupKey,
         text: str,
         now_ms: int,
@@ -228,45 +253,3 @@ class Scheduler:
         for id in stale[: max(writer.left, 0)]:
             if (task := draft.get(Task, id)) is not None:
                 writer.explain(task, text)
-
-
-class _PlanWriter:
-    """Writes what was decided for one task after another, into the draft and into the node set."""
-
-    def __init__(self, draft: Draft, node_set: NodeSet, now_ns: int, objects_max: int) -> None:
-        self._draft = draft
-        self._has_timelines = can_store(draft)
-        self._status = TaskStatus(TaskState.ASSIGNED, "assigned to a node", "", now_ns)
-        self._node_set = node_set
-        self._now_ns = now_ns
-        self.left = objects_max
-
-    def assign(self, tasks: Sequence[Task], infos: Sequence[NodeInfo], group: TaskGroup, why: str) -> None:
-        """Give tasks of a group and their endpoints their nodes, as long as there are any. `why` is for people."""
-        service_id, demand = group.service.id, group.demand
-        on_networks = group.revision.spec.task.networks or group.revision.spec.endpoint.ports
-        new_timelines: dict[int, Timeline] = {}  # by time of creation: thousands share one
-        for task, info in zip(tasks, infos, strict=False):
-            node_id, timeline = info.node.id, task.timeline
-            generic = info.pick_generic(demand.generic) if demand.generic else ()
-            if self._has_timelines and timeline.reached_ms:
-                timeline = planned_timeline(task, why, self._now_ns)
-            elif self._has_timelines:
-                created_at_ns = task.meta.created_at_ns
-                if created_at_ns not in new_timelines:
-                    new_timelines[created_at_ns] = planned_timeline(task, why, self._now_ns)
-                timeline = new_timelines[created_at_ns]
-            status = with_reason(task, self._status)
-            self._draft.put(replace(task, node_id=node_id, status=status, generic=generic, timeline=timeline))
-            if on_networks:
-                for endpoint in self._draft.find(Endpoint, BY_TASK, task.id):
-                    self._draft.put(replace(endpoint, node_id=node_id))
-            reservation = Reservation(node_id, service_id, task.slot, True, demand, generic)
-            self._node_set.observe_reservation(task.id, reservation)
-            self.left -= 1
-
-    def explain(self, task: Task, text: str) -> None:
-        """Have a task say why it waits, if it does not already."""
-        if task.status.err != text:
-            self._draft.put(replace(task, status=replace(task.status, err=text, at_ns=self._now_ns)))
-            self.left -= 1

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from covey.model.constraint import Constraint, parse_all
 from covey.model.names import place_name
@@ -9,11 +10,19 @@ from covey.model.objects import Network, Revision, Service, Task
 from covey.model.specs import Placement
 from covey.model.states import PublishMode
 from manager.store.view import View
+from manager.volumes.service_volumes import ServiceVolumes, volumes_of
 
 from .demand import Demand, demand_of
 
 GroupKey = tuple[str, str]
 """(service id, revision id)"""
+
+
+class DataNodes(NamedTuple):
+    """The nodes that have the volumes of some tasks. With `one_each`, the tasks do not share a copy."""
+
+    ids: frozenset[str]
+    one_each: bool = False
 
 
 @dataclass(slots=True)
@@ -31,6 +40,10 @@ class TaskGroup:
     """Nodes on which many tasks of the group failed recently."""
     last_failure_ms: Mapping[str, int] = field(default_factory=dict[str, int])
     """When a task of the group last failed, by node."""
+    volumes: ServiceVolumes | None = None
+    """The local volumes of the tasks, if they have any. Then each task may need a node of its own."""
+    data_nodes: DataNodes | None = None
+    """The nodes to which the tasks that are being placed are confined by their volumes."""
 
     @property
     def placement(self) -> Placement:
@@ -55,7 +68,8 @@ def read_group(view: View, key: GroupKey) -> TaskGroup | None:
         return None
     constraints = parse_all(revision.spec.task.placement.constraints)
     networks = _find_networks(view, service, revision)
-    return TaskGroup(service, revision, demand_of(revision, service), constraints, networks, view)
+    demand, volumes = demand_of(revision, service), volumes_of(view, service, revision)
+    return TaskGroup(service, revision, demand, constraints, networks, view, volumes=volumes)
 
 
 def _find_networks(view: View, service: Service, revision: Revision) -> tuple[Network, ...]:

@@ -13,6 +13,7 @@ from covey.model.objects import (
     Service,
     StoredFile,
     Task,
+    VolumeLocation,
 )
 
 T = TypeVar("T", bound=Object)
@@ -29,6 +30,7 @@ TAGS: dict[ObjectKind, int] = {
     Endpoint: 7,
     StoredFile: 8,
     FileContent: 9,
+    VolumeLocation: 10,
 }
 KIND_OF_TAG: dict[int, ObjectKind] = {tag: kind for kind, tag in TAGS.items()}
 

@@ -16,6 +16,7 @@ from covey.model.objects import (
     Service,
     StoredFile,
     Task,
+    VolumeLocation,
 )
 from covey.model.specs import files_of
 from covey.model.states import FileKind
@@ -49,6 +50,8 @@ BY_NODE = Index("node")  # "" finds the tasks that have no node yet
 BY_NETWORK = Index("network")
 BY_TASK = Index("task")
 BY_FILE = Index("file")
+BY_VOLUME = Index("volume")  # unlike other names, those of volumes differ by case
+BY_SLOT = Index("slot")  # (the name of a service, a number)
 
 Keys = Callable[[Any], Iterable[Hashable]]
 
@@ -85,6 +88,12 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
     },
     FileContent: {
         BY_FILE: lambda content: (content.file_id,),
+    },
+    VolumeLocation: {
+        BY_VOLUME: lambda location: (location.name,),
+        BY_NODE: lambda location: (location.node_id,),
+        BY_SERVICE: lambda location: {claim.service for claim in location.claims},  # by its name
+        BY_SLOT: lambda location: {(claim.service, claim.slot) for claim in location.claims},
     },
 }
 

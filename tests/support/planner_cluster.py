@@ -12,8 +12,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from covey import errors
-from covey.feature_level import FEATURE_LEVEL
+from covey.feature_level import FEATURE_LEVEL, VOLUME_LOCATIONS
 from covey.ids import new_id
+from covey.model.assignments import ReportedVolume
 from covey.model.objects import (
     Cluster,
     Network,
@@ -28,6 +29,7 @@ from covey.model.objects import (
 from covey.model.reasons import with_reason
 from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec, NodeSpec, Platform, Resources, ServiceSpec
 from covey.model.states import Availability, NodeState, TaskState
+from covey.model.volumes import local_mounts, volume_name
 from covey.statemachine import Tick
 from manager.leader.invariants import validate
 from manager.leader.leader import PLANNER_DEBOUNCE_MS, Changed, Leader, PlanCommitted, PlanRefused
@@ -37,6 +39,7 @@ from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
 from manager.store.view import BY_SERVICE
+from manager.volumes.inventory import write_inventory
 
 START_STATES = (
     TaskState.ASSIGNED,
@@ -71,6 +74,7 @@ class PlannerCluster:
         self.holds: Callable[[Task, TaskState], bool] = lambda task, state: False
         self.finishes: Callable[[Task], bool] = lambda task: True  # which running tasks of jobs complete now
         self.silent: set[str] = set()  # nodes whose agents do not report
+        self.disks: dict[str, dict[str, ReportedVolume]] = {}  # the volumes of each node, by name
         self.interfere: Callable[[], None] | None = None  # called before a plan is committed
         self.undelivered: deque[Commit] = deque()  # commits not yet passed to the leader
         self.narrow = False  # the test limits the objects per pass
@@ -114,8 +118,8 @@ class PlannerCluster:
         self.write(lambda draft: draft.put(network))
         return network.id
 
-    def create(self, spec: ServiceSpec) -> str:
-        service_id = f"svc-{spec.name}"
+    def create(self, spec: ServiceSpec, service_id: str = "") -> str:
+        service_id = service_id or f"svc-{spec.name}"
 
         def change(draft: Draft) -> None:
             revision = revisions.first_revision(service_id, spec, self.rng)
@@ -256,10 +260,37 @@ class PlannerCluster:
                     continue
                 state = self._next(task)
                 if state is not None and not self.holds(task, state):
-                    status = TaskStatus(state, state.name.lower(), "", self.now_ns())
+                    ran = state.terminal and task.status.state >= TaskState.STARTING
+                    status = TaskStatus(state, state.name.lower(), "", self.now_ns(), 0 if ran else None)
                     draft.put(replace(task, status=with_reason(task, status)))
+                    if state is TaskState.READY:
+                        self._mount_volumes(draft, task, node)
 
         self.write(change)
+
+    def _mount_volumes(self, draft: Draft, task: Task, node: Node) -> None:
+        spec = draft.get(Revision, task.revision_id).spec
+        for mount in local_mounts(spec):
+            name, disk = volume_name(mount, spec, task, node), self.disks.setdefault(node.id, {})
+            known = disk.get(name, ReportedVolume(name))
+            disk[name] = replace(known, used=known.used or not mount.read_only)
+            self._report_volumes(draft, node.id)
+
+    def _report_volumes(self, draft: Draft, node_id: str) -> None:
+        if draft.get(Node, node_id).description.feature_level >= VOLUME_LOCATIONS.level:
+            write_inventory(draft, node_id, self.disks.get(node_id, {}).values())
+
+    def volume(self, node_id: str, name: str, **fields: Any) -> None:
+        """Create or replace a volume of a node, as people do."""
+        self.disks.setdefault(node_id, {})[name] = ReportedVolume(name, **fields)
+        self.report_volumes(node_id)
+
+    def remove_volume(self, node_id: str, name: str) -> None:
+        del self.disks[node_id][name]
+        self.report_volumes(node_id)
+
+    def report_volumes(self, node_id: str) -> None:
+        self.write(lambda draft: self._report_volumes(draft, node_id))
 
     def _next(self, task: Task) -> TaskState | None:
         state = task.status.state

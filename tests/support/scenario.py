@@ -26,10 +26,12 @@ from covey.errors import Refused
 from covey.model.names import place_name
 from covey.model.objects import Endpoint, Network, Node, Object, Revision, Service, Task
 from covey.model.specs import (
+    FOREVER_NS,
     ContainerSpec,
     Dependency,
     EndpointSpec,
     GenericResource,
+    Mount,
     NetworkAttachmentSpec,
     NetworkSpec,
     PortConfig,
@@ -41,6 +43,7 @@ from covey.model.states import (
     Availability,
     DependencyCondition,
     FailureAction,
+    MountKind,
     NodeState,
     PublishMode,
     RestartCondition,
@@ -342,6 +345,12 @@ def spec_with(spec: ServiceSpec, words: list[str]) -> ServiceSpec:
                 )
             case "max-per-node":
                 task = replace(task, placement=replace(task.placement, max_replicas_per_node=int(value)))
+            case "volume":
+                mounts = (Mount(MountKind.VOLUME, value, "/data"),)
+                task = replace(task, container=replace(task.container, mounts=mounts))
+            case "data-wait":
+                wait_ns = FOREVER_NS if value == "forever" else duration_ns(value)
+                task = replace(task, placement=replace(task.placement, data_wait_ns=wait_ns))
             case "restart":
                 condition = RestartCondition[value.upper().replace("-", "_")]
                 task = replace(task, restart=replace(task.restart, condition=condition))

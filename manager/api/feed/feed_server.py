@@ -7,14 +7,14 @@ from collections.abc import AsyncIterator, Iterator
 from itertools import tee
 
 from covey.errors import Unavailable
-from covey.model.objects import Cluster, ClusterVersion, FileContent
+from covey.model.objects import Cluster, ClusterVersion
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.paging import split_pages
-from manager.control.visible import visible_change
+from manager.control.visible import HIDDEN_KINDS, visible_change
 from manager.store.store import Store
 from manager.store.transaction import Change, Commit
 from manager.store.watch_queue import Lagged
@@ -134,7 +134,7 @@ class FeedServer:
         index, by_kind = self._store.objects()
         version = self._version(index)
         objects = [
-            item for kind, items in by_kind.items() if kind is not FileContent for item in items.values()
+            item for kind, items in by_kind.items() if kind not in HIDDEN_KINDS for item in items.values()
         ]
         pages = list(split_pages(objects))
         for number, page in enumerate(pages):

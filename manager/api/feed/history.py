@@ -4,7 +4,7 @@ from collections import deque
 from collections.abc import Sequence
 
 from covey import limits
-from covey.model.objects import FileContent
+from manager.control.visible import HIDDEN_KINDS
 from manager.store.kinds import ObjectKind
 from manager.store.transaction import Change, Commit
 
@@ -18,9 +18,9 @@ class CommitHistory:
         self._commits: deque[Commit] = deque()
 
     def add(self, commit: Commit) -> None:
-        """Add the next commit, without the data of secrets and configs. Forgets the oldest one if there are too many."""
+        """Add the next commit, without the hidden kinds. Forgets the oldest one if there are too many."""
         self.index = commit.index
-        changes = tuple(change for change in commit.changes if change.kind is not FileContent)
+        changes = tuple(change for change in commit.changes if change.kind not in HIDDEN_KINDS)
         self._commits.append(Commit(commit.index, commit.at_ns, changes))
         if len(self._commits) > self._bound:
             self.start = self._commits.popleft().index

@@ -17,6 +17,7 @@ from covey.model.specs import (
 )
 from covey.model.states import Availability, ServiceModeKind, TaskState
 from tests.support.planner_cluster import PlannerCluster
+from tests.support.scenario import FRESH, spec_with
 
 CPU = 1_000_000_000
 KINDS = list(ServiceModeKind)
@@ -229,3 +230,15 @@ def test_tasks_on_encrypted_networks_leave_a_node_that_can_encrypt_no_more() -> 
     assert task.status.err == "stopped: network vault is encrypted, and node w1 can no longer encrypt"
     assert cluster.spread("svc-web") == {"w2": 2}
     assert cluster.spread("svc-open") == {"w1": 1, "w2": 1}
+
+
+@pytest.mark.parametrize("rule", ["constraint=node.labels.disk==ssd", "max-per-node=1"])
+def test_tasks_that_find_no_node_get_one_when_the_rule_is_removed(rule: str) -> None:
+    cluster = PlannerCluster()
+    cluster.node("a")
+    id = cluster.create(spec_with(FRESH, ["replicas=3", rule]))
+    cluster.run(1)
+    assert len(cluster.running(id)) < 3
+    cluster.update(id, lambda _spec: spec_with(FRESH, ["replicas=3"]))
+    cluster.run(1)
+    assert len(cluster.running(id)) == 3

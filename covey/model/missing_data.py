@@ -1,0 +1,57 @@
+"""Tasks that cannot run where their data is: how long they wait, and what people are told. Pure."""
+
+from covey import limits
+
+from .jobs import extent
+from .objects import MissingData, Node, Task
+from .quantity import duration_text
+from .specs import FOREVER_NS, ClusterSpec, ServiceSpec
+from .states import Availability, DataState
+
+
+def awaited_data(task: Task) -> MissingData | None:
+    """Return what a task waits for: it has no node yet, or its node is silent and nothing replaces it."""
+    missing = task.missing_data
+    if missing is None or missing.state is not DataState.AWAITED:
+        return None
+    return missing if task.desired_state.wants_up and not task.status.state.terminal else None
+
+
+def left_data(task: Task) -> MissingData | None:
+    """Return the data that stayed behind when a task got its node."""
+    missing = task.missing_data
+    return missing if missing is not None and missing.state >= DataState.EMPTY else None
+
+
+def data_wait_ns(cluster: ClusterSpec, spec: ServiceSpec, node: Node | None = None) -> int:
+    """Return how long a task of a service waits for the node that has its data."""
+    if spec.task.placement.data_wait_ns is not None:
+        return spec.task.placement.data_wait_ns
+    if cluster.data_wait is None:
+        drained = node is not None and node.spec.availability is Availability.DRAIN
+        return 0 if drained else limits.data_wait_ns
+    replicas = extent(spec.mode)[0] if spec.mode.kind.job else spec.mode.replicas
+    return cluster.data_wait.single_ns if replicas <= 1 else cluster.data_wait.others_ns
+
+
+def waiting_text(service: str, missing: MissingData, obstacle: str, remedy: str, wait_ns: int) -> str:
+    """Say why a task waits, and the ways out. `obstacle` is what is wrong with the node, and `remedy` mends that."""
+    limit = "" if wait_ns == FOREVER_NS else f", and starts without it after {duration_text(wait_ns)}"
+    ways = (
+        remedy,
+        f"move the volume (covey volume move {missing.volume} --to NODE)",
+        f"restore a backup elsewhere (covey volume restore --node NODE {missing.volume})",
+        f"start empty (covey service start --empty {service})",
+    )
+    where = f"volume {missing.volume} is on node {missing.node_name} ({obstacle})"
+    return f"waits for its data{limit}: {where}; hint: {', or '.join(filter(None, ways))}"
+
+
+def left_text(missing: MissingData, *, node_exists: bool = True) -> str:
+    """Say that a task got a node without its data, where that is, and how to go back."""
+    volume, node = missing.volume, missing.node_name
+    has = "an empty volume" if missing.state is DataState.EMPTY else "another copy of volume"
+    if not node_exists:
+        return f"started with {has} {volume}: its data was on node {node}, which was removed"
+    back = f"to go back: covey volume use {volume} --node {node}"
+    return f"started with {has} {volume}: its earlier data is on node {node}; {back}"

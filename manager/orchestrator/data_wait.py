@@ -1,0 +1,119 @@
+"""Waiting for data: a slot whose volume is on a node that cannot take its task does not go elsewhere at once.
+
+* If the node is silent, the task stays there, and nothing replaces it. It gets no traffic meanwhile. If it still runs
+  when the node returns, it goes on untouched.
+* If the node is full, drained or has changed, the slot's next task stays pending (`manager.scheduler.data_placement`).
+
+In both cases the task says so in `missing_data`. Once the slot has waited for as long as its service allows, or when
+people ask for it, the task is *released*: it, or its replacement, takes another node unless that of the data can take it
+after all. A new leader counts the wait anew.
+
+While a volume is moved, the tasks that have it are stopped. Their replacements wait for the move to end.
+"""
+
+from msgspec.structs import replace
+
+from covey.model.missing_data import awaited_data, left_data, waiting_text
+from covey.model.objects import MissingData, Node, Task
+from covey.model.specs import FOREVER_NS
+from covey.model.states import Availability, DataState, NodeState, TaskState
+
+from .service_context import ServiceContext
+from .slots import Slot
+
+
+def update_waits(ctx: ServiceContext) -> None:
+    """Begin and end the waits of a service's slots."""
+    for slot in ctx.slots.values():
+        if ctx.plan.exhausted:
+            return
+        for task in slot.live:
+            if task.node_id and not _stop_for_move(ctx, slot, task):
+                _keep_on_silent_node(ctx, slot, task)
+        _release_when_due(ctx, slot)
+
+
+def data_nodes(ctx: ServiceContext, task: Task) -> frozenset[str] | None:
+    """Find the nodes that have all the data of a task; None if it has none, and may run anywhere."""
+    volumes = ctx.volumes.get(task.revision_id)
+    data = None if volumes is None else volumes.find(task)
+    return data.nodes if data is not None and data.copies else None
+
+
+def will_give_up(ctx: ServiceContext, task: Task) -> bool:
+    """Tell whether a task waits for its data, but not for ever."""
+    missing = awaited_data(task)
+    return missing is not None and _wait_ns(ctx, task, missing) < FOREVER_NS
+
+
+def _stop_for_move(ctx: ServiceContext, slot: Slot, task: Task) -> bool:
+    volumes, node = ctx.volumes.get(task.revision_id), ctx.plan.draft.get(Node, task.node_id)
+    if volumes is None or node is None:
+        return False
+    moving = next((each for each in volumes.locations(task, node) if each.move), None)
+    if moving is not None:
+        slot.put(ctx.plan.set_desired(task, TaskState.SHUTDOWN, f"stopped: volume {moving.name} is moved"))
+    return moving is not None
+
+
+def _keep_on_silent_node(ctx: ServiceContext, slot: Slot, task: Task) -> None:
+    """Mark a task that has a node as waiting while that is silent, and remove the mark afterwards."""
+    before = task.missing_data
+    if before is not None and before.state is DataState.RELEASED and ctx.plan.is_down(task.node_id):
+        return  # `eviction` stops it
+    missing = _on_silent_node(ctx, task)
+    if missing is not None:
+        wait_ns = _wait_ns(ctx, task, missing)
+        text = waiting_text(ctx.service.name, missing, "down", f"start {missing.node_name} again", wait_ns)
+    elif before is not None and left_data(task) is None:
+        text = ""
+    else:
+        return
+    if (before, task.status.err) != (missing, text):
+        slot.put(ctx.plan.put(replace(task, missing_data=missing, status=replace(task.status, err=text))))
+
+
+def _on_silent_node(ctx: ServiceContext, task: Task) -> MissingData | None:
+    """Name a volume that only the node of a task has, if that is silent and worth waiting for."""
+    node = ctx.plan.draft.get(Node, task.node_id)  # also if it has been down for days
+    if (
+        node is None
+        or node.status.state is not NodeState.DOWN
+        or node.spec.availability is Availability.DRAIN
+    ):
+        return None
+    own = ctx.volumes.get(task.revision_id)
+    if own is None or not own.wait_ns(node.id):
+        return None
+    volumes = ctx.volumes.get(ctx.revision.id, own)  # newer constraints may send the slot elsewhere
+    data = volumes.find(task)
+    if data.nodes != {node.id} or data.restored_nodes:
+        return None
+    return volumes.missing(next(copy for copy in data.copies[0] if copy.node_id == node.id))
+
+
+def _release_when_due(ctx: ServiceContext, slot: Slot) -> None:
+    waiting = [(task, missing) for task in slot.live if (missing := awaited_data(task)) is not None]
+    if not waiting:
+        ctx.tracker.data_awaited_since_ms.pop(slot.key, None)
+        return
+    since_ms = ctx.tracker.data_awaited_since_ms.setdefault(slot.key, ctx.plan.now_ms)
+    wait_ns = _wait_ns(ctx, *waiting[0])
+    if wait_ns == FOREVER_NS:
+        return
+    if (until_ms := since_ms + wait_ns // 1_000_000) > ctx.plan.now_ms:
+        ctx.plan.wake_at(until_ms)
+        return
+    for task, _ in waiting:
+        slot.put(ctx.plan.put(released(task)))
+
+
+def released(task: Task) -> Task:
+    """Return a task that waits for its data as it is once it waits no longer."""
+    assert task.missing_data is not None, "it waits for something"
+    missing = replace(task.missing_data, state=DataState.RELEASED)
+    return replace(task, missing_data=missing, status=replace(task.status, err=""))
+
+
+def _wait_ns(ctx: ServiceContext, task: Task, missing: MissingData) -> int:
+    return ctx.volumes[task.revision_id].wait_ns(missing.node_id)

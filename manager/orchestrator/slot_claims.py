@@ -1,0 +1,87 @@
+"""Keeps the claims of a service's slots in line with what has really run (see `manager.volumes`).
+
+The scheduler makes a claim when it places a task. That is not the whole truth in three cases:
+
+* The task ran before the cluster tracked volumes. Its slot claims the node on which it runs, or last ran.
+* A new task got another node, but never took over: the update was rolled back, or the drain was called off. The claim
+  returns to the task that runs.
+* A slot's first task never started. There is no data then, so the slot is free again.
+"""
+
+from covey.feature_level import VOLUME_LOCATIONS
+from covey.model.objects import Node, Task
+from covey.model.states import TaskState
+from manager.volumes import claims
+from manager.volumes.service_volumes import ServiceVolumes
+
+from .service_context import ServiceContext
+from .slots import Slot, age_key
+
+
+def update_claims(ctx: ServiceContext) -> None:
+    """Correct the claims of a service's slots."""
+    if ctx.is_job:
+        return
+    claims.accept_constraints(ctx.plan.draft, ctx.service, ctx.revision.spec.task.placement.constraints)
+    for slot in ctx.slots.values():
+        if ctx.plan.exhausted:
+            return
+        placed = [task for task in slot.live if task.node_id]
+        if len(placed) == 1:
+            _claim(ctx, placed[0])
+        elif not placed:
+            _drop_unused(ctx, slot)
+            _claim_last_run(ctx, slot)
+
+
+def _claim(ctx: ServiceContext, task: Task) -> None:
+    volumes, node = ctx.volumes.get(task.revision_id), ctx.plan.draft.get(Node, task.node_id)
+    if volumes is None or node is None:
+        return
+    before = volumes.claimed(task)
+    claims.claim(ctx.plan.draft, volumes, task, node)
+    ctx.plan.objects_left -= sum(each not in before for each in volumes.claimed(task))
+
+
+def _drop_unused(ctx: ServiceContext, slot: Slot) -> None:
+    """Drop claims to volumes that their agent says are unused, if the slot's tasks there ended before they started."""
+    last = slot.newest
+    volumes = None if last is None else ctx.volumes.get(last.revision_id)
+    if last is None or volumes is None:
+        return
+    for location in volumes.claimed(last):
+        there = [task for task in slot.tasks if task.node_id == location.node_id]
+        unused = _reports_volumes(volumes.node_of(location)) and not (location.used or location.move)
+        if unused and there and all(map(_never_started, there)):
+            claims.drop(ctx.plan.draft, volumes, last, location)
+            ctx.plan.objects_left -= 1
+
+
+def _claim_last_run(ctx: ServiceContext, slot: Slot) -> None:
+    """Have a slot without claims claim the node of its last task, unless the volumes have been removed there."""
+    ran = (task for task in slot.tasks if task.node_id and not _never_started(task))
+    last = max(ran, key=age_key, default=None)
+    volumes = None if last is None else ctx.volumes.get(last.revision_id)
+    if (
+        last is not None
+        and volumes is not None
+        and not volumes.claimed(last)
+        and _has_data(ctx, volumes, last)
+    ):
+        _claim(ctx, last)
+
+
+def _has_data(ctx: ServiceContext, volumes: ServiceVolumes, task: Task) -> bool:
+    node = ctx.plan.draft.get(Node, task.node_id)
+    if node is None:
+        return False
+    return not _reports_volumes(node) or any(each.used for each in volumes.locations(task, node))
+
+
+def _reports_volumes(node: Node) -> bool:
+    return node.description.feature_level >= VOLUME_LOCATIONS.level
+
+
+def _never_started(task: Task) -> bool:
+    state = task.status.state
+    return state is TaskState.REJECTED or (state is TaskState.SHUTDOWN and task.status.exit_code is None)

@@ -1,0 +1,174 @@
+"""Places tasks that have local volumes: each goes where its data is, or waits for that node.
+
+A task whose volumes exist somewhere (`manager.volumes`) is tried on these nodes, in this order:
+
+1. Those that have all of its data.
+2. Those where a backup was restored since the data was last in use.
+3. Only if it waits no longer (`manager.orchestrator.data_wait`): those with a part of its data, then those with another
+   copy, then those on which it starts empty, then any.
+
+Tasks without data are spread as all others are, but each copy that no slot of their service has gets one first.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from covey.model.missing_data import waiting_text
+from covey.model.names import listed
+from covey.model.objects import Task, VolumeLocation
+from covey.model.states import DataState
+from manager.store.draft import Draft
+from manager.store.lookup import name_of_node
+from manager.volumes import claims
+from manager.volumes.service_volumes import SlotData
+
+from .feasibility import fits_once_stopped
+from .filters import Reason
+from .node_set import NodeInfo, NodeSet
+from .pending_reason import explain
+from .placement import Placer, describe_choice, reject
+from .plan_writer import PlanWriter
+from .task_group import DataNodes, TaskGroup
+
+Unbound = list[tuple[Task, SlotData]]
+"""Tasks that may go to any node."""
+
+
+class DataPlacer:
+    """Places the pending tasks of one group, in one planning pass."""
+
+    def __init__(
+        self, draft: Draft, nodes: NodeSet, placer: Placer, writer: PlanWriter, group: TaskGroup
+    ) -> None:
+        assert group.volumes is not None, "other groups are placed all at once"
+        self._draft = draft
+        self._nodes = nodes
+        self._placer = placer
+        self._writer = writer
+        self._group = group
+        self._volumes = group.volumes
+        self._placed: list[Task] = []
+        self._no_node = ""  # why no node at all can take a task, once that has happened
+
+    def place(self, tasks: Sequence[Task]) -> list[Task]:
+        """Give nodes to the tasks that can have one, and return them. The others get the reason."""
+        unbound: Unbound = []
+        for task in sorted(tasks, key=lambda task: task.slot):
+            if self._writer.left <= 0:
+                break
+            data = self._volumes.find(task)
+            if data.copies:
+                self._place_bound(task, data)
+            else:
+                unbound.append((task, data))
+        self._place_unbound(unbound)
+        return self._placed
+
+    def _place_bound(self, task: Task, data: SlotData) -> None:
+        if (moving := data.moving) is not None and moving.move is not None:
+            target = name_of_node(self._draft, moving.move.to_node_id)
+            self._writer.explain(task, f"waits while volume {moving.name} is moved to node {target}")
+            return
+        if self._try(task, data, data.nodes, "its data is there"):
+            return
+        infos = [self._nodes.nodes[id] for id in sorted(data.nodes) if id in self._nodes.nodes]
+        soon = next((info for info in infos if fits_once_stopped(self._group, task, info.node)), None)
+        if soon is not None:
+            self._writer.explain(task, f"needs the room of a task that has yet to stop on node {soon.name}")
+            return
+        if self._try(task, data, data.restored_nodes, "a backup of its data was restored there"):
+            return
+        copy = self._first_missing(data)
+        wait_ns = self._volumes.wait_ns(copy.node_id)
+        if wait_ns and not (task.missing_data and task.missing_data.state is DataState.RELEASED):
+            missing, (obstacle, remedy) = self._volumes.missing(copy), self._obstacle(data, copy)
+            text = waiting_text(self._group.service.name, missing, obstacle, remedy, wait_ns)
+            self._writer.explain(task, text, missing)
+        elif not any(
+            self._try(task, data, ids, "it waits for its data no longer") for ids in self._others(task, data)
+        ):
+            self._explain_no_node(task)
+
+    def _others(self, task: Task, data: SlotData) -> Iterator[frozenset[str]]:
+        """Yield the nodes for a task that leaves its data, the best ones first."""
+        yield frozenset(copy.node_id for copy in self._volumes.claimed(task))
+        yield frozenset(copy.node_id for copies in data.copies for copy in copies)
+        yield from self._volumes.spare_nodes(task)
+        everywhere = frozenset(self._nodes.nodes)
+        yield everywhere - self._volumes.nodes_with_files(task)
+        yield everywhere
+
+    def _first_missing(self, data: SlotData) -> VolumeLocation:
+        """Choose the copy to name: one whose node cannot take the task, else one that is apart from the others."""
+        firsts = [copies[0] for copies in data.copies]
+        if data.nodes:
+            return next(copy for copy in data.copies[0] if copy.node_id in data.nodes)
+        return next((copy for copy in firsts if self._rejection(copy.node_id) is not None), firsts[-1])
+
+    def _obstacle(self, data: SlotData, copy: VolumeLocation) -> Reason:
+        """Say why the node of a copy cannot take the task."""
+        reason = self._rejection(copy.node_id)
+        if reason is not None:
+            return reason
+        apart = data.left_behind(copy.node_id)
+        places = [f"{each.name} is on {name_of_node(self._draft, each.node_id)}" for each in apart]
+        return Reason(f"but {listed(places)}")
+
+    def _rejection(self, node_id: str) -> Reason | None:
+        info = self._nodes.nodes.get(node_id)
+        if info is None:
+            return Reason("removed")
+        return next((filter.explain(infos) for filter, infos in reject(self._group, (info,)).items()), None)
+
+    def _try(self, task: Task, data: SlotData, node_ids: frozenset[str], why: str) -> bool:
+        """Give a task one of these nodes, if one can take it."""
+        if len(node_ids) == 1:  # as for almost all tasks: there is nothing to choose
+            (node_id,) = node_ids
+            chosen = [] if self._rejection(node_id) is not None else [self._nodes.nodes[node_id]]
+        else:
+            chosen = list(self._choose([task], DataNodes(node_ids))[0]) if node_ids else []
+        for info in chosen:
+            self._assign(task, data, info, why)
+        return bool(chosen)
+
+    def _place_unbound(self, tasks: Unbound) -> None:
+        by_spare = defaultdict[tuple[frozenset[str], frozenset[str]], Unbound](list)
+        for task, data in tasks:
+            by_spare[self._volumes.spare_nodes(task)].append((task, data))
+        rest: Unbound = []
+        for (filled, existing), alike in by_spare.items():
+            for node_ids in filter(None, (filled, existing - filled)):
+                alike = self._spread(alike, DataNodes(node_ids, one_each=True))
+            rest += alike
+        for task, _ in self._spread(rest, None):
+            if self._writer.left > 0:
+                self._explain_no_node(task)
+
+    def _spread(self, tasks: Unbound, nodes: DataNodes | None) -> Unbound:
+        """Spread tasks over some nodes, or all; return those that are left."""
+        batch = tasks[: max(self._writer.left, 0)]
+        chosen, why = self._choose([task for task, _ in batch], nodes) if batch else ((), "")
+        for (task, data), info in zip(batch, chosen, strict=False):
+            self._assign(task, data, info, why if nodes is None else "its volume is there")
+        return tasks[len(chosen) :]
+
+    def _choose(self, tasks: Sequence[Task], nodes: DataNodes | None) -> tuple[Sequence[NodeInfo], str]:
+        group = self._group
+        replaced = self._nodes.nodes_of_slots(group.service.id, [task.slot for task in tasks])
+        group.data_nodes = nodes
+        choice = self._placer.place(group, len(tasks), replaced)
+        group.data_nodes = None
+        return choice.nodes, describe_choice(group, choice.feasible, len(self._nodes.nodes))
+
+    def _assign(self, task: Task, data: SlotData, info: NodeInfo, why: str) -> None:
+        missing = claims.assign(self._draft, self._volumes, task, info.node, data)
+        self._writer.assign((replace(task, missing_data=missing),), (info,), self._group, why)
+        self._writer.left -= len(self._volumes.names(task, info.node))
+        self._placed.append(task)
+
+    def _explain_no_node(self, task: Task) -> None:
+        infos = self._nodes.sorted()
+        self._no_node = self._no_node or explain(reject(self._group, infos), len(infos))
+        self._writer.explain(task, self._no_node)

@@ -1,0 +1,62 @@
+"""Writes what the scheduler has decided."""
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from covey.model.missing_data import awaited_data
+from covey.model.objects import Endpoint, MissingData, Task, TaskStatus, Timeline
+from covey.model.reasons import with_reason
+from covey.model.states import TaskState
+from manager.store.draft import Draft
+from manager.store.view import BY_TASK
+from manager.timeline import can_store, planned_timeline
+
+from .demand import Reservation
+from .node_set import NodeInfo, NodeSet
+from .task_group import TaskGroup
+
+
+class PlanWriter:
+    """Writes what was decided for one task after another, into the draft and into the node set."""
+
+    def __init__(self, draft: Draft, node_set: NodeSet, now_ns: int, objects_max: int) -> None:
+        self._draft = draft
+        self._has_timelines = can_store(draft)
+        self._status = TaskStatus(TaskState.ASSIGNED, "assigned to a node", "", now_ns)
+        self._node_set = node_set
+        self._now_ns = now_ns
+        self.left = objects_max
+
+    def assign(self, tasks: Sequence[Task], infos: Sequence[NodeInfo], group: TaskGroup, why: str) -> None:
+        """Give tasks of a group and their endpoints their nodes, as long as there are any. `why` is for people."""
+        service_id, demand = group.service.id, group.demand
+        on_networks = group.revision.spec.task.networks or group.revision.spec.endpoint.ports
+        new_timelines: dict[int, Timeline] = {}  # by time of creation: thousands share one
+        for task, info in zip(tasks, infos, strict=False):
+            node_id, timeline = info.node.id, task.timeline
+            generic = info.pick_generic(demand.generic) if demand.generic else ()
+            if self._has_timelines and timeline.reached_ms:
+                timeline = planned_timeline(task, why, self._now_ns)
+            elif self._has_timelines:
+                created_at_ns = task.meta.created_at_ns
+                if created_at_ns not in new_timelines:
+                    new_timelines[created_at_ns] = planned_timeline(task, why, self._now_ns)
+                timeline = new_timelines[created_at_ns]
+            status = with_reason(task, self._status)
+            self._draft.put(replace(task, node_id=node_id, status=status, generic=generic, timeline=timeline))
+            if on_networks:
+                for endpoint in self._draft.find(Endpoint, BY_TASK, task.id):
+                    self._draft.put(replace(endpoint, node_id=node_id))
+            reservation = Reservation(node_id, service_id, task.slot, True, demand, generic)
+            self._node_set.observe_reservation(task.id, reservation)
+            self.left -= 1
+
+    def explain(self, task: Task, text: str, missing: MissingData | None = None) -> None:
+        """Have a task say why it waits, if it does not already. `missing` is the data that it waits for."""
+        if missing is None and awaited_data(task) is None:
+            missing = task.missing_data  # it has been released, and stays so
+        if (task.status.err, task.missing_data) != (text, missing):
+            status = replace(task.status, err=text, at_ns=self._now_ns)
+            self._draft.put(replace(task, status=status, missing_data=missing))
+            self.left -= 1

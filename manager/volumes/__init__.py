@@ -1,0 +1,26 @@
+"""Knows which node has the data of a slot. The scheduler, the orchestrator and the dispatcher share this.
+
+Each named volume of each node is a `VolumeLocation` in the store. Agents report the volumes that they have. The scheduler
+adds a *claim* when it gives a node to a task that writes to a volume there: the service's name and the slot's number.
+
+* `service_volumes`: which copies of its volumes a task has to follow.
+* `claims`: how claims are made, moved and dropped.
+* `inventory`: what follows from an agent's report.
+
+Which copy counts for a task, for each of its volumes:
+
+| the task | has to go to |
+|---|---|
+| its slot has a claim | that node, unless a new constraint of the service excludes it |
+| it writes, and another slot of its service claims a volume of this name | any node: each has a copy of its own |
+| any other, also readers and jobs, which have no claims | a copy that some service claims, else one that holds data |
+
+What always holds:
+
+* A slot has at most one claim for a mount. It is on the node of the slot's task, if there is exactly one.
+* A copy that loses its last claim to another node is *superseded*. It attracts no task, and no prune removes it.
+* Volumes on file servers and in memory bind nobody. Neither do those of global services, whose slot is the node.
+* Below feature level 3 nothing of this is stored, and tasks are placed without regard to their volumes.
+
+What a task does while that node cannot take it: `manager.scheduler.data_placement`, `manager.orchestrator.data_wait`.
+"""

@@ -1,0 +1,137 @@
+"""Makes, moves and drops the claims of slots to volumes."""
+
+from collections.abc import Iterable
+
+from msgspec.structs import replace
+
+from covey.model.constraint import parse_all
+from covey.model.objects import (
+    MissingData,
+    Node,
+    Service,
+    Task,
+    VolumeClaim,
+    VolumeLocation,
+    location_id,
+)
+from covey.model.states import DataState
+from manager.store.draft import Draft
+from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
+
+from .service_volumes import ServiceVolumes, SlotData
+
+
+def assign(
+    draft: Draft, volumes: ServiceVolumes, task: Task, node: Node, data: SlotData
+) -> MissingData | None:
+    """Note that a task gets a node, where `data` says what it should have had. Returns what it does without."""
+    left, writes = data.left_behind(node.id), volumes.names(task)
+    missing = volumes.missing(left[0]) if left else task.missing_data
+    if missing is not None and (left or draft.get(Node, missing.node_id) is None):
+        here = draft.get(VolumeLocation, location_id(node.id, missing.volume))
+        missing = replace(missing, state=DataState.OTHER_COPY if here and here.used else DataState.EMPTY)
+    else:
+        missing = None
+    for copy in left:
+        present = draft.get(VolumeLocation, copy.id)
+        if writes.get(copy.name) and present is not None and not present.claims:
+            draft.put(replace(present, superseded=True))
+    claim(draft, volumes, task, node)
+    for location in volumes.locations(task, node):
+        # Written in any case: a move that was decided without knowing this task must conflict.
+        draft.touch(replace(location, restored_on=""))
+    return missing
+
+
+def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node) -> None:
+    """Have the slot of a task return to the volumes that it writes to on a node, and to no other copies of them."""
+    for location in volumes.claimed(task):
+        if location.node_id != node.id:
+            rest = _without(location, volumes.claim_of(location, task))
+            draft.put(replace(rest, superseded=not rest.claims))
+            volumes.forget()
+    for name, writes in volumes.names(task, node).items():
+        id = location_id(node.id, name)
+        known = draft.get(VolumeLocation, id)
+        location = known or VolumeLocation(id=id, name=name, node_id=node.id)
+        if writes and not location.shared and volumes.claim_of(location, task) is None:
+            location = replace(location, superseded=False)
+            if not volumes.spec.mode.kind.job:
+                accepted = satisfied(volumes.spec.task.placement.constraints, node)
+                made = VolumeClaim(volumes.service.name, task.slot, accepted)
+                location = replace(location, claims=(*_of_present_services(draft, location.claims), made))
+        if location != known:
+            draft.put(location)
+            volumes.forget()
+
+
+def drop(draft: Draft, volumes: ServiceVolumes, task: Task, location: VolumeLocation) -> None:
+    """Drop the claim of a task's slot to a volume that it never used."""
+    rest = _without(location, volumes.claim_of(location, task))
+    if rest.claims or rest.reported:
+        draft.put(rest)
+    else:
+        draft.delete(VolumeLocation, location.id)
+    volumes.forget()
+
+
+def accept_constraints(draft: Draft, service: Service, constraints: tuple[str, ...]) -> None:
+    """Note which of a service's constraints the nodes of its data satisfy now. See `VolumeClaim`."""
+    for location in draft.find(VolumeLocation, BY_SERVICE, service.name) if constraints else ():
+        node = draft.get(Node, location.node_id)
+        now = () if node is None else satisfied(constraints, node)
+        claims = tuple(
+            replace(each, constraints=tuple(dict.fromkeys((*each.constraints, *now))))
+            if each.service == service.name
+            else each
+            for each in location.claims
+        )
+        draft.put(replace(location, claims=claims))
+
+
+def satisfied(constraints: tuple[str, ...], node: Node) -> tuple[str, ...]:
+    """Select the constraints that a node satisfies."""
+    return tuple(
+        text for text, each in zip(constraints, parse_all(constraints), strict=True) if each.holds(node)
+    )
+
+
+def claimed_slots(view: View, service: Service) -> list[int]:
+    """List the numbers of a service's slots that have data somewhere, the lowest first."""
+    claims = (
+        each for location in view.find(VolumeLocation, BY_SERVICE, service.name) for each in location.claims
+    )
+    return sorted({each.slot for each in claims if each.service == service.name})
+
+
+def forget_node(draft: Draft, node_id: str, name: str) -> list[VolumeLocation]:
+    """Forget the volumes of a node that is removed, and return them. Their slots go on elsewhere, and say so."""
+    locations = list(draft.find(VolumeLocation, BY_NODE, node_id))
+    for location in locations:
+        draft.delete(VolumeLocation, location.id)
+        missing = MissingData(location.name, node_id, name, DataState.RELEASED)
+        for task in _last_tasks(draft, location):
+            draft.put(replace(task, missing_data=missing))
+    return locations
+
+
+def _last_tasks(view: View, location: VolumeLocation) -> list[Task]:
+    """Find the newest task of each slot that claims a volume."""
+    last = dict[tuple[str, int], Task]()
+    claimed = {(each.service, each.slot) for each in location.claims}
+    for name in sorted({name for name, _ in claimed}):
+        for service in view.find(Service, BY_NAME, name):
+            for task in sorted(view.find(Task, BY_SERVICE, service.id), key=lambda t: t.meta.created_at_ns):
+                if (name, task.slot) in claimed:
+                    last[name, task.slot] = task
+    return list(last.values())
+
+
+def _without(location: VolumeLocation, dropped: VolumeClaim | None) -> VolumeLocation:
+    return replace(location, claims=tuple(each for each in location.claims if each != dropped))
+
+
+def _of_present_services(view: View, claims: Iterable[VolumeClaim]) -> list[VolumeClaim]:
+    """Leave out the claims of removed services. They only go when another comes, so that their number is bounded."""
+    present = {name for name in {each.service for each in claims} if view.find(Service, BY_NAME, name)}
+    return [each for each in claims if each.service in present]

@@ -1,0 +1,200 @@
+"""Finds the copies of volumes that the tasks of one revision have to follow."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from functools import cached_property
+from typing import NamedTuple
+
+from covey.feature_level import VOLUME_LOCATIONS
+from covey.model.constraint import parse_all
+from covey.model.missing_data import data_wait_ns
+from covey.model.names import node_name
+from covey.model.objects import (
+    Cluster,
+    MissingData,
+    Node,
+    Revision,
+    Service,
+    Task,
+    VolumeClaim,
+    VolumeLocation,
+    location_id,
+)
+from covey.model.specs import Mount
+from covey.model.states import DataState, TaskState
+from covey.model.volumes import depends_on_node, local_mounts, volume_name
+from manager.store.view import BY_SERVICE, BY_SLOT, BY_VOLUME, View
+
+_ANY_NODE = Node()
+
+
+class SlotData(NamedTuple):
+    """Where the data of a task is.
+
+    `copies` has, for each volume that binds it, the copies of which it needs one. `excluded` copies would bind it, but
+    the service's own constraints send it elsewhere.
+    """
+
+    copies: Sequence[Sequence[VolumeLocation]]
+    excluded: Sequence[VolumeLocation]
+
+    @property
+    def nodes(self) -> frozenset[str]:
+        """The nodes that have all of the data."""
+        return _common({copy.node_id for copy in copies} for copies in self.copies)
+
+    @property
+    def restored_nodes(self) -> frozenset[str]:
+        """The other nodes that have all of it, if backups count that were restored since it was last in use."""
+        each = ({id for copy in copies for id in (copy.node_id, copy.restored_on)} for copies in self.copies)
+        return _common(each) - self.nodes - {""}
+
+    @property
+    def moving(self) -> VolumeLocation | None:
+        """A copy that is being moved, if there is one."""
+        return next((copy for copies in self.copies for copy in copies if copy.move), None)
+
+    def left_behind(self, node_id: str) -> list[VolumeLocation]:
+        """List the copies that a task on this node does without."""
+        elsewhere = (copies for copies in self.copies if all(copy.node_id != node_id for copy in copies))
+        return [*(copy for copies in elsewhere for copy in copies), *self.excluded]
+
+
+def _common(sets: Iterable[set[str]]) -> frozenset[str]:
+    first, *others = list(sets) or [set[str]()]
+    return frozenset(first.intersection(*others))
+
+
+class ServiceVolumes:
+    """The local volumes of one revision's tasks. It caches what it reads, so it serves for one planning pass."""
+
+    def __init__(self, view: View, cluster: Cluster, service: Service, revision: Revision) -> None:
+        self.service = service
+        self.spec = revision.spec
+        self._view = view
+        self._cluster = cluster
+        self._mounts = local_mounts(revision.spec)
+        self._unclaimed: dict[
+            tuple[str, bool], Sequence[VolumeLocation]
+        ] = {}  # by name, and if it is written
+        self._spare: dict[frozenset[str], tuple[frozenset[str], frozenset[str]]] = {}
+
+    def names(self, task: Task, node: Node = _ANY_NODE) -> Mapping[str, bool]:
+        """Return the volumes of a task on a node, and whether it writes to each. Without a node: those it has on any."""
+        found = dict[str, bool]()
+        for mount in self._mounts:
+            if node is not _ANY_NODE or not depends_on_node(mount):
+                name = volume_name(mount, self.spec, task, node)
+                found[name] = found.get(name, False) or not mount.read_only
+        return found
+
+    def locations(self, task: Task, node: Node) -> list[VolumeLocation]:
+        """List the known volumes of a node that a task mounts there."""
+        found = (
+            self._view.get(VolumeLocation, location_id(node.id, name)) for name in self.names(task, node)
+        )
+        return [location for location in found if location is not None]
+
+    def claim_of(self, location: VolumeLocation, task: Task) -> VolumeClaim | None:
+        """Return the claim of a task's slot to a volume."""
+        mine = (self.service.name, task.slot)
+        return next((claim for claim in location.claims if (claim.service, claim.slot) == mine), None)
+
+    def claimed(self, task: Task) -> list[VolumeLocation]:
+        """List the volumes that a task mounts and its slot claims."""
+        return [location for mount in self._mounts for location in self._claimed_for(mount, task)]
+
+    def _claimed_for(self, mount: Mount, task: Task) -> list[VolumeLocation]:
+        return [
+            location
+            for location in self._view.find(VolumeLocation, BY_SLOT, (self.service.name, task.slot))
+            if location.name == volume_name(mount, self.spec, task, self.node_of(location))
+        ]
+
+    def find(self, task: Task) -> SlotData:
+        """Say where the data of a task is."""
+        copies, excluded = list[Sequence[VolumeLocation]](), list[VolumeLocation]()
+        for mount in self._mounts:
+            found: Sequence[VolumeLocation] = self._claimed_for(mount, task)
+            if not found and not depends_on_node(mount):
+                name = volume_name(mount, self.spec, task, _ANY_NODE)
+                found = self._without_claim(name, writes=not mount.read_only)
+            if allowed := [copy for copy in found if not self._is_excluded(copy, task)]:
+                copies.append(allowed)
+            else:
+                excluded += found
+        return SlotData(copies, excluded)
+
+    def _without_claim(self, name: str, *, writes: bool) -> Sequence[VolumeLocation]:
+        """Find the copies that a slot without a claim follows."""
+        if (name, writes) not in self._unclaimed:
+            copies = [each for each in self._current(name) if not each.shared]
+            spreads = writes and any(map(self._is_taken, copies))
+            best = [each for each in copies if each.claims] or [each for each in copies if each.used]
+            self._unclaimed[name, writes] = () if spreads else best
+        return self._unclaimed[name, writes]
+
+    def spare_nodes(self, task: Task) -> tuple[frozenset[str], frozenset[str]]:
+        """Find the nodes that have a task's volumes for no other slot of its service: with data, and at all."""
+        names = frozenset(self.names(task))
+        if names not in self._spare:
+            spare = [each for name in names for each in self._current(name) if not self._is_taken(each)]
+            filled = (each for each in spare if (each.claims or each.used) and not each.shared)
+            self._spare[names] = frozenset(e.node_id for e in filled), frozenset(e.node_id for e in spare)
+        return self._spare[names]
+
+    def nodes_with_files(self, task: Task) -> frozenset[str]:
+        """Find the nodes on which a task would not start empty."""
+        found = (
+            each for name in self.names(task) for each in self._view.find(VolumeLocation, BY_VOLUME, name)
+        )
+        return frozenset(each.node_id for each in found if each.used and not each.shared)
+
+    def forget(self) -> None:
+        """Drop what was cached, as claims have changed."""
+        self._unclaimed.clear()
+        self._spare.clear()
+
+    def _current(self, name: str) -> list[VolumeLocation]:
+        return [each for each in self._view.find(VolumeLocation, BY_VOLUME, name) if not each.superseded]
+
+    def _is_taken(self, location: VolumeLocation) -> bool:
+        """Tell whether a slot that the service has now claims a volume."""
+        return any(each.service == self.service.name and each.slot in self._slots for each in location.claims)
+
+    @cached_property
+    def _slots(self) -> set[int]:
+        tasks = self._view.find(Task, BY_SERVICE, self.service.id)
+        return {task.slot for task in tasks if task.desired_state < TaskState.REMOVE}
+
+    def _is_excluded(self, location: VolumeLocation, task: Task) -> bool:
+        """Tell whether a constraint that the node of a volume never satisfied for this slot excludes the node."""
+        if not (constraints := self.spec.task.placement.constraints):
+            return False
+        claim = self.claim_of(location, task)
+        new = tuple(each for each in constraints if claim is None or each not in claim.constraints)
+        return not all(each.holds(self.node_of(location)) for each in parse_all(new))
+
+    def node_of(self, location: VolumeLocation) -> Node:
+        """Return the node of a volume. One that has just been removed has only its id."""
+        return self._view.get(Node, location.node_id) or Node(id=location.node_id)
+
+    def missing(self, location: VolumeLocation, state: DataState = DataState.AWAITED) -> MissingData:
+        """Describe a volume that a task cannot have."""
+        return MissingData(location.name, location.node_id, node_name(self.node_of(location)), state)
+
+    def wait_ns(self, node_id: str) -> int:
+        """Say how long a task waits for this node. The service's current spec counts, also for its older tasks."""
+        current = self._view.get(Revision, self.service.revision_id)
+        spec = self.spec if current is None else current.spec
+        return data_wait_ns(self._cluster.spec, spec, self._view.get(Node, node_id))
+
+
+def volumes_of(view: View, service: Service, revision: Revision) -> ServiceVolumes | None:
+    """Read the local volumes of a revision; None if nothing can bind its tasks to a node."""
+    spec = revision.spec
+    if not spec.task.container.mounts or spec.mode.kind.everywhere or not local_mounts(spec):
+        return None
+    cluster = next(iter(view.all(Cluster)), None)
+    if cluster is None or cluster.feature_level < VOLUME_LOCATIONS.level:
+        return None
+    return ServiceVolumes(view, cluster, service, revision)

@@ -1,0 +1,289 @@
+"""A task waits for the node of its data, for as long as it is told to, and says so."""
+
+from collections.abc import Callable
+
+import pytest
+from msgspec.structs import replace
+
+from covey.model.missing_data import left_data, left_text
+from covey.model.objects import Endpoint, MissingData, VolumeMove
+from covey.model.specs import ClusterSpec, DataWait
+from covey.model.states import Availability, DataState, EndpointState, NodeState, TaskState, UpdateState
+from manager.control.clusters import update_cluster
+from manager.control.nodes import remove_node
+from manager.scheduler.feasibility import check_feasibility
+from tests.support.data_cluster import DataCluster, mount, with_constraints, with_mounts
+
+EARLIER_RELEASE = ClusterSpec()
+PINNED = "cpus=1 constraint=node.labels.db!=no"
+LEFT_ON_C = MissingData("data", "c", "c", DataState.EMPTY)
+
+Obstacle = Callable[[DataCluster, bool], None]
+
+
+def paused(cluster: DataCluster, on: bool) -> None:
+    cluster.set_node("c", availability=Availability.PAUSE if on else Availability.ACTIVE)
+    if on:
+        cluster.crash("svc-db")
+
+
+OBSTACLES: dict[str, Obstacle] = {
+    "down": lambda cluster, on: cluster.set_node("c", NodeState.DOWN if on else NodeState.READY),
+    "drained": lambda c, on: c.set_node("c", availability=Availability.DRAIN if on else Availability.ACTIVE),
+    "paused": paused,
+    "needs 1.0 cpus": lambda cluster, on: cluster.describe("c", nano_cpus=10**8 if on else 2 * 10**9),
+    "needs node.labels.db": lambda cluster, on: cluster.set_node("c", db="no" if on else "yes"),
+}
+
+
+@pytest.mark.parametrize("obstacle", OBSTACLES)
+def test_a_single_task_waits_for_ever_and_names_the_ways_out(obstacle: str) -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c("db", PINNED)
+    OBSTACLES[obstacle](cluster, True)
+    cluster.wait(200)
+    cluster.new_leader()
+    cluster.wait(200)
+    (task,) = cluster.live(id)
+    assert task.missing_data == MissingData("data", "c", "c")
+    assert task.status.err.startswith(f"waits for its data: volume data is on node c ({obstacle}")
+    for way in ("covey volume move data", "covey volume restore", "covey service start --empty db"):
+        assert way in task.status.err
+    ruled_out = check_feasibility(cluster.tables, cluster.service(id)).ruled_out
+    assert {each.name: len(nodes) for each, nodes in ruled_out.items()}["volume"] == 2
+
+    OBSTACLES[obstacle](cluster, False)
+    cluster.run(6)
+    (task,) = cluster.running(id)
+    assert (task.node_id, task.missing_data, task.status.err) == ("c", None, "")
+    assert set(cluster.disks) == {"c"}
+
+
+@pytest.mark.parametrize("obstacle", OBSTACLES)
+def test_after_its_wait_a_task_starts_empty_and_keeps_the_new_volume(obstacle: str) -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c("db", f"{PINNED} data-wait=20s")
+    OBSTACLES[obstacle](cluster, True)
+    cluster.run(19)
+    assert "starts without it after 20s" in cluster.waiting(id)[0].status.err
+    cluster.run(3)
+    (task,) = cluster.running(id)
+    assert (task.node_id, left_data(task)) == ("a", LEFT_ON_C)
+    assert "is on node c; to go back: covey volume use data --node c" in left_text(LEFT_ON_C)
+    assert cluster.location("c").superseded
+
+    OBSTACLES[obstacle](cluster, False)
+    cluster.crash(id)
+    cluster.run(6)
+    (task,) = cluster.running(id)
+    assert (task.node_id, task.missing_data) == ("a", None)
+
+
+def test_a_task_that_runs_on_a_silent_node_gets_no_traffic_and_goes_on_untouched() -> None:
+    cluster = DataCluster()
+    cluster.network("back")
+    id = cluster.deploy_on_c("db", "networks=back")
+    (before,) = cluster.running(id)
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.run(3 * 86_400, step_ms=3_600_000)
+    assert [each.state for each in cluster.tables.all(Endpoint)] == [EndpointState.DRAINING]
+    cluster.set_node("c", NodeState.READY)
+    cluster.plan()
+    assert [each.state for each in cluster.tables.all(Endpoint)] == [EndpointState.ACTIVE]
+    (after,) = cluster.tasks(id)
+    assert replace(after, meta=before.meta) == before
+
+
+@pytest.mark.parametrize(("spec", "replicas"), [(ClusterSpec(data_wait=DataWait()), 2), (EARLIER_RELEASE, 1)])
+def test_other_services_and_clusters_of_earlier_releases_wait_two_minutes(
+    spec: ClusterSpec, replicas: int
+) -> None:
+    cluster = DataCluster(spec)
+    id = cluster.deploy("db", f"replicas={replicas}")
+    cluster.set_node("a", NodeState.DOWN)
+    cluster.wait(116)
+    assert len(cluster.waiting(id)) == 1
+    cluster.wait(8)
+    assert len(cluster.where(id)) == replicas
+    assert left_data(cluster.running(id)[0]).state is DataState.EMPTY, "it avoids the copy of the other slot"
+
+
+def test_in_clusters_of_earlier_releases_a_drain_moves_at_once_and_without_a_gap() -> None:
+    cluster = DataCluster(EARLIER_RELEASE)
+    id = cluster.deploy_on_c()
+    cluster.set_node("c", availability=Availability.DRAIN)
+    cluster.plan()
+    old, new = sorted(cluster.live(id), key=lambda task: task.node_id, reverse=True)
+    assert (old.desired_state, new.node_id, left_data(new)) == (TaskState.RUNNING, "a", LEFT_ON_C)
+
+
+def test_a_drain_completes_although_its_task_waits() -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c()
+    cluster.set_node("c", availability=Availability.DRAIN)
+    cluster.run(1)
+    assert all(task.status.state.terminal for task in cluster.tasks(id) if task.node_id)
+    assert len(cluster.waiting(id)) == 1
+
+
+@pytest.mark.parametrize("level", ["service", "cluster"])
+def test_a_changed_wait_counts_for_tasks_that_wait_already(level: str) -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c()
+    cluster.set_node("c", availability=Availability.DRAIN)
+    cluster.run(5)
+    if level == "service":
+        cluster.change(id, "data-wait=1s")
+    else:
+        cluster.set_cluster(spec=ClusterSpec(data_wait=DataWait(0, 0)))
+    cluster.run(2)
+    assert cluster.where(id) == ["a"]
+
+
+def test_a_client_that_does_not_know_the_setting_keeps_it() -> None:
+    cluster = DataCluster()
+    cluster.write(lambda draft: update_cluster(draft, 1, ClusterSpec(task_history_per_slot=1)))
+    id = cluster.deploy_on_c()
+    cluster.set_node("c", availability=Availability.DRAIN)
+    cluster.run(1)
+    assert cluster.waiting(id)
+
+
+def test_a_released_task_that_finds_no_other_node_returns_to_its_data() -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c("db", "data-wait=1s constraint=node.hostname==c")
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.run(5)
+    cluster.set_node("c", NodeState.READY)
+    cluster.run(2)
+    (task,) = cluster.running(id)
+    assert (task.missing_data, cluster.location("c").superseded) == (None, False)
+
+
+@pytest.mark.parametrize("obstacle", ["none", "down", "drained"])
+def test_a_change_of_its_own_constraints_sends_it_away(obstacle: str) -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c()
+    if obstacle in OBSTACLES:
+        OBSTACLES[obstacle](cluster, True)
+    cluster.run(1)
+    cluster.change(id, "constraint=node.hostname==b")
+    cluster.run(2)
+    (task,) = cluster.running(id)
+    assert (task.node_id, left_data(task)) == ("b", LEFT_ON_C)
+
+
+@pytest.mark.parametrize("replicas", [0, 1])
+def test_a_constraint_that_the_node_satisfied_at_first_does_not(replicas: int) -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c()
+    cluster.scale(id, replicas)
+    cluster.update(id, lambda spec: with_constraints(spec, "node.labels.db!=no"))
+    cluster.run(1)
+    cluster.set_node("c", db="no")
+    cluster.scale(id, 1)
+    cluster.run(5)
+    assert (set(cluster.disks), len(cluster.waiting(id))) == ({"c"}, 1)
+
+
+@pytest.mark.parametrize("before", ["up", "down", "drained", "stopped"])
+def test_the_removal_of_the_node_lets_the_task_start_empty(before: str) -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c()
+    if before in OBSTACLES:
+        OBSTACLES[before](cluster, True)
+    cluster.stop(id, before == "stopped")
+    cluster.run(2)
+    cluster.write(lambda draft: remove_node(draft, "c", force=True))
+    cluster.stop(id, stopped=False)
+    cluster.run(2)
+    (task,) = cluster.running(id)
+    assert (left_data(task), cluster.location("c")) == (LEFT_ON_C, None)
+
+
+@pytest.mark.parametrize("obstacle", ["down", "drained"])
+def test_a_backup_that_is_restored_elsewhere_ends_the_wait(obstacle: str) -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c()
+    OBSTACLES[obstacle](cluster, True)
+    cluster.run(2)
+    cluster.volume("b", "data", used=True, restored_ns=1)
+    cluster.run(2)
+    (task,) = cluster.running(id)
+    assert (task.node_id, left_data(task).state) == ("b", DataState.OTHER_COPY)
+
+
+@pytest.mark.parametrize("stopped", [False, True])
+def test_a_backup_that_is_older_than_the_last_run_does_not(stopped: bool) -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c()
+    cluster.stop(id, stopped)
+    cluster.run(1)
+    cluster.volume("b", "data", used=True, restored_ns=1)
+    cluster.stop(id, stopped=False)
+    cluster.run(1)
+    assert cluster.where(id) == ["c"]
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.report_volumes("b")
+    cluster.run(5)
+    assert (cluster.where(id), len(cluster.waiting(id))) == ([], 1)
+
+
+def test_stopping_copying_and_moving_the_label_works_as_in_earlier_releases() -> None:
+    cluster = DataCluster()
+    cluster.set_node("c", data="db")
+    id = cluster.deploy("db", "constraint=node.labels.data==db")
+    cluster.stop(id)
+    cluster.run(1)
+    cluster.volume("b", "data", used=True, restored_ns=1)
+    cluster.set_node("c", data="")
+    cluster.set_node("b", data="db")
+    cluster.stop(id, stopped=False)
+    cluster.run(1)
+    assert cluster.where(id) == ["b"]
+
+
+def test_services_that_share_a_volume_leave_it_for_the_same_node() -> None:
+    cluster = DataCluster(EARLIER_RELEASE)
+    one, two = cluster.deploy_on_c(), cluster.deploy("app")
+    cluster.set_node("c", availability=Availability.DRAIN)
+    cluster.run(2)
+    assert cluster.where(one) == cluster.where(two) != ["c"]
+
+
+def test_an_update_whose_volumes_are_on_two_nodes_leaves_the_old_task_running() -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c("db", "start-deadline=5s")
+    cluster.volume("b", "logs", used=True)
+    cluster.update(id, lambda spec: with_mounts(spec, mount("data"), mount("logs")))
+    cluster.run(7)
+    status = cluster.service(id).update_status
+    assert (cluster.where(id), status.state) == (["c"], UpdateState.PAUSED)
+    assert "volume logs is on node b (but data is on c)" in status.message
+
+
+@pytest.mark.parametrize("wait", ["forever", "20s"])
+def test_an_update_while_the_node_is_silent_fails_only_if_the_wait_has_no_end(wait: str) -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c("db", f"start-deadline=5s data-wait={wait}")
+    (old,) = cluster.running(id)
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.change(id, "image=web:2")
+    cluster.run(30)
+    state = cluster.service(id).update_status.state
+    if wait == "forever":
+        assert (state, [task.id for task in cluster.live(id)]) == (UpdateState.PAUSED, [old.id])
+    else:
+        assert (state, cluster.where(id)) == (UpdateState.COMPLETED, ["a"])
+
+
+def test_a_volume_that_is_moved_has_no_task_and_no_wait_runs_out() -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c("db", "data-wait=0s")
+    cluster.write(lambda draft: draft.put(replace(cluster.location("c"), move=VolumeMove("m", "b"))))
+    cluster.run(10)
+    (task,) = cluster.live(id)
+    assert (task.node_id, task.status.err) == ("", "waits while volume data is moved to node b")
+    cluster.write(lambda draft: draft.put(replace(cluster.location("c"), move=None)))
+    cluster.run(1)
+    assert cluster.where(id) == ["c"]
