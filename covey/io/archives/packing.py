@@ -49,7 +49,8 @@ class Packing:
     the names in `without` of the folder itself.
 
     With `exact`, all extended attributes and holes are kept. Entries are sorted and say nothing of the moment, so the
-    same files give the same bytes. If one cannot be packed as it is, the archive stops there, without its end marker.
+    same files with the same holes give the same bytes; `digest` compares them whatever their holes. If a file cannot be
+    packed as it is, the archive stops there, without its end marker.
     """
 
     place: int

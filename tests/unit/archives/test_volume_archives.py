@@ -21,6 +21,7 @@ from agent.runtime.oci.io import volume_files
 from covey import limits
 from covey.errors import CoveyError, InvalidArgument
 from covey.io.archives import tar_headers
+from covey.io.archives.digest import ArchiveDigest
 from covey.io.archives.packing import ARCHIVE_READ_BYTES
 from tests.support import odd_tree
 from tests.support.odd_tree import describe_volume
@@ -114,6 +115,37 @@ def test_the_order_in_which_files_and_attributes_were_made_does_not_count(tmp_pa
     archive = backed_up(tmp_path / "one")
     assert archive == backed_up(tmp_path / "other")
     assert [each.name for each in members(archive)] == [".", *(f"./{name}" for name in "abcdef")]
+
+
+def digest(archive: bytes, piece: int = 10_007) -> str:
+    made = ArchiveDigest()
+    for at in range(0, len(archive), piece):
+        made.update(archive[at : at + piece])
+    return made.hexdigest()
+
+
+def test_a_digest_counts_everything_but_whether_zeros_are_holes(small: Path) -> None:
+    def archive(data: dict[int, bytes], size: int = 300_000, *, holes: bool = True) -> bytes:
+        with open(small / "a", "wb") as file:
+            file.write(b"" if holes else bytes(size))
+            for offset, each in data.items():
+                file.seek(offset)
+                file.write(each)
+            file.truncate(size)
+        os.utime(small / "a", ns=(1, 1))
+        return backed_up(small)
+
+    data = {5000: b"a", 20_000: b"b", 65_535: b"cd", 200_000: b"e"}
+    sparse, whole = archive(data), archive(data, holes=False)
+    assert len(sparse) < len(whole)
+    assert digest(sparse) == digest(whole) == digest(sparse, 511)
+    others = [archive(data, 300_001), archive(data | {20_000: b"B"}), archive(data | {299_999: b"f"})]
+    others += [archive({0: b"a"}), archive({65_536: b"a"}), archive({1: b"a"})]
+    os.setxattr(small / "b", "user.a", b"")
+    others.append(archive(data))
+    assert len({digest(each) for each in (sparse, *others)}) == 1 + len(others)
+    with pytest.raises(InvalidArgument, match="ends in the middle"):
+        digest(sparse[: members(sparse)[-1].offset])
 
 
 def test_a_backup_of_the_second_release_is_restored_identically(tmp_path: Path) -> None:

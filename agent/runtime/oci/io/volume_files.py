@@ -4,7 +4,7 @@ A file server that does not answer blocks system calls for ever. A thread could 
 imports only the standard library and `covey.io.archives`, and so starts fast. If something fails, it exits with 1 and
 says why on stderr. What it says there before it exits with 0 is a warning.
 
-* `pack DIRECTORY` writes a tar archive to stdout. The same files always give the same bytes.
+* `pack DIRECTORY` writes a tar archive to stdout. The same files give the same bytes, if they have the same holes.
 * `unpack STAGE` reads one from stdin into `STAGE/new`, and ends once all of it is on the disk.
 * `exchange DIRECTORY STAGE` replaces the directory's files by those in `STAGE/new`. If it fails, the directory has the
   files that it had.
@@ -197,6 +197,7 @@ def _reason(error: Exception) -> str:
 if __name__ == "__main__":
     # Each folder of a path is open while it is packed or deleted, and `shutil.rmtree` recurses.
     with suppress(ValueError):  # the limit that there is suffices for all but the deepest
-        resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+        _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     sys.setrecursionlimit(2 * _DEPTH_MAX)
     sys.exit(main(*sys.argv[1:]))
