@@ -1,10 +1,12 @@
 """Says in words that tasks wait for other services. Pure."""
 
+from collections.abc import Iterable
+
 from msgspec.structs import replace
 
 from .objects import Service, Task
 from .quantity import duration_text
-from .specs import ServiceSpec
+from .specs import Dependency, ServiceSpec
 from .states import DependencyCondition, TaskState
 
 _GOALS = {
@@ -14,16 +16,27 @@ _GOALS = {
 }
 
 
+def held_for(service: Service) -> tuple[Dependency, ...]:
+    """List the dependencies for which a deploy holds a service."""
+    return tuple(each.dependency for each in service.hold.dependencies) if service.hold else ()
+
+
+def waits_for(dependencies: Iterable[Dependency]) -> str:
+    """Return `waits for db to be healthy and migrate to complete`."""
+    return "waits for " + " and ".join(f"{each.service} {_GOALS[each.condition]}" for each in dependencies)
+
+
 def describe_wait(service: Service, spec: ServiceSpec) -> str:
     """Say what the tasks of a service wait for: `waits for db to be healthy, at most 5m`; empty if for nothing.
 
-    `spec` is the current one. Its start deadline is how long they wait at most.
+    `spec` is the current one. Its start deadline is how long they wait at most, unless a deploy holds the service.
     """
+    if service.hold:
+        return service.update_status.message
     if not service.awaited:
         return ""
-    awaited = " and ".join(f"{each.service} {_GOALS[each.condition]}" for each in service.awaited)
     deadline_ns = spec.update.start_deadline_ns
-    return f"waits for {awaited}" + (f", at most {duration_text(deadline_ns)}" if deadline_ns else "")
+    return waits_for(service.awaited) + (f", at most {duration_text(deadline_ns)}" if deadline_ns else "")
 
 
 def with_wait(task: Task, service: Service, spec: ServiceSpec) -> Task:
@@ -32,6 +45,6 @@ def with_wait(task: Task, service: Service, spec: ServiceSpec) -> Task:
     That is not stored with each task, because it changes for all of them at once.
     """
     waits = task.desired_state < TaskState.RUNNING and not task.status.state.terminal
-    if not (service.awaited and waits) or task.status.err or task.quick_ends:
+    if not ((service.awaited or service.hold) and waits) or task.status.err or task.quick_ends:
         return task
     return replace(task, status=replace(task.status, err=describe_wait(service, spec)))

@@ -215,6 +215,25 @@ class UpdateStatus(Part, frozen=True):
     message: str = ""
 
 
+class ChangedDependency(Part, frozen=True):
+    """A dependency that a deploy has changed, and the restart generation that it got: an older one does not count."""
+
+    dependency: Dependency = Dependency()
+    restart_generation: int = 0
+
+
+class Hold(Part, frozen=True):
+    """Keeps back what a deploy brought to a service, until the `dependencies` have reached their conditions.
+
+    No task starts whose revision has the number `first_revision` or a higher one. Tasks that are added meanwhile get the
+    revision that ran before, `serving_revision_id`; it is empty if none did.
+    """
+
+    dependencies: tuple[ChangedDependency, ...] = ()
+    first_revision: int = 0
+    serving_revision_id: str = ""
+
+
 class Service(Part, frozen=True):
     """A service. Its spec is in its current revision.
 
@@ -224,6 +243,8 @@ class Service(Part, frozen=True):
 
     `awaited` are the dependencies for which its tasks wait before they start. It is empty once they may start, and stays
     so: a service that has started once does not wait again when it is updated, scaled or restarted.
+
+    With a `hold`, `update_status` says what the service waits for, and is paused while one of those has failed.
     """
 
     id: str = ""
@@ -239,6 +260,7 @@ class Service(Part, frozen=True):
     pending_delete: bool = False
     stopped: bool = False
     awaited: Annotated[tuple[Dependency, ...], Option(since=2)] = ()
+    hold: Annotated[Hold | None, Option(since=3)] = None
 
 
 class Revision(Part, frozen=True):

@@ -440,6 +440,7 @@ class EndpointSpec(Spec, frozen=True):
 
 class Dependency(Spec, frozen=True):
     """Another service that must be up before the tasks of this one start for the first time, and after a power loss.
+    If one deploy changes both, it is updated first.
 
     `service` is its full name in the cluster: service `db` of stack `shop` is `shop_db`. Managers look for the name
     whenever tasks wait for it, so services can be created in any order.

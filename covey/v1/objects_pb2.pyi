@@ -227,8 +227,26 @@ class UpdateStatus(_message.Message):
     message: str
     def __init__(self, state: _Optional[_Union[_types_pb2.UpdateState, str]] = ..., started_at_ns: _Optional[int] = ..., completed_at_ns: _Optional[int] = ..., message: _Optional[str] = ...) -> None: ...
 
+class ChangedDependency(_message.Message):
+    __slots__ = ("dependency", "restart_generation")
+    DEPENDENCY_FIELD_NUMBER: _ClassVar[int]
+    RESTART_GENERATION_FIELD_NUMBER: _ClassVar[int]
+    dependency: _specs_pb2.Dependency
+    restart_generation: int
+    def __init__(self, dependency: _Optional[_Union[_specs_pb2.Dependency, _Mapping]] = ..., restart_generation: _Optional[int] = ...) -> None: ...
+
+class Hold(_message.Message):
+    __slots__ = ("dependencies", "first_revision", "serving_revision_id")
+    DEPENDENCIES_FIELD_NUMBER: _ClassVar[int]
+    FIRST_REVISION_FIELD_NUMBER: _ClassVar[int]
+    SERVING_REVISION_ID_FIELD_NUMBER: _ClassVar[int]
+    dependencies: _containers.RepeatedCompositeFieldContainer[ChangedDependency]
+    first_revision: int
+    serving_revision_id: str
+    def __init__(self, dependencies: _Optional[_Iterable[_Union[ChangedDependency, _Mapping]]] = ..., first_revision: _Optional[int] = ..., serving_revision_id: _Optional[str] = ...) -> None: ...
+
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited")
+    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -242,6 +260,7 @@ class Service(_message.Message):
     PENDING_DELETE_FIELD_NUMBER: _ClassVar[int]
     STOPPED_FIELD_NUMBER: _ClassVar[int]
     AWAITED_FIELD_NUMBER: _ClassVar[int]
+    HOLD_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -255,7 +274,8 @@ class Service(_message.Message):
     pending_delete: bool
     stopped: bool
     awaited: _containers.RepeatedCompositeFieldContainer[_specs_pb2.Dependency]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ...) -> None: ...
+    hold: Hold
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ...) -> None: ...
 
 class Revision(_message.Message):
     __slots__ = ("id", "meta", "service_id", "number", "restart_generation", "spec", "author", "restores")

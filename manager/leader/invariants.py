@@ -41,7 +41,7 @@ from manager.store.view import BY_SERVICE, BY_TASK, View
 
 def validate(view: View, *, at_rest: bool = True) -> list[str]:
     """List everything that is wrong."""
-    always = (_references, _files, _addresses, _subnets, _ports, _slots, _jobs, _nodes, _volumes)
+    always = (_references, _files, _addresses, _subnets, _ports, _slots, _jobs, _held, _nodes, _volumes)
     checks = (*always, _endpoints, _stopped, _capacity) if at_rest else always
     return [wrong for check in checks for wrong in check(view)]
 
@@ -226,6 +226,20 @@ def _stopped(view: View) -> Iterator[str]:
         up = [task.id for task in tasks if task.desired_state.wants_up and not task.status.state.terminal]
         if up:
             yield f"service {service.name} is stopped, and {len(up)} tasks of it are meant to run"
+
+
+def _held(view: View) -> Iterator[str]:
+    """No task of a revision that a deploy holds is meant to run, and the revision that serves meanwhile is kept."""
+    for service in view.all(Service):
+        if (hold := service.hold) is None:
+            continue
+        if hold.serving_revision_id and view.get(Revision, hold.serving_revision_id) is None:
+            yield f"service {service.name} is held, and the revision that serves is gone"
+        for task in view.find(Task, BY_SERVICE, service.id):
+            revision = view.get(Revision, task.revision_id)
+            told = TaskState.RUNNING <= task.desired_state < TaskState.SHUTDOWN
+            if told and revision is not None and revision.number >= hold.first_revision:
+                yield f"service {service.name} is held, and its new task {task.id} is meant to run"
 
 
 def _capacity(view: View) -> Iterator[str]:

@@ -31,6 +31,7 @@ What is done for one service, in this order (`Orchestrator._reconcile`). Each st
 | step | what it decides | file |
 |---|---|---|
 | 1 | whether its tasks may start, or wait for other services | `start_order`, `dependency_graph`, `outage` |
+| | whether what a deploy brought may start, or waits for the rest of that deploy | `holds` |
 | 2 | where the data of its slots is, and whether they wait for that node | `slot_claims`, `data_wait` |
 | | which tasks must leave their node: it is lost, or they do not fit there any more | `eviction` |
 | 3 | which slots there should be | `wanted_slots` (of a job: `jobs`) |

@@ -1,9 +1,10 @@
 """Which services depend on which, by name."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterator, Sequence
 
+from covey.model.dependencies import held_for
 from covey.model.objects import Revision, Service
-from covey.model.specs import ServiceSpec
+from covey.model.specs import Dependency, ServiceSpec
 from manager.store.view import BY_NAME, View
 
 
@@ -27,17 +28,51 @@ def find_cycle(view: View, spec: ServiceSpec, dependency: str) -> list[str]:
             while previous := came_from[BY_NAME.value(way[-1])]:
                 way.append(previous)
             return [spec.name, *reversed(way)]
-        for following in _dependencies_of(view, name):
+        for following in (each.service for each in _dependencies_of(view, name)):
             if BY_NAME.value(following) not in came_from:
                 came_from[BY_NAME.value(following)] = name
                 todo.append(following)
     return []
 
 
-def _dependencies_of(view: View, name: str) -> Iterable[str]:
+def find_nearest(
+    view: View, spec: ServiceSpec, matches: Callable[[Dependency], bool]
+) -> Iterator[Dependency]:
+    """Find the dependencies of a service that match, and in place of each other one those that it has, and so on.
+
+    Those that depend on the service themselves are left out.
+    """
+    found = [each for each in spec.depends_on if not find_cycle(view, spec, each.service)]
+    seen = set(found)
+    for dependency in found:  # it grows meanwhile
+        if matches(dependency):
+            yield dependency
+        else:
+            further = [each for each in _dependencies_of(view, dependency.service) if each not in seen]
+            seen.update(further)
+            found += further
+
+
+def dependencies_first(specs: Sequence[ServiceSpec]) -> list[ServiceSpec]:
+    """Sort services so that each comes after those that it depends on, as far as there is no cycle."""
+    unseen = {BY_NAME.value(spec.name): spec for spec in reversed(specs)}
+    ordered, path = list[ServiceSpec](), list[ServiceSpec]()
+    while unseen or path:
+        if not path:
+            path.append(unseen.popitem()[1])
+        names = (BY_NAME.value(each.service) for each in path[-1].depends_on)
+        name = next((name for name in names if name in unseen), None)
+        if name is None:
+            ordered.append(path.pop())
+        else:
+            path.append(unseen.pop(name))
+    return ordered
+
+
+def _dependencies_of(view: View, name: str) -> tuple[Dependency, ...]:
     service = find_named(view, name)
     revision = None if service is None else view.get(Revision, service.revision_id)
-    return () if revision is None else [each.service for each in revision.spec.depends_on]
+    return () if revision is None else revision.spec.depends_on
 
 
 class WaitingServices:
@@ -49,7 +84,7 @@ class WaitingServices:
 
     def observe(self, id: str, service: Service | None) -> None:
         """Take note of what a service waits for now."""
-        awaited = () if service is None else service.awaited
+        awaited = () if service is None else (*service.awaited, *held_for(service))
         before = self._awaited.get(id, frozenset())
         if not (awaited or before):
             return

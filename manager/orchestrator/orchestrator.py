@@ -19,6 +19,7 @@ from . import (
     deletion,
     drain,
     eviction,
+    holds,
     jobs,
     reaper,
     restart,
@@ -319,6 +320,7 @@ class Orchestrator:
         """Bring the tasks of a service in line with what it should have, step by step."""
         id, plan, draining = ctx.service.id, ctx.plan, False
         start_order.update_awaited(ctx)
+        holds.update_hold(ctx)
         if ctx.volumes:
             slot_claims.update_claims(ctx)
             data_wait.update_waits(ctx)

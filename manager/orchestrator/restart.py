@@ -178,8 +178,8 @@ def start_ready_task(ctx: ServiceContext, slot: Slot) -> None:
         return  # nothing waits, or another task is meant to run here for now
     task = max(ready, key=lambda task: (not ctx.is_stale(task), task.status.state, task.id))
     ctx.set_desired(slot, [other for other in ready if other.id != task.id], TaskState.SHUTDOWN)
-    if ctx.service.awaited:
-        return  # see `start_order`
+    if ctx.must_wait(ctx.plan.revision(task.revision_id)):
+        return  # see `start_order` and `holds`
     start_ms = _earliest_start_ms(ctx, slot, task)
     if before := _stopping_before(ctx, slot, task):
         since_ms = ctx.tracker.waiting_since_ms.setdefault(task.id, ctx.plan.now_ms)

@@ -5,7 +5,8 @@ from collections.abc import Collection
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
-from covey.model.objects import Revision, StoredFile
+from covey.model import predefined
+from covey.model.objects import Network, Revision, StoredFile
 from covey.model.specs import FileReference, ServiceSpec, files_of
 from manager.store.draft import Draft
 from manager.store.view import View
@@ -53,3 +54,18 @@ def touch_files(draft: Draft, spec: ServiceSpec, present: Collection[FileReferen
             (each.file, each.version) != (reference.file, reference.version) for each in present
         ):
             draft.touch(file)
+
+
+def require_used(draft: Draft, spec: ServiceSpec) -> bool:
+    """Tell whether the secrets, configs and networks of an older revision still exist, and require that they stay."""
+    for reference in files_of(spec):
+        file = draft.get(StoredFile, reference.file)
+        if file is None or all(version.number != reference.version for version in file.versions):
+            return False
+        draft.require(file)
+    for id in (each.target for each in spec.task.networks if each.target not in predefined.NAMES):
+        network = draft.get(Network, id)
+        if network is None or network.pending_delete:
+            return False
+        draft.require(network)
+    return True

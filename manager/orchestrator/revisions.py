@@ -80,14 +80,15 @@ def adopt(service: Service, current: Revision | None, revision: Revision) -> Ser
     does that of one that was rolled back, which is no news of what was asked for since. Something smaller
     (a scale) leaves a running rollout alone, and lets a paused one go on.
 
-    A new service waits for those that it depends on: see `start_order`.
+    A new service waits for those that it depends on: see `start_order`. One that a deploy holds stays so, and its
+    status goes on saying why.
     """
     if current is None:
         service = replace(service, awaited=revision.spec.depends_on)
     anew = current is None or current.restart_generation != revision.restart_generation
-    if anew or service.update_status.state is UpdateState.ROLLBACK_COMPLETED:
+    if not service.hold and (anew or service.update_status.state is UpdateState.ROLLBACK_COMPLETED):
         service = replace(service, update_status=UpdateStatus())
-    elif service.update_status.state.paused:
+    elif not service.hold:
         service = resume(service)
     return replace(
         service,
@@ -98,7 +99,12 @@ def adopt(service: Service, current: Revision | None, revision: Revision) -> Ser
 
 
 def resume(service: Service) -> Service:
-    """Give `service` with its paused rollout going on, by the rules it went by; any other as it is."""
+    """Give `service` with its paused rollout going on, by the rules it went by; any other as it is.
+
+    One that a deploy holds goes on without waiting for other services.
+    """
+    if service.hold:
+        return without_hold(service)
     status = service.update_status
     if not status.state.paused:
         return service
@@ -107,6 +113,11 @@ def resume(service: Service) -> Service:
     else:
         status = replace(status, state=UpdateState.UPDATING, message="update in progress")
     return replace(service, update_status=status)
+
+
+def without_hold(service: Service) -> Service:
+    """Give a service that a deploy holds as it is once people have told it to go ahead; any other as it is."""
+    return replace(service, hold=None, awaited=(), update_status=UpdateStatus()) if service.hold else service
 
 
 def rollback_target(current: Revision, revisions: Iterable[Revision]) -> Revision | None:
@@ -168,9 +179,14 @@ def begin_rollback(
     now_ns: int,
     message: str = "manually requested rollback",
 ) -> Service:
-    """Give `service` as it is once the rollback to `back` has begun. A job just runs what it ran before."""
+    """Give `service` as it is once the rollback to `back` has begun. A job just runs what it ran before.
+
+    A deploy's hold ends, unless it holds the restored revision too.
+    """
+    if service.hold and back.restores < service.hold.first_revision:
+        service = without_hold(service)
     service = adopt(service, current, back)
-    if back.spec.mode.kind.job:
+    if back.spec.mode.kind.job or service.hold:
         return service
     status = UpdateStatus(UpdateState.ROLLBACK_STARTED, now_ns, 0, message)
     return replace(service, update_status=status)
@@ -182,6 +198,8 @@ def prunable(service: Service, revisions: Sequence[Revision], in_use: Collection
     Nor is it what a rollback would go back to, however often the service was scaled since.
     """
     kept = {service.revision_id, service.previous_revision_id, *in_use}
+    if service.hold:
+        kept.add(service.hold.serving_revision_id)
     current = next((r for r in revisions if r.id == service.revision_id), None)
     if current is not None:
         ways_back = (rollback_target(current, revisions), goes_back_to(current, revisions))

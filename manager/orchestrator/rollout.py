@@ -45,7 +45,7 @@ def step(ctx: ServiceContext, slots: list[Slot]) -> None:
     outdated = [
         slot for slot in slots if not tasks[slot.key].new and _is_outdated(ctx, slot, tasks[slot.key])
     ]
-    if state.paused or not (state.in_progress or outdated):
+    if state.paused or ctx.service.hold or not (state.in_progress or outdated):
         ctx.tracker.rollout = None
         for slot in ctx.slots.values():
             _keep_one(ctx, slot, slot.live)

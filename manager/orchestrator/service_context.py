@@ -13,6 +13,7 @@ from manager.store.view import BY_SERVICE
 from manager.volumes.service_volumes import ServiceVolumes, volumes_of
 
 from .plan_context import PlanContext
+from .revision_files import require_used
 from .slots import Slot, SlotKey, age_key, slot_key
 from .trackers import ServiceTracker
 
@@ -131,6 +132,22 @@ class ServiceContext:
         stop_ms = limits.withdrawal_wait_ms + (drain_ns + grace_ns) // 1_000_000 + STOP_MARGIN_MS
         return max(limits.restart_old_task_wait_ms, stop_ms)
 
+    def is_held(self, revision: Revision) -> bool:
+        """Tell whether a deploy keeps the tasks of a revision from starting: see `holds`."""
+        return self.service.hold is not None and revision.number >= self.service.hold.first_revision
+
+    def must_wait(self, revision: Revision) -> bool:
+        """Tell whether the tasks of a revision wait for other services."""
+        return bool(self.service.awaited) or self.is_held(revision)
+
+    def serving_revision(self) -> Revision | None:
+        """Find the revision that runs while a deploy keeps the current one back, if more tasks can have it."""
+        hold = self.service.hold
+        if hold is None or not hold.serving_revision_id:
+            return None
+        revision = self.plan.revision(hold.serving_revision_id)
+        return revision if require_used(self.plan.draft, revision.spec) else None
+
     def create(
         self,
         slot: Slot,
@@ -141,12 +158,15 @@ class ServiceContext:
     ) -> Task:
         """Make a new task in a slot. While the service waits for others, it is only prepared.
 
+        In place of a revision that is held, it gets the one that still serves.
         If the slot's last task was released from waiting for its data, the new one does not wait either.
         """
         last = slot.newest if self.volumes else None
         missing = None if last is None else last.missing_data
         released = missing if missing is not None and missing.state is DataState.RELEASED else None
-        if self.service.awaited or slot.key in self.predecessors:
+        if self.is_held(revision):
+            revision = self.serving_revision() or revision
+        if self.must_wait(revision) or slot.key in self.predecessors:
             desired = min(desired, TaskState.READY)
         number, node_id = slot.key
         task = self.plan.create(revision, number, node_id, desired, message, quick_ends, released)

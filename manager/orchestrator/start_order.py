@@ -14,6 +14,8 @@ Every wait has a timeout, and none is needless:
 * After the start deadline of the service's updates, its tasks start anyway.
 
 `Service.awaited` is in the store, so a new leader goes on waiting. Only the start deadline begins anew.
+
+What one deploy of a stack changes is ordered more strictly, and without a timeout: see `holds`.
 """
 
 from collections.abc import Sequence
@@ -81,16 +83,16 @@ def _find_awaited(ctx: ServiceContext) -> tuple[Dependency, ...]:
         if service is None:
             up = _has_waited(ctx, limits.missing_dependency_ms)
         else:
-            up = _is_up(plan, service, dependency.condition)
+            up = is_up(plan, service, dependency.condition)
         if not up and not find_cycle(plan.draft, spec, dependency.service):
             found.append(dependency)
     return tuple(found)
 
 
-def _is_up(plan: PlanContext, service: Service, condition: DependencyCondition) -> bool:
+def is_up(plan: PlanContext, service: Service, condition: DependencyCondition) -> bool:
     """Tell whether a service is as far as a condition asks, or will have no tasks that could be."""
     revision = plan.revision(service.revision_id)
-    if service.stopped or not _has_slots(plan, revision):
+    if service.stopped or not has_slots(plan, revision):
         return True
     tasks = plan.draft.find(Task, BY_SERVICE, service.id)
     if condition is DependencyCondition.SERVICE_COMPLETED_SUCCESSFULLY:
@@ -100,7 +102,8 @@ def _is_up(plan: PlanContext, service: Service, condition: DependencyCondition) 
     return not any(map(_is_unfinished, tasks)) and _has_completed(plan, revision, tasks)
 
 
-def _has_slots(plan: PlanContext, revision: Revision) -> bool:
+def has_slots(plan: PlanContext, revision: Revision) -> bool:
+    """Tell whether a service with this revision is to have any task."""
     if revision.spec.mode.kind.everywhere:
         return any(fits(revision, node) for node in plan.draft.all(Node))
     return revision.spec.mode.kind.job or revision.spec.mode.replicas > 0
@@ -131,12 +134,13 @@ def _is_unfinished(task: Task) -> bool:
 def _has_completed(plan: PlanContext, revision: Revision, tasks: Sequence[Task]) -> bool:
     """Tell whether a job is complete, or a task of any other service has completed, as its current revision asks."""
     mode = revision.spec.mode
-    current = [task for task in tasks if _is_current(plan, revision, task)]
+    current = [task for task in tasks if is_current(plan, revision, task)]
     done = {slot_key(mode.kind, task) for task in current if task.status.state is TaskState.COMPLETE}
     if mode.kind is ServiceModeKind.REPLICATED_JOB:
         return len(done) >= extent(mode)[0]
     return bool(done) and not (mode.kind.job and any(map(_is_unfinished, current)))
 
 
-def _is_current(plan: PlanContext, revision: Revision, task: Task) -> bool:
+def is_current(plan: PlanContext, revision: Revision, task: Task) -> bool:
+    """Tell whether a task has the restart generation of a revision."""
     return plan.revision(task.revision_id).restart_generation == revision.restart_generation

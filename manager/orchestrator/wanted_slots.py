@@ -146,7 +146,11 @@ def first_slots(plan: PlanContext, service: Service) -> SlotsToOpen | None:
     if service.previous_revision_id or service.awaited or service.stopped or service.pending_delete:
         return None
     revision = plan.revision(service.revision_id)
-    if revision.spec.mode.kind is not ServiceModeKind.REPLICATED or writes_files(revision.spec):
+    if (
+        revision.spec.mode.kind is not ServiceModeKind.REPLICATED
+        or writes_files(revision.spec)
+        or service.hold
+    ):
         return None
     return SlotsToOpen(service, revision, count(1), revision.spec.mode.replicas)
 
@@ -157,7 +161,7 @@ def _fills_more_than_a_pass(ctx: ServiceContext, missing: int) -> bool:
     Rollouts and drains take note of new slots, and look at the whole service in each pass anyway.
     """
     in_progress = ctx.service.update_status.state.in_progress or ctx.plan.drain_until_ms or ctx.predecessors
-    return missing > ctx.plan.objects_left // 2 and not in_progress
+    return missing > ctx.plan.objects_left // 2 and not in_progress and not ctx.service.hold
 
 
 def slots_to_open(ctx: ServiceContext) -> SlotsToOpen | None:

@@ -10,11 +10,12 @@ in commit order. `tests/scenarios/rewrite.py` regenerates the output.
     leader                      show web                        stop web | start web
     describe a cpus=2 gpu=x,y   keep job:1                      rollback web [2] | resume web
     hold web:2 preparing        release web:2               ask-network back [ingress]
-    drop-network back
+    drop-network back           deploy db image=db:2; web depends=db
 
 A network may be `ipv6` or `ipv6-only`. `ask-network` and `drop-network` go through the control API, which may refuse
 them. Tasks of an image fail at their start after `break`, and are rejected after `lose`. `silence` turns an agent's
-reports off or on. A job's task completes after one second, unless its image was given to `keep`.
+reports off or on. A job's task completes after one second, unless its image was given to `keep`. `deploy` changes
+the named services in a stack's file, and deploys all of it.
 """
 
 from collections.abc import Callable, Iterator
@@ -57,6 +58,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import find_network
 from tests.support import raft_scenario
 from tests.support.planner_cluster import PlannerCluster
+from tests.support.stack_file import StackFile
 
 RULE = "----"
 FRESH = ServiceSpec(task=replace(ServiceSpec().task, container=ContainerSpec(image="web:1")))
@@ -96,6 +98,7 @@ class World(PlannerCluster):
         self.held: dict[str, TaskState] = {}  # by image: the furthest state that its tasks reach
         self.started_ms = 0
         super().__init__(ingress=True)
+        self.file = StackFile(self)
         self.fails = self._breaks
         self.finishes = self._completes
         self.holds = self._held
@@ -130,6 +133,8 @@ class World(PlannerCluster):
                 self.create(spec_with(replace(FRESH, name=name), words))
             case "update", [name, *words]:
                 self.update(f"svc-{name}", lambda spec: spec_with(spec, words), force="force" in words)
+            case "deploy", words:
+                self._deploy(" ".join(words))
             case "scale", [name, count]:
                 self.scale(f"svc-{name}", int(count))
             case "remove", [name]:
@@ -178,6 +183,13 @@ class World(PlannerCluster):
                 self._show(f"svc-{name}")
             case _:
                 raise AssertionError(f"no such command: {verb} {' '.join(rest)}")
+
+    def _deploy(self, text: str) -> None:
+        for name, *words in (part.split() for part in text.split(";") if part):
+            self.file.services[name] = spec_with(
+                self.file.services.get(name, replace(FRESH, name=name)), words
+            )
+        self.notes += [f"warning: {warning}" for warning in self.file.deploy().warnings]
 
     def _ask(self, change: Callable[[Draft], object]) -> None:
         try:

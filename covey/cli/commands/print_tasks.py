@@ -11,7 +11,7 @@ from covey.model.names import node_name
 from covey.model.objects import Revision, Task
 from covey.model.specs import PortConfig
 
-from ..app import SomeFailedError, print_error
+from ..app import SomeFailedError, print_error, print_notes
 from ..options import enum_text, matches_filters
 from ..show import tasks as show
 from ..show import text
@@ -86,6 +86,9 @@ async def print_tasks(
         echo(form.render(fields, TASK_HEADERS), nl=False)
     else:
         echo(text.table(show.HEADERS, lines))
+        ids = {task.service_id for task in shown}
+        held = (item.service for item in services if item.service.hold and item.service.id in ids)
+        print_notes([f"what was deployed for {each.name} {each.update_status.message}" for each in held])
 
 
 async def _revisions(cluster: ClusterClient, service_ids: Iterable[str]) -> dict[str, Revision]:

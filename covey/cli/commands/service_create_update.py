@@ -219,6 +219,10 @@ async def _update(cluster: ClusterClient, service: str, chosen: dict[str, Any]) 
 def _unchanged(before: ServiceDetail) -> WaitTarget:
     """Return a message that nothing changed, and what happens then."""
     name = before.service.name
+    if before.service.hold:
+        echo(f"No changes, so {name} goes on without waiting for other services.", err=True)
+        goal = ConvergeGoal.UPDATE if before.service.hold.serving_revision_id else ConvergeGoal.TASKS
+        return WaitTarget(before.service.id, name, goal)
     match before.service.update_status.state:
         case UpdateState.PAUSED:
             echo(f"No changes, so the paused update of {name} continues.", err=True)

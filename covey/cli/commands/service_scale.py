@@ -34,10 +34,13 @@ def scale(host: Host, targets: tuple[str, ...], planned: bool, detach: bool, qui
                 if planned:
                     await request_and_print_plan(cluster, spec, detail)
                     return
-                await cluster.update_service(detail.service.id, detail.service.meta.version, spec)
-                waited.append(
-                    WaitTarget(detail.service.id, detail.service.name, revision_before=detail.revision.number)
-                )
+                held = (
+                    detail.service.hold is not None
+                )  # a scale neither ends a deploy's hold nor waits for it
+                if not held or spec != detail.revision.spec:
+                    await cluster.update_service(detail.service.id, detail.service.meta.version, spec)
+                before = 0 if held else detail.revision.number
+                waited.append(WaitTarget(detail.service.id, detail.service.name, revision_before=before))
                 echo(f"{name} scaled to {wanted[name]}")
 
             await for_each(wanted, lambda name: retry_on_conflict(lambda: act(name)))

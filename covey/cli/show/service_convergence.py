@@ -53,9 +53,26 @@ def assess_service(progress: Progress, goal: ConvergeGoal, revision_before: int 
     `revision_before` is the number of the revision that an update, a scale or a deploy found. Even if such a request
     needs no new tasks, it has failed if a rollout pauses or is rolled back: the service is not as it was asked for.
     """
-    detail = progress.detail
-    if detail.service.stopped:
+    service = progress.detail.service
+    if service.stopped:
         return _assess_stopped(progress)
+    only_scaled = goal is ConvergeGoal.TASKS and not revision_before
+    if service.hold and not (only_scaled and service.hold.serving_revision_id):
+        return _assess_held(progress)
+    return _assess_tasks(progress, goal, revision_before)
+
+
+def _assess_held(progress: Progress) -> Convergence:
+    """Assess a service that a deploy holds until other services are ready. It has failed if one of those has."""
+    detail = progress.detail
+    hold, status = detail.service.hold, detail.service.update_status
+    what = "not updated" if hold and hold.serving_revision_id else "not started"
+    failure = removal_text(detail) or (f"{what}: it {status.message}" if status.state.paused else "")
+    return Convergence((), detail.desired, False, failure, summary=status.message)
+
+
+def _assess_tasks(progress: Progress, goal: ConvergeGoal, revision_before: int) -> Convergence:
+    detail = progress.detail
     if detail.revision.spec.mode.kind.job:
         return assess_job(progress)
     update = detail.service.update_status
@@ -76,7 +93,8 @@ def assess_service(progress: Progress, goal: ConvergeGoal, revision_before: int 
         not task.desired_state.wants_up and TaskState.STARTING <= task.status.state <= TaskState.RUNNING
         for task in progress.tasks
     )
-    settled = update.state not in _IN_PROGRESS and not old_tasks_running and not problem
+    rolls_out = update.state in _IN_PROGRESS and not detail.service.hold
+    settled = not rolls_out and not old_tasks_running and not problem
     # A global service may match no node at all. Then nothing is desired, and it has converged with no tasks.
     ok = sum(slot.ok for slot in slots)
     complete = ok == desired and len(slots) <= max(desired, ok)

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Sequence
 
-from covey.model.dependencies import describe_wait
+from covey.model.dependencies import describe_wait, held_for
 from covey.model.jobs import extent
 from covey.model.objects import Revision, Service, Task
 from covey.model.states import HealthState, TaskState
@@ -23,11 +23,12 @@ def summarize_service(service: Service, revision: Revision, wanted: Sequence[Tas
         who = "1 waits" if len(waiting) == 1 else f"{len(waiting)} wait"
         most = f", {count} of them" if count < len(waiting) else ""
         parts.append(f"{who}{most}: {reason}")
-    if service.awaited and not service.stopped:
-        parts.append(f"it {describe_wait(service, revision.spec)}")
+    if (service.awaited or service.hold) and not service.stopped:
+        who = "its update" if service.hold and service.hold.serving_revision_id else "it"
+        parts.append(f"{who} {describe_wait(service, revision.spec)}")
     if service.allocation_error:
         parts.append(service.allocation_error)
-    if service.update_status.state.unfinished:
+    if service.update_status.state.unfinished and not service.hold:
         parts.append(service.update_status.message)
     return "; ".join(parts)
 
@@ -57,12 +58,14 @@ def advice(service: Service, tasks: Sequence[Task], feasibility: Feasibility) ->
         for filter, nodes in feasibility.ruled_out.items():
             if remedy := filter.explain(nodes).remedy:
                 found.append(f"{filter.name}: {remedy}")
-    for each in service.awaited:
+    for each in () if service.hold else service.awaited:
         found.append(
             f"`covey service why {each.service}` says what it lacks; `covey service update --depends-on-rm "
             f"{each.service} {name}` starts {name} without it"
         )
-    if service.update_status.state.paused:
+    if service.hold:
+        found += _hold_advice(service)
+    elif service.update_status.state.paused:
         found.append(
             f"`covey service update {name}` continues the rollout, `covey service rollback {name}` rolls it back, "
             f"`covey service history {name}` shows what changed"
@@ -75,3 +78,10 @@ def advice(service: Service, tasks: Sequence[Task], feasibility: Feasibility) ->
     if any(task.status.health is HealthState.UNHEALTHY for task in tasks):
         found.append(f"its health check fails: `covey service inspect {name}` shows the check")
     return found
+
+
+def _hold_advice(service: Service) -> list[str]:
+    name = service.name
+    found = [f"`covey service why {each.service}` says how far that is" for each in held_for(service)]
+    back = f", `covey service rollback {name}` gives up the update" if service.previous_revision_id else ""
+    return [*found, f"`covey service update {name}` goes on without waiting{back}"]

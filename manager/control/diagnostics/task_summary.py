@@ -73,7 +73,7 @@ def _current_state(view: View, service: Service, task: Task) -> str:
 def _why_held_back(view: View, service: Service, task: Task) -> str:
     if task.quick_ends:
         return f", {task.status.message}"
-    if service.awaited:
+    if service.awaited or service.hold:
         revision = view.get(Revision, service.revision_id)
         assert revision is not None, f"the current revision of service {service.name} is there"
         return f", and {describe_wait(service, revision.spec)}"

@@ -1,6 +1,6 @@
 """The report of a dry run: what happened to a service's tasks, as steps in the order in which they began."""
 
-from covey.model.dependencies import describe_wait
+from covey.model.dependencies import describe_wait, held_for, waits_for
 from covey.model.jobs import extent
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.specs import ServiceSpec, UpdateConfig
@@ -28,6 +28,9 @@ class PlanReport:
         self._view = view
         self._service_id = service.id
         self._kind = _spec(view, service).mode.kind
+        self._held = (
+            waits_for(held_for(service)) if service.hold else ""
+        )  # its tasks may come only after that
         self._begun: dict[str, None] = {}  # created, or told to stop, in this order
         self._latest: dict[str, Task] = {}
         self._numbers: dict[str, int] = {}  # of the tasks' revisions, by their ids
@@ -47,7 +50,9 @@ class PlanReport:
         if before is None:
             service = self._view.get(Service, self._service_id)
             assert service is not None, "the service of a task is there as long as the task is"
-            self._made[after.id] = describe_wait(service, _spec(self._view, service))
+            serves = service.hold and service.hold.serving_revision_id == after.revision_id
+            waits = self._held or describe_wait(service, _spec(self._view, service))
+            self._made[after.id] = "of the old revision, while the update waits" if serves else waits
             self._begun[after.id] = None
             self._refilled.add(slot_key(self._kind, after))
         elif isinstance(before, Task) and _is_live(before) and not after.desired_state.wants_up:
@@ -147,7 +152,9 @@ def warnings_of(service: Service, *, ended: bool) -> list[str]:
     warnings = []
     if service.allocation_error:
         warnings.append(service.allocation_error)
-    if service.update_status.state.paused:
+    if service.hold:
+        warnings.append(f"its new tasks would not start: it {service.update_status.message}")
+    elif service.update_status.state.paused:
         warnings.append(f"the rollout would pause: {service.update_status.message}")
     if not ended:
         warnings.append("the plan is incomplete: working it out to the end would take too long")

@@ -6,10 +6,12 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import errors
+from covey.model.dependencies import held_for
 from covey.model.objects import Node, Revision, Service, Task, TaskStatus
-from covey.model.states import NodeState, TaskState
+from covey.model.states import DependencyCondition, NodeState, TaskState
 from covey.statemachine import Tick
 from manager.leader.leader import PLANNER_DEBOUNCE_MS, Changed, Leader, PlanCommitted, PlanRefused
+from manager.orchestrator.dependency_graph import find_named
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Change, Commit, Transaction
@@ -92,6 +94,7 @@ class Simulation:
         """Bring every task to its desired state, as the agents of nodes that are ready would."""
         changed, self._changed_tasks = self._changed_tasks, {}
         draft = Draft(self.tables)
+        awaited = self._awaited_to_complete(service_ids)
         for task_id in changed:
             task = draft.get(Task, task_id)
             if task is None or not task.node_id:
@@ -100,16 +103,32 @@ class Simulation:
             if node is None or node.status.state is not NodeState.READY:
                 continue
             state = _next_state(task, finishes=task.service_id in service_ids)
+            if task.service_id in awaited and (state or task.status.state) is TaskState.RUNNING:
+                state = TaskState.COMPLETE
             if state is not None:
                 draft.put(replace(task, status=TaskStatus(state, "simulated", "", self._now_ns())))
         if transaction := draft.transaction():
             self._observe(self._commit(transaction))
+
+    def _awaited_to_complete(self, service_ids: Collection[str]) -> set[str]:
+        """Find the services that these are held for until they complete. They need not be jobs."""
+        services = (self.tables.get(Service, id) for id in service_ids)
+        found = (
+            find_named(self.tables, each.service)
+            for service in services
+            if service is not None
+            for each in held_for(service)
+            if each.condition is DependencyCondition.SERVICE_COMPLETED_SUCCESSFULLY
+        )
+        return {service.id for service in found if service is not None}
 
     def _is_at_rest(self, service_id: str) -> bool:
         """Tell whether nothing more happens to the service: no rollout is in progress, and no task is to come."""
         service = self.tables.get(Service, service_id)
         if service is None:
             return True
+        if service.hold:
+            return service.update_status.state.paused
         if service.update_status.state.in_progress and not service.stopped:
             return False
         return not any(self._is_pending(task) for task in self.tables.find(Task, BY_SERVICE, service_id))

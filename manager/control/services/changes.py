@@ -22,6 +22,7 @@ from manager.control.files.references import with_files
 from manager.control.networks.macvlan import check_macvlan_ports
 from manager.control.networks.validate import check_predefined
 from manager.control.validation_errors import invalid
+from manager.orchestrator.holds import after_update
 from manager.orchestrator.revision_files import with_present_files
 from manager.orchestrator.revisions import (
     adopt,
@@ -79,7 +80,7 @@ def update_service(
     check_ports(draft, spec, current.spec, together)
     revision = next_revision(service, current, spec, rng, author=author)
     draft.put(revision)
-    draft.put(adopt(service, current, revision))
+    draft.put(adopt(after_update(draft, service, current.spec, spec), current, revision))
 
 
 def requested_spec(draft: Draft, current: Revision, spec: ServiceSpec, *, force: bool) -> ServiceSpec:
@@ -117,6 +118,8 @@ def roll_back_service(
     """
     service = _get_unchanged(draft, service_id, version)
     current = current_revision(draft, service)
+    if not number and service.hold and (serving := draft.get(Revision, service.hold.serving_revision_id)):
+        number = serving.number  # those in between have never run
     to = find_rollback(current, draft.find(Revision, BY_SERVICE, service.id), number)
     revision = rollback_revision(service, current, to, rng, author=author)
     revision = with_present_files(draft, current, revision)

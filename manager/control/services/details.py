@@ -55,7 +55,7 @@ def task_message(view: View, task: Task) -> TaskMessage:
     """Return what people see of a task. If it waits for other services, its error says so."""
     task = with_start_of_traffic(view, task)
     service = view.get(Service, task.service_id) if task.desired_state < TaskState.RUNNING else None
-    if service is not None and service.awaited:
+    if service is not None and (service.awaited or service.hold):
         task = with_wait(task, service, current_revision(view, service).spec)
     return to_message(task, TaskMessage)
 

@@ -31,6 +31,7 @@ from manager.store.draft import Draft
 from manager.store.view import BY_NAME, View, file_key
 
 from .kept_settings import with_kept_settings
+from .order import DeployOrder
 
 
 class WantedStack(Struct, frozen=True):
@@ -94,6 +95,7 @@ class _StackWriter:
         self._warnings = list[str]()
         self._refusals = list[Refused]()
         self._renewed = list[StoredFile]()
+        self._order = DeployOrder(draft, services_of(draft, stack.name), rng, now_ns)
 
     def write(self) -> Deployment:
         present = services_of(self._draft, self._stack.name)
@@ -110,6 +112,8 @@ class _StackWriter:
             parts += self._try(f"service {spec.name}", partial(self._service, spec, present.get(spec.name)))
         self._check_ports(parts, before)
         self._raise_refusals()
+        self._order.hold(self._stack.services)
+        self._warnings += self._order.warnings
         mine = {service.id for service in present.values()}
         for renewed in self._renewed:  # services of other stacks can use them, too
             list(roll_services(self._draft, renewed, self._rng, self._author, without=mine))
@@ -233,11 +237,12 @@ class _StackWriter:
             author=self._author,
             together=self._stack.members,
         )
+        self._order.retry_job(service.id, self._author)
         present = self._draft.get(Service, service.id)
         assert present is not None, "an update removes no service"
         after = current_revision(self._draft, present)
         if after.id == before.id:
-            if service.update_status.state.paused:
+            if service.update_status.state.paused and not service.hold:
                 noun = "rollback" if service.update_status.state.rollback else "update"
                 self._warnings.append(f"service {spec.name} has no changes, so its paused {noun} continues")
             return DeployedPart(

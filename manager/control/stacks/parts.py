@@ -6,6 +6,8 @@ from typing import TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from manager.orchestrator.dependency_graph import dependencies_first
+
 from .deploy import WantedStack
 
 STACK_PART_BYTES_MAX = 2 * 1024 * 1024  # of specs and data in one log entry, half of which can be new ids
@@ -21,7 +23,8 @@ def parts_of(stack: WantedStack, bytes_max: int = STACK_PART_BYTES_MAX) -> list[
     found = [replace(first, files=())] if stack.networks else []
     found += [replace(first, networks=(), files=files) for files in _groups(stack.files, bytes_max)]
     rest = replace(stack, networks=(), files=())
-    return [*found, *(replace(rest, services=services) for services in _groups(stack.services, bytes_max))]
+    groups = _groups(dependencies_first(stack.services), bytes_max)  # so that their dependents are held
+    return [*found, *(replace(rest, services=services) for services in groups)]
 
 
 def _groups(items: Sequence[T], bytes_max: int) -> Iterator[tuple[T, ...]]:
