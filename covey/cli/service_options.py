@@ -24,6 +24,7 @@ from covey.parse import (
     addresses,
     amounts,
     container,
+    data_wait,
     dependencies,
     environment,
     file_references,
@@ -115,6 +116,12 @@ def _rollout(noun: str, to_roll_out: str, actions: EnumChoice) -> tuple[SingleOp
     )
 
 
+def _data_wait(text: str) -> str:
+    """Check the value of `--data-wait`. It stays text: `default` is None, which would count as not given."""
+    data_wait.service_wait_ns(text)
+    return text
+
+
 SINGLE_OPTIONS = (
     SingleOption(
         "--replicas",
@@ -128,6 +135,12 @@ SINGLE_OPTIONS = (
         "--replicas]",
     ),
     SingleOption("--replicas-max-per-node", COUNT, "Maximum number of tasks per node; 0: no limit."),
+    SingleOption(
+        "--data-wait",
+        ParsedType("duration", _data_wait),
+        "How long a task waits for the node that has its volume, before it starts elsewhere without the data: a "
+        "duration, forever, or default. [default: the cluster's setting]",
+    ),
     SingleOption(
         "--endpoint-mode",
         EnumChoice(EndpointMode),

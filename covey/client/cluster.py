@@ -266,6 +266,12 @@ class ClusterClient:
         """Start a stopped service."""
         await self._change(ControlService.start_service, pb.StartServiceRequest(service_id=service_id))
 
+    async def start_service_empty(self, service_id: str, slot: int | None = None) -> list[Task]:
+        """Let the tasks of a service, or of one slot, that wait for their data start without it, and return them."""
+        request = pb.StartServiceEmptyRequest(service_id=service_id, slot=slot)
+        answer = await self._change(ControlService.start_service_empty, request)
+        return [from_message(task, Task) for task in answer.tasks]
+
     async def plan_service(
         self,
         spec: ServiceSpec,

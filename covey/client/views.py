@@ -305,7 +305,7 @@ class ManagerStatus(Part, frozen=True):
 class ClusterStatus(Part, frozen=True):
     """The status of the managers, as seen by the one that was called. `advice` says what is wrong and what to do.
 
-    `audit` is the result of the leader's last audit of the store.
+    `audit` is the result of the leader's last audit of the store. `notes` are worth knowing, but no problems.
     """
 
     managers: tuple[ManagerStatus, ...] = ()
@@ -318,3 +318,4 @@ class ClusterStatus(Part, frozen=True):
     store: str = ""
     advice: tuple[str, ...] = ()
     audit: AuditSummary = AuditSummary()
+    notes: tuple[str, ...] = ()

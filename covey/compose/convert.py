@@ -28,6 +28,7 @@ from covey.model.states import (
     UpdateOrder,
 )
 from covey.parse import amounts, security
+from covey.parse.data_wait import labelled_wait_ns, service_wait_ns
 
 from .check import DEFAULT_NETWORK, check_specs
 from .container_specs import container_spec, full_name, number_or
@@ -158,6 +159,7 @@ def _service(loaded: LoadedStack, key: str, name: str, read: ReadFile) -> model.
                     model.SpreadPreference(each.spread) for each in deploy.placement.preferences
                 ),
                 max_replicas_per_node=deploy.placement.max_replicas_per_node,
+                data_wait_ns=_data_wait_ns(service),
             ),
             networks=_attachments(stack, service, key, name),
         ),
@@ -173,6 +175,12 @@ def _service(loaded: LoadedStack, key: str, name: str, read: ReadFile) -> model.
             for other, each in sorted(service.depends_on.items())
             if other in stack.services
         ),
+    )
+
+
+def _data_wait_ns(service: ComposeService) -> int | None:
+    return (
+        service_wait_ns(service.data_wait) if service.data_wait else labelled_wait_ns(service.deploy.labels)
     )
 
 

@@ -120,15 +120,13 @@ def fields(item: StackItem, known: Mapping[str, Reader], no_effect: Mapping[str,
     found = dict[str, Any]()
     for key, entry in item.entries():
         place = item.problems.places[entry.path]
-        if key.startswith("x-"):
-            continue
         if key in known:
             if entry.node.value is not None:  # a key without a value is as good as none
                 with item.problems.collect(entry.place, entry.path):
                     found[key] = known[key](entry)
         elif key in no_effect:
             item.problems.warn(place, entry.path, f"this has no effect; {no_effect[key]}")
-        else:
+        elif not key.startswith("x-"):
             close = get_close_matches(key, [*known, *no_effect], 1)
             remedy = f"did you mean {close[0]}?" if close else "check its name and its indentation"
             item.problems.error(place, entry.path, f"there is no such key; {remedy}")

@@ -24,6 +24,7 @@ from .items import (
     word,
 )
 from .stack import (
+    DATA_WAIT_KEY,
     ComposeAmounts,
     ComposeDeploy,
     ComposeDiscreteResource,
@@ -62,6 +63,7 @@ def _preference(item: StackItem) -> ComposePreference:
     return found
 
 
+_MISPLACED = {DATA_WAIT_KEY: "write it beside deploy and image"}
 _PREFERENCE = part(ComposePreference, {"spread": text})
 _PLACEMENT = part(
     ComposePlacement,
@@ -70,6 +72,7 @@ _PLACEMENT = part(
         "preferences": each(_preference),
         "max_replicas_per_node": count,
     },
+    _MISPLACED,
 )
 
 
@@ -153,4 +156,5 @@ deploy: Callable[[StackItem], ComposeDeploy] = part(
         "restart_policy": _RESTART,
         "placement": _PLACEMENT,
     },
+    _MISPLACED,
 )

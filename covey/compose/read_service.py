@@ -11,6 +11,7 @@ from covey.io.text_files import decode_text
 from covey.model.log_limits import log_limits
 from covey.model.specs import LogConfig
 from covey.parse import addresses, container, environment
+from covey.parse.data_wait import service_wait_ns
 
 from .items import (
     Reader,
@@ -35,6 +36,7 @@ from .items import (
 from .read_deploy import cpus, deploy, generic
 from .read_mounts import file_of_service, published, tmpfs, volume
 from .stack import (
+    DATA_WAIT_KEY,
     PASS_THROUGH,
     Bytes,
     ComposeDependency,
@@ -362,8 +364,9 @@ _ELSEWHERE: Mapping[str, Reader] = {
     "mem_reservation": size,
     "pids_limit": number,
     "gpus": _gpus,
+    DATA_WAIT_KEY: checked(service_wait_ns),
 }
-"""Keys of plain Compose files whose values belong to other fields."""
+"""Keys whose values belong to fields with other names. Most are those of plain Compose files."""
 
 
 def service(item: StackItem) -> ComposeService:
@@ -379,6 +382,7 @@ def service(item: StackItem) -> ComposeService:
         volumes=(*own.volumes, *found.get("tmpfs", ())),
         security_opt=(*own.security_opt, *security),
         deploy=_with_short_keys(own.deploy, found),
+        data_wait=found.get(DATA_WAIT_KEY, ""),
     )
 
 

@@ -8,7 +8,10 @@ an equal one.
 
 from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
-from msgspec import Struct
+from msgspec import Struct, field
+
+DATA_WAIT_KEY = "x-data-wait"
+"""Docker accepts keys of its own only if they begin with `x-`, and not within `deploy`."""
 
 
 class Nanoseconds(int):
@@ -245,6 +248,7 @@ class ComposeService(ComposePart, frozen=True):
     dns_opt: tuple[str, ...] = ()
     extra_hosts: tuple[str, ...] = ()
     profiles: tuple[str, ...] = ()
+    data_wait: str = field(default="", name=DATA_WAIT_KEY)
 
 
 PASS_THROUGH: dict[str, tuple[Any, PassThrough]] = {

@@ -25,10 +25,9 @@ def _node(value: Any) -> Any:
     match value:
         case msgspec.Struct():
             unset = type(value)()
-            said = {name: getattr(value, name) for name in value.__struct_fields__}
-            return _map(
-                {name: each for name, each in said.items() if name in _ALWAYS or each != getattr(unset, name)}
-            )
+            keys = zip(value.__struct_encode_fields__, value.__struct_fields__, strict=True)
+            said = ((key, getattr(value, name), getattr(unset, name)) for key, name in keys)
+            return _map({key: each for key, each, default in said if key in _ALWAYS or each != default})
         case dict():
             return _map(value)
         case tuple():

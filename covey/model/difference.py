@@ -15,7 +15,7 @@ import msgspec
 from covey.option import DeclaredField, fields_of
 
 from .objects import Part
-from .quantity import cpus_text, duration_text, size_text
+from .quantity import cpus_text, size_text, wait_text
 from .specs import (
     Dependency,
     FileReference,
@@ -223,7 +223,7 @@ def _plain(path: str, value: Any) -> str:
     if isinstance(value, bool):
         return "true" if value else "false"
     if path.endswith("_ns"):
-        return duration_text(value)
+        return wait_text(value)
     if path.endswith("_bytes"):
         return size_text(value)
     if path.endswith("nano_cpus"):

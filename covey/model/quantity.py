@@ -32,6 +32,11 @@ def duration_text(ns: int) -> str:
     return sign + "".join(parts)
 
 
+def wait_text(ns: int) -> str:
+    """Format a duration that may have no end, which is stored as the largest number."""
+    return "forever" if ns == _INT64_MAX else duration_text(ns)
+
+
 def size_text(size: int) -> str:
     """Format a size with the largest unit that divides it: `64m`, `1536k`, `1000`."""
     for unit, bytes_each in _SIZES:

@@ -138,6 +138,13 @@ class ControlService:
     start_service = Unary(
         name, "StartService", control_pb2.StartServiceRequest, control_pb2.StartServiceResponse, OPERATORS
     )
+    start_service_empty = Unary(
+        name,
+        "StartServiceEmpty",
+        control_pb2.StartServiceEmptyRequest,
+        control_pb2.StartServiceEmptyResponse,
+        OPERATORS,
+    )
     plan_service = Unary(
         name,
         "PlanService",

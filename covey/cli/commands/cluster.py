@@ -8,18 +8,21 @@ import click
 from click import echo
 from msgspec.structs import replace
 
+from covey import limits
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.client.views import ClusterStatus, ManagerStatus, Reachability
+from covey.errors import FailedPrecondition
 from covey.model.objects import AuditSummary
-from covey.model.quantity import duration_text
-from covey.model.specs import ClusterSpec
+from covey.model.quantity import duration_text, wait_text
+from covey.model.specs import ClusterSpec, DataWait
+from covey.parse.data_wait import cluster_wait
 
 from ..app import OK, REFUSED, run
 from ..cluster_options import settings_in_fields, settings_options
 from ..lazy_group import LazyCommand, LazyGroup
-from ..options import enum_text, example, given_options, output_format_of_one
+from ..options import ParsedType, enum_text, example, given_options, output_format_of_one
 from ..show import text
 from ..show.jsonable import formatted
 from ..show.templates import ListTemplate
@@ -64,6 +67,12 @@ def status(host: Host, form: str | ListTemplate) -> int:
     )
 )
 @settings_options
+@click.option(
+    "--data-wait",
+    type=ParsedType("duration", cluster_wait),
+    help="How long tasks wait for the nodes that have their volumes, unless their service says otherwise: a duration, "
+    f"forever, or auto (forever with one replica, else {duration_text(limits.data_wait_ns)}).",
+)
 @click.pass_obj
 def update(host: Host, /, **options: Any) -> None:
     """Change the settings of the cluster. Without options, show them."""
@@ -77,6 +86,10 @@ def update(host: Host, /, **options: Any) -> None:
                 spec = replace(found.spec, **chosen)
                 if chosen:
                     await manager.update_cluster(found.meta.version, spec)
+                if "data_wait" in chosen and (await manager.cluster()).spec.data_wait is None:
+                    raise FailedPrecondition(
+                        "this manager's release has no --data-wait; upgrade all managers first"
+                    )
                 return spec
 
             return await retry_on_conflict(act)
@@ -87,6 +100,16 @@ def update(host: Host, /, **options: Any) -> None:
     echo(f"Dispatcher heartbeat: {duration_text(spec.heartbeat_period_ms * 1_000_000)}")
     echo(f"Node certificates: valid for {duration_text(spec.node_certificate_ns)}")
     echo(f"Encryption keys: replaced every {duration_text(spec.tunnel_rotation_ns)}")
+    echo(f"Data wait: {_data_wait_text(spec.data_wait)}")
+
+
+def _data_wait_text(wait: DataWait | None) -> str:
+    if wait is None:
+        return "not set (tasks fail over to empty volumes; see `covey cluster status`)"
+    if wait.single_ns == wait.others_ns:
+        return wait_text(wait.single_ns)
+    both = f"{wait_text(wait.single_ns)} with one replica, else {wait_text(wait.others_ns)}"
+    return f"auto ({both})" if wait == DataWait() else both
 
 
 def manager_word(manager: ManagerStatus) -> str:
@@ -121,6 +144,8 @@ def _status_text(status: ClusterStatus) -> str:
     ]
     if status.advice:
         lines += ["", *(f"- {sentence}" for sentence in status.advice)]
+    if status.notes:
+        lines += ["", *(f"Note: {sentence}" for sentence in status.notes)]
     return "\n".join(lines)
 
 

@@ -7,15 +7,14 @@ import click
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
-from covey.client.views import ServiceDetail
-from covey.errors import FailedPrecondition
+from covey.errors import FailedPrecondition, InvalidArgument
 
-from ..app import for_each
+from ..app import for_each, print_notes
 from ..options import detach, example
 from ..show.service_convergence import ConvergeGoal
 from .wait_for import WaitTarget, run_and_wait, stop_target
 
-ServiceAction = Callable[[ClusterClient, ServiceDetail], Awaitable[WaitTarget]]
+ServiceAction = Callable[[ClusterClient, str], Awaitable[WaitTarget]]
 
 _services = click.argument("services", nargs=-1, required=True, metavar="SERVICE...")
 _quiet = click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
@@ -29,26 +28,52 @@ _quiet = click.option("-q", "--quiet", is_flag=True, help="Do not show progress.
 def stop(host: Host, services: tuple[str, ...], quiet: bool, detach: bool) -> None:
     """Stop all tasks of one or more services. Their settings, addresses, ports and history are kept."""
 
-    async def act(cluster: ClusterClient, detail: ServiceDetail) -> WaitTarget:
+    async def act(cluster: ClusterClient, name: str) -> WaitTarget:
+        detail = await cluster.get_service(name)
         await cluster.stop_service(detail.service.id)
         return stop_target(detail)
 
     _act_on(host, services, act, quiet=quiet, detach=detach)
 
 
-@click.command(epilog=example("covey service start web"))
+@click.command(
+    epilog=example(
+        "covey service start web", "covey service start --empty db", "covey service start --empty db.2"
+    )
+)
 @_services
+@click.option(
+    "--empty",
+    is_flag=True,
+    help="Start the tasks that wait for the node of their volume on another node, without their data. SERVICE.SLOT "
+    "chooses one task. The data stays on its node.",
+)
 @_quiet
 @detach
 @click.pass_obj
-def start(host: Host, services: tuple[str, ...], quiet: bool, detach: bool) -> None:
+def start(host: Host, services: tuple[str, ...], empty: bool, quiet: bool, detach: bool) -> None:
     """Start one or more stopped services."""
 
-    async def act(cluster: ClusterClient, detail: ServiceDetail) -> WaitTarget:
-        await cluster.start_service(detail.service.id)
-        return WaitTarget(detail.service.id, detail.service.name)
+    async def act(cluster: ClusterClient, name: str) -> WaitTarget:
+        service = (await cluster.get_service(name)).service
+        await cluster.start_service(service.id)
+        return WaitTarget(service.id, service.name)
 
-    _act_on(host, services, act, quiet=quiet, detach=detach)
+    _act_on(host, services, _start_empty if empty else act, quiet=quiet, detach=detach)
+
+
+async def _start_empty(cluster: ClusterClient, target: str) -> WaitTarget:
+    name, dot, slot = target.partition(".")
+    if dot and not (slot.isascii() and slot.isdecimal() and len(slot) < 19):
+        raise InvalidArgument(f"{target!r} is neither a service nor SERVICE.SLOT, such as db or db.2")
+    service = (await cluster.get_service(name)).service
+    print_notes(
+        f"{service.name}.{task.slot} no longer waits for volume {missing.volume}, which stays on node "
+        f"{missing.node_name}; to go back: covey volume use {missing.volume} --node {missing.node_name}"
+        for task in await cluster.start_service_empty(service.id, int(slot) if dot else None)
+        if (missing := task.missing_data) is not None
+    )
+    return WaitTarget(service.id, service.name)
 
 
 @click.command(epilog=example("covey service restart web"))
@@ -59,7 +84,8 @@ def start(host: Host, services: tuple[str, ...], quiet: bool, detach: bool) -> N
 def restart(host: Host, services: tuple[str, ...], quiet: bool, detach: bool) -> None:
     """Restart one or more services. Their tasks are replaced a few at a time; a job runs again."""
 
-    async def act(cluster: ClusterClient, detail: ServiceDetail) -> WaitTarget:
+    async def act(cluster: ClusterClient, name: str) -> WaitTarget:
+        detail = await cluster.get_service(name)
         service = detail.service
         if service.stopped:
             raise FailedPrecondition(
@@ -79,11 +105,8 @@ def _act_on(host: Host, services: tuple[str, ...], act: ServiceAction, *, quiet:
         async with connect(host) as cluster:
 
             async def one(name: str) -> str:
-                waited.append(await retry_on_conflict(lambda: _found(cluster, name)))
+                waited.append(await retry_on_conflict(lambda: act(cluster, name)))
                 return name
-
-            async def _found(cluster: ClusterClient, name: str) -> WaitTarget:
-                return await act(cluster, await cluster.get_service(name))
 
             await for_each(services, one)
 

@@ -7,7 +7,7 @@ import msgspec
 
 from covey.model import generic
 from covey.model.difference import describe_file
-from covey.model.quantity import duration_text, size_text
+from covey.model.quantity import size_text, wait_text
 from covey.model.specs import FileReference, GenericResource
 
 from .jsonable import date, jsonable
@@ -73,7 +73,7 @@ def _plain(name: str, item: Any) -> str:
     if name.endswith("at_ns"):
         return str(date(item))
     if name.endswith("_ns"):
-        return duration_text(item)
+        return wait_text(item)
     if name.endswith("_bytes"):
         return size_text(item)
     if name == "nano_cpus":

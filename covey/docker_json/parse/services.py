@@ -32,6 +32,7 @@ from covey.model.states import (
     ServiceModeKind,
     UpdateOrder,
 )
+from covey.parse.data_wait import DATA_WAIT_LABEL, labelled_wait_ns
 
 from ..common import DockerGenericResource
 from ..containers import DockerContainerSpec
@@ -61,10 +62,11 @@ def new_service(spec: DockerServiceSpec, networks: Mapping[str, str]) -> Service
     Raises `InvalidArgument` for what Covey does not have.
     """
     endpoint = spec.EndpointSpec
+    task = _task(spec.TaskTemplate, spec.TaskTemplate.Networks or spec.Networks, networks)
     return ServiceSpec(
         name=spec.Name,
         labels=spec.Labels,
-        task=_task(spec.TaskTemplate, spec.TaskTemplate.Networks or spec.Networks, networks),
+        task=replace(task, placement=replace(task.placement, data_wait_ns=labelled_wait_ns(spec.Labels))),
         mode=_mode(spec.Mode),
         update=_update("UpdateConfig", spec.UpdateConfig),
         rollback=_update("RollbackConfig", spec.RollbackConfig),
@@ -85,6 +87,11 @@ def updated_service(
     base = new_service(service_spec(current), own)
     wanted = new_service(spec, networks)
     result = three_way_merge(current, base, wanted)
+    if wanted.labels.get(DATA_WAIT_LABEL) != base.labels.get(
+        DATA_WAIT_LABEL
+    ):  # also if it now says `default`
+        placement = replace(result.task.placement, data_wait_ns=wanted.task.placement.data_wait_ns)
+        result = replace(result, task=replace(result.task, placement=placement))
     asked, before = wanted.task.container, base.task.container
     if (asked.image, asked.image_digest) == (before.image, before.image_digest):
         return result

@@ -2,7 +2,11 @@
 
 from collections.abc import Iterator, Sequence
 
+from covey import limits
 from covey.client.views import Reachability
+from covey.feature_level import VOLUME_LOCATIONS
+from covey.model.objects import Cluster
+from covey.model.quantity import duration_text
 
 from .cluster_facts import ClusterFacts, ManagerInfo
 
@@ -14,6 +18,22 @@ def advise(facts: ClusterFacts, join_error: str = "") -> tuple[str, ...]:
     if facts.store != "raft":
         return tuple(_on_etcd(facts))
     return (*_on_quorum(facts), *_on_members(facts), *_on_numbers(facts))
+
+
+def notes_on(cluster: Cluster | None) -> tuple[str, ...]:
+    """Return what people should know of a cluster that an earlier release created. Nothing is wrong with it."""
+    if cluster is None or cluster.spec.data_wait is not None:
+        return ()
+    if cluster.feature_level < VOLUME_LOCATIONS.level:
+        return (
+            "tasks with volumes can start on another node, with an empty volume; they return to their data once all "
+            "managers run this release",
+        )
+    return (
+        "tasks with volumes fail over to another node, with an empty volume, when theirs is drained or cannot take them "
+        f"for {duration_text(limits.data_wait_ns)}; to have services with one replica wait for their data, run "
+        "`covey cluster update --data-wait auto`",
+    )
 
 
 def _on_quorum(facts: ClusterFacts) -> Iterator[str]:

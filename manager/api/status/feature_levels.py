@@ -17,6 +17,7 @@ from covey.feature_level import (
     FILES,
     REGISTRY_LOGINS,
     STACKS,
+    VOLUME_LOCATIONS,
     Feature,
     cluster_level,
     needed_by_managers,
@@ -41,6 +42,7 @@ _FEATURES_OF_REQUESTS: Mapping[type[Message], Feature] = {
     pb.IssueClientCertificateRequest: CLIENT_CERTIFICATES,
     pb.LogInToRegistryRequest: REGISTRY_LOGINS,
     pb.DeployStackRequest: STACKS,
+    pb.StartServiceEmptyRequest: VOLUME_LOCATIONS,
 }
 _SPECS = {kind.__name__: kind for kind in (ClusterSpec, NetworkSpec, NodeSpec, ServiceSpec, StoredFileSpec)}
 

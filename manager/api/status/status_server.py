@@ -19,7 +19,7 @@ from covey.wire.services import ControlService
 from manager.group.roles.raft_group import RaftGroup, group_state
 from manager.store.store import Store
 
-from .advice import advise
+from .advice import advise, notes_on
 from .cluster_facts import ClusterFacts, ManagerInfo, describe_managers, with_answers
 
 STATUS_ASK_TIMEOUT_S = 1.0  # how long a manager waits for the leader when asked for the cluster status
@@ -82,6 +82,7 @@ class StatusServer:
             epoch=cluster.epoch if cluster is not None else 0,
             store=facts.store,
             advice=advise(facts, self._join_error()),
+            notes=notes_on(cluster),
             audit=audit,
             feature_level=FEATURE_LEVEL,
         )

@@ -135,7 +135,7 @@ def roll_back_together(
     draft: Draft, wanted: Sequence[tuple[str, int, int]], rng: Random, *, now_ns: int, author: str = ""
 ) -> list[Revision]:
     """Roll back services, each given by its id, its version and the number of a revision. Returns these revisions."""
-    before = [current_revision(draft, _get_service(draft, id)).spec for id, _, _ in wanted]
+    before = [current_revision(draft, get_service(draft, id)).spec for id, _, _ in wanted]
     names = {spec.name for spec in before}
     restored = [
         roll_back_service(draft, id, version, number, rng, now_ns=now_ns, author=author, together=names)
@@ -148,12 +148,12 @@ def roll_back_together(
 
 def stop_service(draft: Draft, service_id: str) -> None:
     """Stop a service's tasks. The service keeps everything else."""
-    draft.put(replace(_get_service(draft, service_id), stopped=True))
+    draft.put(replace(get_service(draft, service_id), stopped=True))
 
 
 def start_service(draft: Draft, service_id: str) -> None:
     """Start the tasks of a stopped service again."""
-    service = _get_service(draft, service_id)
+    service = get_service(draft, service_id)
     if service.stopped:
         awaited = current_revision(draft, service).spec.depends_on
         draft.put(replace(service, stopped=False, awaited=awaited))
@@ -161,13 +161,13 @@ def start_service(draft: Draft, service_id: str) -> None:
 
 def remove_service(draft: Draft, service_id: str) -> None:
     """Mark a service for removal. The orchestrator stops its tasks, and then deletes it."""
-    service = _get_service(draft, service_id)
+    service = get_service(draft, service_id)
     draft.put(replace(service, pending_delete=True))
 
 
 def _get_unchanged(draft: Draft, service_id: str, version: int) -> Service:
     """Return a service. Raises `Conflict` if it has changed since the caller read it."""
-    service = _get_service(draft, service_id)
+    service = get_service(draft, service_id)
     if service.meta.version != version:
         raise Conflict(
             f"service {service.name} was changed by somebody else in the meantime (it is at version "
@@ -176,7 +176,8 @@ def _get_unchanged(draft: Draft, service_id: str, version: int) -> Service:
     return service
 
 
-def _get_service(draft: Draft, service_id: str) -> Service:
+def get_service(draft: Draft, service_id: str) -> Service:
+    """Return a service that can be changed."""
     service = draft.get(Service, service_id)
     if service is None:
         raise NotFound(f"there is no service {service_id!r}; `covey service ls` lists them")

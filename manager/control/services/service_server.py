@@ -20,6 +20,7 @@ from covey.wire.services import ControlService
 from manager.control.diagnostics.explainer import Explainer
 from manager.control.dryrun.dry_runner import DryRunner, WriteChange
 from manager.control.paging import split_pages
+from manager.control.volumes.empty_start import start_empty
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.lookup import find_service, name_of_service
@@ -70,6 +71,7 @@ class ServiceServer:
             bind(ControlService.roll_back_service, self._roll_back_service),
             bind(ControlService.stop_service, self._stop_service),
             bind(ControlService.start_service, self._start_service),
+            bind(ControlService.start_service_empty, self._start_service_empty),
             bind(ControlService.plan_service, self._plan_service),
             bind(ControlService.explain_service, self._explain_service),
             bind(ControlService.list_revisions, self._list_revisions),
@@ -135,6 +137,15 @@ class ServiceServer:
         await self._store.update(lambda draft: changes.start_service(draft, request.service_id))
         log.info("%s started service %s", caller, name_of_service(self._store, request.service_id))
         return pb.StartServiceResponse()
+
+    async def _start_service_empty(
+        self, request: pb.StartServiceEmptyRequest, caller: Caller
+    ) -> pb.StartServiceEmptyResponse:
+        slot = request.slot if request.HasField("slot") else None
+        tasks = await self._store.update(lambda draft: start_empty(draft, request.service_id, slot))
+        name = name_of_service(self._store, request.service_id)
+        log.info("%s let %d tasks of service %s start without their data", caller, len(tasks), name)
+        return pb.StartServiceEmptyResponse(tasks=[details.task_message(self._store, task) for task in tasks])
 
     async def _plan_service(self, request: pb.PlanServiceRequest, caller: Caller) -> pb.PlanServiceResponse:
         write_change, warnings = await self._change_to_plan(request)

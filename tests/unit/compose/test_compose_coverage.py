@@ -39,6 +39,7 @@ services:
     security_opt: [no-new-privileges, apparmor=web, seccomp=profile.json]
     ulimits: {nproc: 5}
     pull_policy: always
+    x-data-wait: forever
     dns: [10.0.0.53]
     dns_search: [example.com]
     dns_opt: [rotate]

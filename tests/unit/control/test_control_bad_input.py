@@ -303,6 +303,9 @@ UNSOUND = {
         placement=Placement(preferences=(SpreadPreference("node.labels.a==b"),))
     ),
     "replicas-max-per-node: -1 is negative": task(placement=Placement(max_replicas_per_node=-1)),
+    "data-wait: '-1s' is not a time to wait; use 0s or more, or forever": task(
+        placement=Placement(data_wait_ns=-(10**9))
+    ),
     "platform: '/' is not a platform; write one like linux/amd64": task(
         placement=Placement(platforms=(Platform(),))
     ),
@@ -455,6 +458,7 @@ BAD: dict[str, object] = {
     "task.placement.constraints": ("x > 3",),
     "task.placement.preferences[].spread": "zone",
     "task.placement.max_replicas_per_node": -1,
+    "task.placement.data_wait_ns": -1,
     "task.placement.platforms[].os": "a b",
     "task.placement.platforms[].architecture": "a b",
     "task.restart.delay_ns": -1,

@@ -1,0 +1,72 @@
+"""Lets the slots of a service start without their data, when people ask for it."""
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from covey.errors import FailedPrecondition
+from covey.model.missing_data import awaited_data
+from covey.model.objects import Node, Service, Task
+from covey.model.states import DataState, TaskState
+from manager.control.services.changes import get_service, start_service
+from manager.orchestrator.data_wait import released
+from manager.orchestrator.slots import age_key
+from manager.scheduler.feasibility import fits_once_stopped
+from manager.scheduler.task_group import read_group
+from manager.store.draft import Draft
+from manager.store.view import BY_SERVICE, View
+
+
+def start_empty(draft: Draft, service_id: str, slot: int | None = None) -> list[Task]:
+    """Release the tasks of a service, or of one slot, that wait for their data, and return them.
+
+    A stopped service is started, and those of its slots are released that would wait then. Raises `FailedPrecondition`
+    if there is nothing to release: nobody must take a task that has its data for an empty one.
+    """
+    service = get_service(draft, service_id)
+    tasks = [
+        task
+        for task in draft.find(Task, BY_SERVICE, service.id)
+        if slot in (None, task.slot) and task.desired_state < TaskState.REMOVE
+    ]
+    changed = [released(task) for task in tasks if awaited_data(task)]
+    if service.stopped:
+        done = {task.slot for task in changed}
+        changed += _release_stopped(draft, service, [task for task in tasks if task.slot not in done])
+    if not changed:
+        raise FailedPrecondition(_nothing_waits(service, slot, has_tasks=bool(tasks)))
+    for task in changed:
+        draft.put(task)
+    start_service(draft, service.id)
+    return sorted(changed, key=lambda task: task.slot)
+
+
+def _release_stopped(view: View, service: Service, tasks: Sequence[Task]) -> list[Task]:
+    """Mark the last task of each slot that no node with its data can take. The slot's next task inherits the mark."""
+    group = read_group(view, (service.id, service.revision_id))
+    if group is None or group.volumes is None:
+        return []
+    marked = list[Task]()
+    for task in {task.slot: task for task in sorted(tasks, key=age_key)}.values():
+        data = group.volumes.find(task)
+        nodes = filter(None, (view.get(Node, id) for id in data.nodes | data.restored_nodes))
+        if (
+            data.copies
+            and not data.moving
+            and not any(fits_once_stopped(group, task, each) for each in nodes)
+        ):
+            missing = group.volumes.missing(data.copies[0][0], DataState.RELEASED)
+            marked.append(replace(task, missing_data=missing))
+    return marked
+
+
+def _nothing_waits(service: Service, slot: int | None, *, has_tasks: bool) -> str:
+    name = service.name
+    if slot is not None and not has_tasks:
+        return f"there is no task {name}.{slot}; `covey service ps {name}` lists those of the service"
+    what = f"no task of service {name} waits" if slot is None else f"{name}.{slot} does not wait"
+    if service.stopped:
+        return (
+            f"{what} for its data, and the service stays stopped; start it with `covey service start {name}`"
+        )
+    return f"{what} for its data, so nothing was changed; `covey service ps {name}` shows where the tasks are"

@@ -1,0 +1,69 @@
+"""`covey service start --empty`: only what waits for its data, or would wait, starts without it."""
+
+import pytest
+
+from covey.errors import FailedPrecondition
+from covey.model.missing_data import left_data
+from covey.model.objects import MissingData
+from covey.model.states import Availability, DataState, NodeState
+from manager.control.services.changes import stop_service
+from manager.control.volumes.empty_start import start_empty
+from tests.support.data_cluster import DataCluster
+
+
+def stop(cluster: DataCluster, id: str) -> None:
+    cluster.write(lambda draft: stop_service(draft, id))
+    cluster.run(1)
+
+
+@pytest.mark.parametrize("stopped", ["never", "before", "after"])
+@pytest.mark.parametrize("obstacle", ["down", "drained"])
+def test_a_task_whose_node_cannot_take_it_starts_empty(obstacle: str, stopped: str) -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c()
+    if stopped == "before":
+        stop(cluster, id)
+    if obstacle == "down":
+        cluster.set_node("c", NodeState.DOWN)
+    else:
+        cluster.set_node("c", availability=Availability.DRAIN)
+    cluster.run(2)
+    if stopped == "after":
+        stop(cluster, id)
+    cluster.write(lambda draft: start_empty(draft, id))
+    cluster.new_leader()
+    cluster.run(2)
+    (task,) = cluster.running(id)
+    assert left_data(task) == MissingData("data", "c", "c", DataState.EMPTY)
+    assert cluster.location("c").superseded
+
+
+def test_one_slot_can_be_chosen() -> None:
+    cluster = DataCluster()
+    cluster.only("a", "b")
+    id = cluster.deploy("db", "replicas=2 data-wait=forever")
+    cluster.only("c")
+    cluster.crash(id)
+    cluster.run(6)
+    cluster.write(lambda draft: start_empty(draft, id, 2))
+    cluster.run(6)
+    assert [(task.slot, task.node_id) for task in cluster.running(id)] == [(2, "c")]
+    assert [task.slot for task in cluster.waiting(id)] == [1]
+
+
+@pytest.mark.parametrize(
+    ("stopped", "slot", "message"),
+    [
+        (False, None, "no task of service db waits for its data, so nothing was changed"),
+        (False, 1, "db.1 does not wait for its data"),
+        (False, 2, "there is no task db.2"),
+        (True, None, "the service stays stopped; start it with `covey service start db`"),
+    ],
+)
+def test_it_is_refused_if_nothing_waits(stopped: bool, slot: int | None, message: str) -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c()
+    if stopped:
+        stop(cluster, id)
+    with pytest.raises(FailedPrecondition, match=message):
+        cluster.write(lambda draft: start_empty(draft, id, slot))
