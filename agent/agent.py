@@ -38,6 +38,7 @@ from agent.session.file_fetcher import FileFetcher
 from agent.session.manager_session import ManagerSession, SessionPhase
 from agent.session.manager_streams import ManagerStreams
 from agent.session.messages import AuditAnswer, AuditQuestion, NodeMembership
+from agent.session.volume_reporter import report_volumes
 from agent.statemachine import AgentStateMachine, Effect, Event
 from agent.tasks import table_queue
 from agent.tasks.io.action_runner import ActionRunner
@@ -158,6 +159,7 @@ class Agent:
             self._spawn(self.collector.run(self.session.rng), "collection of images")
             self._spawn(self._report_remarks(), "remarks")
             self._spawn(self._report_tunnel_keys(), "keys of tunnels")
+            self._spawn(report_volumes(self._parts.runtime.volumes, self._inbox.put_nowait), "volumes")
             self._spawn(self._health_ports.run(), "health ports")
             self._spawn(self._follow_resolv_conf(), "resolv.conf")
             while True:

@@ -297,6 +297,10 @@ exec_ended_s = 300.0  # how long clients may ask how a command has ended
 volume_stall_s = 120.0  # how long the files of a volume may give or take nothing during a backup or restore
 volume_work_timeout_s = 3600.0  # to write a restored volume to the disk, or to delete the files of one
 volume_size_timeout_s = 60.0  # to measure volumes; those that take longer have no size
+volumes_reported_max = (
+    10_000  # of one node that the managers know; of more, anonymous and unused ones are left out
+)
+volume_scan_period_s = 30.0  # how soon the managers learn of files that were copied into a volume by hand
 volume_node_answer_s = 15.0  # for one node to answer; the others do not wait for it
 
 # --- tasks -------------------------------------------------------------------------------------------

@@ -1,23 +1,32 @@
 """The interface to the volumes of a node: `VolumeRecord` and `NodeVolumes`."""
 
+import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Protocol
 
 from msgspec import Struct
 
+from covey.model.assignments import VolumeReport
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from covey.model.volumes import ANONYMOUS_LABEL
 
 
 class VolumeRecord(Struct, frozen=True):
-    """What a node knows of a volume. `options` are those of Docker's driver `local`; without any, it is a directory."""
+    """What a node knows of a volume. `options` are those of Docker's driver `local`; without any, it is a directory.
+
+    `used`: a container could write to it, or a backup was restored to it; None if an earlier release made it.
+    `restored_ns` is of the last restore that was completed. While it is `restoring`, its files are being exchanged.
+    """
 
     name: str
     labels: dict[str, str] = {}
     options: dict[str, str] = {}
     created_ns: int = 0
+    used: bool | None = None
+    restored_ns: int = 0
+    restoring: bool = False
 
     @property
     def anonymous(self) -> bool:
@@ -33,6 +42,13 @@ class NodeVolumes(Protocol):
 
     `Unavailable` is raised for errors of the disk, and if a file server does not answer.
     """
+
+    changed: asyncio.Event
+    """Set when a volume was created, first used, restored or removed. Whoever reports them clears it."""
+
+    async def report(self) -> VolumeReport:
+        """All volumes, as the managers are told of them. No file server is asked."""
+        ...
 
     async def list(self) -> Sequence[VolumeRecord]:
         """All volumes, ordered by name. No file server is asked."""

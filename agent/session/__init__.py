@@ -2,7 +2,7 @@
 
 The protocol is in `proto/covey/v1/dispatcher.proto`. The agent registers: it sends its description and the newest version
 of the cluster that it has seen. The manager then sends assignments and network tables, first complete and then as deltas.
-The agent sends heartbeats, numbered reports of task statuses, and which tables are in force.
+The agent sends heartbeats, numbered reports of task statuses, which tables are in force, and its volumes.
 
 * `manager_session.py`: the session as a state machine. Start reading here.
 * `manager_selector.py`: which manager to connect to next. Only the leader serves agents; the others name it.
@@ -11,6 +11,7 @@ The agent sends heartbeats, numbered reports of task statuses, and which tables 
 * `membership_sync.py`: tells coveyd the node's role and the managers' addresses.
 * `messages.py`: the messages as structs, field for field as in the proto.
 * `description.py`: what a node tells about itself.
+* `volume_reporter.py`: lists the node's volumes whenever they may have changed.
 * `manager_streams.py`: the gRPC streams. It translates messages and decides nothing.
 * `file_fetcher.py`: fetches the data of secrets and configs, from any manager.
 

@@ -5,7 +5,7 @@ Every stream has a number. Events of a stream that is not the current one any mo
 
 from msgspec import Struct
 
-from covey.model.assignments import Assignments, TaskReport
+from covey.model.assignments import Assignments, TaskReport, VolumeReport
 from covey.model.objects import AuditSummary, ClusterVersion, NodeDescription, TunnelKey
 from covey.model.tables import NetworkTable, NetworkTableDelta
 
@@ -78,6 +78,12 @@ class KeysChanged(Struct, frozen=True):
     keys: tuple[TunnelKey, ...]
 
 
+class VolumesListed(Struct, frozen=True):
+    """The node's volumes are these now."""
+
+    report: VolumeReport
+
+
 class MembershipApplied(Struct, frozen=True):
     """coveyd has done what `ApplyMembership` asked for, or has failed to (not `ok`)."""
 
@@ -106,6 +112,7 @@ Event = (
     | DescriptionChanged
     | RemarksChanged
     | KeysChanged
+    | VolumesListed
     | MembershipApplied
     | AuditFinished
     | SelfAudited

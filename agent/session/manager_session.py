@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import PeerFault
-from covey.model.assignments import Assignments
+from covey.model.assignments import Assignments, VolumeReport
 from covey.model.objects import ClusterVersion, NodeDescription, NodeNetworking
 from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.statemachine import StateMachine, Tick
@@ -44,6 +44,7 @@ from .events import (
     TableInForce,
     TasksDropped,
     UpdateLogSubscription,
+    VolumesListed,
 )
 from .manager_selector import ManagerSelector
 from .membership_sync import MembershipSync, start_sync
@@ -115,6 +116,8 @@ class ManagerSession:
     unreported: dict[str, ClusterVersion] = field(default_factory=dict[str, ClusterVersion])
     outbox: StatusOutbox = field(default_factory=StatusOutbox)
     manager_timeout_at_ms: int | None = None  # when to give the manager up unless it sends something
+    volumes: VolumeReport | None = None  # None until they have been listed
+    takes_volumes: bool = False  # said by the manager of this session
     selector: ManagerSelector = field(init=False)
     membership_sync: MembershipSync = field(init=False)
     registered: NodeDescription = field(init=False)  # the description in this session's Register
@@ -163,6 +166,9 @@ class ManagerSession:
             case KeysChanged(keys):
                 networking = replace(self.description.networking, tunnel_keys=keys)
                 return self._update_description(replace(self.description, networking=networking))
+            case VolumesListed(volumes):
+                changed, self.volumes = volumes != self.volumes, volumes
+                return self._send_volumes() if changed else ()
             case AuditFinished(answer):
                 return (SendToManager(self.number, answer),) if self.phase is SessionPhase.OPEN else ()
             case SelfAudited(summary):
@@ -320,10 +326,16 @@ class ManagerSession:
         self._reset_manager_timeout()
         self.unreported = dict(self.in_force)
         self.selector.serves(self.address)
+        self.takes_volumes = message.takes_volumes
         # The description may have changed since Register was sent.
         changed = self.description != self.registered
         description = (SendToManager(self.number, self.description),) if changed else ()
-        return (*self._update_managers(message.managers), *description, *self._send_due())
+        return (
+            *self._update_managers(message.managers),
+            *description,
+            *self._send_volumes(),
+            *self._send_due(),
+        )
 
     def _assign(self, message: Assignments) -> Sequence[Effect]:
         if message.full:
@@ -379,6 +391,11 @@ class ManagerSession:
         while (report := self.outbox.take(self.now_ms)) is not None:
             effects.append(SendToManager(self.number, report))
         return effects
+
+    def _send_volumes(self) -> Sequence[Effect]:
+        if self.phase is not SessionPhase.OPEN or not self.takes_volumes or self.volumes is None:
+            return ()
+        return (SendToManager(self.number, self.volumes),)
 
     def _table_in_force(self, network_id: str, version: ClusterVersion) -> Sequence[Effect]:
         if network_id not in self.tables or version < self.in_force.get(network_id, NEVER):

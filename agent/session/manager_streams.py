@@ -13,7 +13,7 @@ from google.protobuf.message import Message
 from covey import limits
 from covey.errors import CoveyError
 from covey.io import call_errors
-from covey.model.assignments import Assignments
+from covey.model.assignments import Assignments, VolumeReport
 from covey.model.objects import NodeDescription
 from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.v1.dispatcher_pb2 import AgentMessage, ManagerMessage
@@ -49,6 +49,7 @@ OUTGOING_KINDS: dict[type[OutgoingMessage], str] = {
     TablesApplied: "tables_applied",
     NodeDescription: "description",
     AuditAnswer: "audit_answer",
+    VolumeReport: "volume_report",
 }
 INCOMING_KINDS: dict[str, type[IncomingMessage]] = {
     "session_started": SessionStarted,

@@ -5,7 +5,7 @@ are sent as they are.
 """
 
 from covey import limits
-from covey.model.assignments import Assignments, TaskReport
+from covey.model.assignments import Assignments, TaskReport, VolumeReport
 from covey.model.audit import AuditReport
 from covey.model.host_files import HostFile
 from covey.model.objects import ClusterVersion, NodeDescription, Part
@@ -53,6 +53,7 @@ class SessionStarted(Part, frozen=True):
     version: ClusterVersion = ClusterVersion()
     managers: tuple[str, ...] = ()
     vxlan_port: int = 0
+    takes_volumes: bool = False
 
 
 class StatusAcknowledged(Part, frozen=True):
@@ -128,7 +129,9 @@ class IncomingCall(Part, frozen=True):
     manager: str = ""
 
 
-OutgoingMessage = Register | Heartbeat | StatusReport | TablesApplied | NodeDescription | AuditAnswer
+OutgoingMessage = (
+    Register | Heartbeat | StatusReport | TablesApplied | NodeDescription | AuditAnswer | VolumeReport
+)
 IncomingMessage = (
     SessionStarted
     | StatusAcknowledged

@@ -66,3 +66,15 @@ class ReportedVolume(Part, frozen=True):
     used: bool = False
     shared: bool = False
     restored_ns: int = 0
+
+
+class VolumeReport(Part, frozen=True):
+    """All named volumes of a node, ordered by name.
+
+    Those in `unreadable` exist, but nothing more can be said of them now. `truncated`: the node has more than
+    `limits.volumes_reported_max`, and some are left out.
+    """
+
+    volumes: tuple[ReportedVolume, ...] = ()
+    unreadable: tuple[str, ...] = ()
+    truncated: bool = False

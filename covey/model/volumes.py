@@ -1,5 +1,6 @@
 """Volumes as users describe them, with the options of Docker's driver `local`. Pure."""
 
+import re
 from collections.abc import Mapping
 
 from . import template
@@ -9,12 +10,18 @@ from .states import MountKind
 
 ANONYMOUS_LABEL = "com.docker.volume.anonymous"
 """Docker's label for volumes that were created without a name."""
+_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,254}")
 _BIND = {"bind", "rbind"}
 _SHARED_TYPES = frozenset(
     """
     9p afs beegfs ceph cifs davfs fuse gfs2 glusterfs gpfs lustre nfs nfs4 ocfs2 ramfs smb3 smbfs tmpfs virtiofs
     """.split()
 )
+
+
+def is_volume_name(text: str) -> bool:
+    """Tell whether a node can have a volume of this name."""
+    return bool(_NAME.fullmatch(text))
 
 
 def is_shared(file_system: str) -> bool:

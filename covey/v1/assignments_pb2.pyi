@@ -64,3 +64,13 @@ class ReportedVolume(_message.Message):
     shared: bool
     restored_ns: int
     def __init__(self, name: _Optional[str] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ...) -> None: ...
+
+class VolumeReport(_message.Message):
+    __slots__ = ("volumes", "unreadable", "truncated")
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    UNREADABLE_FIELD_NUMBER: _ClassVar[int]
+    TRUNCATED_FIELD_NUMBER: _ClassVar[int]
+    volumes: _containers.RepeatedCompositeFieldContainer[ReportedVolume]
+    unreadable: _containers.RepeatedScalarFieldContainer[str]
+    truncated: bool
+    def __init__(self, volumes: _Optional[_Iterable[_Union[ReportedVolume, _Mapping]]] = ..., unreadable: _Optional[_Iterable[str]] = ..., truncated: _Optional[bool] = ...) -> None: ...

@@ -54,20 +54,22 @@ class SignOffResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class AgentMessage(_message.Message):
-    __slots__ = ("register", "heartbeat", "status_report", "tables_applied", "description", "audit_answer")
+    __slots__ = ("register", "heartbeat", "status_report", "tables_applied", "description", "audit_answer", "volume_report")
     REGISTER_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
     STATUS_REPORT_FIELD_NUMBER: _ClassVar[int]
     TABLES_APPLIED_FIELD_NUMBER: _ClassVar[int]
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
     AUDIT_ANSWER_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_REPORT_FIELD_NUMBER: _ClassVar[int]
     register: Register
     heartbeat: Heartbeat
     status_report: StatusReport
     tables_applied: TablesApplied
     description: _objects_pb2.NodeDescription
     audit_answer: AuditAnswer
-    def __init__(self, register: _Optional[_Union[Register, _Mapping]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., status_report: _Optional[_Union[StatusReport, _Mapping]] = ..., tables_applied: _Optional[_Union[TablesApplied, _Mapping]] = ..., description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., audit_answer: _Optional[_Union[AuditAnswer, _Mapping]] = ...) -> None: ...
+    volume_report: _assignments_pb2.VolumeReport
+    def __init__(self, register: _Optional[_Union[Register, _Mapping]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., status_report: _Optional[_Union[StatusReport, _Mapping]] = ..., tables_applied: _Optional[_Union[TablesApplied, _Mapping]] = ..., description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., audit_answer: _Optional[_Union[AuditAnswer, _Mapping]] = ..., volume_report: _Optional[_Union[_assignments_pb2.VolumeReport, _Mapping]] = ...) -> None: ...
 
 class Register(_message.Message):
     __slots__ = ("description", "last_seen", "tables")
@@ -160,18 +162,20 @@ class Withdrawn(_message.Message):
     def __init__(self, task_ids: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class SessionStarted(_message.Message):
-    __slots__ = ("session_id", "heartbeat_period_ms", "version", "managers", "vxlan_port")
+    __slots__ = ("session_id", "heartbeat_period_ms", "version", "managers", "vxlan_port", "takes_volumes")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_PERIOD_MS_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     MANAGERS_FIELD_NUMBER: _ClassVar[int]
     VXLAN_PORT_FIELD_NUMBER: _ClassVar[int]
+    TAKES_VOLUMES_FIELD_NUMBER: _ClassVar[int]
     session_id: str
     heartbeat_period_ms: int
     version: _objects_pb2.ClusterVersion
     managers: _containers.RepeatedScalarFieldContainer[str]
     vxlan_port: int
-    def __init__(self, session_id: _Optional[str] = ..., heartbeat_period_ms: _Optional[int] = ..., version: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ..., managers: _Optional[_Iterable[str]] = ..., vxlan_port: _Optional[int] = ...) -> None: ...
+    takes_volumes: bool
+    def __init__(self, session_id: _Optional[str] = ..., heartbeat_period_ms: _Optional[int] = ..., version: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ..., managers: _Optional[_Iterable[str]] = ..., vxlan_port: _Optional[int] = ..., takes_volumes: _Optional[bool] = ...) -> None: ...
 
 class StatusAcknowledged(_message.Message):
     __slots__ = ("sequence",)

@@ -1,8 +1,8 @@
 """How managers talk to agents: which nodes are up, what each must run, and what each network looks like.
 
 Each agent keeps one stream open to the leader (`proto/covey/v1/dispatcher.proto`). The agent sends heartbeats, task
-statuses and the versions of the network tables it has applied. The leader sends assignments and network tables: whole
-ones first, then numbered deltas.
+statuses, its volumes and the versions of the network tables it has applied. The leader sends assignments and network
+tables: whole ones first, then numbered deltas.
 
 * `dispatcher`: runs the state machine below: queues its events, sends its messages and commits its writes.
 * `dispatcher_server`: the gRPC side.
@@ -13,7 +13,7 @@ ones first, then numbered deltas.
 * `network_table`: the table of a network, and its last deltas for agents that reconnect.
 * `dirty_set`: which nodes and networks a commit affects.
 * `withdrawals`: when a task that leaves gets no new connections any more.
-* `node_writes`: how node and task statuses are committed.
+* `node_writes`: how node and task statuses, and the volumes of nodes, are committed.
 * `applied_versions`: which nodes have applied which version of a table, for people who ask.
 * `encoding`: tables as messages, encoded once for all nodes.
 

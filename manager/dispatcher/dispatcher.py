@@ -10,6 +10,8 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Sequence
+from functools import partial
+from typing import TypeVar
 
 from covey.errors import Conflict, ResourceExhausted
 from covey.io.clock import now_ms
@@ -42,8 +44,9 @@ from manager.dispatcher.events import (
     StatusesWritten,
     WriteNode,
     WriteStatuses,
+    WriteVolumes,
 )
-from manager.dispatcher.node_writes import split_writes, write_node, write_statuses
+from manager.dispatcher.node_writes import split_writes, write_node, write_statuses, write_volumes
 from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
 from manager.store.store import Store
@@ -53,10 +56,12 @@ from manager.timeline import AssignmentTimes
 SESSION_QUEUE_MESSAGES_MAX = 10_000
 DISPATCHER_EVENTS_MAX = 20_000  # waiting to be handled; above this, managers stop reading from agents
 YIELD_AFTER_MS = 20  # work that takes longer lets other work run in between
+VOLUMES_COMPARED_MAX = 2_000  # with the store at a time, unless one node has more
 COMMIT_RETRY_MS = 100  # after a transaction failed for another reason than a conflict; then doubled
 COMMIT_RETRY_MS_MAX = 5_000
 
 log = logging.getLogger(__name__)
+T = TypeVar("T")
 
 
 class SendQueue:
@@ -97,12 +102,15 @@ class PendingWrites:
     def __init__(self) -> None:
         self._nodes: dict[str, WriteNode] = {}
         self._statuses: list[WriteStatuses] = []
+        self._volumes: dict[str, WriteVolumes] = {}
         self._not_empty = asyncio.Event()
 
-    def put(self, write: WriteNode | WriteStatuses) -> None:
+    def put(self, write: WriteNode | WriteStatuses | WriteVolumes) -> None:
         """Add a write."""
         if isinstance(write, WriteStatuses):
             self._statuses.append(write)
+        elif isinstance(write, WriteVolumes):
+            self._volumes[write.node_id] = write
         elif (before := self._nodes.get(write.node_id)) is None:
             self._nodes[write.node_id] = write
         else:
@@ -116,12 +124,27 @@ class PendingWrites:
         self._not_empty.set()
 
     async def take(self) -> list[WriteNode | WriteStatuses]:
-        """Wait for writes, and take all of them."""
+        """Wait for writes, and take all but those of volumes."""
         await self._not_empty.wait()
         self._not_empty.clear()
         batch: list[WriteNode | WriteStatuses] = [*self._nodes.values(), *self._statuses]
         self._nodes, self._statuses = {}, []
         return batch
+
+    def take_volumes(self) -> list[WriteVolumes]:
+        """Take the oldest reports of volumes, as many as can be compared with the store in a moment."""
+        taken, count = list[WriteVolumes](), 0
+        while self._volumes and count < VOLUMES_COMPARED_MAX:
+            taken.append(self._volumes.pop(next(iter(self._volumes))))
+            count += len(taken[-1].report.volumes) + 1
+        return taken
+
+    def put_back(self, unfinished: Sequence[WriteVolumes]) -> None:
+        """Let reports of volumes have another turn after the others, unless newer ones have come."""
+        for write in unfinished:
+            self._volumes.setdefault(write.node_id, write)
+        if self._volumes:
+            self._not_empty.set()
 
 
 class Dispatcher:
@@ -250,7 +273,7 @@ class Dispatcher:
 
     def _perform(self, effect: Effect) -> None:
         match effect:
-            case WriteNode() | WriteStatuses():
+            case WriteNode() | WriteStatuses() | WriteVolumes():
                 self._writes.put(effect)
             case EndSession(session_id, reason):
                 log.info("session %s ends: %s", session_id, reason)
@@ -276,6 +299,7 @@ class Dispatcher:
                     version=to_message(version, objects_pb2.ClusterVersion),
                     managers=managers,
                     vxlan_port=self._vxlan_port,
+                    takes_volumes=True,
                 )
                 return ManagerMessage(session_started=started)
             case AnswerHeartbeat():
@@ -298,29 +322,31 @@ class Dispatcher:
         """Commit the pending writes, and tell the state machine which reports can be acknowledged."""
         while True:
             batch = await self._writes.take()
+            # Volumes first, so that who sees a task run finds its volume. But only one commit: statuses are urgent.
+            if volumes := self._writes.take_volumes():
+                self._writes.put_back(await self._commit(partial(write_volumes, writes=volumes)))
+                await asyncio.sleep(0)  # nothing was waited for if nothing has changed
             for part in split_writes(batch):
-                await self._commit(part)
+                await self._commit(partial(self._write_part, part, time.time_ns()))
             done = [pair for item in batch if isinstance(item, WriteStatuses) for pair in item.acknowledged]
             if done:
                 self.post(StatusesWritten(tuple(done)))
 
-    async def _commit(self, part: Sequence[WriteNode | WriteStatuses]) -> None:
+    def _write_part(self, part: Sequence[WriteNode | WriteStatuses], now_ns: int, draft: Draft) -> None:
+        for item in part:
+            if isinstance(item, WriteNode):
+                write_node(draft, item)
+            else:
+                write_statuses(draft, item.reports, self._times, now_ns)
+
+    async def _commit(self, write: Callable[[Draft], T]) -> T:
         """Commit some writes. Repeats after conflicts, and while the disk is full."""
-        now_ns = time.time_ns()
-
-        def write(draft: Draft) -> None:
-            for item in part:
-                if isinstance(item, WriteNode):
-                    write_node(draft, item)
-                else:
-                    write_statuses(draft, item.reports, self._times, now_ns)
-
         pause_ms = COMMIT_RETRY_MS
         while True:
             try:
                 return await self._store.update(write)
             except Conflict as conflict:
-                log.warning("retrying to commit %d status updates: %s", len(part), conflict)
+                log.warning("retrying to commit status updates: %s", conflict)
             except ResourceExhausted as error:
                 log.warning("status updates cannot be committed now: %s; retrying in %d ms", error, pause_ms)
                 await asyncio.sleep(pause_ms / 1000)

@@ -12,10 +12,11 @@ from random import Random
 from covey import limits
 from covey.errors import FailedPrecondition, NotLeader, PeerFault
 from covey.ids import new_id
-from covey.model.assignments import TaskReport
+from covey.model.assignments import TaskReport, VolumeReport
 from covey.model.objects import ClusterVersion, NodeDescription
 from covey.model.tunnels import wrong_with
-from covey.v1 import objects_pb2
+from covey.model.volumes import is_volume_name
+from covey.v1 import assignments_pb2, objects_pb2
 from covey.v1.dispatcher_pb2 import (
     AgentMessage,
     AuditAnswer,
@@ -38,6 +39,7 @@ from manager.dispatcher.events import (
     SignedOff,
     StatusesReported,
     TableVersionsApplied,
+    VolumesReported,
 )
 
 log = logging.getLogger(__name__)
@@ -145,6 +147,8 @@ def _event(message: AgentMessage, session_id: str, caller: Caller) -> Event:
             return TableVersionsApplied(session_id, _versions(message.tables_applied.tables))
         case "description":
             return NodeDescribed(session_id, _described(message.description, caller))
+        case "volume_report":
+            return VolumesReported(session_id, _volumes(message.volume_report, caller))
         case "register":
             return Registered(
                 session_id,
@@ -162,6 +166,20 @@ def _event(message: AgentMessage, session_id: str, caller: Caller) -> Event:
 
 def _versions(tables: Iterable[TableVersion]) -> tuple[tuple[str, ClusterVersion], ...]:
     return tuple((table.network_id, from_message(table.version, ClusterVersion)) for table in tables)
+
+
+def _volumes(message: assignments_pb2.VolumeReport, caller: Caller) -> VolumeReport:
+    """Read and check an agent's report of its volumes, whose names people will see."""
+    count, most = len(message.volumes) + len(message.unreadable), limits.volumes_reported_max
+    if count > most:
+        raise PeerFault(f"node {caller.node_id} reported {count} volumes; the maximum is {most}")
+    report = from_message(message, VolumeReport)
+    for name in (*(each.name for each in report.volumes), *report.unreadable):
+        if not is_volume_name(name):
+            raise PeerFault(
+                f"node {caller.node_id} reported {name[:300]!r}, which is not the name of a volume"
+            )
+    return report
 
 
 def _described(message: objects_pb2.NodeDescription, caller: Caller) -> NodeDescription:

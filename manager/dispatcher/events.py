@@ -5,7 +5,7 @@ Events say what has happened; effects say what the dispatcher has to do.
 
 from dataclasses import dataclass
 
-from covey.model.assignments import Assignments, TaskReport
+from covey.model.assignments import Assignments, TaskReport, VolumeReport
 from covey.model.objects import ClusterVersion, NodeDescription
 from covey.model.states import NodeRole, NodeState
 from covey.model.tables import NetworkTable, NetworkTableDelta
@@ -71,6 +71,14 @@ class NodeDescribed:
 
 
 @dataclass(frozen=True, slots=True)
+class VolumesReported:
+    """An agent reported all volumes of its node."""
+
+    session_id: str
+    report: VolumeReport
+
+
+@dataclass(frozen=True, slots=True)
 class SignedOff:
     """A node says that it is leaving the cluster."""
 
@@ -99,6 +107,7 @@ Event = (
     | StatusesWritten
     | TableVersionsApplied
     | NodeDescribed
+    | VolumesReported
     | SignedOff
     | CommitApplied
     | ManagersChanged
@@ -182,6 +191,14 @@ class WriteStatuses:
     acknowledged: tuple[tuple[str, int], ...]
 
 
+@dataclass(frozen=True, slots=True)
+class WriteVolumes:
+    """Commit which volumes a node has. A later one for the same node replaces it."""
+
+    node_id: str
+    report: VolumeReport
+
+
 Effect = (
     StartSession
     | AnswerHeartbeat
@@ -192,4 +209,5 @@ Effect = (
     | EndSession
     | WriteNode
     | WriteStatuses
+    | WriteVolumes
 )

@@ -1,4 +1,4 @@
-"""Writes what agents report into a draft: the state of nodes, and the statuses of their tasks."""
+"""Writes what agents report into a draft: the state of nodes, their volumes, and the statuses of their tasks."""
 
 from collections.abc import Iterable, Iterator, Sequence
 
@@ -10,11 +10,13 @@ from covey.model.assignments import TaskReport
 from covey.model.objects import Cluster, Node, NodeStatus, Task, TaskStatus
 from covey.model.reasons import with_reason
 from covey.model.states import NodeState
-from manager.dispatcher.events import WriteNode, WriteStatuses
+from manager.dispatcher.events import WriteNode, WriteStatuses, WriteVolumes
 from manager.store.draft import Draft
 from manager.timeline import AssignmentTimes, with_report
+from manager.volumes.inventory import write_inventory
 
 REPORTS_PER_COMMIT_MAX = 250  # small enough even if every report has the maximum length
+LOCATIONS_PER_COMMIT_MAX = 250  # of volumes; a log entry has room for far more, but statuses wait meanwhile
 
 
 def write_node(draft: Draft, write: WriteNode) -> None:
@@ -29,6 +31,19 @@ def write_node(draft: Draft, write: WriteNode) -> None:
     description = node.description if write.description is None else write.description
     description = without_newer_fields(description, cluster_level(draft.all(Cluster)))
     draft.put(replace(node, status=status, description=description))
+
+
+def write_volumes(draft: Draft, writes: Sequence[WriteVolumes]) -> Sequence[WriteVolumes]:
+    """Write as much of some reports of volumes as one commit takes. Returns those that have to be written again."""
+    room = LOCATIONS_PER_COMMIT_MAX
+    for at, write in enumerate(writes):
+        report = write.report
+        room -= write_inventory(
+            draft, write.node_id, report.volumes, report.unreadable, truncated=report.truncated, most=room
+        )
+        if room <= 0:
+            return writes[at:]
+    return ()
 
 
 def write_statuses(

@@ -39,8 +39,10 @@ from manager.dispatcher.events import (
     StatusesReported,
     StatusesWritten,
     TableVersionsApplied,
+    VolumesReported,
     WriteNode,
     WriteStatuses,
+    WriteVolumes,
 )
 from manager.dispatcher.liveness import (
     ConnectionClosed,
@@ -156,7 +158,12 @@ class Sessions:
     def _receive(
         self,
         session: AgentSession,
-        event: SessionClosed | HeartbeatReceived | StatusesReported | TableVersionsApplied | NodeDescribed,
+        event: SessionClosed
+        | HeartbeatReceived
+        | StatusesReported
+        | TableVersionsApplied
+        | NodeDescribed
+        | VolumesReported,
     ) -> Sequence[Effect]:
         """Process what comes from one agent."""
         if isinstance(event, SessionClosed):
@@ -178,6 +185,9 @@ class Sessions:
             case NodeDescribed(_, description):
                 session.description = description
                 return [WriteNode(session.node_id, NodeState.READY, "", "", description)]
+            case VolumesReported(_, report):
+                session.volumes = report
+                return [WriteVolumes(session.node_id, report)]
         return ()
 
     def _report(self, session: AgentSession, event: StatusesReported) -> Sequence[Effect]:
@@ -292,9 +302,11 @@ class Sessions:
         return [effect for node_id in list(self.by_node) for effect in self._end_session(node_id, reason)]
 
     def _store_descriptions(self) -> Iterator[Effect]:
-        """Write the descriptions of all agents again, with the fields that not every manager could read until now."""
+        """Write the descriptions and volumes of all agents again, with what not every manager could read until now."""
         for session in self.sessions.values():
             yield WriteNode(session.node_id, NodeState.READY, "", "", session.description)
+            if session.volumes is not None:
+                yield WriteVolumes(session.node_id, session.volumes)
 
     def _send_membership(self, node_ids: Iterable[str]) -> list[Effect]:
         """Tell the agents of these nodes their role and the managers, if their sessions have started."""

@@ -1,6 +1,7 @@
 """Writes which volumes an agent says that its node has."""
 
-from collections.abc import Iterable, Iterator
+import sys
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from msgspec.structs import replace
 
@@ -13,27 +14,62 @@ from manager.store.draft import Draft
 from manager.store.view import BY_NODE, BY_VOLUME, View
 
 
-def write_inventory(draft: Draft, node_id: str, volumes: Iterable[ReportedVolume]) -> None:
-    """Bring the locations of a node in line with all the volumes that it has."""
+def write_inventory(
+    draft: Draft,
+    node_id: str,
+    volumes: Iterable[ReportedVolume],
+    unreadable: Collection[str] = (),
+    *,
+    truncated: bool = False,
+    most: int = sys.maxsize,
+) -> int:
+    """Bring the locations of a node in line with all the volumes that it has. `VolumeReport` explains the arguments.
+
+    Returns how many locations were written. It stops once these are `most` or more; another call goes on from there.
+    """
     node = draft.get(Node, node_id)
     if node is None or cluster_level(draft.all(Cluster)) < VOLUME_LOCATIONS.level:
-        return
-    reported = {each.name: each for each in volumes}
-    for volume in reported.values():
-        _write_volume(draft, node, volume)
-    gone = [each for each in draft.find(VolumeLocation, BY_NODE, node_id) if each.name not in reported]
+        return 0
+    written = 0
+    for count in _write_changes(draft, node, {v.name: v for v in volumes}, set(unreadable), truncated):
+        written += count
+        if written >= most:
+            break
+    return written
+
+
+def _write_changes(
+    draft: Draft, node: Node, reported: Mapping[str, ReportedVolume], unreadable: set[str], truncated: bool
+) -> Iterator[int]:
+    """Write one volume after the other, and yield how many locations each has changed."""
+    known = {each.name: each for each in draft.find(VolumeLocation, BY_NODE, node.id)}
+    gone = [each for each in known.values() if each.name not in reported and each.name not in unreadable]
     expected = {name for name, _ in mounted_volumes(draft, node)} if gone else set[str]()
+    # These come first, so that a node never has many more locations than a report has volumes.
     for location in gone:
-        if location.name in expected or location.move:
-            draft.put(replace(location, reported=False, used=False))
-        else:
+        if truncated and (location.claims or location.superseded or location.move):
+            continue
+        if location.name not in expected and not location.move:
             draft.delete(VolumeLocation, location.id)
-            _note_restore(draft, location.name, was_on=node_id, now_on="")
+            yield 1 + _note_restore(draft, location.name, was_on=node.id, now_on="")
+        elif location.reported or location.used:
+            draft.put(replace(location, reported=False, used=False))
+            yield 1
+    for name, volume in reported.items():
+        if name not in known:
+            yield _write_volume(
+                draft, VolumeLocation(location_id(node.id, name), name=name, node_id=node.id), volume
+            )
+        elif not _agrees(known[name], volume):
+            yield _write_volume(draft, known[name], volume)
 
 
-def _write_volume(draft: Draft, node: Node, volume: ReportedVolume) -> None:
-    id = location_id(node.id, volume.name)
-    known = draft.get(VolumeLocation, id) or VolumeLocation(id=id, name=volume.name, node_id=node.id)
+def _agrees(known: VolumeLocation, volume: ReportedVolume) -> bool:
+    same = (known.used, known.shared, known.restored_ns) == (volume.used, volume.shared, volume.restored_ns)
+    return known.reported and same
+
+
+def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -> int:
     restored = volume.restored_ns not in (0, known.restored_ns) and not (known.move or volume.shared)
     location = replace(
         known,
@@ -47,21 +83,27 @@ def _write_volume(draft: Draft, node: Node, volume: ReportedVolume) -> None:
     )
     draft.put(location)
     if restored and not location.claims:
-        _note_restore(draft, volume.name, was_on="", now_on=node.id)
+        return 1 + _note_restore(draft, volume.name, was_on="", now_on=known.node_id)
+    return 1
 
 
-def _note_restore(draft: Draft, name: str, *, was_on: str, now_on: str) -> None:
-    """Tell the other copies of a volume that a restored one has come or gone.
+def _note_restore(draft: Draft, name: str, *, was_on: str, now_on: str) -> int:
+    """Tell the other copies of a volume that a restored one has come or gone. Returns how many they are.
 
     A backup only stands in for a copy that is not in use. Otherwise the copy is newer a moment later.
     """
-    for other in draft.find(VolumeLocation, BY_VOLUME, name):
+    others = [
+        other
+        for other in draft.find(VolumeLocation, BY_VOLUME, name)
         if (
             other.restored_on == was_on
             if was_on
             else other.node_id != now_on and not _is_in_use(draft, other)
-        ):
-            draft.put(replace(other, restored_on=now_on))
+        )
+    ]
+    for other in others:
+        draft.put(replace(other, restored_on=now_on))
+    return len(others)
 
 
 def _is_in_use(view: View, location: VolumeLocation) -> bool:

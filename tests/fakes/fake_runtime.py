@@ -198,6 +198,7 @@ class FakeRuntime:
                     f"mount {mount.target}: bind source {mount.source} does not exist on this node; create it"
                 )
         host.behaviour(container.args)
+        self.volumes.use(container)
         host.next_pid += 1
         host.containers[container.id] = FakeContainer(container, host.next_pid)
         return host.next_pid

@@ -6,9 +6,13 @@ from collections.abc import AsyncGenerator, AsyncIterator, Collection, Mapping, 
 from pathlib import Path
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from agent.runtime.node_volumes import VolumeRecord
+from agent.runtime.node_volumes import VolumeRecord, is_named
+from agent.runtime.runtime import Container
 from covey.errors import AlreadyExists, Conflict, NotFound
+from covey.model.assignments import ReportedVolume, VolumeReport
+from covey.model.volumes import is_shared
 
 
 class FakeVolume(Struct):
@@ -25,6 +29,25 @@ class FakeVolumes:
         self.stored = stored
         self.used = Counter[str]()
         self.warnings: Sequence[str] = ()  # of each restore
+        self.changed = asyncio.Event()
+
+    async def report(self) -> VolumeReport:
+        """All volumes. Directories that are bound count as local."""
+        return VolumeReport(
+            tuple(
+                ReportedVolume(v.name, bool(v.used), is_shared(v.options.get("type", "")), v.restored_ns)
+                for v in await self.list()
+            )
+        )
+
+    def use(self, container: Container) -> None:
+        """Create the volumes of a container, and note those that it can write to."""
+        for mount in filter(is_named, container.mounts):
+            self.used[mount.source] += 1
+            new = VolumeRecord(mount.source, mount.labels, mount.volume_options, used=False)
+            volume = self.stored.setdefault(mount.source, FakeVolume(new))
+            volume.record = replace(volume.record, used=volume.record.used or not mount.read_only)
+            self.changed.set()
 
     async def list(self) -> Sequence[VolumeRecord]:
         """All volumes."""
@@ -44,7 +67,8 @@ class FakeVolumes:
     async def create(self, volume: VolumeRecord) -> VolumeRecord:
         """Add a volume, unless it exists."""
         await asyncio.sleep(0)
-        found = self.stored.setdefault(volume.name, FakeVolume(volume)).record
+        found = self.stored.setdefault(volume.name, FakeVolume(replace(volume, used=False))).record
+        self.changed.set()
         if volume.options and found.options != volume.options:
             raise AlreadyExists(f"volume {volume.name} exists already, with other options; remove it")
         return found
@@ -59,6 +83,7 @@ class FakeVolumes:
         self._check(name, uses)
         if self.stored.pop(name, None) is None:
             raise NotFound(f"there is no volume {name} on this node")
+        self.changed.set()
 
     async def back_up(self, name: str) -> AsyncGenerator[bytes, None]:
         """Yield the archive."""
@@ -70,7 +95,10 @@ class FakeVolumes:
         """Keep the archive."""
         received = b"".join([piece async for piece in archive])
         self._check(name, uses)
-        self.stored.setdefault(name, FakeVolume(VolumeRecord(name))).archive = received
+        volume = self.stored.setdefault(name, FakeVolume(VolumeRecord(name)))
+        volume.archive = received
+        volume.record = replace(volume.record, used=True, restored_ns=volume.record.restored_ns + 1)
+        self.changed.set()
         return self.warnings
 
     def _check(self, name: str, uses: int | None) -> None:

@@ -18,6 +18,7 @@ from agent.session.messages import (
     TablesApplied,
 )
 from covey.errors import Unavailable
+from covey.model.assignments import VolumeReport
 from covey.model.objects import ClusterVersion, TaskStatus
 from covey.model.specs import RegistryAuth
 from covey.model.states import NodeRole, TaskState
@@ -49,7 +50,7 @@ def wrap(message: IncomingMessage) -> ManagerMessage:
     return ManagerMessage(**parts)
 
 
-STARTED = SessionStarted("s1", 200, ClusterVersion(1, 1))
+STARTED = SessionStarted("s1", 200, ClusterVersion(1, 1), takes_volumes=True)
 
 
 @dataclass
@@ -65,6 +66,7 @@ class FakeManager:
     statuses: dict[str, TaskStatus] = field(default_factory=dict)
     history: list[tuple[str, TaskState]] = field(default_factory=list)
     applied: dict[str, ClusterVersion] = field(default_factory=dict)
+    volumes: VolumeReport | None = None
     records: list[LogRecord] = field(default_factory=list)
     files: dict[str, bytes] = field(default_factory=dict)  # data of secrets and configs by id
     login: RegistryAuth | None = None  # for every registry
@@ -160,6 +162,8 @@ class FakeManager:
                         self.history.append((each.task_id, each.status.state))
                     if self.acknowledges:
                         queue.put_nowait(wrap(StatusAcknowledged(report.sequence)))
+                case "volume_report":
+                    self.volumes = from_message(request.volume_report, VolumeReport)
                 case "tables_applied":
                     applied = from_message(request.tables_applied, TablesApplied)
                     self.applied.update({t.network_id: t.version for t in applied.tables})

@@ -100,8 +100,7 @@ class OciRuntime:
         self._bind_sources = BindSources()
         self._memory_files = MemoryFiles(run_dir / "files")
         volumes = Volumes(self._volumes_dir)
-        self._volume_records = VolumeRecords(volumes, self._volumes_dir)
-        self.volumes = StoredVolumes(volumes, self._volume_records, self._volume_mounts)
+        self.volumes = StoredVolumes(volumes, VolumeRecords(volumes, self._volumes_dir), self._volume_mounts)
         self._preparation = Preparation(
             self._host,
             volumes,
@@ -184,7 +183,7 @@ class OciRuntime:
         if not bundle.directory.exists():  # else it is refused below
             await self._bind_sources.wait_answering(container.mounts)
             if volume_names(container.mounts):
-                container = await asyncio.to_thread(self._volume_records.use, container)
+                container = await self.volumes.use(container)
             await self._volume_mounts.mount(container)
         async with self._slots:
             record = await asyncio.to_thread(self._prepare, container, bundle)

@@ -4,8 +4,18 @@
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, AsyncIterator, Collection, Coroutine, Iterator, Mapping, Sequence
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterator,
+    Callable,
+    Collection,
+    Coroutine,
+    Iterator,
+    Mapping,
+    Sequence,
+)
 from contextlib import aclosing, asynccontextmanager, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 from uuid import uuid4
@@ -16,6 +26,7 @@ from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import call_errors
 from covey.io.process import require_program, run
+from covey.model.assignments import VolumeReport
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 
@@ -39,21 +50,61 @@ class StoredVolumes:
         self._mounts = mounts
         self._busy = dict[str, str]()
         self._deleting = set[asyncio.Task[None]]()
+        self.changed = asyncio.Event()
 
     async def open(self) -> None:
         """Complete what the previous agent had begun: restores now, and removals in the background."""
-        for volume in await self.list():
-            stage = self._volumes.named(volume.name).with_name("restore")
-            if stage.exists():
-                await self._tidy(volume.name, self._volumes.named(volume.name), stage)
+        for name in await asyncio.to_thread(self._records.names):
+            try:
+                await self._resume_restore(name)
+            except (CoveyError, OSError) as error:
+                _log.warning(
+                    "volume %s: a restore that may have been interrupted is not completed: %s", name, error
+                )
         for left in await asyncio.to_thread(self._records.leftovers):
             self._delete(left)
+
+    async def _resume_restore(self, name: str) -> None:
+        volume, directory = self._records.read(name), self._volumes.named(name)
+        if volume is not None and volume.options and volume.restoring:
+            try:
+                async with self._mounted(volume) as mounted:
+                    await self._tidy(name, mounted, mounted / STAGE)
+            except CoveyError:  # It is tried only now: later, tasks will have written newer files.
+                await self._change(partial(self._records.end_restore, name, completed=False))
+                raise
+        elif volume is not None and (volume.restoring or directory.with_name("restore").exists()):
+            await self._tidy(name, directory, directory.with_name("restore"))
 
     async def close(self) -> None:
         """Stop deleting files. The next agent goes on."""
         for each in self._deleting:
             each.cancel()
         await asyncio.gather(*self._deleting, return_exceptions=True)
+
+    async def report(self) -> VolumeReport:
+        """See `NodeVolumes.report`."""
+        try:
+            return await asyncio.to_thread(self._records.report)
+        except OSError as error:
+            raise Unavailable(f"the volumes cannot be listed: {error}; check the disk of the node") from error
+
+    async def use(self, container: Container) -> Container:
+        """See `VolumeRecords.use`."""
+        return await self._change(partial(self._records.use, container))
+
+    async def _change(self, work: Callable[[], T]) -> T:
+        """Do what may write records, and tell if it has."""
+
+        async def change() -> T:
+            before = self._records.changes
+            try:
+                return await asyncio.to_thread(work)
+            finally:
+                if self._records.changes != before:
+                    self.changed.set()
+
+        return await _to_the_end(change())
 
     async def list(self) -> Sequence[VolumeRecord]:
         """See `NodeVolumes.list`."""
@@ -82,7 +133,7 @@ class StoredVolumes:
     async def create(self, volume: VolumeRecord) -> VolumeRecord:
         """See `NodeVolumes.create`."""
         with _disk_errors(volume.name, "created"):
-            return await asyncio.to_thread(self._records.create, volume)
+            return await self._change(partial(self._records.create, volume))
 
     def uses(self, name: str) -> int:
         """See `NodeVolumes.uses`."""
@@ -91,7 +142,7 @@ class StoredVolumes:
     async def remove(self, name: str, uses: int) -> None:
         """See `NodeVolumes.remove`. The files are deleted in the background."""
         with self._alone(name, "removed"), self._records.closed(name, uses), _disk_errors(name, "removed"):
-            self._delete(await _to_the_end(asyncio.to_thread(self._records.hide, name)))
+            self._delete(await self._change(partial(self._records.hide, name)))
 
     def _delete(self, directory: Path) -> None:
         async def work() -> None:
@@ -133,7 +184,7 @@ class StoredVolumes:
                 return warnings
             finally:
                 if known is None and not restored:
-                    self._delete(await _to_the_end(asyncio.to_thread(self._records.hide, name)))
+                    self._delete(await self._change(partial(self._records.hide, name)))
 
     async def _replace_files(
         self, volume: VolumeRecord, directory: Path, archive: AsyncIterator[bytes], uses: int | None
@@ -144,6 +195,8 @@ class StoredVolumes:
         try:
             warnings = await unpack(stage, archive)
             with self._records.closed(volume.name, uses):
+                with _disk_errors(volume.name, "restored"):
+                    await self._change(partial(self._records.begin_restore, volume.name))
                 await _to_the_end(work_on_files("exchange", directory, stage))
             return warnings
         except VolumeFault as error:
@@ -152,7 +205,17 @@ class StoredVolumes:
             await _to_the_end(self._tidy(volume.name, directory, stage))
 
     async def _tidy(self, name: str, directory: Path, stage: Path) -> None:
-        """Complete an exchange that was interrupted, and remove its stage."""
+        """Complete an exchange that was interrupted, note how it has ended, and only then remove its stage."""
+        volume = await asyncio.to_thread(self._records.read, name)
+        if volume is not None and volume.restoring:
+            completed = True
+            try:
+                await work_on_files("confirm", directory, stage)
+            except VolumeFault as error:
+                completed = False
+                _log.warning("volume %s has not been restored: %s", name, error)
+            with _disk_errors(name, "noted as restored"):
+                await self._change(partial(self._records.end_restore, name, completed=completed))
         try:
             await work_on_files("tidy", directory, stage)
         except VolumeFault as error:

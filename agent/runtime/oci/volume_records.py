@@ -6,11 +6,12 @@ renaming its directory. Names that begin with a dot are those of volumes that ar
 
 # shell: notes when volumes were made, and gives directories that are renamed later random names
 
+import logging
 import os
 import threading
 import time
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from uuid import uuid4
@@ -20,19 +21,24 @@ from msgspec.structs import replace
 
 from agent.runtime.node_volumes import VolumeRecord, is_named
 from agent.runtime.runtime import Container
+from covey import limits
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, NotFound, Unavailable
 from covey.io.files import sync_directory, write_atomic
+from covey.model.assignments import ReportedVolume, VolumeReport
 from covey.model.specs import Mount
+from covey.model.volumes import is_shared, is_volume_name
 
 from .bundle import Bundle
-from .mounts import mount_table
+from .io.volume_files import STAGE
+from .mounts import file_system_of, mount_table, mounted_types
 from .volumes import Volumes
 
 _FILE = "volume.json"
+_log = logging.getLogger(__name__)
 
 
 class VolumeRecords:
-    """The records of one node. Safe to use from several threads."""
+    """The records of one node. Safe to use from several threads. `changes` counts what was written."""
 
     def __init__(self, volumes: Volumes, directory: Path) -> None:
         self._volumes = volumes
@@ -40,11 +46,77 @@ class VolumeRecords:
         self._lock = threading.Lock()
         self._uses = Counter[str]()
         self._closed = set[str]()
+        self._warned = set[str]()
+        self.changes = 0
+
+    def names(self) -> Sequence[str]:
+        """The names of all volumes, in order. `lost+found`, for example, is none."""
+        with os.scandir(self._directory) as entries:
+            return sorted(each.name for each in entries if is_volume_name(each.name) and each.is_dir())
 
     def list(self) -> Sequence[VolumeRecord]:
         """All volumes, ordered by name."""
-        names = sorted(each.name for each in self._directory.iterdir() if not each.name.startswith("."))
-        return [found for name in names if (found := self.read(name)) is not None]
+        return [found for name in self.names() if (found := self.read(name)) is not None]
+
+    def report(self) -> VolumeReport:
+        """All volumes, as the managers are told of them. Raises `OSError` if they cannot be listed."""
+        types, most = mounted_types(), limits.volumes_reported_max
+        found, unreadable = list[tuple[bool, ReportedVolume]](), dict[str, str]()
+        for name in self.names():
+            try:
+                with self._lock:  # so that no restore begins between reading the record and the files
+                    if (volume := self.read(name)) is not None:
+                        found.append((volume.anonymous, self._reported(name, volume, types)))
+            except (Unavailable, OSError) as error:
+                unreadable[name] = f"the managers keep what they knew of volume {name}: {error}"
+        problems = set(unreadable.values())
+        if truncated := len(found) + len(unreadable) > most:
+            problems.add(
+                f"the managers know only {most} of this node's volumes; remove some: covey volume prune"
+            )
+            found.sort(key=lambda each: (each[0], not each[1].used))
+        for problem in sorted(problems - self._warned):
+            _log.warning("%s", problem)
+        self._warned = problems
+        volumes = [each for _, each in found[: max(0, most - len(unreadable))]]
+        return VolumeReport(tuple(sorted(volumes, key=lambda v: v.name)), tuple(unreadable)[:most], truncated)
+
+    def _reported(self, name: str, volume: VolumeRecord, types: Mapping[str, str]) -> ReportedVolume:
+        kind, directory = (
+            volume.options.get("type", ""),
+            None if volume.options else self._volumes.named(name),
+        )
+        if kind in ("none", "bind"):
+            directory = Path(volume.options.get("device", "/"))
+            kind = file_system_of(str(directory), types)
+        if kind == "autofs":
+            raise Unavailable(f"{directory} is mounted on demand, and is not mounted now")
+        if volume.used or volume.restoring:
+            used = bool(volume.used)
+        elif directory is None or is_shared(kind):
+            used = volume.used is None  # its files cannot be seen from here
+        else:
+            used = self._volumes.has_own_files(name, directory, without=STAGE)
+        return ReportedVolume(name, used, is_shared(kind), volume.restored_ns)
+
+    def begin_restore(self, name: str) -> None:
+        """Note that the files of a volume are about to be exchanged. Until `end_restore`, they say nothing of it."""
+        with self._lock:
+            if (volume := self.read(name)) is not None:
+                used = volume.used
+                with suppress(Unavailable):  # it is mounted on demand
+                    used = self._reported(name, volume, mounted_types()).used
+                self._write(self._place(name), replace(volume, used=used, restoring=True))
+
+    def end_restore(self, name: str, *, completed: bool) -> None:
+        """Note whether a volume has the files of the backup now, or those that it had."""
+        with self._lock:
+            if (volume := self.read(name)) is not None:
+                if completed:
+                    volume = replace(
+                        volume, used=True, restored_ns=max(time.time_ns(), volume.restored_ns + 1)
+                    )
+                self._write(self._place(name), replace(volume, restoring=False))
 
     def read(self, name: str) -> VolumeRecord | None:
         """The record of a volume; None if there is no such volume."""
@@ -63,7 +135,7 @@ class VolumeRecords:
         with self._lock:
             found = self.read(volume.name)
             if found is None:
-                return self._make(volume, with_data=not volume.options)
+                return self._make(replace(volume, used=False), with_data=not volume.options)
         if volume.options and found.options != volume.options:
             raise AlreadyExists(
                 f"volume {volume.name} exists already, with {_described(found.options)}; take another name, or remove it"
@@ -90,12 +162,12 @@ class VolumeRecords:
         found = self.read(name)
         if found is None:
             # Without `data`: a container's first files appear there all at once (`Volumes.fill`).
-            self._make(VolumeRecord(name, mount.labels, options), with_data=False)
-        elif options and options != found.options:
-            self._write(self._place(name), replace(found, options=options))
-        elif found.options:
-            return replace(mount, volume_options=found.options)
-        return mount
+            self._make(VolumeRecord(name, mount.labels, options, used=not mount.read_only), with_data=False)
+            return mount
+        now = replace(found, options=options or found.options, used=found.used if mount.read_only else True)
+        if now != found:
+            self._write(self._place(name), now)
+        return replace(mount, volume_options=now.options)
 
     def uses(self, name: str) -> int:
         """A number that changes whenever another container is given the volume."""
@@ -130,6 +202,7 @@ class VolumeRecords:
             raise FailedPrecondition(f"something is mounted at {below[0]}; unmount it first")
         hidden = self._directory / f".removed-{uuid4().hex}"
         place.rename(hidden)
+        self.changes += 1
         sync_directory(self._directory)
         return hidden
 
@@ -154,6 +227,7 @@ class VolumeRecords:
 
     def _write(self, place: Path, volume: VolumeRecord) -> None:
         write_atomic(place / _FILE, msgspec.json.encode(volume))  # options may hold passwords
+        self.changes += 1
 
 
 class _MountSource(msgspec.Struct):

@@ -1,22 +1,26 @@
 """Named volumes: directories under `STATE/volumes` that outlive their containers.
 
 As with Docker, a volume that is empty when a container uses it is filled with the files that the image has at this
-path, with their owners and modes. So an image's data directory works as its author intended.
+path, with their owners and modes. So an image's data directory works as its author intended. Such files are
+nobody's data. To tell them from others, `filled.json` has the names and times of those at the top of the volume.
 """
 
 import errno
 import os
-import re
 import shutil
 import threading
 from collections import defaultdict
 from pathlib import Path
 
+import msgspec
+
 from covey.errors import InvalidArgument
+from covey.io.files import write_atomic
+from covey.model.volumes import is_volume_name
 
 from .open_in_root import directory_in_root
 
-_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,254}")
+_FILLED = "filled.json"
 
 
 class Volumes:
@@ -28,7 +32,7 @@ class Volumes:
 
     def named(self, name: str) -> Path:
         """Where the data of volume `name` is."""
-        if not _NAME.fullmatch(name):
+        if not is_volume_name(name):
             raise InvalidArgument(f"volume name {name!r} must be letters, digits, '_', '.' and '-'")
         return self._directory / name / "data"
 
@@ -36,7 +40,7 @@ class Volumes:
         """Create volume `name` if it is new, and fill it from the image if it is empty. Returns its directory."""
         data = self.named(name)
         with self._locks[name]:
-            self.fill(data, rootfs, target, copy=copy)
+            self.fill(data, rootfs, target, copy=copy, name=name)
         return data
 
     def prepare_mounted(self, name: str, mounted: Path, rootfs: Path, target: str) -> None:
@@ -56,8 +60,28 @@ class Volumes:
                     f"the image's files in {target} cannot be copied to volume {name}: {error.strerror}; "
                     "add volume-nocopy=true to the mount"
                 ) from None
+            self._note_filled(name, mounted)
 
-    def fill(self, data: Path, rootfs: Path, target: str, *, copy: bool) -> None:
+    def has_own_files(self, name: str, directory: Path, without: str) -> bool:
+        """Whether a volume's directory has anything but what an image has put there, and the entry `without`."""
+        try:
+            note = self.named(name).with_name(_FILLED).read_bytes()
+            filled = set(msgspec.json.decode(note, type=list[tuple[bytes, int]]))
+        except (FileNotFoundError, msgspec.DecodeError):  # then all files count, which loses none
+            filled = set()
+        try:
+            with os.scandir(directory) as entries:
+                return any(each.name != without and _stamp(each) not in filled for each in entries)
+        except FileNotFoundError:  # a container may just have deleted the file
+            return directory.exists()
+
+    def _note_filled(self, name: str, directory: Path) -> None:
+        with os.scandir(directory) as entries:
+            filled = [_stamp(each) for each in entries] if name else []
+        if filled:
+            write_atomic(self.named(name).with_name(_FILLED), msgspec.json.encode(filled))
+
+    def fill(self, data: Path, rootfs: Path, target: str, *, copy: bool, name: str = "") -> None:
         """Create `data`, and copy the image's `target` into it unless it has files already or `copy` is false.
 
         The files are copied to a directory beside it and then renamed: else a crash would leave the volume half-filled
@@ -72,6 +96,7 @@ class Volumes:
         with directory_in_root(rootfs, target) as source:
             if copy and source is not None:
                 _copy_tree(source, fresh, {})
+        self._note_filled(name, fresh)
         if not data.exists():
             fresh.rename(data)
             return
@@ -79,6 +104,10 @@ class Volumes:
         for each in list(fresh.iterdir()):
             each.rename(data / each.name)
         fresh.rmdir()
+
+
+def _stamp(entry: os.DirEntry[str]) -> tuple[bytes, int]:
+    return os.fsencode(entry.name), entry.stat(follow_symlinks=False).st_mtime_ns
 
 
 def _copy_tree(source: Path, target: Path, links: dict[tuple[int, int], Path]) -> None:

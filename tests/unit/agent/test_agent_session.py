@@ -21,6 +21,7 @@ from agent.session.events import (
     TableInForce,
     TasksDropped,
     UpdateLogSubscription,
+    VolumesListed,
 )
 from agent.session.manager_session import NEVER, REGISTER_TIMEOUT_MS, ManagerSession
 from agent.session.messages import (
@@ -36,7 +37,7 @@ from agent.session.messages import (
     TableVersion,
 )
 from covey import limits
-from covey.model.assignments import Assignments, AssignmentSet, TaskReport
+from covey.model.assignments import Assignments, AssignmentSet, ReportedVolume, TaskReport, VolumeReport
 from covey.model.objects import ClusterVersion, Network, NodeDescription, NodeNetworking, TaskStatus
 from covey.model.states import TaskState
 from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, ServiceRow
@@ -332,3 +333,19 @@ def test_the_heartbeat_period_has_a_minimum(period_ms: int) -> None:
     session.step(StreamOpened(1))
     hear(session, SessionStarted("s", period_ms, ClusterVersion(1, 1)))
     assert session.period_ms >= limits.heartbeat_period_ms_min
+
+
+def test_volumes_go_to_each_manager_that_takes_them_and_again_when_they_change() -> None:
+    def reports_at_start(*, takes: bool) -> list[object]:
+        session.step(StreamClosed(session.number, "gone"))
+        session.step(Tick(session.dial_at_ms))
+        session.step(StreamOpened(session.number))
+        return sent(hear(session, replace(STARTED, takes_volumes=takes)))
+
+    session, one, two = new(), VolumeReport((ReportedVolume("data"),)), VolumeReport()
+    assert reports_at_start(takes=True) == [], "not yet listed is not the same as none"
+    assert sent(list(session.step(VolumesListed(one)))) == [one]
+    assert not session.step(VolumesListed(one))
+    assert reports_at_start(takes=False) == [], "a manager of an earlier release would end the session"
+    assert not session.step(VolumesListed(two))
+    assert reports_at_start(takes=True) == [two]

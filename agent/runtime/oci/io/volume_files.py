@@ -8,6 +8,7 @@ says why on stderr. What it says there before it exits with 0 is a warning.
 * `unpack STAGE` reads one from stdin into `STAGE/new`, and ends once all of it is on the disk.
 * `exchange DIRECTORY STAGE` replaces the directory's files by those in `STAGE/new`. If it fails, the directory has the
   files that it had.
+* `confirm DIRECTORY STAGE` completes an exchange that was interrupted, and fails unless the directory has the new files.
 * `tidy DIRECTORY STAGE` completes an exchange that was interrupted, if there was one, and deletes the stage.
 * `delete DIRECTORY` deletes a directory.
 """
@@ -173,6 +174,9 @@ def main(work: str, *paths: str) -> int:
                 sys.stderr.write(unpack(paths[0], sys.stdin.buffer))
             case "exchange":
                 exchange(*paths)
+            case "confirm":
+                resume(*paths)
+                os.stat(f"{paths[1]}/done")
             case "tidy":
                 tidy(*paths)
             case "delete":

@@ -1,0 +1,38 @@
+"""Lists the volumes of this node for the managers, whenever they may have changed."""
+
+# shell: waits for changes of volumes, and reads them from the disk
+
+import asyncio
+import logging
+import time
+from collections.abc import Callable
+from contextlib import suppress
+
+from agent.runtime.node_volumes import NodeVolumes
+from covey import limits
+from covey.errors import Unavailable
+from covey.io.logs import RepeatFilter
+
+from .events import VolumesListed
+
+LISTING_PAUSE_FACTOR = 3  # of the time that a listing took: so thousands of volumes leave time for tasks
+
+log = logging.getLogger(__name__)
+
+
+async def report_volumes(volumes: NodeVolumes, post: Callable[[VolumesListed], None]) -> None:
+    """Run until cancelled. While the volumes cannot be listed, the managers go on with what they know."""
+    errors = RepeatFilter()
+    while True:
+        volumes.changed.clear()
+        begun_s, period_s = time.monotonic(), limits.volume_scan_period_s
+        try:
+            post(VolumesListed(await volumes.report()))
+        except Unavailable as error:
+            period_s = limits.task_retry_delay_ms / 1000
+            if errors.is_new(str(error)):
+                log.warning("the managers are not told of this node's volumes: %s", error)
+        await asyncio.sleep(min(LISTING_PAUSE_FACTOR * (time.monotonic() - begun_s), period_s))
+        with suppress(TimeoutError):
+            async with asyncio.timeout(period_s):
+                await volumes.changed.wait()
