@@ -32,7 +32,7 @@ find_python() {
 install_python() {
     local uv
     if command -v micromamba >/dev/null; then
-        CONDA_PKGS_DIRS=$home/downloads MAMBA_REGISTER_ENVS=false micromamba create --yes --quiet \
+        CONDA_PKGS_DIRS=$home/downloads micromamba create --yes --quiet \
             --prefix "$home/conda-python" --override-channels --channel conda-forge "python=3.$minor" && return
     fi
     uv=$(PATH=$PWD/.venv/bin:$PATH command -v uv) &&
