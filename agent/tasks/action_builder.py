@@ -29,6 +29,7 @@ from .events import (
 from .lifecycle import ActionKind, Goal
 from .task_files import container_files, wanted_files
 from .task_record import TaskRecord
+from .volume_exclusion import volume_use
 
 
 @dataclass(slots=True)
@@ -95,6 +96,7 @@ class ActionBuilder:
                 facts = self.assignments.template_facts(record.task)
             container = replace(container, files=container_files(spec, record.files, facts))
         record.stop_signal = container.stop_signal
+        record.volumes = volume_use(record.task, revision)
         check = check_of(revision.spec.task.container.health, record.image.config)
         record.check = None if check is None else with_early_checks(check, revision.spec)
         record.health = HealthState.NONE if record.check is None else HealthState.STARTING

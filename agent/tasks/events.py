@@ -25,6 +25,17 @@ from .lifecycle import ActionKind
 from .task_files import FetchedFile, WantedFile
 
 
+class VolumeUse(Struct, frozen=True, omit_defaults=True):
+    """The named volumes of a task's container, and whose it is. The task may outlast its assignment."""
+
+    names: tuple[str, ...] = ()
+    writable: tuple[str, ...] = ()
+    service_id: str = ""
+    service_name: str = ""
+    slot: int = 0
+    task_name: str = ""
+
+
 class SavedTaskState(Struct, frozen=True, omit_defaults=True):
     """What is saved on disk of a task besides its assignment, until nothing of it is left on the host."""
 
@@ -34,6 +45,7 @@ class SavedTaskState(Struct, frozen=True, omit_defaults=True):
     check: Check | None = None  # its health check
     unhealthy: str = ""  # why it was found unhealthy
     timeline: Timeline = Timeline()
+    volumes: VolumeUse | None = None
 
 
 class FailureKind(Enum):

@@ -106,6 +106,7 @@ class Situation(Struct, frozen=True, gc=False, kw_only=True):
     network_ready: bool = False  # all of it does
     files_missing: bool = False  # its secrets and configs have not been fetched
     tables_in_force: bool = True  # of all the task's networks
+    volumes_free: bool = True  # no task that has to end first has a volume that it writes to
     failed: bool = False  # an action has failed for good
     drain: DrainPhase = DrainPhase.DRAINED  # matters only for a container that is to stop
     health: HealthState = HealthState.NONE  # NONE: it has no health check
@@ -125,6 +126,7 @@ class LifecycleRule(Struct, frozen=True):
     network_ready: bool | None = None
     files_missing: bool | None = None
     tables_in_force: bool | None = None
+    volumes_free: bool | None = None
     failed: bool | None = None
     drain: DrainPhase | None = None
     health: frozenset[HealthState] | None = None
@@ -142,6 +144,7 @@ class LifecycleRule(Struct, frozen=True):
             and (self.network_ready is None or now.network_ready is self.network_ready)
             and (self.files_missing is None or now.files_missing is self.files_missing)
             and (self.tables_in_force is None or now.tables_in_force is self.tables_in_force)
+            and (self.volumes_free is None or now.volumes_free is self.volumes_free)
             and (self.failed is None or now.failed is self.failed)
             and (self.drain is None or now.drain is self.drain)
             and (self.health is None or now.health in self.health)
@@ -214,7 +217,7 @@ TABLE: tuple[LifecycleRule, ...] = (
     Rule(TO_RUN, PREPARING | READY, EXITED, ActionKind.REMOVE),  # a crash or reboot ended it before its start
     Rule(TO_RUN, PREPARING, CREATED | UP, EnterState(S.READY)),
     # The task is started. STARTING is saved before the start, so that no task is started twice.
-    Rule(TO_START, READY, CREATED, EnterState(S.STARTING), tables_in_force=True),
+    Rule(TO_START, READY, CREATED, EnterState(S.STARTING), tables_in_force=True, volumes_free=True),
     Rule(TO_RUN, READY, UP, EnterState(S.STARTING)),
     Rule(TO_RUN, READY, CREATED, Wait()),
     Rule(TO_RUN, STARTING, CREATED, ActionKind.START),

@@ -65,6 +65,7 @@ from .lifecycle import (
 )
 from .restore import grace_period_ms, recover_records
 from .task_record import TASK_TABLE_WAIT_MS, TaskRecord, printable
+from .volume_exclusion import reason_to_wait
 
 TASK_PROGRESS_REPORT_MS = 1_000  # after which an agent reports a step of a task that has led to no new state
 
@@ -94,6 +95,7 @@ class NodeTasks:
     now_ms: int = 0
     now_ns: int = 0
     _wakeups: list[tuple[int, str]] = field(default_factory=list[tuple[int, str]])
+    _awaiting_volumes: set[str] = field(default_factory=set[str])
     _effects: list[Effect] = field(default_factory=list[Effect])
 
     @property
@@ -141,6 +143,7 @@ class NodeTasks:
             case ResolvConfRead(text):
                 self._follow_resolv_conf(text)
         self._start_queued()
+        self._start_where_volumes_are_free()
         self._effects += self.checks.due_probes(self.now_ms)
         effects, self._effects = self._effects, []
         return effects
@@ -286,10 +289,10 @@ class NodeTasks:
 
     # --- the next step ---------------------------------------------------------------------------------
 
-    def _advance(self, record: TaskRecord) -> None:
+    def _advance(self, record: TaskRecord, *, volumes_free: bool = False) -> None:
         """Take the task's next steps, until an action is under way or there is nothing to do for now."""
         while record.action is None and self.now_ms >= record.retry_at_ms:
-            situation = record.situation(self.now_ms, self.ready_networks)
+            situation = record.situation(self.now_ms, self.ready_networks, volumes_free=volumes_free)
             match next_step(situation):
                 case EnterState(state):
                     self._enter_state(record, state)
@@ -299,6 +302,8 @@ class NodeTasks:
                     self._enter_state(record, S.COMPLETE if succeeded else S.FAILED)
                 case Wait():
                     self._set_timer(record, situation)
+                    if _lacks_only_volumes(situation):
+                        self._awaiting_volumes.add(record.task.id)
                     return
                 case ActionKind.FORGET:
                     del self.records[record.task.id]
@@ -308,6 +313,26 @@ class NodeTasks:
                     self._begin(record, kind)
                     if record.action is not None or record.queued_action is not None:
                         return
+
+    def _start_where_volumes_are_free(self) -> None:
+        """Start the tasks that wait only for their volumes, or report why not.
+
+        This comes last in a step, as a message may tell one task to start before it tells another to stop.
+        """
+        waiting, self._awaiting_volumes = self._awaiting_volumes, set()
+        for task_id in sorted(waiting & self.records.keys()):
+            record = self.records[task_id]
+            if not _lacks_only_volumes(record.situation(self.now_ms, self.ready_networks)):
+                continue
+            revision = self.assignments.revisions.get(record.task.revision_id)
+            reason = reason_to_wait(record, revision.spec if revision else None, self.records.values())
+            if not reason:
+                self._advance(record, volumes_free=True)
+                continue
+            self._awaiting_volumes.add(task_id)
+            if record.status.err != (text := printable(reason)):
+                record.status = replace(record.status, err=text, at_ns=self.now_ns)
+                self._report(record)
 
     def _set_timer(self, record: TaskRecord, situation: Situation) -> None:
         """Wake up when time alone changes the situation."""
@@ -490,6 +515,10 @@ class NodeTasks:
             if record is not None:
                 record.queued_action = None
                 self._advance(record)
+
+
+def _lacks_only_volumes(now: Situation) -> bool:
+    return not now.volumes_free and next_step(now) != next_step(replace(now, volumes_free=True))
 
 
 _: type[StateMachine[Event, Effect]] = NodeTasks

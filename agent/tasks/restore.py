@@ -1,14 +1,18 @@
 """Restores the tasks after a restart of the agent, from its database and the containers on the host."""
 
+from contextlib import suppress
+
 from agent.runtime.runtime import ContainerState, ObservedContainer
 from covey import limits
+from covey.errors import CoveyError
 from covey.model.objects import Revision, Task, TaskStatus
 from covey.model.states import HealthState, TaskState
 
 from .assignment_cache import AssignmentCache
-from .events import SavedTaskState, StateRestored
+from .events import SavedTaskState, StateRestored, VolumeUse
 from .lifecycle import ContainerPhase, Goal, goal_of
 from .task_record import TaskRecord
+from .volume_exclusion import volume_use
 
 _PHASES = {
     ContainerState.CREATED: ContainerPhase.CREATED,
@@ -24,7 +28,7 @@ def recover_records(
 
     The lifecycle does the rest: a running container is watched again, an ended one is reported, and a task that was
     started but has no container any more is lost. A task that the managers had removed continues to stop, with its
-    grace period.
+    grace period. So does a container without a task that runs with a volume: other tasks must wait for its end.
     """
     containers = {each.id: each for each in event.observed}
     records = {}
@@ -33,6 +37,9 @@ def recover_records(
         records[task.id] = _assigned(assignments, task, saved, containers.get(task.id))
     for task_id in event.saved_states.keys() - records.keys():
         records[task_id] = _removed(task_id, event.saved_states[task_id], containers.get(task_id))
+    for each in event.observed:
+        if each.id not in records and each.volumes and each.state is ContainerState.RUNNING:
+            records[each.id] = _removed(each.id, SavedTaskState(TaskStatus(state=TaskState.RUNNING)), each)
     orphans = tuple(sorted(containers.keys() - records.keys()))
     return records, orphans
 
@@ -59,6 +66,10 @@ def _assigned(
         record.health = HealthState.STARTING  # the container has not been started yet
     record.drain.update(assignments, task)
     record.grace_ms = grace_period_ms(assignments.revisions.get(task.revision_id))
+    record.volumes = saved.volumes
+    if container is not None and record.volumes is None:  # an earlier release did not save them
+        with suppress(CoveyError):  # then the container says which it has
+            record.volumes = volume_use(task, assignments.expanded_revision(task))
     if container is not None:
         _take_over(record, container, networks_known=task.revision_id in assignments.revisions)
     return record
@@ -66,7 +77,7 @@ def _assigned(
 
 def _removed(task_id: str, saved: SavedTaskState, container: ObservedContainer | None) -> TaskRecord:
     """A task that the managers have removed, but of which something is left on the host."""
-    record = TaskRecord(Task(id=task_id), Goal.REMOVE, saved.status, netns=saved.netns)
+    record = TaskRecord(Task(id=task_id), Goal.REMOVE, saved.status, netns=saved.netns, volumes=saved.volumes)
     record.grace_ms = saved.grace_ms or grace_period_ms(None)
     if container is not None:
         _take_over(record, container, networks_known=False)
@@ -76,6 +87,8 @@ def _removed(task_id: str, saved: SavedTaskState, container: ObservedContainer |
 def _take_over(record: TaskRecord, container: ObservedContainer, *, networks_known: bool) -> None:
     record.container = _PHASES[container.state]
     record.exit, record.pid, record.stop_signal = container.exit, container.pid, container.stop_signal
+    if record.volumes is None and container.volumes:
+        record.volumes = VolumeUse(container.volumes, container.volumes)
     was_ready = record.netns and record.status.state >= TaskState.READY
     if record.container is ContainerPhase.CREATED and not was_ready:
         # The agent ended before it had saved the namespace's path and the health check: create the container again.

@@ -12,7 +12,7 @@ from covey.model.states import HealthState, TaskState
 from covey.model.timeline import Stage
 
 from .draining import DrainProgress
-from .events import ActionFailure, ActionFinished, AttachedNetwork, FailureKind, SavedTaskState
+from .events import ActionFailure, ActionFinished, AttachedNetwork, FailureKind, SavedTaskState, VolumeUse
 from .lifecycle import ActionKind, ContainerPhase, Goal, Situation, StopPhase
 from .task_files import FetchedFile
 
@@ -58,6 +58,7 @@ class TaskRecord:
     pid: int = 0
     image: LocalImage | None = None
     job_done: bool = False  # a job's container exited with code 0 before it was asked to stop
+    volumes: VolumeUse | None = None  # None if it has no named ones
 
     # Secrets and configs
     has_files: bool = False  # known from the pull on
@@ -97,8 +98,13 @@ class TaskRecord:
     timeline: Timeline = field(default_factory=Timeline)
     reported_timeline: Timeline = field(default_factory=Timeline)
 
-    def situation(self, now_ms: int, ready_networks: Collection[str]) -> Situation:
-        """What the next step depends on. `ready_networks` are those that have a table in force."""
+    def situation(
+        self, now_ms: int, ready_networks: Collection[str], *, volumes_free: bool = False
+    ) -> Situation:
+        """What the next step depends on. `ready_networks` are those that have a table in force.
+
+        `volumes_free`: it has just been found that no other task stands in the way (`volume_exclusion.py`).
+        """
         has_tables = all(id in ready_networks for id in self.awaited_networks)
         return Situation(
             state=self.status.state,
@@ -110,6 +116,7 @@ class TaskRecord:
             network_ready=self.network_exists and bool(self.netns),
             files_missing=self.has_files and self.files is None,
             tables_in_force=has_tables or now_ms >= self.start_deadline_ms,
+            volumes_free=volumes_free or self.volumes is None or not self.volumes.writable,
             failed=self.failure is not None,
             drain=self.drain.phase(now_ms),
             health=self.health,
@@ -191,7 +198,13 @@ class TaskRecord:
     def saved_state(self) -> SavedTaskState:
         """The part of this that is saved on disk."""
         return SavedTaskState(
-            self.status, self.netns, self.grace_ms, self.check, self.unhealthy_reason, self.timeline
+            self.status,
+            self.netns,
+            self.grace_ms,
+            self.check,
+            self.unhealthy_reason,
+            self.timeline,
+            self.volumes,
         )
 
     def status_of(self, state: TaskState, now_ns: int) -> TaskStatus:

@@ -142,6 +142,7 @@ def states_page() -> str:
             "network exists": row.network_exists,
             "network ready": row.network_ready,
             "tables in force": row.tables_in_force,
+            "volumes free": row.volumes_free,
             "failed": row.failed,
             "job done": row.job_done,
         }
@@ -166,6 +167,8 @@ _TASK_WORDS = (
     "*Container*: what is known of it. *Image present*: the node has the image. *Network exists*: some part of the",
     "task's network namespace may exist; *network ready*: all of it does. *Files missing*: the node has to fetch the",
     "task's secrets and configs. *Tables in force*: the node has applied the tables of the task's networks.",
+    "*Volumes free*: no task of its slot, and none that is to stop, still runs with a named volume that this one writes",
+    "to. With start-first, tasks of its own service do not count.",
     "*Failed*: an action failed for good. *Stop*: whether the container was asked to stop, and whether the time to",
     "stop is over. *Drain*: how far the task has let go of its clients before it is asked to stop: `ports open`, this",
     "node still forwards its published ports to it; `awaiting withdrawal`, other",

@@ -26,7 +26,7 @@ from covey.model.objects import (
     Timeline,
 )
 from covey.model.specs import NodeSpec
-from covey.model.states import TaskState
+from covey.model.states import TaskState, UpdateOrder
 from manager.allocator.ports import with_numbers
 from manager.store.view import BY_NODE, BY_TASK, View
 
@@ -85,17 +85,27 @@ def _for_templates(node: Node | None) -> tuple[Node, ...]:
 def _with_current_settings(revision: Revision, view: View) -> Revision:
     """Return a revision with the settings that its service can change without new tasks, as agents know no services.
 
-    These are the published port numbers, once they are allocated, and the drain time: the service's current value counts,
-    not the one from when the task was created.
+    These are the published port numbers, once they are allocated, the drain time, and whether new tasks start before
+    old ones stop: the service's current values count, not those from when the task was created.
     """
     service = view.get(Service, revision.service_id)
     current = view.get(Revision, service.revision_id) if service is not None else None
+    if current is not None and _orders(current) != _orders(revision):
+        spec, (update, rollback) = revision.spec, _orders(current)
+        spec = replace(
+            spec, update=replace(spec.update, order=update), rollback=replace(spec.rollback, order=rollback)
+        )
+        revision = replace(revision, spec=spec)
     endpoint = revision.spec.endpoint
     drain_ns = (current or revision).spec.endpoint.drain_ns
     if all(port.published_port for port in endpoint.ports) and endpoint.drain_ns == drain_ns:
         return revision
     known = replace(endpoint, ports=with_numbers(endpoint.ports, service), drain_ns=drain_ns)
     return replace(revision, spec=replace(revision.spec, endpoint=known))
+
+
+def _orders(revision: Revision) -> tuple[UpdateOrder, UpdateOrder]:
+    return revision.spec.update.order, revision.spec.rollback.order
 
 
 def _without_meta(objects: Mapping[str, T]) -> tuple[T, ...]:

@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from covey.model.assignments import Assignments
 from covey.model.objects import ClusterVersion, Meta, NodeDescription, Revision, Service, Task
-from covey.model.states import TaskState
+from covey.model.states import TaskState, UpdateOrder
 from covey.statemachine import Tick
 from manager.dispatcher.assignments import assignment_set
 from manager.dispatcher.events import CommitApplied, Registered, SendUpdate
@@ -48,3 +48,15 @@ def test_the_agent_knows_the_drain_time_before_the_stop() -> None:
     (assignments,) = [message for message in sent if isinstance(message, Assignments)]
     assert [each.desired_state for each in assignments.changed.tasks] == [TaskState.SHUTDOWN]
     assert [each.spec.endpoint.drain_ns for each in assignments.changed.revisions] == [0]
+
+
+def test_tasks_of_older_revisions_get_the_current_order_of_updates() -> None:
+    """Else the agent would have a new task wait for an old one, which the managers only stop once the new one runs."""
+    tables = two_nodes_one_service()
+    drains_for(tables, 0)
+    newer = tables.get(Revision, "r2")
+    assert newer is not None
+    update = replace(newer.spec.update, order=UpdateOrder.START_FIRST)
+    change(tables, replace(newer, spec=replace(newer.spec, update=update)))
+    (told,) = assignment_set(tables, "n1").revisions
+    assert (told.id, told.spec.update.order) == ("r1", UpdateOrder.START_FIRST)
