@@ -42,7 +42,7 @@ from agent.session.volume_reporter import report_volumes
 from agent.statemachine import AgentStateMachine, Effect, Event
 from agent.tasks import table_queue
 from agent.tasks.io.action_runner import ActionRunner
-from agent.tasks.io.database import Database, SavedAgentState, SavedSession
+from agent.tasks.io.database import KEPT_VOLUMES, Database, SavedAgentState, SavedSession
 from agent.tasks.lifecycle import ActionKind
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.table_queue import NetworkUpdate, UpdateRequested
@@ -106,6 +106,7 @@ class Agent:
         self._statemachine = AgentStateMachine(session, tasks, self._perform_effect)
         self._parts = parts
         self._stored = stored
+        self._kept_volumes = stored.kept_volumes
         self._inbox: asyncio.Queue[Event] = asyncio.Queue()
         self._group = asyncio.TaskGroup()
         post = self._inbox.put_nowait
@@ -184,6 +185,7 @@ class Agent:
                 events=self._events,
                 wait_saved=wait_saved,
                 container_removed=container_removed,
+                kept_volumes=lambda: self._kept_volumes,
             )
         )
 
@@ -275,6 +277,7 @@ class Agent:
                 | session_events.SendToManager()
                 | session_events.CloseStream()
                 | session_events.SaveSession()
+                | session_events.KeepVolumes()
                 | session_events.UpdateLogSubscription()
             ):
                 self._perform_session_effect(effect)
@@ -372,6 +375,7 @@ class Agent:
         | session_events.SendToManager
         | session_events.CloseStream
         | session_events.SaveSession
+        | session_events.KeepVolumes
         | session_events.UpdateLogSubscription,
     ) -> None:
         match effect:
@@ -387,6 +391,10 @@ class Agent:
                 self._logs.session_ended()
             case session_events.SaveSession(last_seen, managers):
                 self._parts.database.put("session", "", SavedSession(last_seen, managers))
+            case session_events.KeepVolumes(message):
+                if (kept := self._kept_volumes.after(message)) != self._kept_volumes:
+                    self._kept_volumes = kept
+                    self._parts.database.put(*KEPT_VOLUMES, kept)
             case session_events.UpdateLogSubscription(subscription):
                 self._logs.subscribe(subscription, self.session.address)
 

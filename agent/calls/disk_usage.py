@@ -14,7 +14,7 @@ from covey.io.process import require_program, run
 from covey.v1.images_pb2 import DiskUsage
 
 from .node_parts import NodeParts
-from .volume_users import volume_users
+from .volume_users import kept_volumes, volume_users
 
 
 async def measure(node: NodeParts) -> DiskUsage:
@@ -25,7 +25,7 @@ async def measure(node: NodeParts) -> DiskUsage:
     containers = await node.runtime.list()
     volumes = [each.name for each in await node.runtime.volumes.list()]
     volume_sizes = await node.runtime.volumes.sizes(volumes)
-    users = await volume_users(node)
+    in_use = {*await volume_users(node), *kept_volumes(node, volumes)}
     folders = [node.runtime.log_path(each.id).parent for each in containers]
     logs = await asyncio.to_thread(lambda: [log for folder in folders for log in folder.glob("log*")])
     sizes = await _sizes([*(folder / "upper" for folder in folders), *logs])
@@ -39,9 +39,9 @@ async def measure(node: NodeParts) -> DiskUsage:
         containers_running=sum(each.state is ContainerState.RUNNING for each in containers),
         container_bytes=sum(sizes.get(folder / "upper", 0) for folder in folders),
         volumes=len(volumes),
-        volumes_in_use=sum(each in users for each in volumes),
+        volumes_in_use=sum(each in in_use for each in volumes),
         volume_bytes=sum(volume_sizes.values()),
-        volume_reclaimable_bytes=sum(size for each, size in volume_sizes.items() if each not in users),
+        volume_reclaimable_bytes=sum(size for each, size in volume_sizes.items() if each not in in_use),
         log_bytes=sum(sizes.get(each, 0) for each in logs),
         free_bytes=disk.free,
         disk_bytes=disk.total,

@@ -9,6 +9,7 @@ from agent.images.image_collector import ImageCollector
 from agent.images.images import Images
 from agent.network.networks import Networks
 from agent.runtime.runtime import Runtime
+from agent.tasks.kept_volumes import VolumesToKeep
 from agent.tasks.node_tasks import NodeTasks
 
 from .node_events import NodeEvents
@@ -25,7 +26,7 @@ class NodeParts:
     Whoever removes a container says so by `container_removed`.
 
     `events` takes what happens on the node, for those who watch it. `wait_saved` waits until all that is known of the
-    tasks now is on disk.
+    tasks now is on disk. `kept_volumes` returns what no prune may remove now.
     """
 
     runtime: Runtime
@@ -36,3 +37,4 @@ class NodeParts:
     events: NodeEvents = field(default_factory=NodeEvents)
     wait_saved: Callable[[], Awaitable[None]] = _saved_at_once
     container_removed: Callable[[str], None] = lambda _id: None
+    kept_volumes: Callable[[], VolumesToKeep] = VolumesToKeep

@@ -16,7 +16,7 @@ from covey.v1.volumes_pb2 import Removed, RemoveVolumes, Volume, VolumeList, Vol
 
 from .node_parts import NodeParts
 from .received_call import Operations, ReceivedCall
-from .volume_users import Users, volume_users
+from .volume_users import Users, kept_volumes, volume_users
 
 
 class VolumeOperations:
@@ -47,6 +47,9 @@ class VolumeOperations:
             sizes = await self._volumes.sizes([each.name for each in found])
         users = await volume_users(self._node)
         volumes = [self._message(each, users, sizes.get(each.name, -1)) for each in found]
+        kept = kept_volumes(self._node, [each.name for each in found])
+        for each in volumes:
+            each.kept_because = kept.get(each.name, "")
         yield NodeCallResponse(volumes=VolumeList(volumes=volumes))
 
     async def create(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
@@ -66,7 +69,7 @@ class VolumeOperations:
         )
 
     async def remove(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
-        """Remove the volumes that the request names or, if it names none, those that nobody uses."""
+        """Remove the volumes that the request names or, if it names none, those that nobody uses or needs."""
         request = call.request.remove_volumes
         if not request.names:
             yield NodeCallResponse(removed=await self._prune(request))
@@ -94,9 +97,13 @@ class VolumeOperations:
             and (request.named or each.anonymous)
             and has_labels(each.labels, request.labels)
         ]
+        removed = Removed(kept=kept_volumes(self._node, unused))
+        unused = [name for name in unused if name not in removed.kept]
         sizes = await self._volumes.sizes(unused)
-        removed = Removed()
         for name in unused:
+            if kept := kept_volumes(self._node, [name]):  # since the prune began
+                removed.kept.update(kept)
+                continue
             try:
                 await self._remove(name, ended_count=True)
             except (

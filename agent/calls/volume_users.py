@@ -1,8 +1,8 @@
-"""Finds the tasks that use the volumes of this node."""
+"""Finds the tasks that use the volumes of this node, and the volumes that are kept without any."""
 
 # shell: asks the runtime for its containers
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from agent.runtime.node_volumes import volume_names
 from agent.runtime.runtime import ContainerState
@@ -11,6 +11,7 @@ from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.task_record import TaskRecord
 from covey.errors import CoveyError
 from covey.model.names import task_name
+from covey.model.objects import Node
 from covey.v1.volumes_pb2 import VolumeUser
 
 from .node_parts import NodeParts
@@ -36,6 +37,11 @@ async def volume_users(node: NodeParts) -> Users:
             user = VolumeUser(task_id=record.task.id, task_name=_name(node.tasks, record.task.id))
             found.setdefault(name, []).append(user)
     return found
+
+
+def kept_volumes(node: NodeParts, names: Collection[str]) -> Mapping[str, str]:
+    """Select the volumes that no prune removes, even if no task uses them, each with the reason."""
+    return node.kept_volumes().among(names, next(iter(node.tasks.assignments.nodes.values()), Node()))
 
 
 def _future_volumes(tasks: NodeTasks, record: TaskRecord) -> Sequence[str]:

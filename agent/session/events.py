@@ -5,7 +5,7 @@ Every stream has a number. Events of a stream that is not the current one any mo
 
 from msgspec import Struct
 
-from covey.model.assignments import Assignments, TaskReport, VolumeReport
+from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, TaskReport, VolumeReport
 from covey.model.objects import AuditSummary, ClusterVersion, NodeDescription, TunnelKey
 from covey.model.tables import NetworkTable, NetworkTableDelta
 
@@ -162,6 +162,12 @@ class DropTable(Struct, frozen=True):
     network_id: str
 
 
+class KeepVolumes(Struct, frozen=True):
+    """Keep these volumes from prunes, also after a restart."""
+
+    message: NamedVolumes | KeptVolumes
+
+
 class SaveSession(Struct, frozen=True):
     """Save the newest version seen, and the managers' addresses, for the next start.
 
@@ -209,6 +215,7 @@ Effect = (
     | ApplyAssignments
     | ApplyTable
     | DropTable
+    | KeepVolumes
     | SaveSession
     | UpdateLogSubscription
     | ApplyMembership

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import PeerFault
-from covey.model.assignments import Assignments, VolumeReport
+from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, VolumeReport
 from covey.model.objects import ClusterVersion, NodeDescription, NodeNetworking
 from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.statemachine import StateMachine, Tick
@@ -28,6 +28,7 @@ from .events import (
     DropTable,
     Effect,
     Event,
+    KeepVolumes,
     KeysChanged,
     MembershipApplied,
     MessageReceived,
@@ -306,6 +307,8 @@ class ManagerSession:
                 return (RunAudit(message),)
             case IncomingCall():
                 return (AnswerCall(message),)
+            case NamedVolumes() | KeptVolumes():
+                return (KeepVolumes(message),)
             case Alive():
                 return ()
 

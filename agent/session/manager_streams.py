@@ -13,7 +13,7 @@ from google.protobuf.message import Message
 from covey import limits
 from covey.errors import CoveyError
 from covey.io import call_errors
-from covey.model.assignments import Assignments, VolumeReport
+from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, VolumeReport
 from covey.model.objects import NodeDescription
 from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.v1.dispatcher_pb2 import AgentMessage, ManagerMessage
@@ -64,6 +64,8 @@ INCOMING_KINDS: dict[str, type[IncomingMessage]] = {
     "withdrawn": Withdrawn,
     "audit_question": AuditQuestion,
     "incoming_call": IncomingCall,
+    "named_volumes": NamedVolumes,
+    "kept_volumes": KeptVolumes,
 }
 _OUTGOING_TYPES = {name: type(getattr(AgentMessage(), name)) for name in OUTGOING_KINDS.values()}
 

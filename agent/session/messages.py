@@ -5,7 +5,7 @@ are sent as they are.
 """
 
 from covey import limits
-from covey.model.assignments import Assignments, TaskReport, VolumeReport
+from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, TaskReport, VolumeReport
 from covey.model.audit import AuditReport
 from covey.model.host_files import HostFile
 from covey.model.objects import ClusterVersion, NodeDescription, Part
@@ -145,4 +145,6 @@ IncomingMessage = (
     | Withdrawn
     | AuditQuestion
     | IncomingCall
+    | NamedVolumes
+    | KeptVolumes
 )

@@ -23,6 +23,7 @@ Also here:
 * `container.py`, `container_files.py`: make a runtime's `Container` of a task's spec and its image's configuration.
 * `task_files.py`: the secrets and configs of a task. Their data is in memory only until the container is created.
 * `volume_exclusion.py`: when a task has to wait for another one that has its volume.
+* `kept_volumes.py`: which volumes no prune removes.
 * `concurrency_limits.py`: how many actions may run at once, and which goes first.
 * `table_queue.py`: applies network tables to the kernel and the DNS server, one at a time for each network.
 * `io/`: performs actions, and keeps assignments and statuses in a database.

@@ -19,7 +19,7 @@ class NodeVolume(Struct, frozen=True):
     """A volume of one node. `size_bytes` is -1 if it is not known.
 
     `used_by` names the tasks that use it, or will once they have a container. Ended tasks are in `held_by`: they have
-    a container still, and their successors may need the files.
+    a container still, and their successors may need the files. `kept_because` says why no prune removes it in any case.
     """
 
     name: str
@@ -33,11 +33,17 @@ class NodeVolume(Struct, frozen=True):
     size_bytes: int = -1
     used_by: tuple[str, ...] = ()
     held_by: tuple[str, ...] = ()
+    kept_because: str = ""
 
     @property
     def dangling(self) -> bool:
-        """Whether no container has it."""
-        return not self.used_by and not self.held_by
+        """Whether no container has it, and a prune would remove it."""
+        return not self.references
+
+    @property
+    def references(self) -> int:
+        """How many tasks have it; 1 if it is kept without any, as Docker's clients take 0 for space to reclaim."""
+        return len(self.used_by + self.held_by) or int(bool(self.kept_because))
 
 
 class NodeAnswers(Struct, frozen=True):
@@ -67,6 +73,7 @@ def volume_from(message: Volume, node: Node | None = None) -> NodeVolume:
         message.bytes,
         tuple(each.task_name for each in message.users if not each.ended),
         tuple(each.task_name for each in message.users if each.ended),
+        message.kept_because,
     )
 
 

@@ -44,9 +44,7 @@ def volume(item: NodeVolume, *, with_usage: bool = False) -> DockerNodeVolume:
         Mountpoint=item.mountpoint,
         Name=item.name,
         Options=item.options or None,
-        UsageData=DockerVolumeUsage(len(item.used_by + item.held_by), item.size_bytes)
-        if with_usage
-        else None,
+        UsageData=DockerVolumeUsage(item.references, item.size_bytes) if with_usage else None,
         Node=item.node,
     )
 

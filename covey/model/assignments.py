@@ -78,3 +78,29 @@ class VolumeReport(Part, frozen=True):
     volumes: tuple[ReportedVolume, ...] = ()
     unreadable: tuple[str, ...] = ()
     truncated: bool = False
+
+
+class VolumeSources(Part, frozen=True):
+    """The names of the volumes that a service mounts, with their templates. `labels` are only there if these use them."""
+
+    service_id: str = ""
+    service_name: str = ""
+    sources: tuple[str, ...] = ()
+    labels: dict[str, str] = {}  # noqa: RUF012  msgspec copies it
+    everywhere: bool = False
+
+
+class NamedVolumes(Part, frozen=True):
+    """The volumes that services name, which no prune removes: of all services (`full`), or of those that have changed.
+
+    A service without `sources` names none any more, or is gone.
+    """
+
+    full: bool = False
+    services: tuple[VolumeSources, ...] = ()
+
+
+class KeptVolumes(Part, frozen=True):
+    """All volumes of one node that no prune removes because of what has happened to them there, each with the reason."""
+
+    reasons: dict[str, str] = {}  # noqa: RUF012  msgspec copies it

@@ -74,3 +74,45 @@ class VolumeReport(_message.Message):
     unreadable: _containers.RepeatedScalarFieldContainer[str]
     truncated: bool
     def __init__(self, volumes: _Optional[_Iterable[_Union[ReportedVolume, _Mapping]]] = ..., unreadable: _Optional[_Iterable[str]] = ..., truncated: _Optional[bool] = ...) -> None: ...
+
+class VolumeSources(_message.Message):
+    __slots__ = ("service_id", "service_name", "sources", "labels", "everywhere")
+    class LabelsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_NAME_FIELD_NUMBER: _ClassVar[int]
+    SOURCES_FIELD_NUMBER: _ClassVar[int]
+    LABELS_FIELD_NUMBER: _ClassVar[int]
+    EVERYWHERE_FIELD_NUMBER: _ClassVar[int]
+    service_id: str
+    service_name: str
+    sources: _containers.RepeatedScalarFieldContainer[str]
+    labels: _containers.ScalarMap[str, str]
+    everywhere: bool
+    def __init__(self, service_id: _Optional[str] = ..., service_name: _Optional[str] = ..., sources: _Optional[_Iterable[str]] = ..., labels: _Optional[_Mapping[str, str]] = ..., everywhere: _Optional[bool] = ...) -> None: ...
+
+class NamedVolumes(_message.Message):
+    __slots__ = ("full", "services")
+    FULL_FIELD_NUMBER: _ClassVar[int]
+    SERVICES_FIELD_NUMBER: _ClassVar[int]
+    full: bool
+    services: _containers.RepeatedCompositeFieldContainer[VolumeSources]
+    def __init__(self, full: _Optional[bool] = ..., services: _Optional[_Iterable[_Union[VolumeSources, _Mapping]]] = ...) -> None: ...
+
+class KeptVolumes(_message.Message):
+    __slots__ = ("reasons",)
+    class ReasonsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    REASONS_FIELD_NUMBER: _ClassVar[int]
+    reasons: _containers.ScalarMap[str, str]
+    def __init__(self, reasons: _Optional[_Mapping[str, str]] = ...) -> None: ...

@@ -23,7 +23,7 @@ class VolumeList(_message.Message):
     def __init__(self, volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Volume(_message.Message):
-    __slots__ = ("name", "driver", "labels", "options", "created_ns", "mountpoint", "bytes", "users", "anonymous")
+    __slots__ = ("name", "driver", "labels", "options", "created_ns", "mountpoint", "bytes", "users", "anonymous", "kept_because")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -47,6 +47,7 @@ class Volume(_message.Message):
     BYTES_FIELD_NUMBER: _ClassVar[int]
     USERS_FIELD_NUMBER: _ClassVar[int]
     ANONYMOUS_FIELD_NUMBER: _ClassVar[int]
+    KEPT_BECAUSE_FIELD_NUMBER: _ClassVar[int]
     name: str
     driver: str
     labels: _containers.ScalarMap[str, str]
@@ -56,7 +57,8 @@ class Volume(_message.Message):
     bytes: int
     users: _containers.RepeatedCompositeFieldContainer[VolumeUser]
     anonymous: bool
-    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., created_ns: _Optional[int] = ..., mountpoint: _Optional[str] = ..., bytes: _Optional[int] = ..., users: _Optional[_Iterable[_Union[VolumeUser, _Mapping]]] = ..., anonymous: _Optional[bool] = ...) -> None: ...
+    kept_because: str
+    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., created_ns: _Optional[int] = ..., mountpoint: _Optional[str] = ..., bytes: _Optional[int] = ..., users: _Optional[_Iterable[_Union[VolumeUser, _Mapping]]] = ..., anonymous: _Optional[bool] = ..., kept_because: _Optional[str] = ...) -> None: ...
 
 class VolumeUser(_message.Message):
     __slots__ = ("task_id", "task_name", "ended")
@@ -107,12 +109,21 @@ class RemoveVolumes(_message.Message):
     def __init__(self, names: _Optional[_Iterable[str]] = ..., named: _Optional[bool] = ..., labels: _Optional[_Iterable[str]] = ..., force: _Optional[bool] = ...) -> None: ...
 
 class Removed(_message.Message):
-    __slots__ = ("names", "bytes")
+    __slots__ = ("names", "bytes", "kept")
+    class KeptEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     NAMES_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
+    KEPT_FIELD_NUMBER: _ClassVar[int]
     names: _containers.RepeatedScalarFieldContainer[str]
     bytes: int
-    def __init__(self, names: _Optional[_Iterable[str]] = ..., bytes: _Optional[int] = ...) -> None: ...
+    kept: _containers.ScalarMap[str, str]
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., bytes: _Optional[int] = ..., kept: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class BackUpVolume(_message.Message):
     __slots__ = ("name",)

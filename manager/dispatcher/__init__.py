@@ -11,6 +11,7 @@ tables: whole ones first, then numbered deltas.
 * `liveness`: a state machine that finds nodes whose heartbeats have stopped.
 * `assignments`: what a node needs to run its tasks, and the delta between two such sets.
 * `network_table`: the table of a network, and its last deltas for agents that reconnect.
+* `kept_volumes`: which volumes no prune on a node may remove.
 * `dirty_set`: which nodes and networks a commit affects.
 * `withdrawals`: when a task that leaves gets no new connections any more.
 * `node_writes`: how node and task statuses, and the volumes of nodes, are committed.

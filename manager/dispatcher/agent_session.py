@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from covey.model.assignments import AssignmentSet, VolumeReport
+from covey.model.assignments import AssignmentSet, KeptVolumes, VolumeReport
 from covey.model.objects import ClusterVersion, NodeDescription
 from covey.v1.dispatcher_pb2 import ManagerMessage
 
@@ -36,6 +36,7 @@ class AgentSession:
     updated_at_ms: int = 0
     version: ClusterVersion = _NEVER
     assigned: AssignmentSet = _NOTHING
+    kept_volumes: KeptVolumes | None = None  # as it was told
     sent_tables: dict[str, ClusterVersion] = field(default_factory=dict[str, ClusterVersion])
     applied_tables: dict[str, ClusterVersion] = field(default_factory=dict[str, ClusterVersion])
     # Until it has started.

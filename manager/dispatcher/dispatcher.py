@@ -37,6 +37,7 @@ from manager.dispatcher.events import (
     EndSession,
     Event,
     ManagersChanged,
+    SendKeptVolumes,
     SendMembership,
     SendUpdate,
     SendWithdrawn,
@@ -289,6 +290,7 @@ class Dispatcher:
         | SendMembership
         | SendWithdrawn
         | AcknowledgeStatuses
+        | SendKeptVolumes
         | SendUpdate,
     ) -> ManagerMessage:
         match effect:
@@ -311,7 +313,7 @@ class Dispatcher:
                 return ManagerMessage(withdrawn=Withdrawn(task_ids=task_ids))
             case AcknowledgeStatuses(_, sequence):
                 return ManagerMessage(status_acknowledged=StatusAcknowledged(sequence=sequence))
-            case SendUpdate(_, message):
+            case SendUpdate(_, message) | SendKeptVolumes(_, message):
                 return self._encoder.encode(message, now_ms())
 
     def _send(self, session_id: str, message: ManagerMessage) -> None:

@@ -5,7 +5,7 @@ Events say what has happened; effects say what the dispatcher has to do.
 
 from dataclasses import dataclass
 
-from covey.model.assignments import Assignments, TaskReport, VolumeReport
+from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, TaskReport, VolumeReport
 from covey.model.objects import ClusterVersion, NodeDescription
 from covey.model.states import NodeRole, NodeState
 from covey.model.tables import NetworkTable, NetworkTableDelta
@@ -149,6 +149,14 @@ class SendUpdate:
 
 
 @dataclass(frozen=True, slots=True)
+class SendKeptVolumes:
+    """Tell an agent which volumes no prune may remove."""
+
+    session_id: str
+    message: NamedVolumes | KeptVolumes
+
+
+@dataclass(frozen=True, slots=True)
 class SendWithdrawn:
     """Tell an agent that these tasks of its node get no new connections any more."""
 
@@ -204,6 +212,7 @@ Effect = (
     | AnswerHeartbeat
     | SendMembership
     | SendUpdate
+    | SendKeptVolumes
     | SendWithdrawn
     | AcknowledgeStatuses
     | EndSession

@@ -44,6 +44,7 @@ from manager.dispatcher.events import (
     WriteStatuses,
     WriteVolumes,
 )
+from manager.dispatcher.kept_volumes import VolumeKeeping
 from manager.dispatcher.liveness import (
     ConnectionClosed,
     Liveness,
@@ -80,6 +81,7 @@ class Sessions:
     dirty_set: DirtySet = field(default_factory=DirtySet)
     waiting: dict[str, AgentSession] = field(default_factory=dict[str, AgentSession])
     withdrawals: Withdrawals = field(init=False)
+    volume_keeping: VolumeKeeping = field(init=False)
     reports: list[tuple[str, TaskReport]] = field(default_factory=list[tuple[str, TaskReport]])
     acknowledgements: dict[str, int] = field(default_factory=dict[str, int])
     now_ms: int = 0
@@ -89,6 +91,7 @@ class Sessions:
     def __post_init__(self) -> None:
         """Give every node that is up a first grace period."""
         self.withdrawals = Withdrawals(self.view)
+        self.volume_keeping = VolumeKeeping(self.view)
         # Before the first tick: it takes a time without ticks that is longer than this period for a stall.
         self.liveness.period_ms = max(self.liveness.period_ms, self._configured_period_ms())
         for node in self.view.all(Node):
@@ -272,6 +275,7 @@ class Sessions:
             self.liveness.period_ms = max(self.liveness.period_ms, period_ms)
             effects.append(StartSession(session.id, period_ms, version, self.managers))
             effects.extend(self._send_membership((session.node_id,)))
+            effects.extend(self.volume_keeping.session_started(session))
             effects.append(SendUpdate(session.id, full_assignments(session.assigned, version)))
             effects.extend(self._send_tables(session))
             session.reported_tables = {}  # the agent drops the tables of networks that its node is not on
@@ -282,7 +286,8 @@ class Sessions:
         self.dirty_set.add(self.view, commit)
         self.dirty_set.networks &= self.tables.keys()  # no agent has the others' tables
         self.withdrawals.committed(commit)
-        effects: list[Effect] = self._start_waiting() if self.waiting else []
+        effects: list[Effect] = list(self.volume_keeping.committed(commit, self.sessions))
+        effects += self._start_waiting() if self.waiting else []
         for change in commit.changes:
             if isinstance(change.before, Node) and isinstance(change.after, Node):
                 if change.before.role is not change.after.role:

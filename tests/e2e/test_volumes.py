@@ -41,8 +41,9 @@ def test_a_volume_has_its_options_and_is_kept_while_tasks_use_it(dev: DevCluster
     dev.covey("volume", "backup", "data", "-o", archive)
     for refused in (("rm", "data"), ("restore", "data", archive)):
         assert "volume data is in use by task db.1." in dev.refused("volume", *refused)
+    dev.covey("volume", "create", "--node", "w1", "unused")
     dev.covey("volume", "prune", "--force", "--all")
-    assert places(dev) == {("w1", "data"), ("w1", "cache")}
+    assert places(dev) == {("w1", "data"), ("m1", "cache"), ("w1", "cache"), ("w2", "cache")}
     dev.covey("volume", "restore", "--node", "w2", "data", archive)
     assert "2 nodes have a volume data: w1, w2; choose one" in dev.refused(
         "volume", "backup", "data", "-o", "x"

@@ -17,6 +17,7 @@ import msgspec
 
 from agent.tasks.assignment_cache import KINDS
 from agent.tasks.events import SavedTaskState
+from agent.tasks.kept_volumes import VolumesToKeep
 from covey import limits
 from covey.errors import Corrupt, FailedPrecondition, Unavailable
 from covey.model.assignments import AssignmentSet
@@ -31,6 +32,8 @@ log = logging.getLogger(__name__)
 
 FORMAT = "1"
 _Row = tuple[str, str]
+KEPT_VOLUMES = ("meta", "kept volumes")
+"""The row of `VolumesToKeep`. Earlier releases refuse rows of kinds that they do not know, but pass over this one."""
 
 
 class SavedSession(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -47,6 +50,7 @@ class SavedAgentState(msgspec.Struct, frozen=True):
     task_states: dict[str, SavedTaskState]
     tables: dict[str, NetworkTable]
     session: SavedSession
+    kept_volumes: VolumesToKeep = VolumesToKeep()
 
 
 _TYPES: dict[str, type[msgspec.Struct]] = {
@@ -114,7 +118,12 @@ class Database:
     def load(self) -> SavedAgentState:
         """Read everything. Raises `Corrupt` if a row cannot be read."""
         rows: dict[str, dict[str, Any]] = {kind: {} for kind in _TYPES}
+        kept = VolumesToKeep()
         try:
+            for (body,) in self._sqlite.execute(
+                "SELECT body FROM rows WHERE kind = ? AND id = ?", KEPT_VOLUMES
+            ):
+                kept = msgspec.msgpack.decode(body, type=VolumesToKeep)
             for kind, id, body in self._sqlite.execute(
                 "SELECT kind, id, body FROM rows WHERE kind != 'meta'"
             ):
@@ -130,7 +139,7 @@ class Database:
         )
         self.tables = TableJournal(self, rows[CHANGE])
         tables = replay(rows[TABLE], rows[CHANGE])
-        return SavedAgentState(assigned, rows["local"], tables, rows["session"].get("", SavedSession()))
+        return SavedAgentState(assigned, rows["local"], tables, rows["session"].get("", SavedSession()), kept)
 
     def put(self, kind: str, id: str, value: msgspec.Struct | None) -> None:
         """Replace a row by `value`, or remove it if that is None. It is written soon; see `wait_durable`."""

@@ -13,12 +13,13 @@ from covey.v1.images_pb2 import ReadDiskUsage
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import RemoveVolumes
 
-from ..app import SomeFailedError, as_usage_error, run
+from ..app import SomeFailedError, as_usage_error, print_notes, run
 from ..options import Filters, example, filters, output_format
 from ..show import images as show
 from ..show.jsonable import json_array
 from ..show.sizes import data_size
 from ..show.templates import ListTemplate
+from ..show.volumes import kept_notes
 from .ask_nodes import ask, of_nodes, those_that_answered
 from .image import print_removed, prune_request
 from .network import remove_unused_networks
@@ -92,6 +93,10 @@ def prune(host: Host, every: bool, volumes: bool, force: bool, filters: Filters)
         request = NodeCallRequest(remove_volumes=RemoveVolumes(labels=[value for _, value in labels]))
         of_volumes = run(lambda: ask(host, [each.node.id for each in answers if each.error is None], request))
         size += print_removed("Deleted Volumes", of_volumes)
+        for answer in of_volumes:
+            print_notes(
+                note for each in answer.responses for note in kept_notes(answer.name, each.removed.kept)
+            )
         answers += of_volumes
     echo(f"Total reclaimed space: {data_size(size)}")
     if failed or any(answer.error is not None for answer in answers):

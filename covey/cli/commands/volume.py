@@ -19,7 +19,7 @@ from covey.parse.pairs import key_value
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import CreateVolume, RemoveVolumes
 
-from ..app import SomeFailedError, print_error, print_warnings, run
+from ..app import SomeFailedError, print_error, print_notes, print_warnings, run
 from ..lazy_group import LazyCommand, LazyGroup
 from ..options import (
     Filters,
@@ -264,11 +264,18 @@ def _sure(name: str, having: Sequence[NodeVolume]) -> bool:
 @of_nodes
 @click.pass_obj
 def prune(host: Host, named: bool, force: bool, filters: Filters, nodes: Sequence[str]) -> None:
-    """Remove the anonymous volumes that no task uses, with their files, and print what was removed."""
+    """Remove the anonymous volumes that no task uses, with their files, and print what was removed.
+
+    A volume stays while a service names it, also one that is stopped or has no replicas. So do a volume that is being
+    moved, and the older copy that a service has left behind. `covey volume rm` removes those.
+    """
     if not force:
         kind = "" if named else "anonymous "
         where = listed(nodes) if nodes else "all nodes"
-        echo(f"This removes all {kind}volumes that no task uses, with their files, on {where}.", err=True)
+        echo(
+            f"This removes all {kind}volumes that no task or service uses, with their files, on {where}.",
+            err=True,
+        )
         if not click.confirm("Continue?", err=True):
             return
     labels = [f"{'!' if key == 'label!' else ''}{value}" for key, value in filters]
@@ -280,6 +287,8 @@ def prune(host: Host, named: bool, force: bool, filters: Filters, nodes: Sequenc
         rows = [(node_name(node), name) for node, answer in done.answers for name in answer.removed.names]
         if rows:
             echo(text.table(("NODE", "REMOVED VOLUME"), sorted(rows)))
+        for node, answer in done.answers:
+            print_notes(show.kept_notes(node_name(node), answer.removed.kept))
         total = sum(answer.removed.bytes for _, answer in done.answers)
         echo(f"Total reclaimed space: {data_size(total, 4)}")
         _fail_if(done)

@@ -63,7 +63,12 @@ def fields(item: NodeVolume) -> Fields:
         Scope="local",
         Mountpoint=item.mountpoint,
         Labels=",".join(f"{key}={value}" for key, value in sorted(item.labels.items())),
-        Links=str(len(item.used_by + item.held_by)),
+        Links=str(item.references),
         Size=size(item),
         Label=lambda key: item.labels.get(key, ""),
     )
+
+
+def kept_notes(node: str, kept: Mapping[str, str]) -> list[str]:
+    """Say which volumes a prune has left on a node although no task uses them."""
+    return [f"volume {name} on {node} is kept: {reason}" for name, reason in sorted(kept.items())]

@@ -1,21 +1,38 @@
-"""How the volumes that agents report get into the store."""
+"""How the volumes that agents report get into the store, and which ones agents are told to keep."""
 
 import asyncio
+from collections.abc import Iterable
 
 import pytest
 from msgspec.structs import replace
 
+from agent.tasks.kept_volumes import VolumesToKeep
 from covey import limits
 from covey.errors import PeerFault
+from covey.feature_level import FEATURE_LEVEL
 from covey.model.assignments import ReportedVolume, VolumeReport
-from covey.model.objects import Cluster, VolumeLocation
+from covey.model.objects import (
+    Cluster,
+    ClusterVersion,
+    Meta,
+    Node,
+    NodeDescription,
+    Object,
+    Revision,
+    Service,
+    VolumeLocation,
+    VolumeMove,
+)
 from covey.v1 import assignments_pb2
 from covey.v1.dispatcher_pb2 import AgentMessage
 from covey.wire.codec import to_message
-from manager.dispatcher.events import WriteVolumes
+from manager.dispatcher.encoding import Encoder
+from manager.dispatcher.events import CommitApplied, Effect, Registered, SendKeptVolumes, WriteVolumes
 from manager.dispatcher.node_writes import LOCATIONS_PER_COMMIT_MAX, write_volumes
+from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
-from tests.support.data_cluster import DataCluster
+from tests.support.cluster_objects import change
+from tests.support.data_cluster import DataCluster, mount, with_mounts
 from tests.support.waiting import until
 
 from .test_dispatcher import DispatcherHarness, register, until_kind, with_dispatcher
@@ -89,3 +106,84 @@ def test_only_a_volume_that_is_known_to_be_gone_loses_its_claims() -> None:
     assert changes(cluster, VolumeReport(unreadable=("data",))) == []
     assert changes(cluster, VolumeReport(truncated=True)) == []
     assert changes(cluster, VolumeReport()) == [None]
+
+
+def start(sessions: Sessions, node_id: str, level: int = FEATURE_LEVEL) -> list[SendKeptVolumes]:
+    described = NodeDescription(feature_level=level)
+    return told(sessions.step(Registered(node_id, node_id, "", described, ClusterVersion())))
+
+
+def told(effects: Iterable[Effect]) -> list[SendKeptVolumes]:
+    return [each for each in effects if isinstance(each, SendKeptVolumes)]
+
+
+def kept_on_c(cluster: DataCluster, messages: Iterable[SendKeptVolumes], *names: str) -> dict[str, str]:
+    kept, node = VolumesToKeep(), cluster.tables.get(Node, "c")
+    assert node is not None
+    for each in messages:
+        kept = kept.after(each.message) if each.session_id == "c" else kept
+    return kept.among(names, node)
+
+
+@pytest.mark.parametrize(
+    ("words", "source", "kept", "others"),
+    [
+        ("replicas=0", "data", ["data"], ["data2", "Data"]),
+        ("replicas=0", "d.{{.Task.Slot}}", ["d.1", "d.12"], ["d.", "d.1x", "dx1"]),
+        ("replicas=0", "{{.Task.Slot}}0-{{.Task.Slot}}", ["10-1"], ["10-2"]),
+        ("replicas=0", "{{.Service.Name}}-{{.Node.Hostname}}", ["db-c"], ["db-a"]),
+        ("mode=global", "d-{{.Task.Slot}}", ["d-c"], ["d-1"]),
+        ("mode=replicated-job", "d-{{.Task.Slot}}", ["d-0"], []),
+        ("replicas=0", "d{{.Task.ID}}", [], ["d", "dt1"]),
+    ],
+)
+def test_a_node_keeps_what_a_service_names(
+    words: str, source: str, kept: list[str], others: list[str]
+) -> None:
+    cluster = DataCluster()
+    cluster.only("a")
+    cluster.deploy("db", words, mount(source))
+    found = kept_on_c(cluster, start(Sessions(cluster.tables), "c"), *kept, *others)
+    assert found == dict.fromkeys(kept, "service db names it")
+
+
+def test_a_node_is_told_of_each_change_of_what_it_keeps() -> None:
+    def after(*objects: Object) -> dict[str, str]:
+        messages.extend(told(sessions.step(CommitApplied(change(cluster.tables, *objects)))))
+        return kept_on_c(cluster, messages, "data", "other")
+
+    cluster = DataCluster()
+    db = cluster.deploy_on_c()
+    sessions, service = Sessions(cluster.tables), cluster.tables.get(Service, db)
+    assert service is not None
+    first = cluster.tables.get(Revision, service.revision_id)
+    assert first is not None
+    messages = start(sessions, "c")
+    spec = replace(with_mounts(first.spec, mount("{{.Service.Labels.x}}")), labels={"x": "other"})
+    assert after(replace(first, id="r2", meta=Meta(), spec=spec), replace(service, revision_id="r2")) == {
+        "data": "it has data of service db",
+        "other": "service db names it",
+    }
+    service = cluster.tables.get(Service, db)
+    assert service is not None
+    assert after(replace(service, pending_delete=True)) == {}
+    for fields, reason in (
+        ({"superseded": True}, "older data"),
+        ({"move": VolumeMove("m", "a")}, "being moved"),
+    ):
+        location = cluster.location("c")
+        assert location is not None
+        assert reason in after(replace(location, claims=(), **fields))["data"]
+
+
+def test_the_volumes_of_services_are_encoded_once_and_not_sent_to_older_agents() -> None:
+    cluster = DataCluster()
+    db = cluster.deploy()
+    sessions, encoder = Sessions(cluster.tables), Encoder()
+    a, b = (encoder.encode(start(sessions, each)[-1].message, 0) for each in "ab")
+    assert a is b
+    assert len(a.named_volumes.services) == 1
+    assert start(sessions, "c", level=2) == []
+    service = cluster.tables.get(Service, db)
+    assert service is not None
+    assert told(sessions.step(CommitApplied(change(cluster.tables, replace(service, stopped=True))))) == []

@@ -1,0 +1,113 @@
+"""Tells agents which volumes no prune may remove, so that they know it while no manager answers.
+
+All nodes get the same list of the volumes that services name, whether they have such a volume or not. So a volume is safe
+from the moment it is created, and the list is encoded once. Each node also gets its own short list: the volumes that are
+claimed, superseded or being moved there. That one is sent first, as it takes over where the other lets a volume go.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping
+
+from covey.feature_level import VOLUME_LOCATIONS
+from covey.model.assignments import KeptVolumes, NamedVolumes, VolumeSources
+from covey.model.objects import Revision, Service, VolumeLocation
+from covey.model.states import MountKind
+from manager.dispatcher.agent_session import AgentSession
+from manager.dispatcher.events import SendKeptVolumes
+from manager.store.transaction import Commit
+from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
+
+
+class VolumeKeeping:
+    """What agents were told of the volumes that services name."""
+
+    def __init__(self, view: View) -> None:
+        self._view = view
+        every = (_sources(view, service.id) for service in view.all(Service))
+        self._named = {each.service_id: each for each in every if each.sources}
+        self._whole: NamedVolumes | None = None
+
+    def session_started(self, session: AgentSession) -> Iterator[SendKeptVolumes]:
+        """Send an agent both lists."""
+        if _is_told(session):
+            self._whole = self._whole or NamedVolumes(full=True, services=tuple(self._named.values()))
+            yield from self._send_own(session)
+            yield SendKeptVolumes(session.id, self._whole)
+
+    def committed(self, commit: Commit, sessions: Mapping[str, AgentSession]) -> Iterator[SendKeptVolumes]:
+        """Send what a commit has changed. `sessions` are by their ids."""
+        nodes, changed = set[str](), list[VolumeSources]()
+        for change in commit.changes:
+            match change.after or change.before:
+                case VolumeLocation(node_id=node_id) if _bonds(change.before) != _bonds(change.after):
+                    nodes.add(node_id)
+                case Service(id=id, name=name):
+                    changed += self._follow_service(id)
+                    if _exists(change.before) != _exists(change.after):
+                        nodes.update(
+                            each.node_id for each in self._view.find(VolumeLocation, BY_SERVICE, name)
+                        )
+                case _:
+                    pass
+        message = NamedVolumes(services=tuple(changed))
+        for session in filter(_is_told, sessions.values()) if nodes or changed else ():
+            if session.node_id in nodes:
+                yield from self._send_own(session)
+            if changed:
+                yield SendKeptVolumes(session.id, message)
+
+    def _follow_service(self, service_id: str) -> Iterable[VolumeSources]:
+        now = _sources(self._view, service_id)
+        if now == self._named.get(service_id, VolumeSources(service_id)):
+            return ()
+        self._whole = None
+        if now.sources:
+            self._named[service_id] = now
+        else:
+            del self._named[service_id]
+        return (now,)
+
+    def _send_own(self, session: AgentSession) -> Iterator[SendKeptVolumes]:
+        locations = self._view.find(VolumeLocation, BY_NODE, session.node_id)
+        kept = KeptVolumes({each.name: why for each in locations if (why := _reason(self._view, each))})
+        if kept != session.kept_volumes:
+            session.kept_volumes = kept
+            yield SendKeptVolumes(session.id, kept)
+
+
+def _is_told(session: AgentSession) -> bool:
+    return session.started and session.description.feature_level >= VOLUME_LOCATIONS.level
+
+
+def _sources(view: View, service_id: str) -> VolumeSources:
+    """Read the volumes that a service names. While a deploy is held, those of the revision that still runs count, too."""
+    service = view.get(Service, service_id)
+    if service is None or service.pending_delete:
+        return VolumeSources(service_id)
+    ids = (service.revision_id, service.hold.serving_revision_id if service.hold else "")
+    specs = [revision.spec for id in ids if (revision := view.get(Revision, id)) is not None]
+    mounts = (mount for spec in specs for mount in spec.task.container.mounts)
+    sources = tuple(sorted({each.source for each in mounts if each.kind is MountKind.VOLUME and each.source}))
+    if not sources:
+        return VolumeSources(service_id)
+    labels = specs[0].labels if any(".Service.Labels" in each for each in sources) else {}
+    return VolumeSources(service_id, service.name, sources, labels, specs[0].mode.kind.everywhere)
+
+
+def _reason(view: View, location: VolumeLocation) -> str:
+    if location.move:
+        return "it is being moved"
+    if location.superseded:
+        return "it has older data, and its service went on with another copy"
+    owners = (each.service for each in location.claims if view.find(Service, BY_NAME, each.service))
+    return next((f"it has data of service {name}" for name in owners), "")
+
+
+def _bonds(item: object) -> object:
+    """Return the fields of a location that `_reason` reads; None if none is set."""
+    if isinstance(item, VolumeLocation) and (item.move or item.superseded or item.claims):
+        return item.move, item.superseded, item.claims
+    return None
+
+
+def _exists(item: object) -> bool:
+    return isinstance(item, Service) and not item.pending_delete

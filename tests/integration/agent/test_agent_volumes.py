@@ -1,0 +1,87 @@
+"""What the whole agent tells the managers of its volumes, and what it keeps for them. The host is a fake."""
+
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+import covey.wire  # noqa: F401  before grpc
+from agent.runtime.node_volumes import VolumeRecord
+from agent.tasks.io.database import KEPT_VOLUMES
+from covey import docker_json, limits
+from covey.client.volumes import NodeVolume, volume_from
+from covey.errors import Unavailable
+from covey.model.assignments import KeptVolumes, NamedVolumes, ReportedVolume, VolumeReport, VolumeSources
+from covey.model.specs import Mount
+from covey.model.states import MountKind
+from covey.v1.images_pb2 import ReadDiskUsage
+from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.volumes_pb2 import CreateVolume, ListVolumes, RemoveVolumes
+from tests.fakes.fake_volumes import FakeVolume, FakeVolumes
+from tests.support.agent_node import Node, play, registered
+from tests.support.fake_manager import FakeManager
+from tests.support.waiting import until
+
+from .test_agent_containers import call, started
+
+
+def test_volumes_are_reported_but_not_while_they_cannot_be_listed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def fail(_: FakeVolumes) -> VolumeReport:
+        raise Unavailable("the disk is broken")
+
+    async def story(node: Node, manager: FakeManager) -> None:
+        report, data = FakeVolumes.report, ReportedVolume("data", used=True)
+        monkeypatch.setattr(FakeVolumes, "report", fail)
+        async with node.agent():
+            await started(node, manager, mounts=(Mount(MountKind.VOLUME, "data", "/data"),))
+            assert manager.volumes is None
+            monkeypatch.setattr(FakeVolumes, "report", report)
+            await manager.until(lambda: manager.volumes == VolumeReport((data,)))
+            await call(node, NodeCallRequest(create_volume=CreateVolume(name="new")))
+            await manager.until(lambda: manager.volumes == VolumeReport((data, ReportedVolume("new"))))
+
+    monkeypatch.setattr(limits, "task_retry_delay_ms", 10)
+    monkeypatch.setattr(limits, "volume_scan_period_s", 3600.0)
+    play(tmp_path, story)
+
+
+def test_a_prune_keeps_what_the_managers_have_named_also_when_they_are_away(tmp_path: Path) -> None:
+    async def listed(node: Node) -> list[NodeVolume]:
+        (answer,) = await call(node, NodeCallRequest(list_volumes=ListVolumes()))
+        return [volume_from(each) for each in answer.volumes.volumes]
+
+    async def story(node: Node, manager: FakeManager) -> None:
+        async def is_told() -> bool:
+            return [each.name for each in await listed(node) if each.dangling] == ["unused"]
+
+        for name in ("data", "old", "unused"):
+            node.host.volumes[name] = FakeVolume(VolumeRecord(name), name.encode())
+        async with node.agent():
+            await registered(manager)
+            manager.say(
+                KeptVolumes({"old": "it is old"}), NamedVolumes(True, (VolumeSources("s", "db", ("data",)),))
+            )
+            await until(is_told)
+        node.managers = ()
+        async with node.agent():
+            await until(lambda: node.local.calls.operations)
+            usage = [docker_json.volume(each, with_usage=True).UsageData for each in await listed(node)]
+            assert [each.RefCount for each in usage if each] == [1, 1, 0]
+            (disk,) = await call(node, NodeCallRequest(read_disk_usage=ReadDiskUsage()))
+            assert disk.disk_usage.volume_reclaimable_bytes == len("unused")
+            (pruned,) = await call(node, NodeCallRequest(remove_volumes=RemoveVolumes(named=True)))
+            assert pruned.removed.names == ["unused"]
+            assert dict(pruned.removed.kept) == {"data": "service db names it", "old": "it is old"}
+            await call(node, NodeCallRequest(remove_volumes=RemoveVolumes(names=["data", "old"])))
+            assert not node.host.volumes
+
+    play(tmp_path, story)
+    with closing(
+        sqlite3.connect(tmp_path / "tasks.db")
+    ) as database:  # earlier releases refuse any other new row
+        assert database.execute("SELECT kind FROM rows WHERE id = ?", KEPT_VOLUMES[1:]).fetchall() == [
+            ("meta",)
+        ]
