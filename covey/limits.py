@@ -345,6 +345,7 @@ membership_timeout_s = 120.0  # init, join and leave wait for keys, managers and
 converge_stable_ms = 2_000  # how long all tasks must run before a service has converged; Docker waits 5 s
 converge_timeout_s = 900.0  # then the command returns, and the operation continues in the background
 converge_quick_ends = 5  # after this many quick failures in a row, waiting longer does not help
+converge_data_wait_s = 8.0  # then a command fails if a task waits for its data without a time limit
 converge_stop_margin_s = 120.0  # in addition to the grace period and drain time of a service that will stop
 converge_reconnect_s = 10.0  # how long a manager may be unavailable while it restarts
 conflict_retries_max = 10  # how often a command reads, changes and writes again after a conflict

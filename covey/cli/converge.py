@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import aclosing
 from functools import partial
 
@@ -11,9 +11,11 @@ from covey.client.cluster import ClusterClient
 from covey.client.views import Progress
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 
+from .app import print_warnings
 from .show.convergence import Convergence
+from .show.data_wait_watch import DataWaitWatch
 from .show.progress_display import ProgressDisplay
-from .show.service_convergence import ConvergeGoal, assess_service
+from .show.service_convergence import ConvergeGoal, assess_service, unconfirmed_stops
 
 
 async def converge(
@@ -23,12 +25,14 @@ async def converge(
     screen: ProgressDisplay,
     timeout_s: float,
     revision_before: int = 0,
+    stuck: Collection[str] = (),
 ) -> Progress:
     """Wait until the service has reached its goal and kept it for a while. Return the last assessment.
 
     Raises FailedPrecondition if the update has failed or the time is up, NotFound if the service
     is removed, and Unavailable if the manager is lost. The operation continues in all cases.
-    For `revision_before`, see `assess_service`.
+    For `revision_before`, see `assess_service`; for `stuck`, `DataWaitWatch`. However it ends, it warns of data that
+    the service went on without.
     """
     loop = asyncio.get_running_loop()
     watching = _Watching(cluster, service_id)
@@ -36,20 +40,26 @@ async def converge(
     reader = loop.create_task(watching.run())
     try:
         with screen:
-            return await _until_steady(watching, assess, screen, loop.time() + timeout_s, timeout_s)
+            return await _until_steady(watching, assess, DataWaitWatch(stuck), screen, timeout_s)
     finally:
+        print_warnings(() if watching.newest is None else _last_warnings(watching.newest))
         reader.cancel()
         await asyncio.gather(reader, return_exceptions=True)
+
+
+def _last_warnings(moment: Progress) -> list[str]:
+    return [*moment.detail.left_data, *(unconfirmed_stops(moment) if moment.detail.service.stopped else ())]
 
 
 async def _until_steady(
     watching: "_Watching",
     assess: Callable[[Progress], Convergence],
+    data_waits: DataWaitWatch,
     screen: ProgressDisplay,
-    deadline: float,
     timeout_s: float,
 ) -> Progress:
     loop = asyncio.get_running_loop()
+    deadline = loop.time() + timeout_s
     steady_at: float | None = None
     while True:
         moment = watching.moment()
@@ -57,7 +67,9 @@ async def _until_steady(
         if moment is not None:
             state = assess(moment)
             if state.failure:
+                print_warnings(moment.detail.awaited_data)
                 raise FailedPrecondition(state.failure)
+            print_warnings(data_waits.check(moment, now))
             steady_at = (steady_at or now + state.steady_s(time.time_ns())) if state.converged else None
             screen.show(state, 0 if state.final else (steady_at or now) - now)
             if steady_at is not None and (state.final or now >= steady_at):
@@ -85,7 +97,7 @@ class _Watching:
         self._cluster = cluster
         self._service_id = service_id
         self._news = asyncio.Event()
-        self._newest: Progress | None = None
+        self.newest: Progress | None = None
         self._ended: CoveyError | None = None
 
     async def run(self) -> None:
@@ -96,7 +108,7 @@ class _Watching:
             try:
                 async with aclosing(self._cluster.watch_service(self._service_id)) as moments:
                     async for moment in moments:
-                        self._newest, lost_at = moment, None
+                        self.newest, lost_at = moment, None
                         self._news.set()
                 self._ended = NotFound("the service was removed in the meantime")
             except Unavailable as error:
@@ -112,7 +124,7 @@ class _Watching:
     def moment(self) -> Progress | None:
         if self._ended is not None:
             raise self._ended
-        return self._newest
+        return self.newest
 
     async def news(self, timeout_s: float) -> None:
         try:

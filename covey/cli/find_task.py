@@ -6,6 +6,7 @@ from covey.client.cluster import ClusterClient
 from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Refused
 from covey.ids import is_id
+from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import listed, place_name
 from covey.model.objects import Task
 from covey.model.states import TaskState
@@ -77,6 +78,8 @@ def _only(tasks: Sequence[Task], text: str, ended: bool) -> Task:
     task = tasks[0]
     if _has_container(task, ended):
         return task
+    if awaited_data(task):
+        raise FailedPrecondition(f"task {task.id} {task.status.err}")
     state = enum_text(task.status.state)
     why = f" ({task.status.err})" if task.status.err else ""
     raise FailedPrecondition(
@@ -89,6 +92,8 @@ def _best(tasks: Sequence[Task], what: str, service: str, ended: bool) -> Task:
     """Return the task that is most useful: one that runs and shall go on, in the first slot, the newest there."""
     found = sorted((task for task in tasks if _has_container(task, ended)), key=_order)
     if not found:
+        if (waiting := next(filter(awaited_data, tasks), None)) is not None:
+            raise FailedPrecondition(f"{what} has no running task: it {waiting.status.err}")
         raise FailedPrecondition(
             f"{what} has no running task; `covey service ps {service}` shows the state of each"
         )
@@ -97,7 +102,7 @@ def _best(tasks: Sequence[Task], what: str, service: str, ended: bool) -> Task:
 
 def _has_container(task: Task, ended: bool) -> bool:
     last = TaskState.FAILED if ended else TaskState.RUNNING
-    return bool(task.node_id) and TaskState.STARTING <= task.status.state <= last
+    return bool(task.node_id) and TaskState.STARTING <= counted_state(task) <= last
 
 
 def _order(task: Task) -> tuple[bool, bool, bool, int, int]:

@@ -25,13 +25,18 @@ from covey.model.states import Affinity, EndpointMode, EndpointState
 
 
 class ServiceDetail(Part, frozen=True):
-    """A service with its current revision, and the counts of its tasks."""
+    """A service with its current revision, and the counts of its tasks.
+
+    `awaited_data` and `left_data` are sentences: which tasks wait for their data, and which data it went on without.
+    """
 
     service: Service = Service()
     revision: Revision = Revision()
     running: int = 0
     desired: int = 0
     completed: int = 0
+    awaited_data: tuple[str, ...] = ()
+    left_data: tuple[str, ...] = ()
 
 
 class PlanAction(IntEnum):
@@ -125,7 +130,10 @@ class TaskExplanation(Part, frozen=True):
 
 
 class Explanation(Part, frozen=True):
-    """Why a service's tasks are where they are. `open` are the nodes that would take one more."""
+    """Why a service's tasks are where they are. `open` are the nodes that would take one more.
+
+    If a task waits for its data, the nodes are judged for that one, and `nodes_for` is its name.
+    """
 
     service_id: str = ""
     summary: str = ""
@@ -134,13 +142,15 @@ class Explanation(Part, frozen=True):
     ruled_out: tuple[RuledOut, ...] = ()
     open: tuple[str, ...] = ()
     nodes: int = 0
+    nodes_for: str = ""
 
 
 class Progress(Part, frozen=True):
-    """A service and all its tasks at one moment."""
+    """A service and all its tasks at one moment. `down_nodes` has the names of the nodes that are down, by id."""
 
     detail: ServiceDetail = ServiceDetail()
     tasks: tuple[Task, ...] = ()
+    down_nodes: dict[str, str] = field(default_factory=dict[str, str])
 
 
 class AuditedNode(Part, frozen=True):

@@ -3,7 +3,8 @@
 from collections.abc import Iterable, Mapping
 
 from covey.model.dependencies import with_wait
-from covey.model.objects import Endpoint, Network, Revision, Service, Task
+from covey.model.missing_data import awaited_data
+from covey.model.objects import Endpoint, Network, Revision, Service, Task, TaskStatus
 from covey.model.specs import PortConfig
 from covey.model.states import PublishMode, TaskState
 
@@ -96,6 +97,8 @@ def task(
 
 def _status(task: Task, ports: tuple[PortConfig, ...]) -> DockerTaskStatus:
     status = task.status
+    if task.node_id and awaited_data(task):  # else proxies such as Traefik would send it traffic
+        status = TaskStatus(TaskState.PENDING, "waits for its node", status.err, status.at_ns)
     up = TaskState.READY <= status.state <= TaskState.RUNNING
     container = None
     if up or status.pid or status.exit_code is not None:

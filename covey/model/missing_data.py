@@ -6,7 +6,9 @@ from .jobs import extent
 from .objects import MissingData, Node, Task
 from .quantity import duration_text
 from .specs import FOREVER_NS, ClusterSpec, ServiceSpec
-from .states import Availability, DataState
+from .states import Availability, DataState, TaskState
+
+_WAITS_FOR_EVER = "waits for its data:"
 
 
 def awaited_data(task: Task) -> MissingData | None:
@@ -15,6 +17,16 @@ def awaited_data(task: Task) -> MissingData | None:
     if missing is None or missing.state is not DataState.AWAITED:
         return None
     return missing if task.desired_state.wants_up and not task.status.state.terminal else None
+
+
+def waits_for_ever(task: Task) -> bool:
+    """Tell whether a task waits for its data until somebody acts. Only the leader knows, and says so in the error."""
+    return awaited_data(task) is not None and task.status.err.startswith(_WAITS_FOR_EVER)
+
+
+def counted_state(task: Task) -> TaskState:
+    """Return the state in which a task is counted, and shown to programs: pending while it waits for a silent node."""
+    return task.status.state if awaited_data(task) is None else TaskState.PENDING
 
 
 def left_data(task: Task) -> MissingData | None:
@@ -34,24 +46,40 @@ def data_wait_ns(cluster: ClusterSpec, spec: ServiceSpec, node: Node | None = No
     return cluster.data_wait.single_ns if replicas <= 1 else cluster.data_wait.others_ns
 
 
-def waiting_text(service: str, missing: MissingData, obstacle: str, remedy: str, wait_ns: int) -> str:
+def waiting_text(
+    service: str, missing: MissingData, obstacle: str, remedy: str, wait_ns: int, *, node_is_up: bool
+) -> str:
     """Say why a task waits, and the ways out. `obstacle` is what is wrong with the node, and `remedy` mends that."""
-    limit = "" if wait_ns == FOREVER_NS else f", and starts without it after {duration_text(wait_ns)}"
+    volume, node = missing.volume, missing.node_name
+    begin = _WAITS_FOR_EVER
+    if wait_ns != FOREVER_NS:
+        begin = f"waits for its data, and starts without it after {duration_text(wait_ns)}:"
+    move = f"move the volume (covey volume move {volume} --to NODE)"
     ways = (
         remedy,
-        f"move the volume (covey volume move {missing.volume} --to NODE)",
-        f"restore a backup elsewhere (covey volume restore --node NODE {missing.volume})",
+        move if node_is_up else "",
+        f"restore a backup elsewhere (covey volume restore --node NODE {volume} FILE)",
         f"start empty (covey service start --empty {service})",
     )
-    where = f"volume {missing.volume} is on node {missing.node_name} ({obstacle})"
-    return f"waits for its data{limit}: {where}; hint: {', or '.join(filter(None, ways))}"
+    later = "" if node_is_up else f"; only once {node} is back can you {move}"
+    hint = ", or ".join(filter(None, ways))
+    return f"{begin} volume {volume} is on node {node} ({obstacle}); hint: {hint}{later}"
 
 
-def left_text(missing: MissingData, *, node_exists: bool = True) -> str:
+def waiting_summary(missing: MissingData) -> str:
+    """Say what a task waits for, where `waiting_text` has no room."""
+    return f"waits for its data on node {missing.node_name}"
+
+
+def left_text(missing: MissingData, *, node_exists: bool = True, verb: str = "started") -> str:
     """Say that a task got a node without its data, where that is, and how to go back."""
     volume, node = missing.volume, missing.node_name
     has = "an empty volume" if missing.state is DataState.EMPTY else "another copy of volume"
     if not node_exists:
-        return f"started with {has} {volume}: its data was on node {node}, which was removed"
-    back = f"to go back: covey volume use {volume} --node {node}"
-    return f"started with {has} {volume}: its earlier data is on node {node}; {back}"
+        return f"{verb} with {has} {volume}: its data was on node {node}, which was removed"
+    return f"{verb} with {has} {volume}: {earlier_data_text(volume, node)}"
+
+
+def earlier_data_text(volume: str, node: str) -> str:
+    """Say where the copy of a volume is that a service went on without, and how to go back."""
+    return f"its earlier data is on node {node}; to go back: covey volume use {volume} --node {node}"

@@ -449,6 +449,7 @@ class VolumeLocation(Part, frozen=True):
 
     `superseded`: its slots went on with another copy, so this is old data. `restored_on` is the node on which a backup
     was restored since this copy was last in use. While there is a `move`, no task may use the volume.
+    `left_by` names the services that went on without this data, empty or with another copy. A move leaves nothing out.
     """
 
     id: str = ""
@@ -463,6 +464,7 @@ class VolumeLocation(Part, frozen=True):
     superseded: bool = False
     restored_on: str = ""
     move: VolumeMove | None = None
+    left_by: tuple[str, ...] = ()
 
 
 def location_id(node_id: str, name: str) -> str:

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 
 from .jobs import extent
+from .missing_data import awaited_data
 from .objects import Revision, Task
 from .states import ServiceModeKind, TaskState
 
@@ -13,6 +14,8 @@ def count_tasks(
     """Return the three numbers. `tasks` are all of the service, and `revisions` at least those of its tasks that
     succeeded, by id.
 
+    A task that waits for a silent node does not count as running.
+
     It looks at each task once: of 100,000 tasks, most are not in the processor's cache.
     """
     running = live = 0
@@ -22,7 +25,7 @@ def count_tasks(
         if state is TaskState.COMPLETE:
             succeeded.append(task)
         elif task.desired_state.wants_up:
-            running += state is TaskState.RUNNING
+            running += state is TaskState.RUNNING and (task.missing_data is None or not awaited_data(task))
             live += not state.terminal
     completed = _completed(current, succeeded, revisions)
     match current.spec.mode.kind:

@@ -302,18 +302,22 @@ class CreateServiceResponse(_message.Message):
     def __init__(self, service_id: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ServiceDetail(_message.Message):
-    __slots__ = ("service", "revision", "running", "desired", "completed")
+    __slots__ = ("service", "revision", "running", "desired", "completed", "awaited_data", "left_data")
     SERVICE_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     RUNNING_FIELD_NUMBER: _ClassVar[int]
     DESIRED_FIELD_NUMBER: _ClassVar[int]
     COMPLETED_FIELD_NUMBER: _ClassVar[int]
+    AWAITED_DATA_FIELD_NUMBER: _ClassVar[int]
+    LEFT_DATA_FIELD_NUMBER: _ClassVar[int]
     service: _objects_pb2.Service
     revision: _objects_pb2.Revision
     running: int
     desired: int
     completed: int
-    def __init__(self, service: _Optional[_Union[_objects_pb2.Service, _Mapping]] = ..., revision: _Optional[_Union[_objects_pb2.Revision, _Mapping]] = ..., running: _Optional[int] = ..., desired: _Optional[int] = ..., completed: _Optional[int] = ...) -> None: ...
+    awaited_data: _containers.RepeatedScalarFieldContainer[str]
+    left_data: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, service: _Optional[_Union[_objects_pb2.Service, _Mapping]] = ..., revision: _Optional[_Union[_objects_pb2.Revision, _Mapping]] = ..., running: _Optional[int] = ..., desired: _Optional[int] = ..., completed: _Optional[int] = ..., awaited_data: _Optional[_Iterable[str]] = ..., left_data: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListServicesRequest(_message.Message):
     __slots__ = ()
@@ -520,7 +524,7 @@ class TaskExplanation(_message.Message):
     def __init__(self, task: _Optional[_Union[_objects_pb2.Task, _Mapping]] = ..., name: _Optional[str] = ..., node_name: _Optional[str] = ..., text: _Optional[str] = ...) -> None: ...
 
 class ExplainServiceResponse(_message.Message):
-    __slots__ = ("service_id", "summary", "advice", "tasks", "ruled_out", "open", "nodes")
+    __slots__ = ("service_id", "summary", "advice", "tasks", "ruled_out", "open", "nodes", "nodes_for")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     SUMMARY_FIELD_NUMBER: _ClassVar[int]
     ADVICE_FIELD_NUMBER: _ClassVar[int]
@@ -528,6 +532,7 @@ class ExplainServiceResponse(_message.Message):
     RULED_OUT_FIELD_NUMBER: _ClassVar[int]
     OPEN_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
+    NODES_FOR_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     summary: str
     advice: _containers.RepeatedScalarFieldContainer[str]
@@ -535,7 +540,8 @@ class ExplainServiceResponse(_message.Message):
     ruled_out: _containers.RepeatedCompositeFieldContainer[RuledOut]
     open: _containers.RepeatedScalarFieldContainer[str]
     nodes: int
-    def __init__(self, service_id: _Optional[str] = ..., summary: _Optional[str] = ..., advice: _Optional[_Iterable[str]] = ..., tasks: _Optional[_Iterable[_Union[TaskExplanation, _Mapping]]] = ..., ruled_out: _Optional[_Iterable[_Union[RuledOut, _Mapping]]] = ..., open: _Optional[_Iterable[str]] = ..., nodes: _Optional[int] = ...) -> None: ...
+    nodes_for: str
+    def __init__(self, service_id: _Optional[str] = ..., summary: _Optional[str] = ..., advice: _Optional[_Iterable[str]] = ..., tasks: _Optional[_Iterable[_Union[TaskExplanation, _Mapping]]] = ..., ruled_out: _Optional[_Iterable[_Union[RuledOut, _Mapping]]] = ..., open: _Optional[_Iterable[str]] = ..., nodes: _Optional[int] = ..., nodes_for: _Optional[str] = ...) -> None: ...
 
 class ListRevisionsRequest(_message.Message):
     __slots__ = ("service_id",)
@@ -556,12 +562,21 @@ class WatchServiceRequest(_message.Message):
     def __init__(self, service_id: _Optional[str] = ...) -> None: ...
 
 class WatchServiceResponse(_message.Message):
-    __slots__ = ("detail", "tasks")
+    __slots__ = ("detail", "tasks", "down_nodes")
+    class DownNodesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     DETAIL_FIELD_NUMBER: _ClassVar[int]
     TASKS_FIELD_NUMBER: _ClassVar[int]
+    DOWN_NODES_FIELD_NUMBER: _ClassVar[int]
     detail: ServiceDetail
     tasks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Task]
-    def __init__(self, detail: _Optional[_Union[ServiceDetail, _Mapping]] = ..., tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ...) -> None: ...
+    down_nodes: _containers.ScalarMap[str, str]
+    def __init__(self, detail: _Optional[_Union[ServiceDetail, _Mapping]] = ..., tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ..., down_nodes: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class DeployStackRequest(_message.Message):
     __slots__ = ("name", "networks", "files", "services", "resolve_images", "prune", "plan")

@@ -17,6 +17,9 @@ receivers:
 
 inhibit_rules:
   # These say why a service has too few tasks.
-  - source_matchers: ['alertname=~"CoveyCrashLoop|CoveyTasksPending|CoveyRolloutPaused"']
+  - source_matchers: ['alertname=~"CoveyCrashLoop|CoveyTasksPending|CoveyRolloutPaused|CoveyTaskWaitsForData"']
     target_matchers: ['alertname="CoveyServiceBelowDesired"']
+    equal: [service]
+  - source_matchers: ['alertname="CoveyTaskWaitsForData"']
+    target_matchers: ['alertname="CoveyTasksPending"']
     equal: [service]

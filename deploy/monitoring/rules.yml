@@ -38,6 +38,29 @@ groups:
           summary: "{{ $value }} tasks of {{ $labels.service }} wait for a node"
           runbook: docs/how-to/answer-alerts.md#coveytaskspending
 
+      - alert: CoveyTaskWaitsForData
+        expr: max by (service, volume, node) (covey_service_tasks_awaiting_data) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.service }} waits for node {{ $labels.node }}, which has its volume {{ $labels.volume }}"
+          description: >-
+            Bring {{ $labels.node }} back, or move the volume if the node is up
+            (covey volume move {{ $labels.volume }} --to NODE), or restore a backup elsewhere
+            (covey volume restore --node NODE {{ $labels.volume }} FILE), or start empty
+            (covey service start --empty {{ $labels.service }}).
+          runbook: docs/how-to/answer-alerts.md#coveytaskwaitsfordata
+
+      - alert: CoveyDataLeftBehind
+        expr: max by (service, volume, node) (covey_service_data_left_behind) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.service }} went on without its data: volume {{ $labels.volume }} on node {{ $labels.node }}"
+          description: >-
+            To go back: covey volume use {{ $labels.volume }} --node {{ $labels.node }}.
+            If the old data is not needed: covey volume rm --node {{ $labels.node }} {{ $labels.volume }}.
+          runbook: docs/how-to/answer-alerts.md#coveydataleftbehind
+
       - alert: CoveyRolloutPaused
         expr: max by (service, state) (covey_service_rollout{state=~"paused|rollback_paused"}) > 0
         for: 1m

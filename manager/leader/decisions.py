@@ -7,6 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
+from covey.model.missing_data import awaited_data, left_data, left_text
 from covey.model.names import listed
 from covey.model.objects import Node, Object, Service, Task
 from covey.model.states import NodeState, TaskState, UpdateState
@@ -46,7 +47,7 @@ def describe_decisions(view: View, commit: Commit) -> Iterator[tuple[bool, str]]
     for change in commit.changes:
         match change.before, change.after:
             case _, Task() as task:
-                if outcome := _outcome(change.before, task):
+                if outcome := _outcome(view, change.before, task):
                     outcomes[outcome].append(task)
             case Node() as before, Node() as after if before.status.state is not after.status.state:
                 reason = f": {after.status.message}" if after.status.message else ""
@@ -71,13 +72,18 @@ def describe_decisions(view: View, commit: Commit) -> Iterator[tuple[bool, str]]
         )
 
 
-def _outcome(before: Object | None, after: Task) -> _TaskOutcome | None:
+def _outcome(view: View, before: Object | None, after: Task) -> _TaskOutcome | None:
     """Say what happened to a task, and why; None if it is nothing to write about."""
     status, known = after.status, before if isinstance(before, Task) else None
     if status.state in _FAILURES and (known is None or known.status.state is not status.state):
         return _TaskOutcome(after.service_id, status.state.name.lower(), status.err or status.message)
     if after.node_id and (known is None or not known.node_id):
-        return _TaskOutcome(after.service_id, _ASSIGNED)
+        if (left := left_data(after)) is None:
+            return _TaskOutcome(after.service_id, _ASSIGNED)
+        text = left_text(left, node_exists=view.get(Node, left.node_id) is not None, verb="it starts")
+        return _TaskOutcome(after.service_id, "assigned without its data", text)
+    if after.node_id and awaited_data(after) and (known is None or not awaited_data(known)):
+        return _TaskOutcome(after.service_id, "is kept", status.err)
     if status.err and status.state is TaskState.PENDING and (known is None or known.status.err != status.err):
         return _TaskOutcome(after.service_id, "cannot be placed", status.err)
     return None

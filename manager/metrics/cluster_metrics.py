@@ -7,7 +7,19 @@ from typing import Any, cast
 
 from covey import limits
 from covey.metrics.family import MetricFamily, gauge
-from covey.model.objects import KINDS, Cluster, Network, Node, Revision, Service, StoredFile, Task
+from covey.model.missing_data import awaited_data, counted_state
+from covey.model.names import node_name
+from covey.model.objects import (
+    KINDS,
+    Cluster,
+    Network,
+    Node,
+    Revision,
+    Service,
+    StoredFile,
+    Task,
+    VolumeLocation,
+)
 from covey.model.service_counts import count_tasks
 from covey.model.states import FileKind, NodeRole, NodeState, TaskState, UpdateState
 from manager.store.kinds import ObjectKind, T
@@ -45,7 +57,7 @@ def cluster_families(objects: ObjectsByKind, node_id: str) -> Iterator[MetricFam
     yield gauge("swarm_manager_networks_total", "Networks.", len(objects[Network]))
     yield gauge("swarm_manager_secrets_total", "Secrets.", files[FileKind.SECRET])
     yield gauge("swarm_manager_configs_total", "Configs.", files[FileKind.CONFIG])
-    counted = Counter(task.status.state for task in tasks)
+    counted = Counter(map(counted_state, tasks))
     yield gauge(
         "swarm_manager_tasks_total",
         "Tasks by state, with those that have ended and are kept as history.",
@@ -86,7 +98,7 @@ def _service_families(objects: ObjectsByKind, tasks: Iterable[Task]) -> Iterator
         )
         if service.stopped or service.pending_delete:
             desired[service.name] = 0
-        for state, number in Counter(task.status.state for task in own).items():
+        for state, number in Counter(map(counted_state, own)).items():
             states[service.name, state.name.lower()] = number
         if (rollout := service.update_status.state) is not UpdateState.NONE:
             rollouts[service.name, rollout.name.lower()] = 1
@@ -105,10 +117,41 @@ def _service_families(objects: ObjectsByKind, tasks: Iterable[Task]) -> Iterator
         rollouts,
         ("service", "state"),
     )
+    yield from _data_families(objects, {service.name: by_service[service.id] for service in shown})
     yield gauge(
         "covey_services_without_metrics",
         f"Services left out of the metrics by service, which only the {limits.metrics_services_max} oldest have.",
         len(services) - len(shown),
+    )
+
+
+def _data_families(objects: ObjectsByKind, tasks: Mapping[str, Iterable[Task]]) -> Iterator[MetricFamily]:
+    """Return the metrics of data that services cannot have. `tasks` are by the names of the services."""
+    slots = {
+        (service, missing.volume, missing.node_name, task.slot)
+        for service, own in tasks.items()
+        for task in own
+        if task.missing_data is not None and (missing := awaited_data(task)) is not None
+    }
+    names = {node.id: node_name(node) for node in _all(objects, Node)}
+    left = (
+        (service, each.name, names.get(each.node_id, each.node_id))
+        for each in _all(objects, VolumeLocation)
+        for service in each.left_by
+        if service in tasks
+    )
+    labels = ("service", "volume", "node")
+    yield gauge(
+        "covey_service_tasks_awaiting_data",
+        "Tasks of a service that wait for the node that has their volume.",
+        Counter(slot[:3] for slot in slots),
+        labels,
+    )
+    yield gauge(
+        "covey_service_data_left_behind",
+        "1 for each copy of a volume that a service went on without, until it is removed or used again.",
+        dict.fromkeys(left, 1),
+        labels,
     )
 
 

@@ -63,8 +63,8 @@ def _keep_on_silent_node(ctx: ServiceContext, slot: Slot, task: Task) -> None:
         return  # `eviction` stops it
     missing = _on_silent_node(ctx, task)
     if missing is not None:
-        wait_ns = _wait_ns(ctx, task, missing)
-        text = waiting_text(ctx.service.name, missing, "down", f"start {missing.node_name} again", wait_ns)
+        remedy, wait_ns = f"start {missing.node_name} again", _wait_ns(ctx, task, missing)
+        text = waiting_text(ctx.service.name, missing, "down", remedy, wait_ns, node_is_up=False)
     elif before is not None and left_data(task) is None:
         text = ""
     else:

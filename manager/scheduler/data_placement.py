@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from covey.model.missing_data import waiting_text
 from covey.model.names import listed
 from covey.model.objects import Task, VolumeLocation
-from covey.model.states import DataState
+from covey.model.states import DataState, NodeState
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
 from manager.volumes import claims
@@ -84,7 +84,10 @@ class DataPlacer:
         wait_ns = self._volumes.wait_ns(copy.node_id)
         if wait_ns and not (task.missing_data and task.missing_data.state is DataState.RELEASED):
             missing, (obstacle, remedy) = self._volumes.missing(copy), self._obstacle(data, copy)
-            text = waiting_text(self._group.service.name, missing, obstacle, remedy, wait_ns)
+            is_up = self._volumes.node_of(copy).status.state is NodeState.READY
+            text = waiting_text(
+                self._group.service.name, missing, obstacle, remedy, wait_ns, node_is_up=is_up
+            )
             self._writer.explain(task, text, missing)
         elif not any(
             self._try(task, data, ids, "it waits for its data no longer") for ids in self._others(task, data)

@@ -6,7 +6,6 @@ It asks the scheduler's own filters, about the nodes and tasks that a view has. 
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from covey.model.missing_data import awaited_data
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.states import Protocol, TaskState
 from manager.store.view import BY_NODE, BY_SERVICE, View
@@ -24,11 +23,10 @@ class Feasibility(NamedTuple):
     ruled_out: RejectedNodes
 
 
-def check_feasibility(view: View, service: Service) -> Feasibility:
-    """Ask about every node, for a task of the service's current revision. If one waits for its data, for that one."""
+def check_feasibility(view: View, service: Service, waiting: Task | None = None) -> Feasibility:
+    """Ask about every node, for a task of the service's current revision, or for one that is `waiting` for its data."""
     group = read_group(view, (service.id, service.revision_id))
     assert group is not None, f"the current revision of service {service.name} is there"
-    waiting = next(filter(awaited_data, view.find(Task, BY_SERVICE, service.id)), None)
     if group.volumes is not None and waiting is not None and (data := group.volumes.find(waiting)).copies:
         group.data_nodes = DataNodes(data.nodes)
     infos = build_node_set(view).sorted()

@@ -34,8 +34,11 @@ def assign(
         missing = None
     for copy in left:
         present = draft.get(VolumeLocation, copy.id)
-        if writes.get(copy.name) and present is not None and not present.claims:
-            draft.put(replace(present, superseded=True))
+        if not writes.get(copy.name) or present is None:
+            continue
+        if not present.claims or volumes.claim_of(present, task):
+            left_by = tuple(dict.fromkeys((*present.left_by, volumes.service.name)))
+            draft.put(replace(present, superseded=not present.claims, left_by=left_by))
     claim(draft, volumes, task, node)
     for location in volumes.locations(task, node):
         # Written in any case: a move that was decided without knowing this task must conflict.
@@ -55,7 +58,8 @@ def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node) -> None
         known = draft.get(VolumeLocation, id)
         location = known or VolumeLocation(id=id, name=name, node_id=node.id)
         if writes and not location.shared and volumes.claim_of(location, task) is None:
-            location = replace(location, superseded=False)
+            left_by = tuple(each for each in location.left_by if each != volumes.service.name)
+            location = replace(location, superseded=False, left_by=left_by)
             if not volumes.spec.mode.kind.job:
                 accepted = satisfied(volumes.spec.task.placement.constraints, node)
                 made = VolumeClaim(volumes.service.name, task.slot, accepted)

@@ -79,6 +79,7 @@ def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -
         shared=volume.shared,
         restored_ns=volume.restored_ns,
         superseded=known.superseded and not restored,
+        left_by=() if restored else known.left_by,
         restored_on="" if restored else known.restored_on,
     )
     draft.put(location)

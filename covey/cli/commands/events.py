@@ -65,6 +65,7 @@ def events(
     """Print what happens in the cluster, as it happens.
 
     Services, nodes, networks, secrets and configs are created, updated and removed; tasks change their state.
+    Tasks with volumes may also be `waiting-for-data`, or have `started-without-data`.
     """
     times = ParsedType("time", lambda text: amounts.since_ns(text, time.time_ns()))
     since_ns, until_ns = (times.convert(text, None, None) or 0 for text in (since, until))

@@ -254,15 +254,20 @@ def ps(host: Host, /, nodes: tuple[str, ...], **options: Any) -> None:
     "at once. [default: 1m]",
 )
 @click.option("--role", type=EnumChoice(NodeRole), help="Role of the node: worker or manager.")
+@click.option("-d", "--detach", is_flag=True, help="Do not wait for the drain of a node that has volumes.")
 @click.pass_obj
-def update(host: Host, /, name: str, **options: Any) -> None:
+def update(host: Host, /, name: str, detach: bool, **options: Any) -> None:
     """Change a node.
 
     With --availability drain, the tasks of the node move to other nodes: each one stops once its replacement
     is ready. `covey node ls` shows how many are left. Tasks of jobs run until they are done. Tasks that are
     left at the deadline are stopped.
+
+    If services have their data on the node, the command waits until its tasks have stopped. Then it names those
+    that wait for their data, or started without it.
     """
     from ..spec.apply_options import update_node_spec  # here, because `covey node ls` needs none of it
+    from .wait_for_drain import services_with_data, wait_for_drain
 
     chosen = given_options(options)
 
@@ -275,10 +280,13 @@ def update(host: Host, /, name: str, **options: Any) -> None:
                 return await cluster.update_node(found.id, found.meta.version, spec)
 
             changed = await retry_on_conflict(act)
-            left = await _left(cluster, [changed])
-        echo(name)
-        if chosen.get("availability") is Availability.DRAIN and left.get(changed.id):
-            echo(f"{drain_text(left[changed.id])}; `covey node ls` shows the progress.", err=True)
+            echo(name)
+            if chosen.get("availability") is not Availability.DRAIN:
+                return
+            if not detach and (services := await services_with_data(cluster, changed)):
+                await wait_for_drain(cluster, changed, services)
+            elif left := (await _left(cluster, [changed])).get(changed.id):
+                echo(f"{drain_text(left)}; `covey node ls` shows the progress.", err=True)
 
     run(work)
 

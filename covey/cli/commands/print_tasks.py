@@ -89,6 +89,8 @@ async def print_tasks(
         ids = {task.service_id for task in shown}
         held = (item.service for item in services if item.service.hold and item.service.id in ids)
         print_notes([f"what was deployed for {each.name} {each.update_status.message}" for each in held])
+        own = (item for item in services if item.service.id in ids)
+        print_notes(note for item in own for note in (*item.awaited_data, *item.left_data))
 
 
 async def _revisions(cluster: ClusterClient, service_ids: Iterable[str]) -> dict[str, Revision]:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from covey.client.cluster import connect
 from covey.client.host import Host
-from covey.client.views import ResolveImages, ServiceDetail, StackDeployment
+from covey.client.views import ResolveImages, ServiceDetail, StackAction, StackDeployment
 from covey.compose import convert, load_stack, read_file
 from covey.model.names import name_fault
 from covey.model.specs import ServiceSpec
@@ -150,7 +150,11 @@ def _print_plan(host: Host, name: str, specs: StackSpecs, resolve: ResolveImages
     async def work() -> StackDeployment:
         async with connect(host) as cluster:
             await check_external(cluster, specs)
-            return await cluster.deploy_stack(name, specs, resolve, prune=prune, plan=True)
+            plan = await cluster.deploy_stack(name, specs, resolve, prune=prune, plan=True)
+            kept = {step.id for step in plan.steps if step.action is StackAction.KEEP}  # they have no plan
+            unchanged = (each for each in await cluster.services() if each.service.id in kept)
+            print_warnings(note for each in unchanged for note in (*each.awaited_data, *each.left_data))
+            return plan
 
     plan = run(work)
     _print_messages(plan, specs, prunes=prune)

@@ -4,6 +4,8 @@ from dataclasses import dataclass
 
 from covey import limits
 from covey.client.views import ServiceDetail
+from covey.model.missing_data import awaited_data, waiting_summary
+from covey.model.objects import Task
 from covey.model.reasons import UNTIL_REMOVED
 from covey.model.states import TaskState
 
@@ -52,6 +54,12 @@ class Convergence:
     def running(self) -> int:
         """Count the slots that are done: their task is running, or has completed for a job."""
         return sum(slot.ok for slot in self.slots)
+
+
+def error_of(task: Task) -> str:
+    """Return the error of a task for its line. The ways out of a wait for data get lines of their own."""
+    missing = awaited_data(task)
+    return task.status.err if missing is None else waiting_summary(missing)
 
 
 def removal_text(detail: ServiceDetail) -> str:

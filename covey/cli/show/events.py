@@ -6,8 +6,9 @@ from typing import Any
 from msgspec import Struct
 
 from covey.client.views import ObjectChange, StateChange, StoredObject
+from covey.model.missing_data import awaited_data, left_data, left_text
 from covey.model.names import node_name
-from covey.model.objects import Network, Node, Service, StoredFile, Task
+from covey.model.objects import MissingData, Network, Node, Service, StoredFile, Task
 
 from ..options import enum_text
 from .jsonable import date
@@ -16,7 +17,10 @@ KINDS = ("service", "task", "node", "network", "secret", "config")
 
 
 class ClusterEvent(Struct, frozen=True):
-    """Something that happened to an object. `action` is create, update or remove; for a task, its new state."""
+    """Something that happened to an object. `action` is create, update or remove; for a task, its new state.
+
+    A task may also be `waiting-for-data`, or have `started-without-data`.
+    """
 
     at_ns: int
     kind: str
@@ -50,6 +54,7 @@ class EventReader:
     def __init__(self, services: Mapping[str, str], nodes: Mapping[str, str]) -> None:
         self._services = dict(services)
         self._nodes = dict(nodes)
+        self._present_nodes = set(nodes)
 
     def read(self, change: StateChange) -> list[ClusterEvent]:
         """Return the events of a change, in the order in which its objects changed."""
@@ -63,9 +68,9 @@ class EventReader:
                 self._services[present.id] = present.name
             case Node():
                 self._nodes[present.id] = node_name(present)
+                (self._present_nodes.discard if after is None else self._present_nodes.add)(present.id)
             case Task():
-                if after is not None and (before is None or before.status.state is not after.status.state):
-                    yield self._task(at_ns, after)
+                yield from self._task_events(at_ns, before, after) if after is not None else ()
                 return
             case Network() | StoredFile():
                 pass
@@ -77,10 +82,27 @@ class EventReader:
         elif attributes := _differences(before, after):
             yield ClusterEvent(at_ns, kind, "update", present.id, name, attributes)
 
+    def _task_events(self, at_ns: int, before: Task | None, task: Task) -> Iterator[ClusterEvent]:
+        awaited, waited = awaited_data(task), before is not None and awaited_data(before) is not None
+        goes_on = waited and task.node_id and task.missing_data is None  # its node has returned
+        if before is None or before.status.state is not task.status.state or goes_on:
+            yield self._task(at_ns, task)
+        if awaited is not None and not waited:
+            yield self._of_data(at_ns, task, "waiting-for-data", awaited, task.status.err)
+        if (left := left_data(task)) is not None and (before is None or left_data(before) is None):
+            text = left_text(left, node_exists=left.node_id in self._present_nodes)
+            yield self._of_data(at_ns, task, "started-without-data", left, text)
+
+    def _of_data(self, at_ns: int, task: Task, action: str, missing: MissingData, text: str) -> ClusterEvent:
+        event = self._task(at_ns, task)
+        node = event.attributes.get("node", missing.node_name)
+        told = {"node": node, "volume": missing.volume, "data-node": missing.node_name, "message": text}
+        return ClusterEvent(at_ns, "task", action, task.id, event.name, told)
+
     def _task(self, at_ns: int, task: Task) -> ClusterEvent:
         service = self._services.get(task.service_id, task.service_id)
         node = self._nodes.get(task.node_id, task.node_id)
-        attributes = {"node": node, "error": task.status.err}
+        attributes = {"node": node, "error": "" if awaited_data(task) else task.status.err}
         if task.status.exit_code is not None:
             attributes["exit-code"] = str(task.status.exit_code)
         told = {key: value for key, value in attributes.items() if value}

@@ -2,10 +2,11 @@
 
 from covey import limits
 from covey.client.views import Progress, ServiceDetail
+from covey.model.missing_data import counted_state
 from covey.model.objects import Task
 from covey.model.states import TaskState
 
-from .convergence import Convergence, SlotProgress, allocation_text, crash_loop_text, removal_text
+from .convergence import Convergence, SlotProgress, allocation_text, crash_loop_text, error_of, removal_text
 from .tasks import wanted_completions
 from .text import short
 
@@ -46,12 +47,12 @@ def _slots(progress: Progress, per_node: bool) -> tuple[SlotProgress, ...]:
 
 
 def _slot(task: Task, failure: str, per_node: bool) -> SlotProgress:
-    state = task.status.state
+    state = counted_state(task)
     return SlotProgress(
         name=short(task.node_id) if per_node else str(task.slot),
         state=state,
         ok=state is TaskState.COMPLETE,
-        error=task.status.err or (failure if state < TaskState.RUNNING else ""),
+        error=error_of(task) or (failure if state < TaskState.RUNNING else ""),
         error_is_previous=not task.status.err,
         # A task that was shut down is replaced. One that has failed and is not desired any more is not replaced.
         gave_up=state in (TaskState.FAILED, TaskState.REJECTED) and not task.desired_state.wants_up,

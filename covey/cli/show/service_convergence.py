@@ -4,6 +4,7 @@ from enum import Enum, auto
 
 from covey import limits
 from covey.client.views import Progress
+from covey.model.missing_data import counted_state
 from covey.model.objects import Task
 from covey.model.states import HealthState, TaskState, UpdateState
 
@@ -14,6 +15,7 @@ from .convergence import (
     allocation_text,
     completing_text,
     crash_loop_text,
+    error_of,
     removal_text,
 )
 from .job_convergence import assess_job
@@ -90,11 +92,13 @@ def _assess_tasks(progress: Progress, goal: ConvergeGoal, revision_before: int) 
 
     problem = _problem(progress, slots, goal, revision_before)
     old_tasks_running = replaces_tasks and any(
-        not task.desired_state.wants_up and TaskState.STARTING <= task.status.state <= TaskState.RUNNING
+        not task.desired_state.wants_up
+        and TaskState.STARTING <= task.status.state <= TaskState.RUNNING
+        and task.node_id not in progress.down_nodes
         for task in progress.tasks
     )
     rolls_out = update.state in _IN_PROGRESS and not detail.service.hold
-    settled = not rolls_out and not old_tasks_running and not problem
+    settled = not (rolls_out or old_tasks_running or problem or detail.awaited_data)
     # A global service may match no node at all. Then nothing is desired, and it has converged with no tasks.
     ok = sum(slot.ok for slot in slots)
     complete = ok == desired and len(slots) <= max(desired, ok)
@@ -148,11 +152,26 @@ def _assess_stopped(progress: Progress) -> Convergence:
         SlotProgress(_name(task, per_node), task.status.state, ok=False, error=task.status.err)
         for task in progress.tasks
         if TaskState.ASSIGNED <= task.status.state <= TaskState.RUNNING
+        and task.node_id not in progress.down_nodes
     )
     problem = removal_text(progress.detail)
     still = "1 task has" if len(slots) == 1 else f"{len(slots)} tasks have"
     summary = f"overall progress: {still} yet to stop"
     return Convergence(slots, 0, not slots, problem, summary=summary, final=True)
+
+
+def unconfirmed_stops(progress: Progress) -> list[str]:
+    """Name the nodes that are down and had tasks of a stopped service. Nobody waits for these to report."""
+    nodes = {
+        progress.down_nodes[task.node_id]
+        for task in progress.tasks
+        if task.node_id in progress.down_nodes and not task.status.state.terminal
+    }
+    name = progress.detail.service.name
+    return [
+        f"node {node} is down, so {name} may still run there; it stops when {node} is back"
+        for node in sorted(nodes)
+    ]
 
 
 def _problem(
@@ -244,7 +263,7 @@ def _name(task: Task, per_node: bool) -> str:
 def _slot(
     task: Task, failure: str, per_node: bool, only_revision: str, *, keeps_completing: bool
 ) -> SlotProgress:
-    state, error = task.status.state, task.status.err
+    state, error = counted_state(task), error_of(task)
     previous = not error and bool(failure) and state < TaskState.RUNNING
     return SlotProgress(
         name=_name(task, per_node),
@@ -258,7 +277,7 @@ def _slot(
 
 
 def _healthy(task: Task) -> bool:
-    return task.status.state is TaskState.RUNNING and task.status.health is not HealthState.UNHEALTHY
+    return counted_state(task) is TaskState.RUNNING and task.status.health is not HealthState.UNHEALTHY
 
 
 def _failures(progress: Progress, per_node: bool) -> dict[tuple[str, str], str]:

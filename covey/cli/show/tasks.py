@@ -6,6 +6,7 @@ from typing import NamedTuple
 from covey.client.views import ServiceDetail
 from covey.model.addressing import is_ipv6
 from covey.model.jobs import extent
+from covey.model.missing_data import awaited_data, counted_state, waiting_summary
 from covey.model.names import place_name
 from covey.model.objects import Revision, Task
 from covey.model.specs import PortConfig
@@ -102,6 +103,8 @@ def rows(
 
 def _state_text(task: Task, now_ns: int) -> str:
     """Return the state of a task, since when it has been in it, and the result of its health check."""
+    if task.node_id and awaited_data(task):
+        return "Waiting (its node is down)"
     state = f"{enum_text(task.status.state).capitalize()} {ago(task.status.at_ns, now_ns)}".rstrip()
     known = task.status.health is not HealthState.NONE and task.status.state is TaskState.RUNNING
     return f"{state} ({enum_text(task.status.health)})" if known else state
@@ -110,8 +113,11 @@ def _state_text(task: Task, now_ns: int) -> str:
 def _error_text(task: Task, whole: bool) -> str:
     """Return the error of a task, or why its start is delayed.
 
-    Why a task is pending is a sentence with the remedy at its end, so a long one is cut in the middle.
+    Why a task is pending is a sentence with the remedy at its end, so a long one is cut in the middle. The ways out of
+    a wait for data are too long for that: they are in a note below the table.
     """
+    if not whole and (missing := awaited_data(task)) is not None:
+        return first_line(waiting_summary(missing), whole=True)
     if not task.status.err and _is_delayed(task):
         return first_line(task.status.message, whole)
     return first_line(task.status.err, whole, keep_end=task.status.state is TaskState.PENDING)
@@ -136,6 +142,8 @@ def replicas(detail: ServiceDetail) -> str:
         notes.append(f"max {detail.revision.spec.task.placement.max_replicas_per_node} per node")
     if note := _NOTES.get(detail.service.update_status.state):
         notes.append(note)
+    if detail.awaited_data:
+        notes.append("waits for its data")
     if detail.service.stopped:
         notes.append("stopped")
     return " ".join([f"{detail.running}/{detail.desired}", *([f"({', '.join(notes)})"] if notes else [])])
@@ -165,7 +173,7 @@ def own_ports(
 
     `chosen` has the ports of current revisions with the numbers that the managers chose.
     """
-    if task.status.state is not TaskState.RUNNING or task.revision_id not in revisions:
+    if counted_state(task) is not TaskState.RUNNING or task.revision_id not in revisions:
         return ()
     ports = chosen.get(task.revision_id) or revisions[task.revision_id].spec.endpoint.ports
     return tuple(port for port in ports if port.publish_mode is PublishMode.HOST)

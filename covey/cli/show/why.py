@@ -44,7 +44,8 @@ def _row(tasks: Sequence[TaskExplanation]) -> tuple[str, str, str]:
 
 def _nodes(explanation: Explanation) -> Iterator[str]:
     free = first_few(explanation.open)
-    yield f"Nodes that could run another task: {len(explanation.open)} of {explanation.nodes} ({free})"
+    which = explanation.nodes_for or "another task"
+    yield f"Nodes that could run {which}: {len(explanation.open)} of {explanation.nodes} ({free})"
     for ruled in explanation.ruled_out:
         reason = ruled.detail or "no room"
         remedy = f"; {ruled.remedy}" if ruled.remedy else ""

@@ -5,6 +5,7 @@
 from collections.abc import Sequence
 
 from covey import limits
+from covey.model.missing_data import awaited_data, counted_state
 from covey.model.objects import Revision, Service, Task
 from covey.model.states import TaskState
 from covey.v1 import objects_pb2
@@ -14,6 +15,7 @@ from manager.orchestrator.slots import SlotKey, slot_key
 from manager.scheduler.feasibility import check_feasibility
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.view import BY_SERVICE, View
+from manager.volumes.data_notes import left_notes
 
 from .service_summary import advice, summarize_service
 from .target import find_target
@@ -41,10 +43,11 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
     assert revision is not None, f"the current revision of service {service.name} is there"
     tasks = view.find(Task, BY_SERVICE, service.id)
     wanted = [t for t in tasks if t.desired_state.wants_up and not t.status.state.terminal]
-    feasibility = check_feasibility(view, service)
     slots = _tasks_by_slot(revision, tasks)
     completed = sum(any(_proves_done(revision, task) for task in here) for here in slots.values())
     shown = _tasks_of_slot(slots, target) if isinstance(target, Task) else _problems_first(slots)
+    waiting = next(filter(awaited_data, shown[:1] if isinstance(target, Task) else shown), None)
+    feasibility = check_feasibility(view, service, waiting)
     explained = [_explain_task(view, service, task, slots) for task in shown[: limits.explained_tasks_max]]
     if isinstance(target, Task):
         summary = f"{explained[0].name} {explained[0].text}"
@@ -53,7 +56,10 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
     return ExplainServiceResponse(
         service_id=service.id,
         summary=summary,
-        advice=advice(service, shown if isinstance(target, Task) else tasks, feasibility),
+        advice=[
+            *advice(service, shown if isinstance(target, Task) else tasks, feasibility),
+            *left_notes(view, service, tasks),
+        ],
         tasks=explained,
         ruled_out=[
             RuledOut(
@@ -66,6 +72,7 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         ],
         open=[info.name for info in feasibility.feasible],
         nodes=len(feasibility.feasible) + sum(map(len, feasibility.ruled_out.values())),
+        nodes_for="" if waiting is None else task_name(view, service, waiting),
     )
 
 
@@ -100,7 +107,7 @@ def _problems_first(slots: TasksBySlot) -> list[Task]:
         alive = [task for task in tasks if not task.status.state.terminal]
         shown += alive or tasks[-1:]
     return sorted(
-        shown, key=lambda task: task.status.state is TaskState.RUNNING and task.desired_state.wants_up
+        shown, key=lambda task: counted_state(task) is TaskState.RUNNING and task.desired_state.wants_up
     )
 
 

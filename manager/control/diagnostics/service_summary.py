@@ -5,9 +5,11 @@ from collections.abc import Sequence
 
 from covey.model.dependencies import describe_wait, held_for
 from covey.model.jobs import extent
+from covey.model.missing_data import awaited_data, counted_state
 from covey.model.objects import Revision, Service, Task
 from covey.model.states import HealthState, TaskState
 from manager.scheduler.feasibility import Feasibility
+from manager.volumes.data_notes import awaited_notes
 
 S = TaskState
 
@@ -17,7 +19,8 @@ def summarize_service(service: Service, revision: Revision, wanted: Sequence[Tas
     if service.pending_delete:
         return f"{service.name} is being removed, once its tasks have ended"
     parts = [_counts(service, revision, wanted, completed)]
-    waiting = [task for task in wanted if task.status.state < S.ASSIGNED and task.status.err]
+    parts += awaited_notes(service, wanted)
+    waiting = [task for task in wanted if _finds_no_node(task)]
     if waiting:
         reason, count = Counter(task.status.err for task in waiting).most_common(1)[0]
         who = "1 waits" if len(waiting) == 1 else f"{len(waiting)} wait"
@@ -33,9 +36,15 @@ def summarize_service(service: Service, revision: Revision, wanted: Sequence[Tas
     return "; ".join(parts)
 
 
+def _finds_no_node(task: Task) -> bool:
+    """Tell whether no node can take a task. One that waits for its data names the remedies itself."""
+    pending = task.desired_state.wants_up and task.status.state < S.ASSIGNED
+    return pending and bool(task.status.err) and not awaited_data(task)
+
+
 def _counts(service: Service, revision: Revision, wanted: Sequence[Task], completed: int) -> str:
     mode, name = revision.spec.mode, service.name
-    running = sum(task.status.state is S.RUNNING for task in wanted)
+    running = sum(counted_state(task) is S.RUNNING for task in wanted)
     if service.stopped:
         left = f"; {len(wanted)} tasks still have to stop" if wanted else ""
         return f"{name} is stopped, and keeps its settings{left}"
@@ -52,9 +61,7 @@ def advice(service: Service, tasks: Sequence[Task], feasibility: Feasibility) ->
     name, found = service.name, list[str]()
     if service.stopped:
         return [f"`covey service start {name}` starts it again"]
-    if any(
-        task.desired_state.wants_up and task.status.state < S.ASSIGNED and task.status.err for task in tasks
-    ):
+    if any(map(_finds_no_node, tasks)):
         for filter, nodes in feasibility.ruled_out.items():
             if remedy := filter.explain(nodes).remedy:
                 found.append(f"{filter.name}: {remedy}")

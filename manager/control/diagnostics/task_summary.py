@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from covey.model.dependencies import describe_wait
+from covey.model.missing_data import awaited_data
 from covey.model.names import node_name, place_name
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.states import Availability, HealthState, NodeState, RestartCondition, TaskState
@@ -54,6 +55,8 @@ def _current_state(view: View, service: Service, task: Task) -> str:
         return _ended(view, service, task)
     if not task.desired_state.wants_up:
         return _stopping(view, task, where)
+    if awaited_data(task) and status.err:
+        return status.err
     if status.state < S.ASSIGNED:
         if task.desired_state < S.RUNNING and task.quick_ends:
             return status.message

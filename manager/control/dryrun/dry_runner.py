@@ -88,7 +88,7 @@ def _result(
         revision.spec,
         steps,
         describe_rollout(revision.spec, steps, back=bool(revision.restores)),
-        warnings_of(service, ended=ended),
+        [*report.data_warnings(service), *warnings_of(service, ended=ended)],
     )
 
 

@@ -2,6 +2,7 @@
 
 from covey.model.dependencies import describe_wait, held_for, waits_for
 from covey.model.jobs import extent
+from covey.model.missing_data import awaited_data, left_data, left_text, waits_for_ever
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.specs import ServiceSpec, UpdateConfig
 from covey.model.states import FailureAction, TaskState, UpdateOrder
@@ -16,6 +17,7 @@ from covey.v1.control_pb2 import (
 from manager.orchestrator.slots import SlotKey, slot_key
 from manager.store.transaction import Change
 from manager.store.view import BY_SERVICE, View
+from manager.volumes.data_notes import notes
 
 
 class PlanReport:
@@ -35,6 +37,8 @@ class PlanReport:
         self._latest: dict[str, Task] = {}
         self._numbers: dict[str, int] = {}  # of the tasks' revisions, by their ids
         self._made: dict[str, str] = {}  # with the services that they wait for when they are made, as text
+        self._waited: dict[SlotKey, str] = {}  # why a slot waited for its data
+        self._had_node = {task.id for task in view.find(Task, BY_SERVICE, service.id) if task.node_id}
         self._refilled: set[SlotKey] = set()
         self._holders: dict[SlotKey, str] = {}
         for task in view.find(Task, BY_SERVICE, service.id):
@@ -76,6 +80,19 @@ class PlanReport:
         kept = [task for id, task in self._latest.items() if id not in self._begun and _is_live(task)]
         return steps + [self._step(PLAN_ACTION_KEEP, task) for task in kept]
 
+    def data_warnings(self, service: Service) -> list[str]:
+        """Say which tasks would start without their data, and which wait for it although no step shows them."""
+        texts = list[tuple[Task, str]]()
+        for task in self._latest.values():
+            if awaited_data(task) and task.id not in self._made:
+                texts.append((task, task.status.err))
+            elif (left := left_data(task)) is not None and task.id not in self._had_node:
+                node_exists = self._view.get(Node, left.node_id) is not None
+                if waited := self._waited.get(slot_key(self._kind, task)):
+                    texts.append((task, waited))
+                texts.append((task, left_text(left, node_exists=node_exists, verb="would start")))
+        return notes(service, texts)
+
     def _why_stopped(self, task: Task, service: Service) -> str:
         if service.stopped:
             return "the service is stopped"
@@ -89,6 +106,8 @@ class PlanReport:
 
     def _take(self, task: Task) -> None:
         self._latest[task.id] = task
+        if awaited_data(task) and not waits_for_ever(task):
+            self._waited[slot_key(self._kind, task)] = task.status.err
         if task.revision_id not in self._numbers:
             revision = self._view.get(Revision, task.revision_id)
             assert revision is not None, f"revision {task.revision_id} is there as long as a task is of it"

@@ -6,10 +6,12 @@ from msgspec.structs import replace
 
 from covey.errors import Bug
 from covey.model.dependencies import with_wait
-from covey.model.objects import Revision, Service, Task
+from covey.model.names import node_name
+from covey.model.objects import Node, Revision, Service, Task
 from covey.model.service_counts import count_tasks
 from covey.model.specs import ServiceSpec
-from covey.model.states import TaskState
+from covey.model.states import NodeState, TaskState
+from covey.model.volumes import local_mounts
 from covey.v1.control_pb2 import ServiceDetail
 from covey.v1.objects_pb2 import Revision as RevisionMessage
 from covey.v1.objects_pb2 import Service as ServiceMessage
@@ -19,6 +21,7 @@ from covey.wire.method import Caller, Role
 from manager.store.lookup import name_of_node
 from manager.store.view import BY_SERVICE, View
 from manager.timeline import with_start_of_traffic
+from manager.volumes.data_notes import awaited_notes, left_notes
 
 
 def current_revision(view: View, service: Service) -> Revision:
@@ -31,10 +34,19 @@ def current_revision(view: View, service: Service) -> Revision:
 
 def service_detail(view: View, service: Service) -> ServiceDetail:
     """Return what people see of a service."""
-    revisions = view.find(Revision, BY_SERVICE, service.id)
-    return detail_of(
-        service, current_revision(view, service), revisions, view.find(Task, BY_SERVICE, service.id)
-    )
+    revisions, tasks = view.find(Revision, BY_SERVICE, service.id), view.find(Task, BY_SERVICE, service.id)
+    detail = detail_of(service, current_revision(view, service), revisions, tasks)
+    add_data_notes(detail, view, service, revisions, tasks)
+    return detail
+
+
+def add_data_notes(
+    detail: ServiceDetail, view: View, service: Service, revisions: Sequence[Revision], tasks: Sequence[Task]
+) -> None:
+    """Say which tasks wait for their data, and which data the service went on without."""
+    if any(local_mounts(each.spec) for each in revisions):
+        detail.awaited_data.extend(awaited_notes(service, tasks))
+        detail.left_data.extend(left_notes(view, service, tasks))
 
 
 def detail_of(
@@ -49,6 +61,11 @@ def detail_of(
         desired=desired,
         completed=completed,
     )
+
+
+def down_nodes(view: View) -> dict[str, str]:
+    """Return the names of the nodes that are down, by id."""
+    return {node.id: node_name(node) for node in view.all(Node) if node.status.state is NodeState.DOWN}
 
 
 def task_message(view: View, task: Task) -> TaskMessage:

@@ -269,7 +269,8 @@ class ServiceServer:
             detail = details.detail_of(*parts)
         else:  # counting 100,000 tasks takes a tenth of a second
             detail = await asyncio.to_thread(details.detail_of, *parts)
-        response = pb.WatchServiceResponse(detail=detail)
+        details.add_data_notes(detail, self._store, service, revisions, tasks)
+        response = pb.WatchServiceResponse(detail=detail, down_nodes=details.down_nodes(self._store))
         for page in split_pages(tasks):
             response.tasks.extend([details.task_message(self._store, task) for task in page])
             await asyncio.sleep(0)

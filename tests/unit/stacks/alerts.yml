@@ -39,6 +39,18 @@ tests:
       - {expr: *firing, eval_time: 6m, exp_samples: [{labels: '{alertname="CoveyTasksPending"}', value: 1}]}
       - {expr: *firing, eval_time: 20m}
 
+  - name: A task waits for its data and starts empty; later the old copy is removed.
+    interval: 1m
+    input_series:
+      - {series: 'covey_manager_has_leader{instance="m1"}', values: 1x60}
+      - {series: 'covey_service_tasks_awaiting_data{service="db", volume="data", node="w1", instance="m1"}', values: 1x3 stale}
+      - {series: 'covey_service_data_left_behind{service="db", volume="data", node="w1", instance="m1"}', values: _x4 1x30 stale}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 0m}
+      - {expr: *firing, eval_time: 2m, exp_samples: [{labels: '{alertname="CoveyTaskWaitsForData"}', value: 1}]}
+      - {expr: *firing, eval_time: 30m, exp_samples: [{labels: '{alertname="CoveyDataLeftBehind"}', value: 1}]}
+      - {expr: *firing, eval_time: 37m}
+
   - name: One update pauses and is continued; another one takes two hours.
     interval: 1m
     input_series:

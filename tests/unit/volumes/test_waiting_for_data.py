@@ -49,7 +49,7 @@ def test_a_single_task_waits_for_ever_and_names_the_ways_out(obstacle: str) -> N
     assert task.status.err.startswith(f"waits for its data: volume data is on node c ({obstacle}")
     for way in ("covey volume move data", "covey volume restore", "covey service start --empty db"):
         assert way in task.status.err
-    ruled_out = check_feasibility(cluster.tables, cluster.service(id)).ruled_out
+    ruled_out = check_feasibility(cluster.tables, cluster.service(id), task).ruled_out
     assert {each.name: len(nodes) for each, nodes in ruled_out.items()}["volume"] == 2
 
     OBSTACLES[obstacle](cluster, False)

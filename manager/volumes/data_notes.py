@@ -1,0 +1,70 @@
+"""Says in sentences which tasks of a service wait for their data, and which data it went on without."""
+
+from collections.abc import Iterable, Sequence
+
+from covey.model.missing_data import awaited_data, earlier_data_text, left_data, left_text
+from covey.model.names import listed
+from covey.model.objects import Node, Service, Task, VolumeLocation, location_id
+from manager.store.lookup import name_of_node
+from manager.store.view import BY_LEAVER, View
+
+NOTES_MAX = 10  # of one kind, for one service
+
+
+def awaited_notes(service: Service, tasks: Iterable[Task]) -> list[str]:
+    """Say which of these tasks wait for their data, with the ways out."""
+    return notes(service, ((task, task.status.err) for task in tasks if awaited_data(task)))
+
+
+def left_notes(view: View, service: Service, tasks: Iterable[Task]) -> list[str]:
+    """Say which data a service went on without, for as long as that exists. `tasks` are all of the service.
+
+    The data of a removed node is only named while the task that started without it is the newest of its slot.
+    """
+    copies = {each.id: each for each in view.find(VolumeLocation, BY_LEAVER, service.name)}
+    told, texts = set[str](), list[tuple[Task, str]]()
+    for task in _newest_that_left(tasks):
+        missing = left_data(task)
+        assert missing is not None, "only those are listed"
+        id, node_exists = (
+            location_id(missing.node_id, missing.volume),
+            view.get(Node, missing.node_id) is not None,
+        )
+        copy = view.get(VolumeLocation, id)
+        if not node_exists or (copy is not None and (id in copies or task.desired_state.wants_up)):
+            told.add(id)
+            texts.append((task, left_text(missing, node_exists=node_exists)))
+    earlier = sorted(
+        f"service {service.name} went on without the data of volume {copy.name}: "
+        + earlier_data_text(copy.name, name_of_node(view, copy.node_id))
+        for id, copy in copies.items()
+        if id not in told
+    )
+    return _first_few([*_sentences(service, texts), *earlier])
+
+
+def _newest_that_left(tasks: Iterable[Task]) -> list[Task]:
+    """List the tasks that started without their data, unless their slot has had another task since."""
+    newest = {task.slot: task for task in sorted(tasks, key=lambda t: (t.meta.created_at_ns, t.id))}
+    return [task for task in newest.values() if left_data(task)]
+
+
+def notes(service: Service, texts: Iterable[tuple[Task, str]]) -> list[str]:
+    """Put the names of tasks before what is said of them. Tasks with the same text share a sentence."""
+    return _first_few(_sentences(service, texts))
+
+
+def _sentences(service: Service, texts: Iterable[tuple[Task, str]]) -> list[str]:
+    names = dict[str, dict[str, None]]()
+    for task, text in sorted(texts, key=lambda each: each[0].slot):
+        if text:  # an agent that has just returned reports no error, until the leader has planned again
+            names.setdefault(text, {})[f"{service.name}.{task.slot}"] = None
+    return [
+        f"{'task' if len(who) == 1 else 'each of the tasks'} {listed(list(who))} {text}"
+        for text, who in names.items()
+    ]
+
+
+def _first_few(sentences: Sequence[str]) -> list[str]:
+    more = len(sentences) - NOTES_MAX
+    return [*sentences[:NOTES_MAX], *([f"and {more} more like this"] if more > 0 else [])]

@@ -1,0 +1,82 @@
+"""What the `covey` command prints, and how it ends, if a task cannot have its data."""
+
+from collections.abc import Iterator
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+from msgspec.structs import replace
+
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.objects import Cluster, VolumeLocation
+from manager.store.draft import Draft
+from tests.support.cli_command import covey
+from tests.support.fake_cluster import FakeCluster
+from tests.support.leftovers import prefix
+from tests.support.warm_covey import DATA_WAIT_S
+
+WAYS = (
+    "volume data is on node w1 (drained)",
+    "covey volume move data",
+    "covey service start --empty shop_db",
+)
+STACK = """
+services:
+  db: {image: img, volumes: ["data:/data"]}
+volumes: {data: {name: data}}
+"""
+WITH_APP = STACK.replace("services:", "services:\n  app: {image: img, depends_on: [db]}")
+
+
+def _upgrade(draft: Draft) -> None:
+    (cluster,) = draft.all(Cluster)
+    draft.put(replace(cluster, feature_level=FEATURE_LEVEL))
+
+
+def _fill_volume(draft: Draft) -> None:
+    (location,) = draft.all(VolumeLocation)
+    draft.put(replace(location, reported=True, used=True))
+
+
+@pytest.fixture
+def fake_cluster() -> Iterator[FakeCluster]:
+    """A cluster of an earlier release, in which shop_db has its volume on w1."""
+    with TemporaryDirectory(prefix=f"{prefix()}-md-") as folder, FakeCluster(Path(folder)) as made:
+        made.change(_upgrade)
+        (made.root / "db.yml").write_text(STACK)
+        covey(made, "node", "update", "--availability", "pause", "m1")
+        covey(made, "stack", "deploy", "-c", str(made.root / "db.yml"), "shop")
+        covey(made, "node", "update", "--availability", "active", "m1")
+        made.change(_fill_volume)
+        yield made
+
+
+def test_a_drain_succeeds_and_later_commands_fail_while_a_task_waits(fake_cluster: FakeCluster) -> None:
+    covey(fake_cluster, "cluster", "update", "--data-wait", "forever")
+    _, drained = covey(fake_cluster, "node", "update", "--availability", "drain", "w1")
+    assert "--move-volumes w1" in drained
+    assert drained.endswith("w1 is drained.\n")
+    soon = {DATA_WAIT_S: "0"}
+    (file := fake_cluster.root / "app.yml").write_text(WITH_APP)
+    deployed, _ = covey(fake_cluster, "stack", "deploy", "-c", str(file), "shop", code=1, **soon)
+    assert "shop_app: it waits for shop_db" in deployed
+    for text in (
+        drained,
+        deployed,
+        covey(fake_cluster, "stack", "deploy", "--plan", "-c", str(file), "shop")[1],
+        covey(fake_cluster, "stack", "ps", "shop")[1],
+        covey(fake_cluster, "service", "scale", "-q", "shop_db=1", code=1, **soon)[1],
+        covey(fake_cluster, "exec", "shop_db", "true", code=1)[1],
+    ):
+        assert all(way in text for way in WAYS), text
+
+
+def test_a_drain_and_later_commands_say_that_a_task_started_empty(fake_cluster: FakeCluster) -> None:
+    for words in (
+        ("node", "update", "--availability", "drain", "w1"),
+        ("service", "ps", "shop_db"),
+        ("service", "scale", "-q", "shop_db=1"),
+    ):
+        told = covey(fake_cluster, *words)[1]
+        assert "task shop_db.1 started with an empty volume data" in told
+        assert "covey volume use data --node w1" in told
