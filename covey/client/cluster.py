@@ -193,9 +193,12 @@ class ClusterClient:
         )
         return from_message((await self._change(ControlService.update_node, request)).node, Node)
 
-    async def remove_node(self, node_id: str, force: bool = False) -> None:
-        """Remove a node that is down, or with `force` any worker."""
-        await self._change(ControlService.remove_node, pb.RemoveNodeRequest(node_id=node_id, force=force))
+    async def remove_node(self, node_id: str, force: bool = False) -> list[VolumeLocation]:
+        """Remove a node that is down, or with `force` any worker. Returns its volumes that have data."""
+        answer = await self._change(
+            ControlService.remove_node, pb.RemoveNodeRequest(node_id=node_id, force=force)
+        )
+        return [from_message(each, VolumeLocation) for each in answer.volumes]
 
     async def create_service(
         self, spec: ServiceSpec, resolve_image: bool = True

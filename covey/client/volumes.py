@@ -20,6 +20,9 @@ class NodeVolume(Struct, frozen=True):
 
     `used_by` names the tasks that use it, or will once they have a container. Ended tasks are in `held_by`: they have
     a container still, and their successors may need the files. `kept_because` says why no prune removes it in any case.
+
+    The last fields are what the managers know (`VolumeLocation`), which nodes do not say: the slots that return to this
+    copy, that it is old, and the node to which it is being moved. If its node is `unreachable`, nothing else is known.
     """
 
     name: str
@@ -34,6 +37,10 @@ class NodeVolume(Struct, frozen=True):
     used_by: tuple[str, ...] = ()
     held_by: tuple[str, ...] = ()
     kept_because: str = ""
+    claimed_by: tuple[str, ...] = ()
+    superseded: bool = False
+    moving_to: str = ""
+    unreachable: bool = False
 
     @property
     def dangling(self) -> bool:

@@ -77,7 +77,16 @@ def convert(loaded: LoadedStack, name: str, read: ReadFile) -> StackSpecs:
         services=tuple(services.values()),
         external_networks=tuple(sorted(each.name for each in found.values() if each.external)),
         external_files=tuple((kind, file.name) for _, kind, _, file in _files(stack) if file.external),
+        external_volumes=_external_volumes(stack, name),
     )
+
+
+def _external_volumes(stack: Stack, name: str) -> tuple[str, ...]:
+    """Return the names of the external volumes that services mount."""
+    mounts = (mount for service in stack.services.values() for mount in service.volumes)
+    used = {mount.source for mount in mounts if mount.type == "volume"}
+    external = ((key, each) for key, each in stack.volumes.items() if each.external and key in used)
+    return tuple(sorted(full_name(each.name, key, name) for key, each in external))
 
 
 def _files(stack: Stack) -> Iterable[tuple[str, FileKind, str, ComposeFile]]:

@@ -36,10 +36,11 @@ class NewFile(Struct, frozen=True):
 
 
 class StackSpecs(Struct, frozen=True):
-    """What a stack consists of. The external networks and files are names of what must exist already."""
+    """What a stack consists of. The external parts are names of what must exist already."""
 
     networks: tuple[NetworkSpec, ...] = ()
     files: tuple[NewFile, ...] = ()
     services: tuple[ServiceSpec, ...] = ()
     external_networks: tuple[str, ...] = ()
     external_files: tuple[tuple[FileKind, str], ...] = ()
+    external_volumes: tuple[str, ...] = ()

@@ -282,8 +282,10 @@ class RemoveNodeRequest(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., force: _Optional[bool] = ...) -> None: ...
 
 class RemoveNodeResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("volumes",)
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    volumes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeLocation]
+    def __init__(self, volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ...) -> None: ...
 
 class CreateServiceRequest(_message.Message):
     __slots__ = ("spec", "resolve_image")

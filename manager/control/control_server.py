@@ -9,6 +9,7 @@ from random import Random
 
 from covey.errors import InvalidArgument, Unavailable
 from covey.feature_level import needed_by_managers
+from covey.model.names import listed
 from covey.model.objects import Cluster, Node, Task
 from covey.model.specs import ClusterSpec, NodeSpec
 from covey.model.states import NodeRole
@@ -142,9 +143,17 @@ class ControlServer:
 
     async def _remove_node(self, request: pb.RemoveNodeRequest, caller: Caller) -> pb.RemoveNodeResponse:
         name = name_of_node(self._store, request.node_id)
-        await self._store.update(lambda draft: nodes.remove_node(draft, request.node_id, request.force))
+        volumes = await self._store.update(
+            lambda draft: nodes.remove_node(draft, request.node_id, request.force)
+        )
         log.info("%s removed node %s (%s)", caller, name, request.node_id)
-        return pb.RemoveNodeResponse()
+        if volumes:
+            log.warning(
+                "node %s was removed with the volumes %s", name, listed([each.name for each in volumes])
+            )
+        return pb.RemoveNodeResponse(
+            volumes=[to_message(each, objects_pb2.VolumeLocation) for each in volumes]
+        )
 
     # --- tasks ---
 

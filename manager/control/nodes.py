@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from covey.errors import Conflict, FailedPrecondition, NotFound
 from covey.model.names import node_name
-from covey.model.objects import Cluster, Node
+from covey.model.objects import Cluster, Node, VolumeLocation
 from covey.model.specs import NodeSpec
 from covey.model.states import NodeRole, NodeState
 from manager.ca.admission import check_feature_level
@@ -15,7 +15,7 @@ from manager.group.roles.raft_group import GroupState
 from manager.raft.entry import Member
 from manager.store.draft import Draft
 from manager.store.view import View
-from manager.volumes.claims import forget_node
+from manager.volumes.claims import forget_node, of_present_services
 
 
 def update_node(
@@ -34,8 +34,11 @@ def update_node(
     return replace(node, spec=spec)
 
 
-def remove_node(draft: Draft, node_id: str, force: bool) -> None:
-    """Remove a node from the cluster. Its certificate is refused from then on."""
+def remove_node(draft: Draft, node_id: str, force: bool) -> list[VolumeLocation]:
+    """Remove a node from the cluster. Its certificate is refused from then on.
+
+    Returns its volumes that have data, with the claims of the services that now go on without it.
+    """
     node = _get_node(draft, node_id)
     name = node_name(node)
     if NodeRole.MANAGER in (node.role, node.spec.role):
@@ -47,8 +50,13 @@ def remove_node(draft: Draft, node_id: str, force: bool) -> None:
     if node.status.state is NodeState.READY and not force:
         remedy = "run `covey leave` on it or stop it first, or use --force"
         raise FailedPrecondition(f"node {name} is still up; {remedy}")
-    forget_node(draft, node_id, name)
+    forgotten = forget_node(draft, node_id, name)
     draft.delete(Node, node_id)
+    return [
+        replace(each, claims=tuple(of_present_services(draft, each.claims)))
+        for each in sorted(forgotten, key=lambda each: each.name)
+        if (each.used or each.claims) and not each.shared
+    ]
 
 
 def _check_promotion(draft: Draft, node: Node) -> None:

@@ -63,7 +63,7 @@ def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node) -> None
             if not volumes.spec.mode.kind.job:
                 accepted = satisfied(volumes.spec.task.placement.constraints, node)
                 made = VolumeClaim(volumes.service.name, task.slot, accepted)
-                location = replace(location, claims=(*_of_present_services(draft, location.claims), made))
+                location = replace(location, claims=(*of_present_services(draft, location.claims), made))
         if location != known:
             draft.put(location)
             volumes.forget()
@@ -135,7 +135,7 @@ def _without(location: VolumeLocation, dropped: VolumeClaim | None) -> VolumeLoc
     return replace(location, claims=tuple(each for each in location.claims if each != dropped))
 
 
-def _of_present_services(view: View, claims: Iterable[VolumeClaim]) -> list[VolumeClaim]:
+def of_present_services(view: View, claims: Iterable[VolumeClaim]) -> list[VolumeClaim]:
     """Leave out the claims of removed services. They only go when another comes, so that their number is bounded."""
     present = {name for name in {each.service for each in claims} if view.find(Service, BY_NAME, name)}
     return [each for each in claims if each.service in present]

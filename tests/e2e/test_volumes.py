@@ -45,9 +45,8 @@ def test_a_volume_has_its_options_and_is_kept_while_tasks_use_it(dev: DevCluster
     dev.covey("volume", "prune", "--force", "--all")
     assert places(dev) == {("w1", "data"), ("m1", "cache"), ("w1", "cache"), ("w2", "cache")}
     dev.covey("volume", "restore", "--node", "w2", "data", archive)
-    assert "2 nodes have a volume data: w1, w2; choose one" in dev.refused(
-        "volume", "backup", "data", "-o", "x"
-    )
+    assert [row["claimed_by"] for row in dev.rows("volume", "ls", "--filter", "name=data")] == [["db.1"], []]
+    assert "in use by task db.1." in dev.refused("volume", "restore", "data", archive), "the copy that counts"
     dev.covey("service", "rm", "db")
     dev.until("its end", lambda: not any(row["used_by"] for row in dev.rows("volume", "ls")))
     dev.covey("volume", "rm", "--force", "data", "cache")

@@ -9,10 +9,12 @@ from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
 from covey.client.volumes import NodeAnswers, ask_nodes, find_volumes
-from covey.model.objects import Node
+from covey.feature_level import VOLUME_LOCATIONS
+from covey.model.objects import Node, VolumeLocation
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.channel import Channel
 
+from ..volume_copies import VolumeCopies
 from .find_node import find_node
 
 
@@ -27,7 +29,7 @@ class ChosenNodes:
         self, request: NodeCallRequest, timeout_s: float = limits.volume_node_answer_s
     ) -> NodeAnswers:
         """Ask the nodes. Raises the error if there is only one node, and it has one."""
-        return _checked(await ask_nodes(self.channel, self.nodes, request, timeout_s))
+        return checked(await ask_nodes(self.channel, self.nodes, request, timeout_s))
 
     async def ask_some(self, node_ids: Collection[str], request: NodeCallRequest) -> NodeAnswers:
         """Ask those of the nodes that have these ids."""
@@ -36,10 +38,26 @@ class ChosenNodes:
 
     async def find(self, name: str = "", *, sizes: bool = False) -> NodeAnswers:
         """Return the volumes of the nodes."""
-        return _checked(await find_volumes(self.channel, self.nodes, name, sizes=sizes))
+        return checked(await find_volumes(self.channel, self.nodes, name, sizes=sizes))
+
+    async def locations(self, name: str = "") -> Sequence[VolumeLocation] | None:
+        """Return what the managers know of the volumes of all nodes; None while some run an earlier release."""
+        cluster = ClusterClient(self.channel)
+        tracked = (await cluster.cluster()).feature_level >= VOLUME_LOCATIONS.level
+        return await cluster.list_volume_locations(name) if tracked else None
+
+    async def copies(self, name: str = "", *, sizes: bool = False) -> VolumeCopies:
+        """Return the volumes of the nodes with what the managers know of them, even if no node answers."""
+        answers = await find_volumes(self.channel, self.nodes, name, sizes=sizes)
+        locations = await self.locations(name)
+        moves = any(each.move for each in locations or ())
+        return VolumeCopies(
+            answers, locations, await ClusterClient(self.channel).nodes() if moves else self.nodes
+        )
 
 
-def _checked(found: NodeAnswers) -> NodeAnswers:
+def checked(found: NodeAnswers) -> NodeAnswers:
+    """Raise the error of a node if none has answered."""
     if found.problems and not found.answers:
         raise found.problems[0][1]
     return found

@@ -3,12 +3,15 @@
 from collections.abc import Iterator
 
 from covey.client.cluster import ClusterClient
+from covey.client.host import Host
 from covey.errors import NotFound
 from covey.model import predefined
 from covey.model.specs import files_of
 from covey.model.stacks import StackSpecs
 
+from ..app import print_warnings
 from ..options import enum_text
+from .chosen_nodes import choose_nodes
 
 
 async def check_external(cluster: ClusterClient, specs: StackSpecs) -> None:
@@ -35,3 +38,14 @@ async def check_external(cluster: ClusterClient, specs: StackSpecs) -> None:
 
     if problems := list(missing()):
         raise NotFound("\n".join(problems))
+
+
+async def warn_of_external_volumes(host: Host, specs: StackSpecs) -> None:
+    """Warn of external volumes that no node has. Nodes create what is missing, so a typing error gives an empty one."""
+    wanted = {name for name in specs.external_volumes if "{{" not in name}
+    if not wanted:
+        return
+    async with choose_nodes(host, ()) as chosen:
+        if not wanted <= {each.name for each in await chosen.locations() or ()}:
+            # The nodes are asked as well: one may not have reported a new volume yet, or run an earlier release.
+            print_warnings((await chosen.copies()).absence_warnings(wanted))

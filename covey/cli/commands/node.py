@@ -14,13 +14,14 @@ from covey.client.node_info import node_info
 from covey.client.retry import retry_on_conflict
 from covey.errors import Unavailable
 from covey.gotemplate import Template
+from covey.model.names import node_name
 from covey.model.objects import Node, Task
 from covey.model.states import Availability, NodeRole, NodeState, TaskState
 from covey.parse import amounts
 from covey.parse.pairs import key_value
 
 from ..address_options import advertise, data_path
-from ..app import for_each, run
+from ..app import for_each, print_warnings, run
 from ..docker_compat import DockerCompatGroup
 from ..options import (
     EnumChoice,
@@ -45,6 +46,7 @@ from ..show.docker_fields import NODE_HEADERS, node_fields
 from ..show.jsonable import json_array, jsonable
 from ..show.pretty import pretty
 from ..show.templates import ListTemplate
+from ..show.volumes import forgotten_lines
 from .change_roles import change_roles
 from .cluster import manager_word
 from .find_node import find_node
@@ -344,13 +346,17 @@ def set_address(host: Host, /, **options: Any) -> None:
 @click.option("-f", "--force", is_flag=True, help="Remove the node even if it is not down.")
 @click.pass_obj
 def rm(host: Host, nodes: tuple[str, ...], force: bool) -> None:
-    """Remove one or more nodes from the cluster. Their certificates become invalid."""
+    """Remove one or more nodes from the cluster. Their certificates become invalid.
+
+    The cluster forgets their volumes, and names those that have data. Tasks that waited for them start without it.
+    """
 
     async def work() -> None:
         async with connect(host) as cluster:
 
             async def remove(name: str) -> str:
-                await cluster.remove_node((await find_node(cluster, host, name)).id, force)
+                found = await find_node(cluster, host, name)
+                print_warnings(forgotten_lines(node_name(found), await cluster.remove_node(found.id, force)))
                 return name
 
             await for_each(nodes, remove)

@@ -18,7 +18,7 @@ from covey.model.stacks import StackSpecs, stack_of
 from ..app import SomeFailedError, print_notes, print_warnings, run
 from ..options import EnumChoice, detach, example
 from ..show.stacks import done_lines, left_over, stack_plan_text
-from .external_parts import check_external
+from .external_parts import check_external, warn_of_external_volumes
 from .find_registry_login import find_registry_login
 from .plan_option import plan_option
 from .remove_stack import wait_for_networks
@@ -89,6 +89,7 @@ def deploy(
     if planned:
         _print_plan(host, name, specs, resolve_image, prune=prune)
         return
+    run(lambda: warn_of_external_volumes(host, specs))
     prunes_later = prune and restores
     done = _deploy(
         host, name, specs, resolve_image, prune=prune and not prunes_later, frees_ports=prunes_later
@@ -150,6 +151,7 @@ def _print_plan(host: Host, name: str, specs: StackSpecs, resolve: ResolveImages
     async def work() -> StackDeployment:
         async with connect(host) as cluster:
             await check_external(cluster, specs)
+            await warn_of_external_volumes(host, specs)
             plan = await cluster.deploy_stack(name, specs, resolve, prune=prune, plan=True)
             kept = {step.id for step in plan.steps if step.action is StackAction.KEEP}  # they have no plan
             unchanged = (each for each in await cluster.services() if each.service.id in kept)

@@ -1,7 +1,7 @@
 """`covey volume`: the volumes of all nodes."""
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Any, TypeVar
 from uuid import uuid4
 
@@ -9,9 +9,10 @@ import click
 from click import echo
 
 from covey import limits
+from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.volumes import NodeAnswers, NodeVolume
-from covey.errors import NotFound
+from covey.errors import FailedPrecondition, NotFound
 from covey.gotemplate import Template
 from covey.model.names import listed, node_name
 from covey.model.volumes import ANONYMOUS_LABEL, options_fault
@@ -39,7 +40,7 @@ from ..show.pretty import pretty
 from ..show.sizes import data_size
 from ..show.templates import ListTemplate
 from .ask_nodes import of_nodes
-from .chosen_nodes import choose_nodes
+from .chosen_nodes import ChosenNodes, checked, choose_nodes
 
 F = TypeVar("F", bound=Callable[..., Any])
 PAIR = ParsedType("key=value", key_value)
@@ -60,8 +61,10 @@ def volume() -> None:
 
 
 def _warn(found: NodeAnswers) -> None:
+    """Warn of the nodes that did not answer. If none did, fail."""
     print_warnings(
-        f"the volumes of {node_name(node)} are not known: {error}" for node, error in found.problems
+        f"the volumes of {node_name(node)} could not be read: {error}"
+        for node, error in checked(found).problems
     )
 
 
@@ -139,12 +142,20 @@ def ls(
     no_trunc: bool,
     nodes: Sequence[str],
 ) -> None:
-    """List the volumes, and the tasks that use them."""
+    """List the volumes, and the tasks that use them.
+
+    STATUS says which slots return to a copy, and that a copy is old or being moved. The table and JSON also have the
+    volumes that the managers remember of nodes that are down.
+    """
 
     async def work() -> None:
         async with choose_nodes(host, nodes) as chosen:
-            found = await chosen.find(sizes=sizes)
+            found = await chosen.copies(sizes=sizes)
         shown = [each for each in found.volumes if _wanted(each, filters)]
+        if quiet or isinstance(form, ListTemplate):  # programs would take those of silent nodes for usable
+            shown = [each for each in shown if not each.unreachable]
+        if not shown:
+            checked(found.answers)
         if isinstance(form, ListTemplate):
             echo(form.render(map(show.fields, shown), show.TEMPLATE_HEADERS), nl=False)
         elif quiet:
@@ -153,12 +164,14 @@ def ls(
             echo(json_array(list(shown)))
         else:
             echo(show.table(shown, time.time_ns(), sizes=sizes, whole=no_trunc))
-        _warn(found)
+        _warn(found.answers)
 
     run(work)
 
 
 def _wanted(item: NodeVolume, filters: Filters) -> bool:
+    if item.unreachable and any(key != "name" for key, _ in filters):
+        return False  # only its name is known
     return matches_filters(
         filters,
         {
@@ -183,9 +196,12 @@ def inspect(
     async def work() -> None:
         found = list[NodeVolume]()
         async with choose_nodes(host, nodes) as chosen:
-            answers = await chosen.find()
+            copies = await chosen.copies()
+        answers = copies.answers
         for name in dict.fromkeys(names):
-            of_name = [each for each in answers.volumes if each.name == name]
+            of_name = [
+                each for each in copies.named(name) if not (each.unreachable and isinstance(form, Template))
+            ]
             if not of_name:
                 _warn(answers)
                 raise NotFound(f"there is no volume {name}; `covey volume ls` lists those that there are")
@@ -216,44 +232,65 @@ def inspect(
 def rm(host: Host, names: Sequence[str], force: bool, nodes: Sequence[str]) -> None:
     """Remove one or more volumes with their files, on all nodes that have them. Volumes in use are refused.
 
-    Directories and file servers that volumes were mounted from keep their files.
+    Directories and file servers that volumes were mounted from keep their files. If a service has both its data and an
+    old copy under this name, as after a move, --node must say which one is meant.
     """
 
     async def work() -> None:
         failed = False
         async with choose_nodes(host, nodes) as chosen:
-            answers = await chosen.find()
+            copies = await chosen.copies()
+            checked(copies.answers)
             for name in dict.fromkeys(names):
-                having = [each for each in answers.volumes if each.name == name]
-                if not having and not force:
-                    print_error(f"there is no volume {name}; `covey volume ls` lists those that there are")
+                try:
+                    failed |= not await _remove(chosen, name, copies.named(name), force=force, asks=not nodes)
+                except (NotFound, FailedPrecondition) as error:
+                    print_error(error)
                     failed = True
-                if not having or not (force or nodes or _sure(name, having)):
-                    continue
-                removal = RemoveVolumes(names=[name], force=force)
-                done = await chosen.ask_some(
-                    {each.node_id for each in having}, NodeCallRequest(remove_volumes=removal)
-                )
-                for node, error in done.problems:
-                    print_error(f"{node_name(node)}: {error}")
-                failed = failed or bool(done.problems)
-                if done.answers:
-                    echo(name)
-        _fail_if(answers)
+        _fail_if(copies.answers)
         if failed:
             raise SomeFailedError
 
     run(work)
 
 
-def _sure(name: str, having: Sequence[NodeVolume]) -> bool:
-    """Ask before the data of several nodes is deleted."""
-    if len(having) == 1:
+async def _remove(
+    chosen: ChosenNodes, name: str, copies: Sequence[NodeVolume], *, force: bool, asks: bool
+) -> bool:
+    """Remove the copies of a volume whose nodes answer. Returns False if a node has refused."""
+    if not copies and not force:
+        raise NotFound(f"there is no volume {name}; `covey volume ls` lists those that there are")
+    node_ids, several = {each.node_id for each in copies if not each.unreachable}, asks and len(copies) > 1
+    if several and any(each.superseded for each in copies):
+        _refuse_data_with_old_copy(name, copies, await ClusterClient(chosen.channel).service_names())
+    if not node_ids or (several and not force and not _sure(name, copies)):
         return True
-    echo(
-        f"{len(having)} nodes have a volume {name}, each with its own files: {listed([each.node for each in having])}.",
-        err=True,
-    )
+    removal = RemoveVolumes(names=[name], force=force)
+    done = await chosen.ask_some(node_ids, NodeCallRequest(remove_volumes=removal))
+    for node, error in done.problems:
+        print_error(f"{node_name(node)}: {error}")
+    if done.answers:
+        echo(name)
+    gone = [each for each in copies if any(node.id == each.node_id for node, _ in done.answers)]
+    if several and force and any(map(show.status, gone)):
+        print_notes([f"removed {name} on {listed([show.where(each) for each in gone])}"])
+    return not done.problems
+
+
+def _refuse_data_with_old_copy(name: str, copies: Sequence[NodeVolume], services: Collection[str]) -> None:
+    """Whoever removes a volume that a service still has most likely means its old copy."""
+    if any(slot.rpartition(".")[0] in services for each in copies for slot in each.claimed_by):
+        old = next(each.node for each in copies if each.superseded)
+        raise FailedPrecondition(
+            f"volume {name} is on {listed([show.where(each) for each in copies])}; choose with --node, such as "
+            f"`covey volume rm --node {old} {name}` for the old copy"
+        )
+
+
+def _sure(name: str, copies: Sequence[NodeVolume]) -> bool:
+    """Ask before the data of several nodes is deleted."""
+    places = listed([show.where(each) for each in copies])
+    echo(f"{len(copies)} nodes have a volume {name}, each with its own files: {places}.", err=True)
     return click.confirm("Remove all of them? (--node chooses one, --force does not ask)", err=True)
 
 

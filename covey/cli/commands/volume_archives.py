@@ -13,21 +13,28 @@ import click
 from click import echo
 
 from covey import limits
+from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.node_calls import call_node
 from covey.client.volumes import NodeVolume
-from covey.errors import FailedPrecondition, InvalidArgument, NotFound
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound
 from covey.io import files
 from covey.io.process import wait_readable
 from covey.model.names import listed, node_name
+from covey.model.objects import Node
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import BackUpVolume, RestoreVolume
 
 from ..app import print_notes, print_warnings, run
 from ..options import example
-from .chosen_nodes import ChosenNodes, choose_nodes
+from ..show.volumes import where
+from ..volume_copies import VolumeCopies
+from .after_restore import restore_notes
+from .chosen_nodes import ChosenNodes, checked, choose_nodes
 
-on_node = click.option("--node", default="", metavar="NODE", help="The node, if several have such a volume.")
+on_node = click.option(
+    "--node", default="", metavar="NODE", help="The node. [default: that of the copy which tasks use]"
+)
 
 
 @click.command(
@@ -53,12 +60,12 @@ def backup(host: Host, name: str, output: Path | None, node: str) -> None:
 
     async def work() -> None:
         async with choose_nodes(host, [node] if node else []) as chosen:
-            node_id, found = await _find(chosen, name)
+            _, found = await _find(chosen, name)
             if found is None:
                 raise NotFound(f"there is no volume {name}; `covey volume ls` lists those that there are")
             if found.used_by:
                 print_notes([f"{listed(found.used_by)} may change files during the backup"])
-            request = NodeCallRequest(node_id=node_id, back_up_volume=BackUpVolume(name=name))
+            request = NodeCallRequest(node_id=found.node_id, back_up_volume=BackUpVolume(name=name))
             async with call_node(chosen.channel, request) as call:
                 with _written(output) as file:
                     async for response in call.responses:
@@ -109,15 +116,15 @@ def restore(host: Host, name: str, file: Path | None, force: bool, node: str) ->
     async def work() -> None:
         with _read(file) as fd:
             async with choose_nodes(host, [node] if node else []) as chosen:
-                node_id, found = await _find(chosen, name)
-                if found is None and len(chosen.nodes) > 1:
-                    raise NotFound(f"no node has a volume {name}; say with --node where to create it")
+                copies, found = await _find(chosen, name)
+                target = _restore_target(chosen, name, found)
                 wanted = RestoreVolume(name=name, force=force)
-                request = NodeCallRequest(node_id=node_id, restore_volume=wanted)
+                request = NodeCallRequest(node_id=target.id, restore_volume=wanted)
                 async with call_node(chosen.channel, request) as call:
                     restored = (await call.upload(_pieces(fd))).volumes
-        echo(name)
-        print_warnings(restored.warnings)
+                echo(name)
+                print_warnings(restored.warnings)
+                await _tell_outcome(chosen, copies, name, target)
         if users := [user.task_name for volume in restored.volumes for user in volume.users]:
             print_notes(
                 [f"{listed(users)} may still know the old files; `covey service restart` replaces tasks"]
@@ -149,15 +156,36 @@ async def _pieces(fd: int) -> AsyncIterator[bytes]:
         yield piece
 
 
-async def _find(chosen: ChosenNodes, name: str) -> tuple[str, NodeVolume | None]:
-    """Find the node with a volume. If none has it, return the first node. Raises `InvalidArgument` if several have it."""
-    answers = await chosen.find(name)
-    found = answers.volumes
-    if len(found) > 1:
-        raise InvalidArgument(
-            f"{len(found)} nodes have a volume {name}: {listed([each.node for each in found])}; choose one with --node"
-        )
+async def _find(chosen: ChosenNodes, name: str) -> tuple[VolumeCopies, NodeVolume | None]:
+    """Find the copies of a volume, and the one that counts. Raises a kind of `Refused` if that is not clear."""
+    copies = await chosen.copies(name)
+    checked(copies.answers)
+    found, all_copies = copies.current(name), copies.named(name)
+    known = {each.node_id for each in all_copies}
     print_warnings(
-        f"it is not known whether {node_name(node)} has it, too: {error}" for node, error in answers.problems
+        f"it is not known whether {node_name(node)} has it, too: {error}"
+        for node, error in copies.answers.problems
+        if node.id not in known
     )
-    return (found[0].node_id, found[0]) if found else (chosen.nodes[0].id, None)
+    if found is not None and len(all_copies) > 1:
+        print_notes([f"{len(all_copies)} nodes have a volume {name}; this is the one on {where(found)}"])
+    return copies, found
+
+
+def _restore_target(chosen: ChosenNodes, name: str, found: NodeVolume | None) -> Node:
+    if found is None:
+        if len(chosen.nodes) > 1:
+            raise NotFound(f"no node has a volume {name}; say with --node where to create it")
+        return chosen.nodes[0]
+    if found.moving_to:
+        raise FailedPrecondition(
+            f"volume {name} is being moved to node {found.moving_to}; restore it afterwards"
+        )
+    return next(node for node in chosen.nodes if node.id == found.node_id)
+
+
+async def _tell_outcome(chosen: ChosenNodes, before: VolumeCopies, name: str, node: Node) -> None:
+    try:
+        print_notes(await restore_notes(ClusterClient(chosen.channel), before, name, node))
+    except CoveyError as error:
+        print_warnings([f"the volume is restored, but it is not known whether tasks use it: {error}"])

@@ -1,11 +1,13 @@
 """Formats volumes: a line of the list, and the fields of templates."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from covey.client.volumes import NodeVolume
 from covey.gotemplate import Fields
+from covey.model.objects import VolumeLocation
 
+from ..volume_copies import claimants
 from . import text
 from .sizes import data_size
 
@@ -19,6 +21,7 @@ TEMPLATE_HEADERS: Mapping[str, Any] = {
     "Labels": "LABELS",
     "Links": "LINKS",
     "Size": "SIZE",
+    "Status": "STATUS",
     "Label": lambda key: key.upper(),
 }
 
@@ -30,7 +33,36 @@ def table(items: Sequence[NodeVolume], now_ns: int, *, sizes: bool, whole: bool)
     if sizes:
         headers = (*headers[:-1], "SIZE", headers[-1])
         rows = [(*row[:-1], size(each), row[-1]) for row, each in zip(rows, items, strict=True)]
+    if any(map(status, items)):
+        headers = (*headers, "STATUS")
+        rows = [(*row, status(each)) for row, each in zip(rows, items, strict=True)]
     return text.table(headers, rows)
+
+
+def status(item: NodeVolume) -> str:
+    """Say what the managers know of a copy."""
+    parts = (
+        item.claimed_by and f"data of {text.first_few(item.claimed_by)}",
+        item.superseded and "old copy",
+        item.moving_to and f"moving to {item.moving_to}",
+        item.unreachable and "node is down or does not answer",
+    )
+    return "; ".join(part for part in parts if part)
+
+
+def where(item: NodeVolume) -> str:
+    """Name the node of a copy, with its status."""
+    return f"{item.node} ({status(item)})" if status(item) else item.node
+
+
+def forgotten_lines(node: str, volumes: Sequence[VolumeLocation]) -> Iterator[str]:
+    """Say which data has left the cluster with a node, and who goes on without it."""
+    if volumes:
+        names = ", ".join(f"{each.name} (old copy)" if each.superseded else each.name for each in volumes)
+        yield f"the cluster forgets the volumes of {node}, whose files stay on that host: {names}"
+    for each in volumes:
+        if slots := claimants(each):
+            yield f"{', '.join(slots)} will start without the data of {each.name}: empty, unless another node has a copy"
 
 
 def _row(item: NodeVolume, now_ns: int, whole: bool) -> tuple[str, ...]:
@@ -65,6 +97,7 @@ def fields(item: NodeVolume) -> Fields:
         Labels=",".join(f"{key}={value}" for key, value in sorted(item.labels.items())),
         Links=str(item.references),
         Size=size(item),
+        Status=status(item),
         Label=lambda key: item.labels.get(key, ""),
     )
 

@@ -1,0 +1,98 @@
+"""The copies of volumes: what their nodes say, joined with what the managers know. Pure."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from difflib import get_close_matches
+from functools import cached_property
+
+from msgspec.structs import replace
+
+from covey.client.volumes import NodeAnswers, NodeVolume
+from covey.errors import FailedPrecondition, InvalidArgument
+from covey.feature_level import VOLUME_LOCATIONS
+from covey.model.names import listed, node_name
+from covey.model.objects import Node, VolumeLocation
+
+
+@dataclass(frozen=True)
+class VolumeCopies:
+    """What some nodes have answered, and what the managers know of all. `locations` is None if they track nothing."""
+
+    answers: NodeAnswers
+    locations: Sequence[VolumeLocation] | None
+    nodes: Sequence[Node]
+
+    @cached_property
+    def volumes(self) -> list[NodeVolume]:
+        """The volumes of the nodes that were asked, by name and node; also of those that did not answer."""
+        names = {node.id: node_name(node) for node in self.nodes}
+        known = {(each.name, each.node_id): each for each in self.locations or ()}
+        silent = {node.id: node_name(node) for node, _ in self.answers.problems}
+        remembered = (
+            NodeVolume(each.name, silent[each.node_id], each.node_id, unreachable=True)
+            for each in known.values()
+            if each.node_id in silent and not each.shared
+        )
+        found = list[NodeVolume]()
+        for volume in (*self.answers.volumes, *remembered):
+            location = known.get((volume.name, volume.node_id), VolumeLocation())
+            target = location.move.to_node_id if location.move else ""
+            found.append(
+                replace(
+                    volume,
+                    claimed_by=claimants(location),
+                    superseded=location.superseded,
+                    moving_to=names.get(target, target),
+                )
+            )
+        return sorted(found, key=lambda each: (each.name, each.node))
+
+    def named(self, name: str) -> list[NodeVolume]:
+        """List the copies of one volume."""
+        return [each for each in self.volumes if each.name == name]
+
+    def current(self, name: str) -> NodeVolume | None:
+        """Choose the one copy of a volume that counts; None if there is no copy.
+
+        That is the one that slots claim, else the one with data that is not old. Raises a kind of `Refused` if that is
+        not exactly one, or its node does not answer: an old copy must never stand in for it.
+        """
+        copies = self.named(name)
+        if not copies:
+            return None
+        unused = {each.node_id for each in self.locations or () if each.name == name and not each.used}
+        filled = [each for each in copies if not each.superseded and each.node_id not in unused]
+        best = [each for each in copies if each.claimed_by] or filled or copies
+        if len(best) > 1:
+            nodes = listed([each.node for each in copies])
+            raise InvalidArgument(
+                f"{len(copies)} nodes have a volume {name}: {nodes}; choose one with --node"
+            )
+        if best[0].unreachable:
+            raise FailedPrecondition(
+                f"volume {name} is on node {best[0].node}, which does not answer; bring that node back, or choose "
+                "another one with --node"
+            )
+        return best[0]
+
+    def absence_warnings(self, wanted: Collection[str]) -> list[str]:
+        """Warn of each external volume that no node has. If some node cannot say, there is no warning."""
+        if any(
+            self.locations is None or node.description.feature_level < VOLUME_LOCATIONS.level
+            for node, _ in self.answers.problems
+        ):
+            return []
+        present = {each.name for each in self.answers.volumes} | {each.name for each in self.locations or ()}
+        warnings = list[str]()
+        for name in sorted(set(wanted) - present):
+            close = get_close_matches(name, present, 1)
+            remedy = f"did you mean {close[0]}?" if close else "`covey volume ls` lists those that there are"
+            warnings.append(
+                f"volume {name} is external, but no node has it, so tasks get an empty one; {remedy}"
+            )
+        return warnings
+
+
+def claimants(location: VolumeLocation) -> tuple[str, ...]:
+    """Name the slots that return to a volume, like `db.1`."""
+    return tuple(f"{claim.service}.{claim.slot}" for claim in location.claims)

@@ -1,0 +1,87 @@
+"""The commands for services whose data is on one node, with a real control API and simulated agents."""
+
+from collections.abc import Iterator
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+from msgspec.structs import replace
+
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.objects import Cluster, Node, VolumeClaim, VolumeLocation, location_id
+from covey.model.states import NodeState
+from manager.store.draft import Draft
+from tests.support.cli_command import SHORT_MONITOR, covey, listed
+from tests.support.fake_cluster import FakeCluster
+from tests.support.leftovers import prefix
+from tests.support.waiting import wait_until
+
+W1 = "w1".ljust(25, "0")
+STACK = """
+services: {db: {image: db, volumes: ["data:/data"]}}
+volumes: {data: {external: true, name: pgdta}, unused: {external: true}}
+"""
+
+
+@pytest.fixture
+def cluster() -> Iterator[FakeCluster]:
+    """A cluster whose node w1 is down, and has the data of `db.1`."""
+
+    def prepare(draft: Draft) -> None:
+        draft.put(replace(next(iter(draft.all(Cluster))), feature_level=FEATURE_LEVEL))
+        node = draft.get(Node, W1)
+        draft.put(replace(node, status=replace(node.status, state=NodeState.DOWN)))
+        for name, claims in (("pgdata", (VolumeClaim("db", 1), VolumeClaim("gone", 1))), ("empty", ())):
+            location = VolumeLocation(location_id(W1, name), name=name, node_id=W1, reported=True)
+            draft.put(replace(location, claims=claims, used=bool(claims)))
+
+    with TemporaryDirectory(prefix=f"{prefix()}-data-") as folder, FakeCluster(Path(folder)) as made:
+        made.change(prepare)
+        yield made
+
+
+def create_db(cluster: FakeCluster) -> None:
+    covey(
+        cluster,
+        "service",
+        "create",
+        "-d",
+        "--name=db",
+        *SHORT_MONITOR,
+        "--mount=source=pgdata,target=/data",
+        "db:1",
+    )
+
+
+def test_starting_empty_says_where_the_data_is(cluster: FakeCluster) -> None:
+    assert "Data wait: not set" in covey(cluster, "cluster", "update")[0]
+    assert "Data wait: auto (forever with one" in covey(cluster, "cluster", "update", "--data-wait=auto")[0]
+    create_db(cluster)
+    assert "nor SERVICE.SLOT" in covey(cluster, "service", "start", "--empty", "db.x", code=1)[1]
+    wait_until(
+        "the task to wait", lambda: "waits for its data" in str(listed(cluster, "service", "ps", "db"))
+    )
+    said = covey(cluster, "service", "start", "--empty", "db.1")[1]
+    assert "to go back: covey volume use pgdata --node w1" in said
+    assert "no task of service db waits" in covey(cluster, "service", "start", "--empty", "db", code=1)[1]
+
+
+def test_removing_a_node_names_its_data_and_who_loses_it(cluster: FakeCluster) -> None:
+    create_db(cluster)
+    out, warnings = covey(cluster, "node", "rm", "w1")
+    assert out == "w1\n"
+    assert warnings.splitlines() == [
+        "Warning: the cluster forgets the volumes of w1, whose files stay on that host: pgdata",
+        "Warning: db.1 will start without the data of pgdata: empty, unless another node has a copy",
+    ]
+
+
+@pytest.mark.parametrize("flag", ["--plan", "--detach"])
+def test_a_deploy_warns_of_an_external_volume_that_no_node_has(
+    cluster: FakeCluster, tmp_path: Path, flag: str
+) -> None:
+    (tmp_path / "stack.yml").write_text(STACK)
+    warnings = covey(cluster, "stack", "deploy", flag, "-c", str(tmp_path / "stack.yml"), "shop")[1]
+    assert [line for line in warnings.splitlines() if "external" in line] == [
+        "Warning: volume pgdta is external, but no node has it, so tasks get an empty one; did you mean pgdata?"
+    ]

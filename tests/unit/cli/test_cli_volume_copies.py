@@ -1,0 +1,87 @@
+"""What the commands make of a volume that several nodes have, or one that does not answer."""
+
+from typing import Any
+
+import pytest
+
+from covey.cli.show.volumes import table
+from covey.cli.volume_copies import VolumeCopies
+from covey.client.volumes import NodeAnswers
+from covey.errors import Refused, Unavailable
+from covey.model.objects import Node, NodeDescription, VolumeClaim, VolumeLocation, VolumeMove
+from covey.v1.node_calls_pb2 import NodeCallResponse
+from covey.v1.volumes_pb2 import Volume, VolumeList
+
+DB = (VolumeClaim("db", 1),)
+
+
+def on(node: str, *, used: bool = True, **fields: Any) -> VolumeLocation:
+    return VolumeLocation(name="data", node_id=f"id-{node}", reported=True, used=used, **fields)
+
+
+def copies(
+    having: str, *locations: VolumeLocation, down: str = "", level: int = 3, tracked: bool = True
+) -> VolumeCopies:
+    """Nodes a, b and c, of which those in `having` answer that they have the volume `data`."""
+    nodes = {
+        n: Node(id=f"id-{n}", description=NodeDescription(hostname=n, feature_level=level)) for n in "abc"
+    }
+    answer = NodeCallResponse(volumes=VolumeList(volumes=[Volume(name="data", driver="local")]))
+    answers = NodeAnswers(
+        [(nodes[n], answer) for n in having], [(nodes[n], Unavailable("down")) for n in down]
+    )
+    return VolumeCopies(answers, locations if tracked else None, list(nodes.values()))
+
+
+def test_the_list_says_what_the_managers_know_after_the_released_columns() -> None:
+    moving = on("b", claims=DB, move=VolumeMove("m", "id-a"))
+    found = copies("ab", on("a", superseded=True), moving, on("c"), down="c")
+    assert table(found.volumes, 0, sizes=False, whole=False).splitlines() == [
+        "NODE   VOLUME NAME   DRIVER   CREATED   USED BY   STATUS",
+        "a      data          local                        old copy",
+        "b      data          local                        data of db.1; moving to a",
+        "c      data          local                        node is down or does not answer",
+    ]
+
+
+@pytest.mark.parametrize(
+    "found",
+    [
+        copies("ab", on("a", superseded=True), on("b", claims=DB)),
+        copies("ab", on("a"), on("b", claims=DB)),
+        copies("ab", on("a", superseded=True), on("b")),
+        copies("ab", on("a", used=False), on("b")),
+        copies("b", on("a", superseded=True), on("b", claims=DB), down="a"),
+        copies("b", on("a", shared=True), on("b", shared=True), down="a"),
+        copies("b", on("b", superseded=True)),
+        copies("b", down="a", tracked=False),
+    ],
+)
+def test_backup_and_restore_take_the_one_copy_that_counts(found: VolumeCopies) -> None:
+    assert found.current("data").node == "b"
+
+
+@pytest.mark.parametrize(
+    ("found", "message"),
+    [
+        (copies("ab", tracked=False), "2 nodes have a volume data: a, b; choose one with --node"),
+        (copies("ab", on("a")), "2 nodes"),  # b runs an earlier release
+        (copies("a", on("a", claims=DB), on("b", claims=(VolumeClaim("db", 2),)), down="b"), "2 nodes"),
+        (
+            copies("a", on("a", superseded=True), on("b", claims=DB), down="b"),
+            "node b, which does not answer",
+        ),
+    ],
+)
+def test_no_other_copy_stands_in_for_it(found: VolumeCopies, message: str) -> None:
+    with pytest.raises(Refused, match=message):
+        found.current("data")
+
+
+def test_an_external_volume_is_missing_only_if_all_nodes_can_say_so() -> None:
+    for found in (copies("a", tracked=False), copies("", on("a"), down="a")):
+        assert found.absence_warnings(["data", "dta"]) == [
+            "volume dta is external, but no node has it, so tasks get an empty one; did you mean data?"
+        ]
+    assert not copies("a", down="b", tracked=False).absence_warnings(["dta"])
+    assert not copies("a", down="b", level=2).absence_warnings(["dta"])
