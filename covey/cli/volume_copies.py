@@ -8,7 +8,7 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from covey.client.volumes import NodeAnswers, NodeVolume
-from covey.errors import FailedPrecondition, InvalidArgument
+from covey.errors import InvalidArgument, Unavailable
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, VolumeLocation
@@ -54,7 +54,7 @@ class VolumeCopies:
     def current(self, name: str) -> NodeVolume | None:
         """Choose the one copy of a volume that counts; None if there is no copy.
 
-        That is the one that slots claim, else the one with data that is not old. Raises a kind of `Refused` if that is
+        That is the one that slots claim, else the one with data that is not old. Raises an error if that is
         not exactly one, or its node does not answer: an old copy must never stand in for it.
         """
         copies = self.named(name)
@@ -69,7 +69,7 @@ class VolumeCopies:
                 f"{len(copies)} nodes have a volume {name}: {nodes}; choose one with --node"
             )
         if best[0].unreachable:
-            raise FailedPrecondition(
+            raise Unavailable(
                 f"volume {name} is on node {best[0].node}, which does not answer; bring that node back, or choose "
                 "another one with --node"
             )

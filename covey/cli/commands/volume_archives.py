@@ -125,7 +125,8 @@ def restore(host: Host, name: str, file: Path | None, force: bool, node: str) ->
                 echo(name)
                 print_warnings(restored.warnings)
                 await _tell_outcome(chosen, copies, name, target)
-        if users := [user.task_name for volume in restored.volumes for user in volume.users]:
+        users = [user.task_name for volume in restored.volumes for user in volume.users if not user.ended]
+        if force and users:  # without it, they came after the restore
             print_notes(
                 [f"{listed(users)} may still know the old files; `covey service restart` replaces tasks"]
             )
@@ -157,10 +158,10 @@ async def _pieces(fd: int) -> AsyncIterator[bytes]:
 
 
 async def _find(chosen: ChosenNodes, name: str) -> tuple[VolumeCopies, NodeVolume | None]:
-    """Find the copies of a volume, and the one that counts. Raises a kind of `Refused` if that is not clear."""
+    """Find the copies of a volume, and the one that counts. Raises an error if that is not clear."""
     copies = await chosen.copies(name)
-    checked(copies.answers)
     found, all_copies = copies.current(name), copies.named(name)
+    checked(copies.answers)
     known = {each.node_id for each in all_copies}
     print_warnings(
         f"it is not known whether {node_name(node)} has it, too: {error}"

@@ -7,7 +7,7 @@ import pytest
 from covey.cli.show.volumes import table
 from covey.cli.volume_copies import VolumeCopies
 from covey.client.volumes import NodeAnswers
-from covey.errors import Refused, Unavailable
+from covey.errors import CoveyError, Unavailable
 from covey.model.objects import Node, NodeDescription, VolumeClaim, VolumeLocation, VolumeMove
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import Volume, VolumeList
@@ -74,7 +74,7 @@ def test_backup_and_restore_take_the_one_copy_that_counts(found: VolumeCopies) -
     ],
 )
 def test_no_other_copy_stands_in_for_it(found: VolumeCopies, message: str) -> None:
-    with pytest.raises(Refused, match=message):
+    with pytest.raises(CoveyError, match=message):
         found.current("data")
 
 
