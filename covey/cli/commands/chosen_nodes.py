@@ -36,10 +36,6 @@ class ChosenNodes:
         nodes = [each for each in self.nodes if each.id in node_ids]
         return await ask_nodes(self.channel, nodes, request)
 
-    async def find(self, name: str = "", *, sizes: bool = False) -> NodeAnswers:
-        """Return the volumes of the nodes."""
-        return checked(await find_volumes(self.channel, self.nodes, name, sizes=sizes))
-
     async def locations(self, name: str = "") -> Sequence[VolumeLocation] | None:
         """Return what the managers know of the volumes of all nodes; None while some run an earlier release."""
         cluster = ClusterClient(self.channel)

@@ -66,6 +66,11 @@ def test_starting_empty_says_where_the_data_is(cluster: FakeCluster) -> None:
     assert "no task of service db waits" in covey(cluster, "service", "start", "--empty", "db", code=1)[1]
 
 
+def test_a_note_of_the_status_is_no_failure(cluster: FakeCluster) -> None:
+    cluster.status.notes.append("tasks with volumes fail over")
+    assert covey(cluster, "cluster", "status")[0].endswith("\nNote: tasks with volumes fail over\n")
+
+
 def test_removing_a_node_names_its_data_and_who_loses_it(cluster: FakeCluster) -> None:
     create_db(cluster)
     out, warnings = covey(cluster, "node", "rm", "w1")
