@@ -1,6 +1,7 @@
 """`covey service stop`, `start` and `restart`."""
 
 from collections.abc import Awaitable, Callable
+from functools import partial
 
 import click
 
@@ -8,6 +9,7 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.errors import FailedPrecondition, InvalidArgument
+from covey.model.missing_data import earlier_data_text
 
 from ..app import for_each, print_notes
 from ..options import detach, example
@@ -59,20 +61,24 @@ def start(host: Host, services: tuple[str, ...], empty: bool, quiet: bool, detac
         await cluster.start_service(service.id)
         return WaitTarget(service.id, service.name)
 
-    _act_on(host, services, _start_empty if empty else act, quiet=quiet, detach=detach)
+    _act_on(
+        host, services, partial(_start_empty, detach=detach) if empty else act, quiet=quiet, detach=detach
+    )
 
 
-async def _start_empty(cluster: ClusterClient, target: str) -> WaitTarget:
+async def _start_empty(cluster: ClusterClient, target: str, *, detach: bool) -> WaitTarget:
     name, dot, slot = target.partition(".")
     if dot and not (slot.isascii() and slot.isdecimal() and len(slot) < 19):
         raise InvalidArgument(f"{target!r} is neither a service nor SERVICE.SLOT, such as db or db.2")
     service = (await cluster.get_service(name)).service
-    print_notes(
-        f"{service.name}.{task.slot} no longer waits for volume {missing.volume}, which stays on node "
-        f"{missing.node_name}; to go back: covey volume use {missing.volume} --node {missing.node_name}"
-        for task in await cluster.start_service_empty(service.id, int(slot) if dot else None)
-        if (missing := task.missing_data) is not None
-    )
+    released = await cluster.start_service_empty(service.id, int(slot) if dot else None)
+    if detach:  # else the wait says so, once the tasks have their nodes
+        print_notes(
+            f"{service.name}.{task.slot} no longer waits for volume {missing.volume}: "
+            + earlier_data_text(missing.volume, missing.node_name)
+            for task in released
+            if (missing := task.missing_data) is not None
+        )
     return WaitTarget(service.id, service.name)
 
 

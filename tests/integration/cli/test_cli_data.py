@@ -53,7 +53,8 @@ def create_db(cluster: FakeCluster) -> None:
     )
 
 
-def test_starting_empty_says_where_the_data_is(cluster: FakeCluster) -> None:
+@pytest.mark.parametrize("flag", ["--quiet", "--detach"])
+def test_starting_empty_says_where_the_data_is(cluster: FakeCluster, flag: str) -> None:
     assert "Data wait: not set" in covey(cluster, "cluster", "update")[0]
     assert "Data wait: auto (forever with one" in covey(cluster, "cluster", "update", "--data-wait=auto")[0]
     create_db(cluster)
@@ -61,8 +62,8 @@ def test_starting_empty_says_where_the_data_is(cluster: FakeCluster) -> None:
     wait_until(
         "the task to wait", lambda: "waits for its data" in str(listed(cluster, "service", "ps", "db"))
     )
-    said = covey(cluster, "service", "start", "--empty", "db.1")[1]
-    assert "to go back: covey volume use pgdata --node w1" in said
+    said = covey(cluster, "service", "start", "--empty", flag, "db.1")[1]
+    assert said.count("to go back: covey volume use pgdata --node w1") == 1
     assert "no task of service db waits" in covey(cluster, "service", "start", "--empty", "db", code=1)[1]
 
 
