@@ -301,6 +301,7 @@ volumes_reported_max = (
     10_000  # of one node that the managers know; of more, anonymous and unused ones are left out
 )
 volume_scan_period_s = 30.0  # how soon the managers learn of files that were copied into a volume by hand
+volume_move_lease_ms = 20_000  # a move is called off if its command is silent for so long
 volume_node_answer_s = 15.0  # for one node to answer; the others do not wait for it
 
 # --- tasks -------------------------------------------------------------------------------------------

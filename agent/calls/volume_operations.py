@@ -1,4 +1,4 @@
-"""Lists, creates, removes, backs up and restores the volumes of this node."""
+"""Lists, creates, removes, backs up, restores and verifies the volumes of this node."""
 
 # shell: asks the runtime for its volumes and containers
 
@@ -7,12 +7,12 @@ from contextlib import aclosing
 from uuid import uuid4
 
 from agent.images.selection import has_labels
-from agent.runtime.node_volumes import VolumeRecord
+from agent.runtime.node_volumes import VolumeRecord, check_receives
 from covey.errors import Conflict, CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.model.names import listed
 from covey.model.volumes import ANONYMOUS_LABEL, options_fault
 from covey.v1.node_calls_pb2 import NodeCallResponse
-from covey.v1.volumes_pb2 import Removed, RemoveVolumes, Volume, VolumeList, VolumeUser
+from covey.v1.volumes_pb2 import Removed, RemoveVolumes, Volume, VolumeDigest, VolumeList, VolumeUser
 
 from .node_parts import NodeParts
 from .received_call import Operations, ReceivedCall
@@ -25,6 +25,9 @@ class VolumeOperations:
     def __init__(self, node: NodeParts) -> None:
         self._node = node
         self._volumes = node.runtime.volumes
+        # By volume: the move whose target it is, and its `uses` then. A command that was suspended, and whose move has
+        # long been called off, must not overwrite what came later.
+        self._moves = dict[str, tuple[str, int]]()
 
     def operations(self) -> Operations:
         """List the operations."""
@@ -34,6 +37,7 @@ class VolumeOperations:
             "remove_volumes": self.remove,
             "back_up_volume": self.back_up,
             "restore_volume": self.restore,
+            "digest_volume": self.digest,
         }
 
     async def list(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
@@ -50,7 +54,9 @@ class VolumeOperations:
         kept = kept_volumes(self._node, [each.name for each in found])
         for each in volumes:
             each.kept_because = kept.get(each.name, "")
-        yield NodeCallResponse(volumes=VolumeList(volumes=volumes))
+        yield NodeCallResponse(
+            volumes=VolumeList(volumes=volumes, free_bytes=await self._volumes.free_bytes())
+        )
 
     async def create(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Create a volume, unless it exists."""
@@ -64,6 +70,9 @@ class VolumeOperations:
         name = request.name or uuid4().hex * 2  # as long as Docker's
         volume = VolumeRecord(name, {**request.labels, **anonymous}, dict(request.options))
         made = await self._volumes.create(volume)
+        if request.move_id:
+            check_receives(name, made)
+            self._moves[name] = request.move_id, self._volumes.uses(name)
         yield NodeCallResponse(
             volumes=VolumeList(volumes=[self._message(made, await volume_users(self._node))])
         )
@@ -143,11 +152,32 @@ class VolumeOperations:
                 f"volume {request.name} is in use by {_named(users)}; stop the service until the volume is restored "
                 "(`covey service stop`), or force it"
             )
-        warnings = await self._volumes.restore(request.name, _archive(call), None if request.force else uses)
+        if request.move_id:
+            warnings = await self._receive(call)
+        else:
+            warnings = await self._volumes.restore(
+                request.name, _archive(call), None if request.force else uses
+            )
         found = {each.name: each for each in await self._volumes.list()}
         restored = found.get(request.name, VolumeRecord(request.name))
         message = self._message(restored, await volume_users(self._node))
         yield NodeCallResponse(volumes=VolumeList(volumes=[message], warnings=warnings))
+
+    async def _receive(self, call: ReceivedCall) -> Sequence[str]:
+        request = call.request.restore_volume
+        move_id, uses = self._moves.get(request.name, ("", 0))
+        if move_id != request.move_id:
+            raise FailedPrecondition(
+                f"volume {request.name} is no longer the target of this move: the agent has restarted, or another move "
+                "has begun"
+            )
+        return await self._volumes.receive(request.name, _archive(call), uses, request.labels)
+
+    async def digest(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Send the digest of a volume's files, and the progress before it."""
+        async with aclosing(self._volumes.digest(call.request.digest_volume.name)) as steps:
+            async for read, digest in steps:
+                yield NodeCallResponse(volume_digest=VolumeDigest(bytes=read, digest=digest))
 
     def _message(self, volume: VolumeRecord, users: Users, size: int = -1) -> Volume:
         return Volume(

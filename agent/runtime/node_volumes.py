@@ -7,6 +7,7 @@ from typing import Protocol
 
 from msgspec import Struct
 
+from covey.errors import AlreadyExists, NotFound
 from covey.model.assignments import VolumeReport
 from covey.model.specs import Mount
 from covey.model.states import MountKind
@@ -62,6 +63,10 @@ class NodeVolumes(Protocol):
         """How many bytes these volumes take on the node's disk. Those that have options are left out."""
         ...
 
+    async def free_bytes(self) -> int:
+        """The space that is left for volumes without options."""
+        ...
+
     async def create(self, volume: VolumeRecord) -> VolumeRecord:
         """Create a volume, or return the one that exists.
 
@@ -90,6 +95,30 @@ class NodeVolumes(Protocol):
         The volume is created if it is not there. With `uses` None, containers may use it meanwhile. Returns warnings.
         """
         ...
+
+    async def receive(
+        self, name: str, archive: AsyncIterator[bytes], uses: int, labels: Mapping[str, str]
+    ) -> Sequence[str]:
+        """Do as `restore` for the target of a move, which gets these labels. It is not noted as restored, nor as `used`.
+
+        Raises what `check_receives` does.
+        """
+        ...
+
+    def digest(self, name: str) -> AsyncGenerator[tuple[int, str], None]:
+        """Read all files, and yield how many bytes have been read; at last with their digest. Raises `NotFound`."""
+        ...
+
+
+def check_receives(name: str, volume: VolumeRecord | None) -> VolumeRecord:
+    """Refuse to move files to a volume that was removed, or has data of its own. The managers may not know yet."""
+    if volume is None:
+        raise NotFound(f"volume {name} has just been removed on this node; run the command again")
+    if volume.used or volume.options:
+        raise AlreadyExists(
+            f"this node has a volume {name} already; remove it first (covey volume rm --node)"
+        )
+    return volume
 
 
 def is_named(mount: Mount) -> bool:

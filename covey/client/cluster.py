@@ -1,6 +1,6 @@
 """Calls a manager: the control API and logs."""
 
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager
 from typing import TYPE_CHECKING
 
@@ -21,6 +21,7 @@ from covey.model.objects import (
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, RegistryAuth, ServiceSpec, StoredFileSpec
 from covey.model.stacks import StackSpecs
 from covey.model.states import FileKind, NodeRole
+from covey.model.volume_moves import PlannedMove
 from covey.v1 import control_pb2 as pb
 from covey.v1 import dispatcher_pb2, logs_pb2, objects_pb2, specs_pb2, types_pb2
 from covey.wire.codec import from_message, to_message
@@ -180,6 +181,43 @@ class ClusterClient:
         request = pb.ListVolumeLocationsRequest(name=name, node_id=node_id)
         pages = await self._pages(ControlService.list_volume_locations, request)
         return [from_message(each, VolumeLocation) for page in pages for each in page.locations]
+
+    async def plan_volume_moves(
+        self,
+        names: Sequence[str],
+        to_node_id: str,
+        from_node_id: str = "",
+        ruled_out: Mapping[str, str] | None = None,
+    ) -> list[PlannedMove]:
+        """Plan moves for `covey.client.volume_moves`; without names, of all volumes that bind tasks to `from_node_id`."""
+        request = pb.PlanVolumeMovesRequest(
+            names=names, from_node_id=from_node_id, to_node_id=to_node_id, ruled_out=ruled_out
+        )
+        answer = await self._read(ControlService.plan_volume_moves, request)
+        return [from_message(each, PlannedMove) for each in answer.moves]
+
+    async def begin_volume_move(self, move: PlannedMove) -> None:
+        """Have the tasks stop that use the volumes of a move. Like the next two calls, it is safe to repeat."""
+        request = pb.BeginVolumeMoveRequest(move=to_message(move, pb.PlannedMove))
+        await self._read(ControlService.begin_volume_move, request)
+
+    async def renew_volume_move(self, move: PlannedMove) -> str:
+        """Keep a move from being called off. Returns what must happen before its files are copied."""
+        request = pb.RenewVolumeMoveRequest(move=to_message(move, pb.PlannedMove))
+        return (await self._read(ControlService.renew_volume_move, request)).waits_for
+
+    async def end_volume_move(self, move: PlannedMove, *, verified: bool) -> bool:
+        """Make verified copies count, or else call the move off. Returns whether it is complete."""
+        request = pb.EndVolumeMoveRequest(move=to_message(move, pb.PlannedMove), verified=verified)
+        return (await self._read(ControlService.end_volume_move, request)).complete
+
+    async def use_volume(
+        self, name: str, node_id: str, from_node_id: str = ""
+    ) -> tuple[list[str], list[VolumeLocation]]:
+        """Send slots to the copy of a volume on a node. Returns their services' ids, and the copies that they leave."""
+        request = pb.UseVolumeRequest(name=name, node_id=node_id, from_node_id=from_node_id)
+        answer = await self._change(ControlService.use_volume, request)
+        return list(answer.service_ids), [from_message(each, VolumeLocation) for each in answer.left]
 
     async def get_node(self, node: str) -> Node:
         """Return a node by id, unambiguous prefix of an id, or hostname."""

@@ -434,10 +434,11 @@ class VolumeClaim(Part, frozen=True):
 
 
 class VolumeMove(Part, frozen=True):
-    """A move of volumes that is under way."""
+    """A move of volumes that is under way. It is called off unless `renewals` keeps rising."""
 
     id: str = ""
     to_node_id: str = ""
+    renewals: int = 0
 
 
 class VolumeLocation(Part, frozen=True):
@@ -450,6 +451,9 @@ class VolumeLocation(Part, frozen=True):
     `superseded`: its slots went on with another copy, so this is old data. `restored_on` is the node on which a backup
     was restored since this copy was last in use. While there is a `move`, no task may use the volume.
     `left_by` names the services that went on without this data, empty or with another copy. A move leaves nothing out.
+
+    `former_claims` are of the slots that left it. A `leftover` is the target of a move that is not complete: it is
+    superseded, and the next move may overwrite it. `moved_by` is the id of the move that has made this copy.
     """
 
     id: str = ""
@@ -465,6 +469,9 @@ class VolumeLocation(Part, frozen=True):
     restored_on: str = ""
     move: VolumeMove | None = None
     left_by: tuple[str, ...] = ()
+    former_claims: tuple[VolumeClaim, ...] = ()
+    leftover: bool = False
+    moved_by: str = ""
 
 
 def location_id(node_id: str, name: str) -> str:

@@ -245,6 +245,99 @@ class ListVolumeLocationsResponse(_message.Message):
     locations: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeLocation]
     def __init__(self, locations: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ...) -> None: ...
 
+class PlannedMove(_message.Message):
+    __slots__ = ("id", "from_node_id", "to_node_id", "volumes", "service_ids")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    FROM_NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    TO_NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_IDS_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    from_node_id: str
+    to_node_id: str
+    volumes: _containers.RepeatedScalarFieldContainer[str]
+    service_ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., from_node_id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., service_ids: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class PlanVolumeMovesRequest(_message.Message):
+    __slots__ = ("names", "from_node_id", "to_node_id", "ruled_out")
+    class RuledOutEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    FROM_NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    TO_NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    RULED_OUT_FIELD_NUMBER: _ClassVar[int]
+    names: _containers.RepeatedScalarFieldContainer[str]
+    from_node_id: str
+    to_node_id: str
+    ruled_out: _containers.ScalarMap[str, str]
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., from_node_id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., ruled_out: _Optional[_Mapping[str, str]] = ...) -> None: ...
+
+class PlanVolumeMovesResponse(_message.Message):
+    __slots__ = ("moves",)
+    MOVES_FIELD_NUMBER: _ClassVar[int]
+    moves: _containers.RepeatedCompositeFieldContainer[PlannedMove]
+    def __init__(self, moves: _Optional[_Iterable[_Union[PlannedMove, _Mapping]]] = ...) -> None: ...
+
+class BeginVolumeMoveRequest(_message.Message):
+    __slots__ = ("move",)
+    MOVE_FIELD_NUMBER: _ClassVar[int]
+    move: PlannedMove
+    def __init__(self, move: _Optional[_Union[PlannedMove, _Mapping]] = ...) -> None: ...
+
+class BeginVolumeMoveResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class RenewVolumeMoveRequest(_message.Message):
+    __slots__ = ("move",)
+    MOVE_FIELD_NUMBER: _ClassVar[int]
+    move: PlannedMove
+    def __init__(self, move: _Optional[_Union[PlannedMove, _Mapping]] = ...) -> None: ...
+
+class RenewVolumeMoveResponse(_message.Message):
+    __slots__ = ("waits_for",)
+    WAITS_FOR_FIELD_NUMBER: _ClassVar[int]
+    waits_for: str
+    def __init__(self, waits_for: _Optional[str] = ...) -> None: ...
+
+class EndVolumeMoveRequest(_message.Message):
+    __slots__ = ("move", "verified")
+    MOVE_FIELD_NUMBER: _ClassVar[int]
+    VERIFIED_FIELD_NUMBER: _ClassVar[int]
+    move: PlannedMove
+    verified: bool
+    def __init__(self, move: _Optional[_Union[PlannedMove, _Mapping]] = ..., verified: _Optional[bool] = ...) -> None: ...
+
+class EndVolumeMoveResponse(_message.Message):
+    __slots__ = ("complete",)
+    COMPLETE_FIELD_NUMBER: _ClassVar[int]
+    complete: bool
+    def __init__(self, complete: _Optional[bool] = ...) -> None: ...
+
+class UseVolumeRequest(_message.Message):
+    __slots__ = ("name", "node_id", "from_node_id")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    FROM_NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    node_id: str
+    from_node_id: str
+    def __init__(self, name: _Optional[str] = ..., node_id: _Optional[str] = ..., from_node_id: _Optional[str] = ...) -> None: ...
+
+class UseVolumeResponse(_message.Message):
+    __slots__ = ("service_ids", "left")
+    SERVICE_IDS_FIELD_NUMBER: _ClassVar[int]
+    LEFT_FIELD_NUMBER: _ClassVar[int]
+    service_ids: _containers.RepeatedScalarFieldContainer[str]
+    left: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeLocation]
+    def __init__(self, service_ids: _Optional[_Iterable[str]] = ..., left: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ...) -> None: ...
+
 class GetNodeRequest(_message.Message):
     __slots__ = ("node",)
     NODE_FIELD_NUMBER: _ClassVar[int]

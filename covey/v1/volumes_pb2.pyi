@@ -15,12 +15,14 @@ class ListVolumes(_message.Message):
     def __init__(self, sizes: _Optional[bool] = ..., name: _Optional[str] = ...) -> None: ...
 
 class VolumeList(_message.Message):
-    __slots__ = ("volumes", "warnings")
+    __slots__ = ("volumes", "warnings", "free_bytes")
     VOLUMES_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
     volumes: _containers.RepeatedCompositeFieldContainer[Volume]
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    free_bytes: int
+    def __init__(self, volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., free_bytes: _Optional[int] = ...) -> None: ...
 
 class Volume(_message.Message):
     __slots__ = ("name", "driver", "labels", "options", "created_ns", "mountpoint", "bytes", "users", "anonymous", "kept_because")
@@ -71,7 +73,7 @@ class VolumeUser(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., task_name: _Optional[str] = ..., ended: _Optional[bool] = ...) -> None: ...
 
 class CreateVolume(_message.Message):
-    __slots__ = ("name", "driver", "labels", "options")
+    __slots__ = ("name", "driver", "labels", "options", "move_id")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -90,11 +92,13 @@ class CreateVolume(_message.Message):
     DRIVER_FIELD_NUMBER: _ClassVar[int]
     LABELS_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    MOVE_ID_FIELD_NUMBER: _ClassVar[int]
     name: str
     driver: str
     labels: _containers.ScalarMap[str, str]
     options: _containers.ScalarMap[str, str]
-    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    move_id: str
+    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., move_id: _Optional[str] = ...) -> None: ...
 
 class RemoveVolumes(_message.Message):
     __slots__ = ("names", "named", "labels", "force")
@@ -132,9 +136,34 @@ class BackUpVolume(_message.Message):
     def __init__(self, name: _Optional[str] = ...) -> None: ...
 
 class RestoreVolume(_message.Message):
-    __slots__ = ("name", "force")
+    __slots__ = ("name", "force", "move_id", "labels")
+    class LabelsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     NAME_FIELD_NUMBER: _ClassVar[int]
     FORCE_FIELD_NUMBER: _ClassVar[int]
+    MOVE_ID_FIELD_NUMBER: _ClassVar[int]
+    LABELS_FIELD_NUMBER: _ClassVar[int]
     name: str
     force: bool
-    def __init__(self, name: _Optional[str] = ..., force: _Optional[bool] = ...) -> None: ...
+    move_id: str
+    labels: _containers.ScalarMap[str, str]
+    def __init__(self, name: _Optional[str] = ..., force: _Optional[bool] = ..., move_id: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ...) -> None: ...
+
+class DigestVolume(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class VolumeDigest(_message.Message):
+    __slots__ = ("bytes", "digest")
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    bytes: int
+    digest: str
+    def __init__(self, bytes: _Optional[int] = ..., digest: _Optional[str] = ...) -> None: ...

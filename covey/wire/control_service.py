@@ -86,6 +86,33 @@ class ControlService:
         OPERATORS,
         ServedBy.UP_TO_DATE,
     )
+    plan_volume_moves = Unary(
+        name,
+        "PlanVolumeMoves",
+        control_pb2.PlanVolumeMovesRequest,
+        control_pb2.PlanVolumeMovesResponse,
+        OPERATORS,
+    )
+    begin_volume_move = Unary(
+        name,
+        "BeginVolumeMove",
+        control_pb2.BeginVolumeMoveRequest,
+        control_pb2.BeginVolumeMoveResponse,
+        OPERATORS,
+    )
+    renew_volume_move = Unary(
+        name,
+        "RenewVolumeMove",
+        control_pb2.RenewVolumeMoveRequest,
+        control_pb2.RenewVolumeMoveResponse,
+        OPERATORS,
+    )
+    end_volume_move = Unary(
+        name, "EndVolumeMove", control_pb2.EndVolumeMoveRequest, control_pb2.EndVolumeMoveResponse, OPERATORS
+    )
+    use_volume = Unary(
+        name, "UseVolume", control_pb2.UseVolumeRequest, control_pb2.UseVolumeResponse, OPERATORS
+    )
     get_node = Unary(
         name,
         "GetNode",

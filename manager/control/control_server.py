@@ -65,7 +65,7 @@ class ControlServer:
             store, rng, SpecChecker(store, resolve_image, require_feature), node_id, require_feature
         )
         self._networks = NetworkServer(store, rng, applied_versions, require_feature)
-        self._volumes = VolumeServer(store)
+        self._volumes = VolumeServer(store, rng, require_feature)
         self._join_token = join_token
         self._group = group
         self._require_feature = require_feature

@@ -277,6 +277,8 @@ def _volumes(view: View) -> Iterator[str]:
             yield f"volume {location.name} of node {location.node_id} is stored as {location.id}"
         if location.claims and (location.superseded or location.shared):
             yield f"volume {location.name} of node {location.node_id} is claimed, but it is superseded or shared"
+        if location.leftover and not location.superseded:
+            yield f"volume {location.name} of node {location.node_id} is left of a move, but it counts"
         claimed.update((claim.service, claim.slot, location.name) for claim in location.claims)
     for (service, slot, name), times in claimed.items():
         if times > 1:

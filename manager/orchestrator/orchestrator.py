@@ -28,6 +28,7 @@ from . import (
     start_order,
 )
 from .dependency_graph import WaitingServices
+from .move_leases import MoveLeases
 from .outage import BootIdOf, OutageDetector
 from .plan_context import PlanContext, loses_tasks
 from .service_context import ServiceContext, build_service_context
@@ -65,6 +66,7 @@ class Orchestrator:
         self._evictions: dict[str, dict[str, str]] = {}
         self._drains = drain.DrainDeadlines()
         self._outages = OutageDetector(boot_id_of)
+        self._moves = MoveLeases()
 
     def observe(self, changes: Iterable[Change]) -> None:
         """Take note of changes, and of what must therefore be looked at."""
@@ -77,6 +79,7 @@ class Orchestrator:
             elif kind is Node:
                 self._observe_node(change.id, before, after)
             elif kind is VolumeLocation:
+                self._moves.observe(change.id, after if isinstance(after, VolumeLocation) else None)
                 self._observe_location(before, after)
             elif kind is Cluster and _changes_data_rules(before, after):
                 self._dirty |= dict.fromkeys(service.id for service in self._view.all(Service))
@@ -178,7 +181,7 @@ class Orchestrator:
             for id, since_ms in self._down_since_ms.items()
             if since_ms is not None and id not in self._given_up
         ]
-        return min((*self._due_ms.values(), *orphans), default=None)
+        return min((*self._due_ms.values(), *orphans, *self._moves.due_ms), default=None)
 
     def recheck(self, service_id: str, node_id: str = "") -> None:
         """Look at a service again, and at the tasks of a node if one is named: a plan for them was refused."""
@@ -192,6 +195,7 @@ class Orchestrator:
         About `objects_max` objects are written at most. Services that are not reached stay dirty.
         """
         self._give_up_nodes(now_ms)
+        self._moves.call_off_expired(draft, now_ms)
         plan = self._plan_context(draft, now_ms, now_ns, objects_max)
         plan.evictions = self._check_nodes(draft)
         plan.drain_until_ms = self._drains.at(now_ms)

@@ -12,13 +12,14 @@ Tasks without data are spread as all others are, but each copy that no slot of t
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from copy import copy as shallow_copy
 
 from msgspec.structs import replace
 
 from covey.model.missing_data import waiting_text
 from covey.model.names import listed
 from covey.model.objects import Task, VolumeLocation
-from covey.model.states import DataState, NodeState
+from covey.model.states import Availability, DataState, NodeState
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
 from manager.volumes import claims
@@ -34,6 +35,7 @@ from .task_group import DataNodes, TaskGroup
 
 Unbound = list[tuple[Task, SlotData]]
 """Tasks that may go to any node."""
+_WAITS_FOR_MOVE = "waits while volume"
 
 
 class DataPlacer:
@@ -61,24 +63,24 @@ class DataPlacer:
             data = self._volumes.find(task)
             if data.copies:
                 self._place_bound(task, data)
-            else:
+            elif not self._waits_for_move(task, self._volumes.moving(task)):
                 unbound.append((task, data))
         self._place_unbound(unbound)
         return self._placed
 
     def _place_bound(self, task: Task, data: SlotData) -> None:
-        if (moving := data.moving) is not None and moving.move is not None:
-            target = name_of_node(self._draft, moving.move.to_node_id)
-            self._writer.explain(task, f"waits while volume {moving.name} is moved to node {target}")
+        if self._waits_for_move(task, data.moving) or self._try(task, data, data.nodes, "its data is there"):
             return
-        if self._try(task, data, data.nodes, "its data is there"):
+        if self._return_to_paused_node(task, data):
             return
         infos = [self._nodes.nodes[id] for id in sorted(data.nodes) if id in self._nodes.nodes]
         soon = next((info for info in infos if fits_once_stopped(self._group, task, info.node)), None)
         if soon is not None:
             self._writer.explain(task, f"needs the room of a task that has yet to stop on node {soon.name}")
             return
-        if self._try(task, data, data.restored_nodes, "a backup of its data was restored there"):
+        other_move = self._volumes.moving(task)
+        restored = frozenset[str]() if other_move else data.restored_nodes
+        if self._try(task, data, restored, "a backup of its data was restored there"):
             return
         copy = self._first_missing(data)
         wait_ns = self._volumes.wait_ns(copy.node_id)
@@ -89,10 +91,31 @@ class DataPlacer:
                 self._group.service.name, missing, obstacle, remedy, wait_ns, node_is_up=is_up
             )
             self._writer.explain(task, text, missing)
-        elif not any(
+        elif not self._waits_for_move(task, other_move) and not any(
             self._try(task, data, ids, "it waits for its data no longer") for ids in self._others(task, data)
         ):
             self._explain_no_node(task)
+
+    def _waits_for_move(self, task: Task, moving: VolumeLocation | None) -> bool:
+        """Keep a task pending during a move: on either node, it would write to files that are being copied."""
+        if moving is None or moving.move is None:
+            return False
+        target = name_of_node(self._draft, moving.move.to_node_id)
+        self._writer.explain(task, f"{_WAITS_FOR_MOVE} {moving.name} is moved to node {target}")
+        return True
+
+    def _return_to_paused_node(self, task: Task, data: SlotData) -> bool:
+        """Place a task whose move has just been called off: a paused node keeps what it had."""
+        for node_id in sorted(data.nodes) if task.status.err.startswith(_WAITS_FOR_MOVE) else ():
+            info = self._nodes.nodes.get(node_id)
+            if info is None or info.node.spec.availability is not Availability.PAUSE:
+                continue
+            active = shallow_copy(info)
+            active.node = replace(info.node, spec=replace(info.node.spec, availability=Availability.ACTIVE))
+            if not reject(self._group, (active,)):
+                self._assign(task, data, info, "its data is there")
+                return True
+        return False
 
     def _others(self, task: Task, data: SlotData) -> Iterator[frozenset[str]]:
         """Yield the nodes for a task that leaves its data, the best ones first."""

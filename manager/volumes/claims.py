@@ -8,6 +8,7 @@ from covey.model.constraint import parse_all
 from covey.model.objects import (
     MissingData,
     Node,
+    Revision,
     Service,
     Task,
     VolumeClaim,
@@ -50,16 +51,14 @@ def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node) -> None
     """Have the slot of a task return to the volumes that it writes to on a node, and to no other copies of them."""
     for location in volumes.claimed(task):
         if location.node_id != node.id:
-            rest = _without(location, volumes.claim_of(location, task))
-            draft.put(replace(rest, superseded=not rest.claims))
+            draft.put(vacated(draft, location, filter(None, (volumes.claim_of(location, task),))))
             volumes.forget()
     for name, writes in volumes.names(task, node).items():
         id = location_id(node.id, name)
         known = draft.get(VolumeLocation, id)
         location = known or VolumeLocation(id=id, name=name, node_id=node.id)
         if writes and not location.shared and volumes.claim_of(location, task) is None:
-            left_by = tuple(each for each in location.left_by if each != volumes.service.name)
-            location = replace(location, superseded=False, left_by=left_by)
+            location = taken_by(location, volumes.service.name)
             if not volumes.spec.mode.kind.job:
                 accepted = satisfied(volumes.spec.task.placement.constraints, node)
                 made = VolumeClaim(volumes.service.name, task.slot, accepted)
@@ -67,6 +66,21 @@ def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node) -> None
         if location != known:
             draft.put(location)
             volumes.forget()
+
+
+def vacated(view: View, location: VolumeLocation, leaving: Iterable[VolumeClaim]) -> VolumeLocation:
+    """Return a copy as it is once these slots have gone to another one."""
+    gone = tuple(leaving)
+    rest = tuple(each for each in location.claims if each not in gone)
+    former = (*_of_present_services(view, location.former_claims), *gone)
+    return replace(location, claims=rest, superseded=not rest, former_claims=former)
+
+
+def taken_by(location: VolumeLocation, service: str) -> VolumeLocation:
+    """Return a copy as it is once a slot of a service writes to it. Those that left it have no data there any more."""
+    former = tuple(each for each in location.former_claims if each.service != service)
+    left_by = tuple(each for each in location.left_by if each != service)
+    return replace(location, superseded=False, leftover=False, former_claims=former, left_by=left_by)
 
 
 def drop(draft: Draft, volumes: ServiceVolumes, task: Task, location: VolumeLocation) -> None:
@@ -91,6 +105,13 @@ def accept_constraints(draft: Draft, service: Service, constraints: tuple[str, .
             for each in location.claims
         )
         draft.put(replace(location, claims=claims))
+
+
+def accepted_on(view: View, claim: VolumeClaim, node: Node) -> VolumeClaim:
+    """Return a claim as it is on a node to which people have sent its slot."""
+    revisions = (view.get(Revision, each.revision_id) for each in view.find(Service, BY_NAME, claim.service))
+    current = [text for each in revisions if each for text in each.spec.task.placement.constraints]
+    return replace(claim, constraints=satisfied(tuple(dict.fromkeys((*claim.constraints, *current))), node))
 
 
 def satisfied(constraints: tuple[str, ...], node: Node) -> tuple[str, ...]:

@@ -80,6 +80,7 @@ def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -
         restored_ns=volume.restored_ns,
         superseded=known.superseded and not restored,
         left_by=() if restored else known.left_by,
+        leftover=known.leftover and not restored,
         restored_on="" if restored else known.restored_on,
     )
     draft.put(location)

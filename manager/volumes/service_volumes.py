@@ -149,6 +149,13 @@ class ServiceVolumes:
         )
         return frozenset(each.node_id for each in found if each.used and not each.shared)
 
+    def moving(self, task: Task) -> VolumeLocation | None:
+        """Find a copy of one of a task's volumes that is being moved, whichever slot has it."""
+        found = (
+            each for name in self.names(task) for each in self._view.find(VolumeLocation, BY_VOLUME, name)
+        )
+        return next((each for each in found if each.move), None)
+
     def forget(self) -> None:
         """Drop what was cached, as claims have changed."""
         self._unclaimed.clear()

@@ -1,6 +1,7 @@
 """Volumes in memory, for tests of the code that uses them. What is in one is the archive that was restored."""
 
 import asyncio
+import hashlib
 from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator, Collection, Mapping, Sequence
 from pathlib import Path
@@ -8,7 +9,7 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from agent.runtime.node_volumes import VolumeRecord, is_named
+from agent.runtime.node_volumes import VolumeRecord, check_receives, is_named
 from agent.runtime.runtime import Container
 from covey.errors import AlreadyExists, Conflict, NotFound
 from covey.model.assignments import ReportedVolume, VolumeReport
@@ -100,6 +101,25 @@ class FakeVolumes:
         volume.record = replace(volume.record, used=True, restored_ns=volume.record.restored_ns + 1)
         self.changed.set()
         return self.warnings
+
+    async def receive(
+        self, name: str, archive: AsyncIterator[bytes], uses: int, labels: Mapping[str, str]
+    ) -> Sequence[str]:
+        """Keep the archive and the labels."""
+        record = check_receives(name, self.stored[name].record if name in self.stored else None)
+        received = b"".join([piece async for piece in archive])
+        self._check(name, uses)
+        self.stored[name] = FakeVolume(replace(record, labels=dict(labels)), received)
+        return self.warnings
+
+    async def digest(self, name: str) -> AsyncGenerator[tuple[int, str], None]:
+        """Yield a hash of the archive."""
+        async for archive in self.back_up(name):
+            yield len(archive), hashlib.sha256(archive).hexdigest()
+
+    async def free_bytes(self) -> int:
+        """A gigabyte."""
+        return 10**9
 
     def _check(self, name: str, uses: int | None) -> None:
         if uses not in (None, self.used[name]):

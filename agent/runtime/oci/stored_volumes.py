@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 from uuid import uuid4
 
-from agent.runtime.node_volumes import VolumeRecord
+from agent.runtime.node_volumes import VolumeRecord, check_receives
 from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
@@ -32,7 +32,7 @@ from covey.model.states import MountKind
 
 from .io.volume_files import STAGE
 from .io.volume_mounts import VolumeMounts
-from .io.volume_program import VolumeFault, pack, unpack, work_on_files
+from .io.volume_program import VolumeFault, digest, pack, unpack, work_on_files
 from .mounts import is_mounted
 from .volume_records import VolumeRecords
 from .volumes import Volumes
@@ -130,6 +130,13 @@ class StoredVolumes:
         lines = [line.partition("\t") for line in done.stdout.decode().splitlines()]
         return {paths[path]: int(size) for size, _, path in lines}
 
+    async def free_bytes(self) -> int:
+        """See `NodeVolumes.free_bytes`."""
+        try:
+            return await asyncio.to_thread(self._records.free_bytes)
+        except OSError as error:
+            raise Unavailable(f"the free space is not known: {error}; check the disk of the node") from error
+
     async def create(self, volume: VolumeRecord) -> VolumeRecord:
         """See `NodeVolumes.create`."""
         with _disk_errors(volume.name, "created"):
@@ -155,14 +162,23 @@ class StoredVolumes:
         self._deleting.add(task)
         task.add_done_callback(self._deleting.discard)
 
-    async def back_up(self, name: str) -> AsyncGenerator[bytes, None]:
+    def back_up(self, name: str) -> AsyncGenerator[bytes, None]:
         """See `NodeVolumes.back_up`."""
-        with self._alone(name, "backed up"):
+        return self._read(name, "backed up", pack)
+
+    def digest(self, name: str) -> AsyncGenerator[tuple[int, str], None]:
+        """See `NodeVolumes.digest`."""
+        return self._read(name, "verified", digest)
+
+    async def _read(
+        self, name: str, what: str, read: Callable[[Path], AsyncGenerator[T, None]]
+    ) -> AsyncGenerator[T, None]:
+        with self._alone(name, what):
             volume = await asyncio.to_thread(self._records.read, name)
             if volume is None:
                 raise NotFound(f"there is no volume {name} on this node")
             try:
-                async with self._mounted(volume) as directory, aclosing(pack(directory)) as pieces:
+                async with self._mounted(volume) as directory, aclosing(read(directory)) as pieces:
                     async for piece in pieces:
                         yield piece
             except VolumeFault as error:
@@ -186,8 +202,26 @@ class StoredVolumes:
                 if known is None and not restored:
                     self._delete(await self._change(partial(self._records.hide, name)))
 
+    async def receive(
+        self, name: str, archive: AsyncIterator[bytes], uses: int, labels: Mapping[str, str]
+    ) -> Sequence[str]:
+        """See `NodeVolumes.receive`."""
+        with self._alone(name, "copied"):
+            volume = check_receives(name, await asyncio.to_thread(self._records.read, name))
+            async with self._mounted(volume) as directory:
+                warnings = await self._replace_files(volume, directory, archive, uses, is_backup=False)
+            with _disk_errors(name, "labelled"):
+                await self._change(partial(self._records.set_labels, name, labels))
+            return warnings
+
     async def _replace_files(
-        self, volume: VolumeRecord, directory: Path, archive: AsyncIterator[bytes], uses: int | None
+        self,
+        volume: VolumeRecord,
+        directory: Path,
+        archive: AsyncIterator[bytes],
+        uses: int | None,
+        *,
+        is_backup: bool = True,
     ) -> Sequence[str]:
         # On the same file system, so that the files can be renamed.
         stage = directory / STAGE if volume.options else directory.with_name("restore")
@@ -195,8 +229,9 @@ class StoredVolumes:
         try:
             warnings = await unpack(stage, archive)
             with self._records.closed(volume.name, uses):
-                with _disk_errors(volume.name, "restored"):
-                    await self._change(partial(self._records.begin_restore, volume.name))
+                if is_backup:
+                    with _disk_errors(volume.name, "restored"):
+                        await self._change(partial(self._records.begin_restore, volume.name))
                 await _to_the_end(work_on_files("exchange", directory, stage))
             return warnings
         except VolumeFault as error:

@@ -8,6 +8,7 @@ renaming its directory. Names that begin with a dot are those of volumes that ar
 
 import logging
 import os
+import shutil
 import threading
 import time
 from collections import Counter
@@ -117,6 +118,16 @@ class VolumeRecords:
                         volume, used=True, restored_ns=max(time.time_ns(), volume.restored_ns + 1)
                     )
                 self._write(self._place(name), replace(volume, restoring=False))
+
+    def set_labels(self, name: str, labels: Mapping[str, str]) -> None:
+        """Replace the labels of a volume."""
+        with self._lock:
+            if (volume := self.read(name)) is not None and volume.labels != labels:
+                self._write(self._place(name), replace(volume, labels=dict(labels)))
+
+    def free_bytes(self) -> int:
+        """The space that is left for volumes without options."""
+        return shutil.disk_usage(self._directory).free
 
     def read(self, name: str) -> VolumeRecord | None:
         """The record of a volume; None if there is no such volume."""

@@ -232,6 +232,7 @@ def ps(host: Host, /, nodes: tuple[str, ...], **options: Any) -> None:
     epilog=example(
         "covey node update --availability drain w1",
         "covey node update --availability drain --drain-deadline 10m w1",
+        "covey node update --availability drain --move-volumes w1",
         "covey node update --label-add disk=ssd w1",
     )
 )
@@ -255,10 +256,15 @@ def ps(host: Host, /, nodes: tuple[str, ...], **options: Any) -> None:
     help="How long to wait for replacements before the tasks of a drained node are stopped; 0: stop them "
     "at once. [default: 1m]",
 )
+@click.option(
+    "--move-volumes",
+    is_flag=True,
+    help="With --availability drain: first move the volumes that bind tasks to the node, as `covey volume move` does.",
+)
 @click.option("--role", type=EnumChoice(NodeRole), help="Role of the node: worker or manager.")
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the drain of a node that has volumes.")
 @click.pass_obj
-def update(host: Host, /, name: str, detach: bool, **options: Any) -> None:
+def update(host: Host, /, name: str, detach: bool, move_volumes: bool, **options: Any) -> None:
     """Change a node.
 
     With --availability drain, the tasks of the node move to other nodes: each one stops once its replacement
@@ -272,6 +278,12 @@ def update(host: Host, /, name: str, detach: bool, **options: Any) -> None:
     from .wait_for_drain import services_with_data, wait_for_drain
 
     chosen = given_options(options)
+    if move_volumes:
+        from .volume_moves import move_volumes_off
+
+        if chosen.get("availability") is not Availability.DRAIN:
+            raise click.UsageError("--move-volumes needs --availability drain")
+        move_volumes_off(host, name, lambda spec: update_node_spec(spec, chosen), detach=detach)
 
     async def work() -> None:
         async with connect(host) as cluster:

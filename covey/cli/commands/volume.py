@@ -48,6 +48,10 @@ PAIR = ParsedType("key=value", key_value)
 
 _LAZY = {
     "backup": LazyCommand("volume_archives", "Write the files of a volume to a tar archive."),
+    "move": LazyCommand("volume_moves", "Move volumes to another node, with the tasks that use them."),
+    "use": LazyCommand(
+        "volume_moves", "Send tasks to the copy of their volume on another node. Nothing is copied."
+    ),
     "restore": LazyCommand(
         "volume_archives",
         "Replace all files of a volume by those of a tar archive: FILE, or standard input.",

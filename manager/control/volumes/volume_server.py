@@ -2,28 +2,53 @@
 
 # shell: serves the requests about the locations of volumes
 
+import logging
+import time
 from collections.abc import AsyncIterator, Iterable
+from random import Random
 
+from msgspec.structs import replace
+
+from covey.feature_level import VOLUME_LOCATIONS
+from covey.ids import new_id
 from covey.model.objects import VolumeLocation
+from covey.model.volume_moves import PlannedMove
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
-from covey.wire.codec import to_message
+from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.paging import split_pages
+from manager.control.services.spec_checker import RequireFeature
+from manager.store.lookup import name_of_node
 from manager.store.store import Store
 from manager.store.view import BY_NODE, BY_VOLUME
+
+from .move_plan import plan_drain, plan_moves
+from .moves import begin_move, end_move, renew_move
+from .other_copy import use_volume
+
+log = logging.getLogger(__name__)
 
 
 class VolumeServer:
     """Serves the part of `covey.v1.Control` that is about volumes."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Store, rng: Random, require_feature: RequireFeature) -> None:
         self._store = store
+        self._rng = rng
+        self._require_feature = require_feature
 
     def bindings(self) -> list[Binding]:
         """List the methods this serves."""
-        return [bind(ControlService.list_volume_locations, self._list)]
+        return [
+            bind(ControlService.list_volume_locations, self._list),
+            bind(ControlService.plan_volume_moves, self._plan_moves),
+            bind(ControlService.begin_volume_move, self._begin_move),
+            bind(ControlService.renew_volume_move, self._renew_move),
+            bind(ControlService.end_volume_move, self._end_move),
+            bind(ControlService.use_volume, self._use),
+        ]
 
     def _find(self, request: pb.ListVolumeLocationsRequest) -> Iterable[VolumeLocation]:
         if request.name:
@@ -39,3 +64,51 @@ class VolumeServer:
         for page in split_pages(list(self._find(request))):
             locations = [to_message(each, objects_pb2.VolumeLocation) for each in page]
             yield pb.ListVolumeLocationsResponse(locations=locations)
+
+    async def _plan_moves(
+        self, request: pb.PlanVolumeMovesRequest, caller: Caller
+    ) -> pb.PlanVolumeMovesResponse:
+        self._require_feature(VOLUME_LOCATIONS.level, "moves of volumes")
+
+        def plan() -> list[PlannedMove]:
+            if request.names:
+                return plan_moves(self._store, request.names, request.to_node_id, request.from_node_id)
+            return plan_drain(self._store, request.from_node_id, request.ruled_out)
+
+        moves = [replace(each, id=new_id(self._rng)) for each in await self._store.read(plan)]
+        return pb.PlanVolumeMovesResponse(moves=[to_message(each, pb.PlannedMove) for each in moves])
+
+    async def _begin_move(
+        self, request: pb.BeginVolumeMoveRequest, caller: Caller
+    ) -> pb.BeginVolumeMoveResponse:
+        self._require_feature(VOLUME_LOCATIONS.level, "moves of volumes")
+        move = from_message(request.move, PlannedMove)
+        await self._store.update(lambda draft: begin_move(draft, move))
+        log.info("%s began %s", caller, self._describe(move))
+        return pb.BeginVolumeMoveResponse()
+
+    async def _renew_move(
+        self, request: pb.RenewVolumeMoveRequest, caller: Caller
+    ) -> pb.RenewVolumeMoveResponse:
+        move = from_message(request.move, PlannedMove)
+        return pb.RenewVolumeMoveResponse(waits_for=await self._store.update(lambda d: renew_move(d, move)))
+
+    async def _end_move(self, request: pb.EndVolumeMoveRequest, caller: Caller) -> pb.EndVolumeMoveResponse:
+        move = from_message(request.move, PlannedMove)
+        complete = await self._store.update(lambda draft: end_move(draft, move, verified=request.verified))
+        log.info("%s %s %s", caller, "completed" if complete else "called off", self._describe(move))
+        return pb.EndVolumeMoveResponse(complete=complete)
+
+    def _describe(self, move: PlannedMove) -> str:
+        source, target = (name_of_node(self._store, id) for id in (move.from_node_id, move.to_node_id))
+        return f"the move of volume {', '.join(move.volumes)} from node {source} to {target}"
+
+    async def _use(self, request: pb.UseVolumeRequest, caller: Caller) -> pb.UseVolumeResponse:
+        self._require_feature(VOLUME_LOCATIONS.level, "covey volume use")
+        name, node_id = request.name, request.node_id
+        done = await self._store.update(
+            lambda draft: use_volume(draft, name, node_id, request.from_node_id, self._rng, time.time_ns())
+        )
+        log.info("%s made volume %s of node %s count", caller, name, name_of_node(self._store, node_id))
+        left = [to_message(each, objects_pb2.VolumeLocation) for each in done.left]
+        return pb.UseVolumeResponse(service_ids=done.service_ids, left=left)

@@ -5,6 +5,7 @@ imports only the standard library and `covey.io.archives`, and so starts fast. I
 says why on stderr. What it says there before it exits with 0 is a warning.
 
 * `pack DIRECTORY` writes a tar archive to stdout. The same files give the same bytes, if they have the same holes.
+* `digest DIRECTORY` writes lines to stdout: how many bytes it has read and, in the last one, their `ArchiveDigest`.
 * `unpack STAGE` reads one from stdin into `STAGE/new`, and ends once all of it is on the disk.
 * `exchange DIRECTORY STAGE` replaces the directory's files by those in `STAGE/new`. If it fails, the directory has the
   files that it had.
@@ -21,13 +22,14 @@ import shutil
 import sys
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
-from typing import BinaryIO
+from typing import BinaryIO, TextIO
 
 if __name__ == "__main__":  # with -I and -S, Python finds only the standard library
     sys.path.append(os.path.normpath(f"{__file__}/../../../../.."))
 
 from covey.errors import CoveyError
 from covey.io.archives import attributes
+from covey.io.archives.digest import ArchiveDigest
 from covey.io.archives.entry import shown
 from covey.io.archives.packing import Packing
 from covey.io.archives.unpacking import Unpacking, UnpackRules
@@ -35,6 +37,7 @@ from covey.io.archives.unpacking import Unpacking, UnpackRules
 STAGE = ".covey-restore"
 """The stage in a volume that is mounted, since nothing beside it is on the same file system."""
 _PIECE_BYTES = 256 * 1024
+_PROGRESS_BYTES = 4 * 1024 * 1024  # between two lines of `digest`
 _RECORD_BYTES = 10_240  # tar reads and writes so much at a time
 _ATTRIBUTES_NAMED = 5  # in a warning
 _DEPTH_MAX = 2048  # of folders in a path that the kernel takes
@@ -51,6 +54,18 @@ def pack(directory: str, out: BinaryIO) -> None:
         written = sum(map(out.write, Packing(place, b".", exact=True, without=(STAGE,)).pieces()))
     out.write(bytes(-written % _RECORD_BYTES))
     out.flush()
+
+
+def digest(directory: str, out: TextIO) -> None:
+    """Write the digest of the files below `directory`, after lines that tell the progress."""
+    hashed, read, told = ArchiveDigest(), 0, 0
+    with _opened(directory) as place:
+        for piece in Packing(place, b".", exact=True, without=(STAGE,)).pieces():
+            hashed.update(piece)
+            read += len(piece)
+            if read - told >= _PROGRESS_BYTES:
+                print(told := read, file=out, flush=True)
+    print(read, hashed.hexdigest(), file=out, flush=True)
 
 
 def unpack(stage: str, source: BinaryIO) -> str:
@@ -170,6 +185,8 @@ def main(work: str, *paths: str) -> int:
         match work:
             case "pack":
                 pack(paths[0], sys.stdout.buffer)
+            case "digest":
+                digest(paths[0], sys.stdout)
             case "unpack":
                 sys.stderr.write(unpack(paths[0], sys.stdin.buffer))
             case "exchange":

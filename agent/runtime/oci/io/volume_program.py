@@ -48,6 +48,20 @@ async def pack(directory: Path) -> AsyncGenerator[bytes, None]:
         await program.end()
 
 
+async def digest(directory: Path) -> AsyncGenerator[tuple[int, str], None]:
+    """Yield how many bytes below a directory have been read; at last with their digest. Raises `VolumeFault`."""
+    program, rest = _Program("digest", directory, has_output=True), b""
+    try:
+        while piece := await program.read():
+            *lines, rest = (rest + piece).split(b"\n")
+            for line in lines[-1:]:
+                read, _, found = line.decode().partition(" ")
+                yield int(read), found
+        await program.finish()
+    finally:
+        await program.end()
+
+
 async def unpack(stage: Path, archive: AsyncIterator[bytes]) -> list[str]:
     """Make the files of a tar archive in `stage`. Returns warnings. Raises `VolumeFault`."""
     program = _Program("unpack", stage, has_output=False)

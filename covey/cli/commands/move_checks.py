@@ -1,0 +1,78 @@
+"""Checks of planned moves that need the nodes' answers: the options of volumes, their sizes, and the free space."""
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from covey.client.volumes import NodeVolume, find_volumes
+from covey.errors import FailedPrecondition, NotFound
+from covey.model.names import listed, node_name
+from covey.model.objects import Node, location_id
+from covey.model.volume_moves import PlannedMove
+from covey.wire.channel import Channel
+
+from ..show.sizes import data_size
+
+
+class Disk(NamedTuple):
+    """A node with its volumes, by name, and the space that is left for them."""
+
+    node: Node
+    volumes: Mapping[str, NodeVolume]
+    free_bytes: int
+
+
+async def read_disks(channel: Channel, nodes: Iterable[Node]) -> dict[str, Disk]:
+    """Ask nodes about their volumes. Raises if one does not answer."""
+    found = await find_volumes(channel, nodes, sizes=True)
+    for node, error in found.problems:
+        raise FailedPrecondition(f"node {node_name(node)} does not tell its volumes: {error}")
+    return {
+        node.id: Disk(
+            node,
+            {each.name: each for each in found.volumes if each.node_id == node.id},
+            answer.volumes.free_bytes,
+        )
+        for node, answer in found.answers
+    }
+
+
+def check_sources(moves: Sequence[PlannedMove], disks: Mapping[str, Disk]) -> None:
+    """Refuse volumes whose files are not in the node's own directory for volumes."""
+    for move in moves:
+        source = disks[move.from_node_id]
+        for name in move.volumes:
+            if name not in source.volumes:
+                raise NotFound(f"volume {name} has just been removed on node {node_name(source.node)}")
+            if device := source.volumes[name].options.get("device"):
+                raise FailedPrecondition(
+                    f"volume {name} is {device} of node {node_name(source.node)}, so it cannot be moved; create it on "
+                    f"the other node, stop its service, then: covey volume backup --node {node_name(source.node)} {name} "
+                    f"| covey volume restore --node NODE {name} && covey volume use {name} --node NODE"
+                )
+
+
+def unfit_targets(moves: Sequence[PlannedMove], disks: Mapping[str, Disk]) -> dict[str, str]:
+    """Say why targets cannot take their volumes, by the id that the location would have."""
+    unfit, taken = dict[str, str](), Counter[str]()
+    for move in moves:
+        source, target = disks[move.from_node_id], disks[move.to_node_id]
+        node, there = (
+            node_name(target.node),
+            [target.volumes[name] for name in move.volumes if name in target.volumes],
+        )
+        needed = sum(max(source.volumes[name].size_bytes, 0) for name in move.volumes)
+        freed = sum(max(each.size_bytes, 0) for each in there)  # leftovers are deleted first
+        free = target.free_bytes + freed - taken[move.to_node_id]
+        if other := next((each.name for each in there if each.options), None):
+            why = f"node {node} has a volume {other} with options; remove it: covey volume rm --node {node} {other}"
+        elif needed > free:
+            why = (
+                f"node {node} has {data_size(free)} free, and volume {listed(move.volumes)} needs {data_size(needed)}; "
+                "free some space there (covey system df), or choose another node"
+            )
+        else:
+            taken[move.to_node_id] += needed - freed
+            continue
+        unfit[location_id(move.to_node_id, move.volumes[0])] = why
+    return unfit

@@ -1,0 +1,228 @@
+"""Plans moves of volumes: which go together and where, or why they cannot. Nothing is written."""
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from covey import limits
+from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
+from covey.feature_level import VOLUME_LOCATIONS
+from covey.model.names import listed, node_name
+from covey.model.objects import Node, Service, VolumeLocation, location_id
+from covey.model.states import NodeState, TaskState
+from covey.model.volume_moves import PlannedMove
+from covey.model.volumes import depends_on_node, local_mounts
+from manager.store.lookup import find_node, name_of_node
+from manager.store.view import BY_NAME, BY_SLOT, BY_VOLUME, View
+
+from .users import BoundSlot, Room, bound_slots, mounting_tasks
+
+_OBSTACLES_SHOWN = 5  # if no node can take a volume
+
+
+class _Bundle(NamedTuple):
+    """Volumes of one node that must stay together, and the slots that follow them."""
+
+    sources: Sequence[VolumeLocation]
+    slots: Sequence[BoundSlot]
+
+    def planned(self, target: Node) -> PlannedMove:
+        services = dict.fromkeys(slot.group.service.id for slot in self.slots if slot.live)
+        names = tuple(each.name for each in self.sources)
+        return PlannedMove("", self.sources[0].node_id, target.id, names, tuple(services))
+
+
+def plan_moves(
+    view: View, names: Sequence[str], to_node_id: str, from_node_id: str = ""
+) -> list[PlannedMove]:
+    """Plan the moves that bring these volumes to a node, with all others that their tasks need. They have no ids yet."""
+    target, room = find_node(view, to_node_id), Room(view)
+    sources = [_find_source(view, name, from_node_id) for name in dict.fromkeys(names)]
+    for source in sources:
+        if source.node_id == target.id:
+            raise InvalidArgument(
+                f"volume {source.name} is on node {node_name(target)} already; name another node with --to"
+            )
+    moves = list[PlannedMove]()
+    for bundle in _bundles(view, sources, bound_slots(view), target.id):
+        _check_sources(view, bundle)
+        if taken := _taken(view, bundle, target):
+            raise AlreadyExists(taken)
+        if obstacle := room.obstacle(bundle.slots, target) or too_old(target):
+            raise FailedPrecondition(obstacle)
+        room.reserve(bundle.slots, target)
+        moves.append(bundle.planned(target))
+    return moves
+
+
+def plan_drain(view: View, node_id: str, ruled_out: Mapping[str, str]) -> list[PlannedMove]:
+    """Plan the moves after which no task needs a node. `ruled_out` says why locations cannot be made, by their ids."""
+    node, room, slots = find_node(view, node_id), Room(view), bound_slots(view)
+    binding = {
+        copies[0].name: copies[0]
+        for slot in slots
+        for copies in slot.copies
+        if slot.tasks and all(copy.node_id == node.id for copy in copies)
+    }
+    others = sorted((each for each in view.all(Node) if each.id != node.id), key=node_name)
+    moves = list[PlannedMove]()
+    for bundle in _bundles(view, list(binding.values()), slots, ""):
+        _check_sources(view, bundle)
+        obstacles = [
+            room.obstacle(bundle.slots, other)
+            or too_old(other)
+            or _taken(view, bundle, other)
+            or next(filter(None, (ruled_out.get(location_id(other.id, s.name)) for s in bundle.sources)), "")
+            for other in others
+        ]
+        feasible = [other for other, obstacle in zip(others, obstacles, strict=True) if not obstacle]
+        if not feasible:
+            lines = "".join(f"\n  {each}" for each in obstacles[:_OBSTACLES_SHOWN]) or " add a node"
+            names = listed([each.name for each in bundle.sources])
+            raise FailedPrecondition(f"no other node can take volume {names}:{lines}")
+        target = room.choose(bundle.slots, feasible)
+        room.reserve(bundle.slots, target)
+        moves.append(bundle.planned(target))
+    return moves
+
+
+def _find_source(view: View, name: str, node_id: str) -> VolumeLocation:
+    """Find the copy on a node, or else the only one that counts."""
+    copies = [each for each in view.find(VolumeLocation, BY_VOLUME, name) if each.reported or each.claims]
+    copies = [each for each in copies if node_id in ("", each.node_id)]
+    if not copies:
+        raise no_such_volume(view, name, node_id)
+    current = [each for each in copies if not each.superseded]
+    if not current:
+        node = name_of_node(view, copies[0].node_id)
+        raise FailedPrecondition(
+            f"volume {name} on node {node} is an old copy that no task uses; to make it count again: "
+            f"covey volume use {name} --node {node}"
+        )
+    best = [each for each in current if each.claims] or [each for each in current if each.used] or current
+    if len(best) > 1 and not all(each.shared for each in best):
+        nodes = listed(sorted(name_of_node(view, each.node_id) for each in best))
+        raise InvalidArgument(f"{len(best)} nodes have a volume {name}: {nodes}; choose one with --from")
+    return best[0]
+
+
+def no_such_volume(view: View, name: str, node_id: str) -> NotFound:
+    """Return the error for a volume that a node does not have, or no node."""
+    nodes = [find_node(view, node_id)] if node_id else view.all(Node)
+    unknown = next(filter(None, map(too_old, nodes)), "")
+    where = f" on node {name_of_node(view, node_id)}" if node_id else ""
+    remedy = f"it may be unknown, as {unknown}" if unknown else "`covey volume ls` lists those that there are"
+    return NotFound(f"there is no volume {name}{where}; {remedy}")
+
+
+def _bundles(
+    view: View, sources: Sequence[VolumeLocation], slots: Sequence[BoundSlot], target_id: str
+) -> list[_Bundle]:
+    """Add to each volume those that a slot needs with it, and so on."""
+    bundles, seen = list[_Bundle](), set[str]()
+    for first in sources:
+        found, users = list[VolumeLocation](), dict[str, BoundSlot]()
+        todo = [first]
+        while todo:
+            source = todo.pop(0)
+            if source.id in seen:
+                continue
+            seen.add(source.id)
+            found.append(source)
+            following = [slot for slot in slots if slot.follows(source)]
+            users |= {slot.name: slot for slot in following}
+            needed = _of_removed_services(view, source)
+            for copies in (copies for slot in following for copies in slot.copies):
+                needed += copies if all(copy.node_id != target_id for copy in copies) else ()
+            todo += [each for each in needed if each.node_id == source.node_id]
+        if found:
+            bundles.append(_Bundle(found, list(users.values())))
+    return bundles
+
+
+def _of_removed_services(view: View, source: VolumeLocation) -> list[VolumeLocation]:
+    """List the volumes that removed services had with this one. They need them together if they are deployed again."""
+    return [
+        other
+        for claim in source.claims
+        if all(each.pending_delete for each in view.find(Service, BY_NAME, claim.service))
+        for other in view.find(VolumeLocation, BY_SLOT, (claim.service, claim.slot))
+    ]
+
+
+def _check_sources(view: View, bundle: _Bundle) -> None:
+    node = find_node(view, bundle.sources[0].node_id)
+    for source in bundle.sources:
+        name = source.name
+        if source.shared:
+            raise FailedPrecondition(
+                f"volume {name} is on a file server or in memory, so it binds no task to a node and needs no move"
+            )
+        check_not_moving(view, name)
+        if node.status.state is not NodeState.READY:
+            raise FailedPrecondition(
+                f"volume {name} is on node {node_name(node)}, which is {node.status.state.name.lower()}; start it "
+                f"again, or restore a backup elsewhere: covey volume restore --node NODE {name}"
+            )
+        if text := too_old(node):
+            raise FailedPrecondition(text)
+        if not source.reported:
+            raise FailedPrecondition(
+                f"node {node_name(node)} has not created volume {name} yet; try again once its task has started"
+            )
+        check_stoppable(view, source)
+    for slot in bundle.slots:
+        for mount in filter(depends_on_node, local_mounts(slot.group.revision.spec)):
+            raise FailedPrecondition(
+                f"{slot.name} mounts {mount.source}, which has another name on each node; copy it under the name that it "
+                "has on the other node: covey volume backup NAME | covey volume restore --node NODE OTHER_NAME"
+            )
+
+
+def check_not_moving(view: View, name: str) -> None:
+    """Refuse a volume of which any copy is being moved."""
+    for each in view.find(VolumeLocation, BY_VOLUME, name):
+        if each.move is not None:
+            raise FailedPrecondition(
+                f"volume {name} is being moved to node {name_of_node(view, each.move.to_node_id)}; wait for that. If "
+                f"its command was killed, the move is called off within {limits.volume_move_lease_ms // 1000} s"
+            )
+
+
+def check_stoppable(view: View, location: VolumeLocation) -> None:
+    """Refuse a volume that a task uses which cannot start again on another node."""
+    for user in mounting_tasks(view, location):
+        kind, service = user.revision.spec.mode.kind, user.revision.spec.name
+        if (kind.everywhere or kind.job) and user.may_run and user.task.desired_state < TaskState.SHUTDOWN:
+            what, remedy = ("job", "wait for it to end, or stop") if kind.job else ("global service", "stop")
+            raise FailedPrecondition(
+                f"volume {location.name} is in use by a task of {what} {service} on node "
+                f"{name_of_node(view, location.node_id)}; {remedy} it first: covey service stop {service}"
+            )
+
+
+def too_old(node: Node) -> str:
+    """Say that the agent of a node knows nothing of moves, if it is so."""
+    if node.description.feature_level >= VOLUME_LOCATIONS.level:
+        return ""
+    return f"node {node_name(node)} runs an older release of Covey; upgrade it first"
+
+
+def _taken(view: View, bundle: _Bundle, target: Node) -> str:
+    """Say that a node has a volume of the same name, unless nothing is lost if that is overwritten."""
+    for source in bundle.sources:
+        there = view.get(VolumeLocation, location_id(target.id, source.name))
+        if there is None:
+            continue
+        name, node = there.name, node_name(target)
+        tasks = list(mounting_tasks(view, there))
+        users = [f"{each.service}.{each.slot}" for each in there.claims] or [
+            t.name for t in tasks if t.may_run
+        ]
+        if users:
+            return f"node {node} has a volume {name} already, which is that of {listed(users)}; choose another node"
+        # Tasks of global services make no claims, so only their history tells that they have written to a leftover.
+        is_leftover = there.leftover and not any(each.revision.spec.mode.kind.everywhere for each in tasks)
+        if there.shared or (there.used and not is_leftover):
+            remove = f"remove it if you do not need its files: covey volume rm --force --node {node} {name}"
+            return f"node {node} has a volume {name} already{', an old copy' if there.superseded else ''}; {remove}"
+    return ""

@@ -1,0 +1,128 @@
+"""The steps of a move in the store. Between them, the command copies and verifies the files.
+
+1. `begin_move` marks the sources and the targets. The planners stop the tasks, and hold their replacements.
+2. `renew_move` keeps the leader from calling it off (`manager.orchestrator.move_leases`), and says when to copy.
+3. `end_move` makes the targets count, in one transaction, or calls the move off.
+
+Until the last step the sources count. Tasks can only use them again once the marks are gone, and without its marks a move
+cannot be completed. So a copy never replaces data that is newer.
+"""
+
+from msgspec.structs import replace
+
+from covey import limits
+from covey.errors import FailedPrecondition, InvalidArgument
+from covey.model.names import listed, node_name
+from covey.model.objects import Node, VolumeLocation, VolumeMove, location_id
+from covey.model.states import NodeState
+from covey.model.volume_moves import PlannedMove
+from manager.store.draft import Draft
+from manager.store.lookup import name_of_node
+from manager.store.view import BY_VOLUME, View
+from manager.volumes.claims import accepted_on, vacated
+from manager.volumes.moves import call_off
+
+from .move_plan import plan_moves
+from .users import mounting_tasks
+
+
+def begin_move(draft: Draft, move: PlannedMove) -> None:
+    """Begin a move, if all that was checked when it was planned still holds."""
+    if not (move.id and move.volumes and move.from_node_id):
+        raise InvalidArgument("a move needs an id, volumes and two nodes; have the managers plan it first")
+    if _marked(draft, move):
+        return  # the answer to an earlier request was lost
+    planned = plan_moves(draft, move.volumes, move.to_node_id, move.from_node_id)
+    if more := sorted({name for each in planned for name in each.volumes} - set(move.volumes)):
+        raise FailedPrecondition(f"the tasks now need volume {listed(more)}, too; run the command again")
+    mark = VolumeMove(move.id, move.to_node_id)
+    for name in move.volumes:
+        source = draft.get(VolumeLocation, location_id(move.from_node_id, name))
+        assert source is not None, "it was planned"
+        id = location_id(move.to_node_id, name)
+        target = draft.get(VolumeLocation, id) or VolumeLocation(id=id, name=name, node_id=move.to_node_id)
+        draft.put(replace(source, move=mark))
+        draft.put(replace(target, move=mark, superseded=True, leftover=True))
+
+
+def renew_move(draft: Draft, move: PlannedMove) -> str:
+    """Renew the lease of a move, and say what must happen before its files are copied. Raises if it cannot go on."""
+    waits_for = _waits_for(draft, move)
+    for location in _marked(draft, move):
+        assert location.move is not None, "it is marked"
+        draft.put(replace(location, move=replace(location.move, renewals=location.move.renewals + 1)))
+    return waits_for
+
+
+def end_move(draft: Draft, move: PlannedMove, *, verified: bool) -> bool:
+    """Complete a move whose copies are verified, or else call it off. Tells whether it is complete."""
+    targets = [draft.get(VolumeLocation, location_id(move.to_node_id, name)) for name in move.volumes]
+    if move.id and any(each is not None and each.moved_by == move.id for each in targets):
+        return True
+    if not verified:
+        for location in _marked(draft, move):
+            call_off(draft, location)
+        return False
+    if waits_for := _waits_for(draft, move):
+        raise FailedPrecondition(f"the move still waits for {waits_for}; run the command again")
+    for target in targets:
+        assert target is not None, "it is marked"
+        _switch(draft, move, target)
+    return True
+
+
+def _switch(draft: Draft, move: PlannedMove, target: VolumeLocation) -> None:
+    source = draft.get(VolumeLocation, location_id(move.from_node_id, target.name))
+    node = draft.get(Node, target.node_id)
+    assert source is not None, "it is marked"
+    assert node is not None, "it is ready"
+    draft.put(replace(vacated(draft, source, source.claims), move=None, restored_on=""))
+    draft.put(
+        replace(
+            target,
+            claims=tuple(accepted_on(draft, claim, node) for claim in source.claims),
+            former_claims=(),
+            left_by=(),
+            used=source.used or target.used,
+            superseded=False,
+            leftover=False,
+            restored_on="",
+            move=None,
+            moved_by=move.id,
+        )
+    )
+    for other in draft.find(VolumeLocation, BY_VOLUME, target.name):
+        if other.restored_on == source.node_id:  # what has moved is a backup that stands in for this one
+            draft.put(replace(other, restored_on=target.node_id))
+
+
+def _marked(view: View, move: PlannedMove) -> list[VolumeLocation]:
+    """List the sources and targets that are still part of a move."""
+    ids = (location_id(node, name) for node in (move.from_node_id, move.to_node_id) for name in move.volumes)
+    found = (view.get(VolumeLocation, id) for id in ids)
+    return [each for each in found if each is not None and each.move is not None and each.move.id == move.id]
+
+
+def _waits_for(view: View, move: PlannedMove) -> str:
+    for node_id in (move.from_node_id, move.to_node_id):
+        node = view.get(Node, node_id)
+        if node is None:
+            raise FailedPrecondition(f"node {node_id} was removed during the move; choose another one")
+        if node.status.state is NodeState.DOWN:
+            raise FailedPrecondition(f"node {node_name(node)} went down during the move; start it again")
+    marked = _marked(view, move)
+    if not marked or len(marked) != 2 * len(move.volumes):
+        raise FailedPrecondition(
+            f"the managers have not heard of the move for {limits.volume_move_lease_ms // 1000} s; check the "
+            "connection to them"
+        )
+    if running := sorted(
+        {task.name for each in marked for task in mounting_tasks(view, each) if task.may_run}
+    ):
+        return f"{listed(running)} to stop"
+    missing = next((each for each in marked if not each.reported), None)
+    return (
+        ""
+        if missing is None
+        else f"node {name_of_node(view, missing.node_id)} to report volume {missing.name}"
+    )

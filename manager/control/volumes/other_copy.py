@@ -1,0 +1,190 @@
+"""Sends slots to another copy of their volume: `covey volume use`. Nothing is copied.
+
+Which slots go, for the copy that is named:
+
+* If slots have left it, those return.
+* Otherwise those of the services that do not have it, provided that each of these has only one other copy.
+* With them go the services that share their present copy, unless another slot of their own service stays there.
+
+A slot takes all of its volumes on that node, and so the same is decided for each of them.
+"""
+
+from collections.abc import Sequence
+from random import Random
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from covey.errors import FailedPrecondition, InvalidArgument
+from covey.model.names import listed, node_name
+from covey.model.objects import Node, VolumeClaim, VolumeLocation, location_id
+from covey.model.states import TaskState
+from manager.orchestrator.plan_context import PlanContext
+from manager.store.draft import Draft
+from manager.store.lookup import find_node, name_of_node
+from manager.store.view import BY_SLOT, BY_VOLUME, View
+from manager.volumes.claims import accepted_on, taken_by, vacated
+
+from .move_plan import check_not_moving, check_stoppable, no_such_volume
+from .users import BoundSlot, Room, bound_slots
+
+SlotName = tuple[str, int]
+
+
+class Switched(NamedTuple):
+    """The services whose tasks go to the node, and the copies that they leave."""
+
+    service_ids: Sequence[str]
+    left: Sequence[VolumeLocation]
+
+
+def use_volume(
+    draft: Draft, name: str, node_id: str, from_node_id: str, rng: Random, now_ns: int
+) -> Switched:
+    """Make the copy on a node count. `from_node_id` chooses the slots by the copy that they have now."""
+    node = find_node(draft, node_id)
+    target = draft.get(VolumeLocation, location_id(node.id, name))
+    if target is None or not (target.reported or target.claims):
+        raise no_such_volume(draft, name, node.id)
+    _check_copy(draft, target)
+    before = {slot.key: slot for slot in bound_slots(draft)}
+    left = dict[str, VolumeLocation]()
+    todo = [(target.id, _first_slots(draft, target, from_node_id))]
+    while todo:
+        id, slots = todo.pop(0)
+        gone, sources = _hand_over(draft, id, slots, node)
+        left |= {each.id: each for each in sources}
+        for key in sorted(gone & before.keys()):
+            todo += [(other, {key}) for other in _other_volumes(draft, before[key], node)]
+    if not left and not target.claims:
+        left = {each.id: each for each in _supersede_unclaimed(draft, target)}
+    for each in left.values():
+        check_stoppable(draft, each)
+    going = [slot for slot in bound_slots(draft) if _has_to_go(slot, before.get(slot.key), node)]
+    if going and (obstacle := Room(draft).obstacle(going, node)):
+        raise FailedPrecondition(obstacle)
+    plan = PlanContext(draft, rng, now_ms=0, now_ns=now_ns, objects_left=0, history_per_slot=0)
+    for task in (task for slot in going for task in slot.live if task.node_id not in ("", node.id)):
+        plan.set_desired(
+            task, TaskState.SHUTDOWN, f"stopped: it is to use volume {name} on node {node_name(node)}"
+        )
+    services = dict.fromkeys(slot.group.service.id for slot in going if slot.live)
+    return Switched(list(services), [draft.get(VolumeLocation, id) or each for id, each in left.items()])
+
+
+def _check_copy(view: View, target: VolumeLocation) -> None:
+    name, node = target.name, name_of_node(view, target.node_id)
+    check_not_moving(view, name)
+    if target.shared:
+        raise FailedPrecondition(
+            f"volume {name} is on a file server or in memory, so no node has a copy of its own; use a constraint to "
+            "choose the node of a task"
+        )
+    if target.leftover:
+        raise FailedPrecondition(
+            f"volume {name} on node {node} is left of a move that was called off; move it again: "
+            f"covey volume move {name} --to {node}"
+        )
+    if not (target.used or target.claims or target.former_claims):
+        raise FailedPrecondition(
+            f"volume {name} on node {node} is empty; to bring the data there: covey volume move {name} --to {node}"
+        )
+
+
+def _slot(claim: VolumeClaim) -> SlotName:
+    return claim.service, claim.slot
+
+
+def _other_copies(view: View, target: VolumeLocation) -> list[VolumeLocation]:
+    return [each for each in view.find(VolumeLocation, BY_VOLUME, target.name) if each.id != target.id]
+
+
+def _first_slots(view: View, target: VolumeLocation, from_node_id: str) -> set[SlotName]:
+    """Choose the slots that are meant."""
+    others = _other_copies(view, target)
+    if from_node_id:
+        source = next((each for each in others if each.node_id == from_node_id and each.claims), None)
+        if source is None:
+            raise InvalidArgument(
+                f"--from: no task has another copy of volume {target.name} on node {name_of_node(view, from_node_id)}; "
+                "`covey volume ls` lists the copies"
+            )
+        return set(map(_slot, source.claims))
+    if target.former_claims:
+        return set(map(_slot, target.former_claims))
+    present = {claim.service for claim in target.claims}
+    claims = [(claim, each) for each in others for claim in each.claims if claim.service not in present]
+    for service in sorted({claim.service for claim, _ in claims}):
+        nodes = sorted(
+            {name_of_node(view, each.node_id) for claim, each in claims if claim.service == service}
+        )
+        if len(nodes) > 1:
+            raise InvalidArgument(
+                f"service {service} has a volume {target.name} on each of {listed(nodes)}; say with --from whose task "
+                "is to use this one"
+            )
+    return {_slot(claim) for claim, _ in claims}
+
+
+def _hand_over(
+    draft: Draft, target_id: str, slots: set[SlotName], node: Node
+) -> tuple[set[SlotName], list[VolumeLocation]]:
+    """Have slots claim a copy. Returns those that did not before, with all that share their copies; and these copies."""
+    target = draft.get(VolumeLocation, target_id)
+    assert target is not None, "it was checked"
+    coming = {_slot(claim): claim for claim in target.former_claims if _slot(claim) in slots}
+    sources = [each for each in _other_copies(draft, target) if slots & set(map(_slot, each.claims))]
+    for source in sources:
+        services = {service for service, _ in slots}
+        stays = any(claim.service in services and _slot(claim) not in slots for claim in source.claims)
+        leaving = [claim for claim in source.claims if _slot(claim) in slots or not stays]
+        coming |= {_slot(claim): claim for claim in leaving}
+        draft.put(replace(vacated(draft, source, leaving), restored_on=""))
+    for claim in target.claims:
+        coming.pop(_slot(claim), None)
+    for service, _ in coming:
+        target = taken_by(target, service)
+    claims = (*target.claims, *(accepted_on(draft, claim, node) for claim in coming.values()))
+    left_by = tuple(each for each in target.left_by if any(c.service == each for c in target.former_claims))
+    draft.put(replace(target, claims=claims, superseded=False, restored_on="", left_by=left_by))
+    return set(coming), sources
+
+
+def _other_volumes(view: View, slot: BoundSlot, node: Node) -> list[str]:
+    """Find the copies on a node of the volumes that a slot still claims elsewhere, by their ids."""
+    found = list[str]()
+    for source in view.find(VolumeLocation, BY_SLOT, slot.key):
+        if source.node_id == node.id or not slot.follows(source):
+            continue
+        there = view.get(VolumeLocation, location_id(node.id, source.name))
+        name, to = source.name, node_name(node)
+        if there is None or there.leftover or not (there.used or there.former_claims):
+            raise FailedPrecondition(
+                f"{slot.name} also needs volume {name}, and node {to} has no copy of it; make one: covey volume backup "
+                f"--node {name_of_node(view, source.node_id)} {name} | covey volume restore --node {to} {name}"
+            )
+        _check_copy(view, there)
+        found.append(there.id)
+    return found
+
+
+def _supersede_unclaimed(draft: Draft, target: VolumeLocation) -> list[VolumeLocation]:
+    """Make a copy the only one that tasks without claims follow: readers, jobs and services that come later."""
+    others = [
+        each
+        for each in _other_copies(draft, target)
+        if each.used and not (each.claims or each.superseded or each.shared)
+    ]
+    for each in others:
+        draft.put(replace(each, superseded=True))
+    return others
+
+
+def _has_to_go(slot: BoundSlot, before: BoundSlot | None, node: Node) -> bool:
+    """Tell whether the data of a slot is on a node now, and was elsewhere."""
+
+    def places(each: BoundSlot | None) -> set[str]:
+        return {copy.id for copies in (each.copies if each else ()) for copy in copies}
+
+    is_there = any(all(copy.node_id == node.id for copy in copies) for copies in slot.copies)
+    return is_there and places(slot) != places(before)

@@ -1,0 +1,153 @@
+"""Finds the slots and tasks that depend on a copy of a volume, and whether another node could run them."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from covey.model.names import task_name
+from covey.model.objects import Node, Revision, Service, Task, VolumeLocation
+from covey.model.states import TaskState
+from covey.model.volumes import local_mounts, volume_name
+from manager.orchestrator.slots import is_live
+from manager.scheduler.demand import Reservation
+from manager.scheduler.feasibility import build_node_set
+from manager.scheduler.filters import ConstraintFilter, PlatformFilter, ReadyFilter
+from manager.scheduler.placement import Placer, reject
+from manager.scheduler.task_group import DataNodes, TaskGroup, read_group
+from manager.store.view import BY_NODE, BY_SERVICE, View
+from manager.volumes.claims import claimed_slots
+from manager.volumes.service_volumes import volumes_of
+
+
+class BoundSlot(NamedTuple):
+    """A slot that has to follow some volumes. `copies` has, for each of them, the copies of which it needs one.
+
+    `group` is of the service's current revision. A slot that was scaled away has no `tasks`.
+    """
+
+    group: TaskGroup
+    number: int
+    tasks: Sequence[Task]
+    copies: Sequence[Sequence[VolumeLocation]]
+
+    @property
+    def key(self) -> tuple[str, int]:
+        """The slot as claims name it."""
+        return self.group.service.name, self.number
+
+    @property
+    def name(self) -> str:
+        """The slot for people: `db.1`."""
+        return f"{self.group.service.name}.{self.number}"
+
+    @property
+    def live(self) -> list[Task]:
+        """The tasks that run or are meant to."""
+        return list(filter(is_live, self.tasks))
+
+    def follows(self, location: VolumeLocation) -> bool:
+        """Tell whether this copy is among those that the slot needs."""
+        return any(copy.id == location.id for copies in self.copies for copy in copies)
+
+
+def bound_slots(view: View) -> list[BoundSlot]:
+    """List all slots that have to follow volumes, also of services that are stopped or scaled down."""
+    services = sorted((each for each in view.all(Service) if not each.pending_delete), key=lambda s: s.name)
+    return [slot for service in services for slot in _slots_of(view, service) if slot.copies]
+
+
+def _slots_of(view: View, service: Service) -> Iterator[BoundSlot]:
+    group = read_group(view, (service.id, service.revision_id))
+    if group is None or group.volumes is None:
+        return
+    by_slot = {number: list[Task]() for number in claimed_slots(view, service)}
+    for task in view.find(Task, BY_SERVICE, service.id):
+        if task.desired_state < TaskState.REMOVE and (is_live(task) or not group.revision.spec.mode.kind.job):
+            by_slot.setdefault(task.slot, []).append(task)
+    for number, tasks in sorted(by_slot.items()):
+        copies = list(group.volumes.find(Task(service_id=service.id, slot=number)).copies)
+        for task in filter(is_live, tasks):  # during an update, it may have other mounts
+            revision = view.get(Revision, task.revision_id) if task.revision_id != group.revision.id else None
+            if revision is not None and (volumes := volumes_of(view, service, revision)) is not None:
+                copies += volumes.find(task).copies
+        yield BoundSlot(group, number, tasks, copies)
+
+
+class MountingTask(NamedTuple):
+    """A task that has or had a volume mounted."""
+
+    task: Task
+    revision: Revision
+
+    @property
+    def name(self) -> str:
+        """The task for people."""
+        return task_name(self.revision.spec, self.task).removesuffix(f".{self.task.id}")
+
+    @property
+    def may_run(self) -> bool:
+        """Whether its node has been given it, and has not said that it has ended."""
+        return TaskState.ASSIGNED <= self.task.status.state < TaskState.COMPLETE
+
+
+def mounting_tasks(view: View, location: VolumeLocation) -> Iterator[MountingTask]:
+    """Yield the tasks on the node of a copy that mount it, of any kind of service and in any state."""
+    node = view.get(Node, location.node_id)
+    for task in view.find(Task, BY_NODE, location.node_id):
+        revision = view.get(Revision, task.revision_id)
+        if node is None or revision is None:
+            continue
+        spec = revision.spec
+        if any(volume_name(mount, spec, task, node) == location.name for mount in local_mounts(spec)):
+            yield MountingTask(task, revision)
+
+
+class Room:
+    """Asks the scheduler whether nodes could run slots that come with their volumes."""
+
+    def __init__(self, view: View) -> None:
+        self._nodes = build_node_set(view)
+
+    def obstacle(self, slots: Iterable[BoundSlot], node: Node) -> str:
+        """Say why a node cannot take all of these slots, and the remedy; empty if it can."""
+        info = self._nodes.nodes[node.id]
+        if not info.is_schedulable:
+            detail, remedy = ReadyFilter().explain([info])
+            return f"node {info.name} is {detail}; hint: {remedy}"
+        coming = [slot for slot in slots if all(task.node_id != node.id for task in slot.live)]
+        try:
+            for slot in coming:
+                if text := self._rejection(slot, node):
+                    return text
+                self.reserve([slot], node)
+            return ""
+        finally:
+            for slot in coming:
+                self._nodes.observe_reservation(slot.name, None)
+
+    def _rejection(self, slot: BoundSlot, node: Node) -> str:
+        for filter, infos in reject(slot.group, (self._nodes.nodes[node.id],)).items():
+            if not slot.live and not isinstance(filter, ConstraintFilter | PlatformFilter):
+                continue  # there may be room by the time that it starts
+            detail, remedy = filter.explain(infos)
+            if isinstance(filter, ConstraintFilter):
+                remove = f"remove the constraint (covey service update --constraint-rm ... {slot.key[0]})"
+                remedy = f"{remedy}, or {remove}" if remedy else remove
+            hint = f"; hint: {remedy}" if remedy else ""
+            return f"node {infos[0].name} cannot run {slot.name} ({filter.name}: {detail}){hint}"
+        return ""
+
+    def reserve(self, slots: Iterable[BoundSlot], node: Node) -> None:
+        """Count these slots as running on a node."""
+        for slot in slots:
+            if slot.live:
+                info, demand = self._nodes.nodes[node.id], slot.group.demand
+                generic = info.pick_generic(demand.generic)
+                reservation = Reservation(node.id, slot.group.service.id, slot.number, True, demand, generic)
+                self._nodes.observe_reservation(slot.name, reservation)
+
+    def choose(self, slots: Sequence[BoundSlot], nodes: Sequence[Node]) -> Node:
+        """Choose among nodes that can take these slots, as the scheduler would for the first that runs."""
+        first = next((slot for slot in slots if slot.live), slots[0])
+        group = replace(first.group, data_nodes=DataNodes(frozenset(node.id for node in nodes)))
+        return next((info.node for info in Placer(self._nodes).place(group, 1).nodes), nodes[0])

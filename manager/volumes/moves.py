@@ -1,0 +1,17 @@
+"""Calls off the move of a volume."""
+
+from msgspec.structs import replace
+
+from covey.model.objects import VolumeLocation
+from manager.store.draft import Draft
+
+
+def call_off(draft: Draft, location: VolumeLocation) -> None:
+    """Take the source or the target out of its move. The source counts as before, and the target stays a leftover.
+
+    No file is copied before the target's agent has reported the volume. So one that is not reported can be forgotten.
+    """
+    if location.leftover and not location.reported:
+        draft.delete(VolumeLocation, location.id)
+    else:
+        draft.put(replace(location, move=None))
