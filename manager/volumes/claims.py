@@ -72,7 +72,7 @@ def vacated(view: View, location: VolumeLocation, leaving: Iterable[VolumeClaim]
     """Return a copy as it is once these slots have gone to another one."""
     gone = tuple(leaving)
     rest = tuple(each for each in location.claims if each not in gone)
-    former = (*_of_present_services(view, location.former_claims), *gone)
+    former = (*of_present_services(view, location.former_claims), *gone)
     return replace(location, claims=rest, superseded=not rest, former_claims=former)
 
 
