@@ -42,7 +42,7 @@ def table(items: Sequence[NodeVolume], now_ns: int, *, sizes: bool, whole: bool)
 def status(item: NodeVolume) -> str:
     """Say what the managers know of a copy."""
     parts = (
-        item.claimed_by and f"data of {text.first_few(item.claimed_by)}",
+        f"data of {text.first_few(item.claimed_by)}" if item.claimed_by else "",
         item.superseded and "old copy",
         item.moving_to and f"moving to {item.moving_to}",
         item.unreachable and "node is down or does not answer",
