@@ -58,7 +58,7 @@ groups:
           summary: "{{ $labels.service }} went on without its data: volume {{ $labels.volume }} on node {{ $labels.node }}"
           description: >-
             To go back: covey volume use {{ $labels.volume }} --node {{ $labels.node }}.
-            If the old data is not needed: covey volume rm --node {{ $labels.node }} {{ $labels.volume }}.
+            If the old data is not needed: covey volume rm --force --node {{ $labels.node }} {{ $labels.volume }}.
           runbook: docs/how-to/answer-alerts.md#coveydataleftbehind
 
       - alert: CoveyRolloutPaused
