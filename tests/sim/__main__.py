@@ -22,7 +22,7 @@ PROFILES = (
     "raft",
     "rollout",
     "members",
-    "raft",
+    "data",
     "cluster",
     "drain",
     "elections",

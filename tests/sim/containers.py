@@ -81,6 +81,7 @@ class ContainerChecker:
         container = RunningContainer(task, node, self.history.revisions[task.revision_id])
         self._check_secrets(container, secrets)
         self._check_replicas_per_node(container)
+        self.world.volumes.on_start(container)
         if not self._is_lost(id):
             self._check_alone_in_slot(container)
             self._check_job(container)

@@ -3,13 +3,13 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from tests.sim import file_requests, requests
+from tests.sim import file_requests, requests, volume_requests
 from tests.sim.client import Client
 
 if TYPE_CHECKING:
     from tests.sim.faults import Faults
 
-ORCHESTRATION = ("rollout", "drain", "jobs", "secrets")
+ORCHESTRATION = ("rollout", "drain", "jobs", "secrets", "data")
 WITH_AGENTS = ("cluster", *ORCHESTRATION)
 
 Request = Callable[[Client], None]
@@ -55,6 +55,18 @@ _REQUESTS: dict[str, tuple[tuple[int, Request], ...]] = {
         (2, file_requests.remove),
         (2, file_requests.change_secrets),
     ),
+    "data": (
+        (5, volume_requests.create),
+        (2, volume_requests.remove_and_create),
+        (1, volume_requests.start_empty),
+        (2, requests.change_image),
+        (2, requests.fix_image),
+        (3, requests.scale),
+        (1, requests.roll_back),
+        (1, requests.stop_or_start),
+        (2, requests.change_availability),
+        (1, requests.change_label),
+    ),
 }
 
 
@@ -75,7 +87,7 @@ def configure_orchestration(faults: "Faults") -> None:
     faults.managers, faults.role_change_weight = 3, 0
     faults.duration_ms, faults.interval_ms = rng.choice((15_000, 30_000)), rng.choice((1500, 3000))
     faults.request_interval_ms, faults.services_max = (200.0, 3_000.0), 4
-    if profile == "secrets":
+    if profile in ("secrets", "data"):
         faults.request_interval_ms = (50.0, 1_000.0)  # so that many requests arrive during rollouts
     faults.world.network.stream_delay_ms_max = 300.0
     nodes, partitions, leaders = (
@@ -88,5 +100,6 @@ def configure_orchestration(faults: "Faults") -> None:
         "drain": [*partitions, faults.restart_agent, faults.crash],
         "jobs": [*leaders, faults.crash_node, faults.partition_agent],
         "secrets": [*leaders, *nodes],
+        "data": [*nodes, *partitions[:5], faults.crash, faults.transfer_leadership],
     }
     faults.kinds = mixed[profile] + [faults.heal] * 3

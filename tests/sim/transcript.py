@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from covey.model.objects import Node, Object, Revision, Service, Task
+from covey.model.objects import Node, Object, Revision, Service, Task, VolumeLocation
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
 
@@ -70,6 +70,10 @@ def _describe_change(world: "World", before: Object | None, after: Object | None
             yield f"    {spec.task.container.image} {spec.update} {spec.task.placement} {spec.task.restart}"
         case Node() as node if not isinstance(before, Node) or _describe_node(node) != _describe_node(before):
             yield f"NODE {node.id}: {_describe_node(node)}"
+        case VolumeLocation() as location:
+            facts = [name for name in ("reported", "used", "superseded", "move") if getattr(location, name)]
+            slots = [f"{claim.service}.{claim.slot}" for claim in location.claims]
+            yield f"VOLUME {location.id}: {'is gone' if after is None else ' '.join(facts + slots)}"
         case _:
             pass
 
@@ -95,4 +99,6 @@ def _describe_task(world: "World", before: Object | None, after: Object | None) 
         words.append(after.status.health.name)
     if after.status.err and after.status.err != was.status.err:
         words.append(f"({after.status.err})")
+    if after.missing_data is not None and after.missing_data != was.missing_data:
+        words.append(f"data on {after.missing_data.node_id}: {after.missing_data.state.name}")
     return ", ".join(words)

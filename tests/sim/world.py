@@ -7,7 +7,8 @@ Profiles with managers and clients only: "raft" has all kinds of faults, "electi
 election, and "members" adds and removes managers all the time. "cluster" adds agents and services.
 
 Orchestration profiles: "rollout" updates services while nodes crash, "drain" drains and labels nodes during partitions,
-"jobs" runs jobs while leaders crash, and "secrets" updates the secrets that services use.
+"jobs" runs jobs while leaders crash, "secrets" updates the secrets that services use, and "data" does all sorts of
+things to services with volumes.
 """
 
 from collections.abc import Callable
@@ -43,6 +44,7 @@ from tests.sim.manager import Manager
 from tests.sim.network import Network as Net
 from tests.sim.profiles import ORCHESTRATION, WITH_AGENTS, requests_of
 from tests.sim.rollouts import RolloutChecker
+from tests.sim.volumes import VolumeChecker
 
 
 class World:
@@ -58,6 +60,7 @@ class World:
         self.safety, self.logs = SafetyChecker(), LogChecker()
         self.history, self.containers = History(), ContainerChecker(self)
         self.rollouts, self.acknowledged = RolloutChecker(self), AcknowledgedRequests()
+        self.volumes = VolumeChecker(self)
         self.registers = [Register() for _ in range(REGISTERS)]
         self.faults = Faults(self)
         self.trace: Callable[[str], None] = lambda text: None  # set by `transcript`
@@ -233,3 +236,4 @@ class World:
                 self.acknowledged.record_rollback(change.after)
         if self.profile in WITH_AGENTS and self.history.committed(commit, tables, self.clock.now_ms):
             self.rollouts.committed(commit, tables)
+            self.volumes.on_commit(commit)

@@ -1,0 +1,90 @@
+"""Invariants of the data on the hosts, whatever managers and agents believe. They hold in the profile "data".
+
+Each container with a volume stands for a database server: when it starts, it commits a row to the copy on its host.
+
+* No two servers have one directory. Start-first, which people ask for, may have two of one service there.
+* A server finds every row that its slot has committed. The only exception is a slot that has left its data: somebody
+  must have allowed that, and a task on the new node must have said so.
+"""
+
+from collections import defaultdict
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from covey.model.missing_data import left_data
+from covey.model.objects import Node, Task
+from covey.model.volumes import volume_name
+from manager.store.transaction import Commit
+from tests.sim.checkers import InvariantViolation
+
+if TYPE_CHECKING:
+    from tests.sim.containers import RunningContainer
+    from tests.sim.world import World
+
+Copy = tuple[str, str]
+"""(node, volume)"""
+
+
+@dataclass
+class VolumeChecker:
+    """Keeps the rows of every copy, and checks each start of a server."""
+
+    world: "World"
+    rows: dict[Copy, set[str]] = field(default_factory=lambda: defaultdict(set))
+    committed: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))  # by volume
+    may_leave: set[str] = field(default_factory=set)  # services, by name
+    announced: set[Copy] = field(default_factory=set)  # where a task said that it does without its data
+    departures: int = 0
+
+    def on_commit(self, commit: Commit) -> None:
+        for change in commit.changes:
+            task = change.after
+            if isinstance(task, Task) and (left := left_data(task)) and change.before != task:
+                was_placed = isinstance(change.before, Task) and change.before.node_id
+                if not was_placed:
+                    self._on_departure(task, left.volume)
+
+    def _on_departure(self, task: Task, volume: str) -> None:
+        name = self.world.history.name_of(task.service_id)
+        if name not in self.may_leave:
+            raise InvariantViolation(f"{name}.{task.slot} leaves its volume {volume}, and nobody allowed it")
+        self.announced.add((task.node_id, volume))
+        self.departures += 1
+
+    def on_start(self, container: "RunningContainer") -> None:
+        volume = _volume_of(container)
+        if not volume:
+            return
+        self._check_alone(container, volume)
+        if not self.world.history.tasks[container.task.id].desired_state.wants_up:
+            return  # it was told to stop, and its agent does not know yet. No client reaches it
+        copy = container.node, volume
+        if lost := self.committed[volume] - self.rows[copy]:
+            if copy not in self.announced:
+                raise InvariantViolation(
+                    f"task {container.task.id} starts on {container.node} without {len(lost)} rows of {volume}"
+                )
+            self.announced.discard(copy)
+            self._expect_return(container, volume)
+        self.rows[copy].add(container.task.id)
+        self.committed[volume] = set(self.rows[copy])
+
+    def _expect_return(self, container: "RunningContainer", volume: str) -> None:
+        """A start-first task may fail to take over. Then the slot goes on with the server that still runs."""
+        for other in self.world.containers.running.values():
+            if other.slot == container.slot and self.world.history.tasks[other.task.id].desired_state.wants_up:
+                self.announced.add((other.node, volume))
+
+    def _check_alone(self, container: "RunningContainer", volume: str) -> None:
+        service_id = container.task.service_id
+        for other in self.world.containers.running.values():
+            exempt = other.task.service_id == service_id and self.world.history.starts_first(service_id)
+            if other.node == container.node and _volume_of(other) == volume and not exempt:
+                raise InvariantViolation(
+                    f"tasks {container.task.id} and {other.task.id} both have volume {volume} on {other.node}"
+                )
+
+
+def _volume_of(container: "RunningContainer") -> str:
+    spec = container.revision.spec
+    return next((volume_name(each, spec, container.task, Node()) for each in spec.task.container.mounts), "")
