@@ -13,7 +13,7 @@ from covey.model.states import NodeState
 from manager.dispatcher.events import WriteNode, WriteStatuses, WriteVolumes
 from manager.store.draft import Draft
 from manager.timeline import AssignmentTimes, with_report
-from manager.volumes.inventory import write_inventory
+from manager.volumes.inventory import may_have_run, note_start, write_inventory
 
 REPORTS_PER_COMMIT_MAX = 250  # small enough even if every report has the maximum length
 LOCATIONS_PER_COMMIT_MAX = 250  # of volumes; a log entry has room for far more, but statuses wait meanwhile
@@ -56,7 +56,10 @@ def write_statuses(
         if task is None or task.node_id != node_id or report.status.state < task.status.state:
             continue
         status = with_reason(task, _with_short_texts(without_newer_fields(report.status, level)))
-        draft.put(replace(with_report(draft, task, report, times, now_ns), status=status))
+        after = replace(with_report(draft, task, report, times, now_ns), status=status)
+        draft.put(after)
+        if may_have_run(after) and not may_have_run(task):
+            note_start(draft, after)
 
 
 def _with_short_texts(status: TaskStatus) -> TaskStatus:

@@ -10,8 +10,8 @@ The scheduler makes a claim when it places a task. That is not the whole truth i
 
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.objects import Node, Task
-from covey.model.states import TaskState
 from manager.volumes import claims
+from manager.volumes.inventory import may_have_run
 from manager.volumes.service_volumes import ServiceVolumes
 
 from .service_context import ServiceContext
@@ -52,14 +52,14 @@ def _drop_unused(ctx: ServiceContext, slot: Slot) -> None:
     for location in volumes.claimed(last):
         there = [task for task in slot.tasks if task.node_id == location.node_id]
         unused = _reports_volumes(volumes.node_of(location)) and not (location.used or location.move)
-        if unused and there and all(map(_never_started, there)):
+        if unused and there and all(t.status.state.terminal and not may_have_run(t) for t in there):
             claims.drop(ctx.plan.draft, volumes, last, location)
             ctx.plan.objects_left -= 1
 
 
 def _claim_last_run(ctx: ServiceContext, slot: Slot) -> None:
     """Have a slot without claims claim the node of its last task, unless the volumes have been removed there."""
-    ran = (task for task in slot.tasks if task.node_id and not _never_started(task))
+    ran = (task for task in slot.tasks if task.node_id and may_have_run(task))
     last = max(ran, key=age_key, default=None)
     volumes = None if last is None else ctx.volumes.get(last.revision_id)
     if (
@@ -80,8 +80,3 @@ def _has_data(ctx: ServiceContext, volumes: ServiceVolumes, task: Task) -> bool:
 
 def _reports_volumes(node: Node) -> bool:
     return node.description.feature_level >= VOLUME_LOCATIONS.level
-
-
-def _never_started(task: Task) -> bool:
-    state = task.status.state
-    return state is TaskState.REJECTED or (state is TaskState.SHUTDOWN and task.status.exit_code is None)

@@ -1,4 +1,8 @@
-"""Writes which volumes an agent says that its node has."""
+"""Writes what agents say of volumes: which ones a node has, and that a task has used one.
+
+A report of volumes may be older than the statuses of tasks that came before it. So it never takes back that a volume is
+used, and it only proves that a used volume is gone if an earlier report had it.
+"""
 
 import sys
 from collections.abc import Collection, Iterable, Iterator, Mapping
@@ -9,6 +13,7 @@ from covey.feature_level import VOLUME_LOCATIONS, cluster_level
 from covey.model.assignments import ReportedVolume
 from covey.model.objects import Cluster, Node, Revision, Task, VolumeLocation, location_id
 from covey.model.states import NodeState, TaskState
+from covey.model.timeline import Stage
 from covey.model.volumes import local_mounts, volume_name
 from manager.store.draft import Draft
 from manager.store.view import BY_NODE, BY_VOLUME, View
@@ -49,10 +54,12 @@ def _write_changes(
     for location in gone:
         if truncated and (location.claims or location.superseded or location.move):
             continue
+        if location.used and not location.reported:
+            continue
         if location.name not in expected and not location.move:
             draft.delete(VolumeLocation, location.id)
             yield 1 + _note_restore(draft, location.name, was_on=node.id, now_on="")
-        elif location.reported or location.used:
+        elif location.reported:
             draft.put(replace(location, reported=False, used=False))
             yield 1
     for name, volume in reported.items():
@@ -65,8 +72,8 @@ def _write_changes(
 
 
 def _agrees(known: VolumeLocation, volume: ReportedVolume) -> bool:
-    same = (known.used, known.shared, known.restored_ns) == (volume.used, volume.shared, volume.restored_ns)
-    return known.reported and same
+    same = (known.shared, known.restored_ns) == (volume.shared, volume.restored_ns)
+    return known.reported and same and known.used >= volume.used
 
 
 def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -> int:
@@ -75,7 +82,7 @@ def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -
         known,
         claims=() if volume.shared else known.claims,
         reported=True,
-        used=volume.used,
+        used=known.used or volume.used,
         shared=volume.shared,
         restored_ns=volume.restored_ns,
         superseded=known.superseded and not restored,
@@ -106,6 +113,27 @@ def _note_restore(draft: Draft, name: str, *, was_on: str, now_on: str) -> int:
     for other in others:
         draft.put(replace(other, restored_on=now_on))
     return len(others)
+
+
+def may_have_run(task: Task) -> bool:
+    """Tell whether the container of a task has started, or nobody can tell any more."""
+    state = task.status.state
+    if state is TaskState.SHUTDOWN:
+        return task.status.exit_code is not None or Stage.RELEASED in task.timeline.reached_ms
+    return state >= TaskState.STARTING and state is not TaskState.REJECTED
+
+
+def note_start(draft: Draft, task: Task) -> None:
+    """Mark the volumes to which a task writes as used, now that it has started."""
+    revision = draft.get(Revision, task.revision_id)
+    if revision is None or not revision.spec.task.container.mounts:
+        return
+    node = draft.get(Node, task.node_id)
+    for mount in local_mounts(revision.spec):
+        if node is not None and not mount.read_only:
+            id = location_id(node.id, volume_name(mount, revision.spec, task, node))
+            if (location := draft.get(VolumeLocation, id)) is not None:
+                draft.put(replace(location, used=True))
 
 
 def _is_in_use(view: View, location: VolumeLocation) -> bool:

@@ -30,8 +30,8 @@ _ANY_NODE = Node()
 class SlotData(NamedTuple):
     """Where the data of a task is.
 
-    `copies` has, for each volume that binds it, the copies of which it needs one. `excluded` copies would bind it, but
-    the service's own constraints send it elsewhere.
+    `copies` has, for each volume that binds it, the copies of which it needs one. `excluded` copies are its last data,
+    but do not bind it: the service's own constraints send it elsewhere, or the slot has left them before.
     """
 
     copies: Sequence[Sequence[VolumeLocation]]
@@ -56,7 +56,9 @@ class SlotData(NamedTuple):
     def left_behind(self, node_id: str) -> list[VolumeLocation]:
         """List the copies that a task on this node does without."""
         elsewhere = (copies for copies in self.copies if all(copy.node_id != node_id for copy in copies))
-        return [*(copy for copies in elsewhere for copy in copies), *self.excluded]
+        here = {copy.name for copy in self.excluded if copy.node_id == node_id}
+        excluded = (copy for copy in self.excluded if copy.name not in here)
+        return [*(copy for copies in elsewhere for copy in copies), *excluded]
 
 
 def _common(sets: Iterable[set[str]]) -> frozenset[str]:
@@ -118,19 +120,24 @@ class ServiceVolumes:
             if not found and not depends_on_node(mount):
                 name = volume_name(mount, self.spec, task, _ANY_NODE)
                 found = self._without_claim(name, writes=not mount.read_only)
-            if allowed := [copy for copy in found if not self._is_excluded(copy, task)]:
+            if allowed := [copy for copy in found if not (copy.superseded or self._is_excluded(copy, task))]:
                 copies.append(allowed)
             else:
                 excluded += found
         return SlotData(copies, excluded)
 
     def _without_claim(self, name: str, *, writes: bool) -> Sequence[VolumeLocation]:
-        """Find the copies that a slot without a claim follows."""
+        """Find the copies that a slot without a claim follows; if there are none, those that are superseded."""
         if (name, writes) not in self._unclaimed:
             copies = [each for each in self._current(name) if not each.shared]
             spreads = writes and any(map(self._is_taken, copies))
             best = [each for each in copies if each.claims] or [each for each in copies if each.used]
-            self._unclaimed[name, writes] = () if spreads else best
+            old = [
+                each
+                for each in self._view.find(VolumeLocation, BY_VOLUME, name)
+                if each.used and each.superseded
+            ]
+            self._unclaimed[name, writes] = () if spreads else best or old
         return self._unclaimed[name, writes]
 
     def spare_nodes(self, task: Task) -> tuple[frozenset[str], frozenset[str]]:

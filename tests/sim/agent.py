@@ -20,7 +20,7 @@ from agent.tasks.io.database import SavedSession
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.table_queue import NetworkUpdate
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.assignments import AssignmentSet
+from covey.model.assignments import AssignmentSet, ReportedVolume, VolumeReport
 from covey.model.objects import NodeDescription
 from covey.model.specs import Platform, Resources
 from covey.model.tables import NetworkTable
@@ -76,6 +76,8 @@ class AgentStream:
             case messages.TablesApplied(applied):
                 versions = tuple((each.network_id, each.version) for each in applied)
                 return events.TableVersionsApplied(self.session_id, versions)
+            case VolumeReport():
+                return events.VolumesReported(self.session_id, message)
             case NodeDescription():
                 return events.NodeDescribed(self.session_id, message)
             case _:
@@ -120,6 +122,7 @@ class Agent:
         self.applied_tables: dict[str, NetworkTable] = {}  # in the kernel, so they survive an agent crash
         self.incarnation = 0
         self.last_stream_number = 0
+        self._listed_ms = 0.0
         self.running = False
         self.stop_requested_ms: dict[
             str, float
@@ -150,6 +153,17 @@ class Agent:
         self._advance_time()
         self._restore(tables)  # type: ignore[arg-type]
         self._tick(self.incarnation)
+        if self.world.profile == "data":
+            self.list_volumes()
+
+    def list_volumes(self) -> None:
+        """List the host's volumes now, and report them later: on a node that has thousands, much later."""
+        report = VolumeReport(tuple(ReportedVolume(name, used=True) for name in sorted(self.host.volumes)))
+        deliver, now_ms = self._callback(), self.world.clock.now_ms
+        self._listed_ms = max(self._listed_ms + 1, now_ms + self.rng.choice((5.0, 5.0, 3_000.0)))
+        self.world.clock.after(
+            self._listed_ms - now_ms, lambda: deliver(session_events.VolumesListed(report))
+        )
 
     def _restore(self, tables: dict[str, NetworkTable]) -> None:
         kinds = {name: [v for (k, _), v in sorted(self.disk.items()) if k == name] for name in KINDS}

@@ -5,7 +5,9 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from covey.model.constraint import parse_all
+from covey.model.missing_data import awaited_data
 from covey.model.objects import Node, Revision, Service, Task
+from covey.model.specs import FOREVER_NS
 from covey.model.states import (
     Availability,
     NodeState,
@@ -128,7 +130,14 @@ def _needlessly_pending(world: "World", tables: Tables, waiting: dict[SlotKey, T
     for task in waiting.values():
         spec = world.history.revisions[task.revision_id].spec.task
         most, cpus = spec.placement.max_replicas_per_node, spec.resources.reservations.nano_cpus
+        missing = awaited_data(task)
         for node in _eligible(tables, world.history.revisions[task.revision_id]):
+            if (
+                missing is not None
+                and spec.placement.data_wait_ns == FOREVER_NS
+                and node.id != missing.node_id
+            ):
+                continue
             here = [t for t in tables.find(Task, BY_NODE, node.id) if not t.status.state.terminal]
             replicas = sum(t.service_id == task.service_id and t.desired_state.wants_up for t in here)
             reserved = sum(

@@ -18,6 +18,7 @@ class History:
     revisions: dict[str, Revision] = field(default_factory=dict)
     tasks: dict[str, Task] = field(default_factory=dict)
     lost_tasks: set[str] = field(default_factory=set)  # tasks that were live when their node was marked down
+    unplaced: set[str] = field(default_factory=set)  # tasks that found no node at first
     created_ms: dict[str, float] = field(default_factory=dict)  # when each task was created
     index: int = 0
     _start_first: set[str] = field(default_factory=set)
@@ -32,6 +33,8 @@ class History:
                 case Task() as task:
                     self.created_ms.setdefault(task.id, now_ms)
                     self.tasks[task.id] = task
+                    if task.status.err and not task.node_id:
+                        self.unplaced.add(task.id)
                     node = tables.get(Node, task.node_id) if task.node_id else None
                     if task.node_id and not task.status.state.terminal and _is_down(node):
                         self.lost_tasks.add(task.id)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from agent.health.health_checks import Probe, ProbeFinished
 from agent.images.images import ImageConfig, ImageHealthcheck, LocalImage
+from agent.runtime.node_volumes import volume_names
 from agent.runtime.runtime import ContainerFile, ContainerState, ExecResult, Exit, ObservedContainer
 from agent.tasks import events as task_events
 from agent.tasks.events import ActionFailure, FailureKind
@@ -97,6 +98,7 @@ class Host:
         self.world, self.name = world, name
         self.rng = Random(f"{world.seed} host {name}")
         self.containers: dict[str, Container] = {}
+        self.volumes: set[str] = set()
         self.pulled: set[str] = set()
         self.cancelled: set[str] = set()  # tasks whose pull was cancelled
         self.in_progress: dict[str, task_events.Action] = {}
@@ -216,6 +218,9 @@ class Host:
             case task_events.CreateContainer(_, spec):
                 self._discard(id)
                 self.containers[id] = Container(id, spec.layers[0], spec.files)
+                if new := set(volume_names(spec.mounts)) - self.volumes:
+                    self.volumes |= new
+                    self.world.agent(self.name).list_volumes()
                 return 100
             case task_events.StartContainer():
                 self._start(self.containers[id])

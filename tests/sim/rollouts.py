@@ -6,10 +6,11 @@ until a replacement exits, loses its node or misses the start deadline: from the
 
 * Stop-first: a rollout has at most `parallelism` slots down at once (0: no limit). So of R replicas at least R -
   parallelism run, minus those that failed or were lost.
-* Start-first: no task is taken down.
+* Start-first: no task is taken down, unless its replacement needs its room on the node of their volume.
 * Without a rollout, no task is taken down.
 * Drained node: until the drain's deadline, a replicated service's task is not taken down before its replacement is
-  ready (start-first: healthy). If a rollout takes it down earlier, that counts towards the rollout's limit.
+  ready (start-first: healthy). If a rollout takes it down earlier, that counts towards the rollout's limit. A
+  replacement that waits for its data is not waited for.
 * A plan is checked against the state that it was made from, not against changes committed while it was in flight.
 * Scaling down leaves as many slots as desired.
 * The commit that tells a task to stop also deactivates its endpoints.
@@ -207,9 +208,9 @@ class RolloutChecker:
         earlier = before.spec.update, before.spec.rollback
         planned_at = self.planned_at.get(taken_down[0].id, tables.index)
         in_flight = planned_at < service.meta.version < tables.index  # planned with the old configuration
-        if config.order is UpdateOrder.START_FIRST and not (
-            in_flight and any(each.order is UpdateOrder.STOP_FIRST for each in earlier)
-        ):
+        stops_first = in_flight and any(each.order is UpdateOrder.STOP_FIRST for each in earlier)
+        stops_first = stops_first or all(self._makes_room(task, tables) for task in taken_down)
+        if config.order is UpdateOrder.START_FIRST and not stops_first:
             raise InvariantViolation(
                 f"task {taken_down[0].id} of {service.name} is told to stop, and nothing runs in its slot, though its "
                 "service starts first"
@@ -229,6 +230,13 @@ class RolloutChecker:
                 f"{len(down)} slots of {service.name} are down at once, and {limit} may be; the "
                 f"last is {taken_down[-1].slot} ({taken_down[-1].id})"
             )
+
+    def _makes_room(self, task: Task, tables: Tables) -> bool:
+        """Whether a task has a volume, and its replacement has found no room beside it."""
+        was_pending = self.world.history.unplaced.intersection(
+            t.id for t in self._others_in_slot(task, tables)
+        )
+        return bool(self._revision(task).spec.task.container.mounts and was_pending)
 
     def _taken_down(
         self, task: Task, service: Service, revision: Revision, config: UpdateConfig, tables: Tables
@@ -254,12 +262,14 @@ class RolloutChecker:
     ) -> bool:
         """Whether a task leaves a drained node before the deadline, with no replacement ready.
 
-        Only a rollout may do that.
+        Only a rollout may do that, and a slot that waits for its data.
         """
         deadline_ms = node.spec.drain_deadline_ns / 1e6
         waited_ms = self.world.clock.now_ms - self.drained_ms.get(node.id, 0.0)
         enough = TaskState.RUNNING if config.order is UpdateOrder.START_FIRST else TaskState.READY
         if waited_ms >= deadline_ms or any(other.status.state >= enough for other in others):
+            return False
+        if any(other.id in self.world.history.unplaced and other.missing_data for other in others):
             return False
         if not service.update_status.state.in_progress:
             raise InvariantViolation(

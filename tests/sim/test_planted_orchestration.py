@@ -22,6 +22,7 @@ from manager.orchestrator.slots import Slot
 from manager.scheduler.filters import MaxReplicasFilter
 from manager.scheduler.node_set import NodeSet, Reservation
 from manager.store.draft import Draft
+from manager.volumes.service_volumes import ServiceVolumes, SlotData
 from tests.sim.planted import Plant, assert_detected
 
 
@@ -183,6 +184,22 @@ def forget_versions_in_use(patch: pytest.MonkeyPatch) -> None:
     )
 
 
+def ignore_volumes(patch: pytest.MonkeyPatch) -> None:
+    """Tasks are placed as if their volumes were everywhere."""
+    patch.setattr(ServiceVolumes, "find", lambda self, task: SlotData((), ()))
+
+
+def never_wait_for_data(patch: pytest.MonkeyPatch) -> None:
+    """A task leaves its data as soon as the node cannot take it."""
+    patch.setattr(ServiceVolumes, "wait_ns", lambda self, node_id: 0)
+
+
+def start_beside_removed_tasks(patch: pytest.MonkeyPatch) -> None:
+    """Neither managers nor agents wait for a removed task that still has the volume."""
+    patch.setattr(ServiceContext, "note_predecessors", lambda self, tasks: None)
+    patch.setattr("agent.tasks.node_tasks.reason_to_wait", lambda record, spec, records: "")
+
+
 PLANTS: list[tuple[Plant, str, str]] = [
     (start_before_the_old_task_ends, "rollout", "still runs on"),
     (ignore_replicas_per_node, "drain", "and at most"),
@@ -206,6 +223,9 @@ PLANTS: list[tuple[Plant, str, str]] = [
     (ignore_dependencies, "rollout", "its service waits for"),
     (remove_secrets_in_use, "secrets", "version"),
     (forget_versions_in_use, "secrets", "and its revision pins"),
+    (ignore_volumes, "data", "rows of"),
+    (never_wait_for_data, "data", "nobody allowed it"),
+    (start_beside_removed_tasks, "data", "both have volume"),
 ]
 
 

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
+from covey.model.missing_data import awaited_data
 from covey.model.specs import files_of
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
@@ -50,6 +51,10 @@ _EVENTS: dict[str, Callable[[World], bool]] = {
     "tasks get a later version of a secret": lambda world: any(
         each.version > 1 for run in world.containers.running.values() for each in files_of(run.revision.spec)
     ),
+    "slots leave their data": lambda world: bool(world.volumes.departures),
+    "tasks wait on silent nodes": lambda world: any(
+        task.node_id and awaited_data(task) for task in world.history.tasks.values()
+    ),
     "services are rolled back": lambda world: any(r.restores for r in world.history.revisions.values()),
 }
 
@@ -63,6 +68,7 @@ _EVENTS: dict[str, Callable[[World], bool]] = {
             {"nodes are marked down", "lost tasks keep running", "tasks on drained nodes are replaced"},
         ),
         ("jobs", {"nodes are marked down", "leaders change", "jobs complete"}),
+        ("data", {"slots leave their data", "tasks wait on silent nodes"}),
         (
             "secrets",
             {

@@ -26,7 +26,9 @@ _MAY_LEAVE = ("cache", "queue", "index")
 def _spec(client: "Client", name: str) -> ServiceSpec:
     rng = client.rng
     spec = requests.service_spec(rng, name, ServiceModeKind.REPLICATED)
-    container = replace(spec.task.container, mounts=(Mount(MountKind.VOLUME, name + "-{{.Task.Slot}}", "/data"),))
+    container = replace(
+        spec.task.container, mounts=(Mount(MountKind.VOLUME, name + "-{{.Task.Slot}}", "/data"),)
+    )
     placement = replace(spec.task.placement, data_wait_ns=_WAITS_NS[name])
     if name in _MAY_LEAVE:
         client.world.volumes.may_leave.add(name)

@@ -72,7 +72,10 @@ class VolumeChecker:
     def _expect_return(self, container: "RunningContainer", volume: str) -> None:
         """A start-first task may fail to take over. Then the slot goes on with the server that still runs."""
         for other in self.world.containers.running.values():
-            if other.slot == container.slot and self.world.history.tasks[other.task.id].desired_state.wants_up:
+            if (
+                other.slot == container.slot
+                and self.world.history.tasks[other.task.id].desired_state.wants_up
+            ):
                 self.announced.add((other.node, volume))
 
     def _check_alone(self, container: "RunningContainer", volume: str) -> None:

@@ -39,7 +39,7 @@ from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
 from manager.store.view import BY_SERVICE
-from manager.volumes.inventory import write_inventory
+from manager.volumes.inventory import note_start, write_inventory
 
 START_STATES = (
     TaskState.ASSIGNED,
@@ -265,6 +265,8 @@ class PlannerCluster:
                     draft.put(replace(task, status=with_reason(task, status)))
                     if state is TaskState.READY:
                         self._mount_volumes(draft, task, node)
+                    elif state is TaskState.STARTING:
+                        note_start(draft, task)
 
         self.write(change)
 

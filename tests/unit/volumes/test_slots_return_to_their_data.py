@@ -10,6 +10,7 @@ from covey.model.missing_data import left_data
 from covey.model.objects import Task, VolumeLocation
 from covey.model.specs import Mount
 from covey.model.states import MountKind, NodeState, TaskState
+from manager.volumes.inventory import write_inventory
 from tests.support.data_cluster import DataCluster, mount, with_mounts
 from tests.support.scenario import FRESH, spec_with
 
@@ -335,3 +336,12 @@ def test_a_new_task_waits_for_the_removed_one_of_its_slot(how: str, shared: Moun
     cluster.holds = lambda _task, _state: False
     cluster.run(1)
     assert [task.slot for task in cluster.running(id)] == [1]
+
+
+def test_a_report_that_is_older_than_the_start_of_a_task_does_not_drop_its_claim() -> None:
+    cluster = DataCluster(agents=2)  # so that only the statuses say that the volume is used
+    id = cluster.deploy_on_c()
+    cluster.remove(id)
+    cluster.run(1)
+    cluster.write(lambda draft: write_inventory(draft, "c", ()))
+    assert cluster.where(cluster.deploy()) == ["c"]

@@ -287,3 +287,18 @@ def test_a_volume_that_is_moved_has_no_task_and_no_wait_runs_out() -> None:
     cluster.write(lambda draft: draft.put(replace(cluster.location("c"), move=None)))
     cluster.run(1)
     assert cluster.where(id) == ["c"]
+
+
+def test_starting_empty_is_said_again_if_the_first_attempt_never_started() -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c("db", "data-wait=0s")
+    cluster.holds = lambda _task, state: state is TaskState.READY
+    cluster.set_node("c", availability=Availability.DRAIN, deadline_s=0)
+    cluster.run(1)
+    cluster.remove(id)
+    cluster.run(1)
+    for name in "ab":
+        cluster.report_volumes(name)
+    cluster.holds = lambda _task, _state: False
+    (task,) = cluster.running(cluster.deploy())
+    assert left_data(task) == LEFT_ON_C
