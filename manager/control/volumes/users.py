@@ -65,7 +65,10 @@ def _slots_of(view: View, service: Service) -> Iterator[BoundSlot]:
         if task.desired_state < TaskState.REMOVE and (is_live(task) or not group.revision.spec.mode.kind.job):
             by_slot.setdefault(task.slot, []).append(task)
     for number, tasks in sorted(by_slot.items()):
-        copies = list(group.volumes.find(Task(service_id=service.id, slot=number)).copies)
+        any_task = Task(service_id=service.id, slot=number)
+        data = group.volumes.find(any_task)
+        # Its own copy counts here even if a new constraint excludes the node, so that this can be said.
+        copies = [*data.copies, *([each] for each in data.excluded if group.volumes.claim_of(each, any_task))]
         for task in filter(is_live, tasks):  # during an update, it may have other mounts
             revision = view.get(Revision, task.revision_id) if task.revision_id != group.revision.id else None
             if revision is not None and (volumes := volumes_of(view, service, revision)) is not None:

@@ -416,3 +416,28 @@ def test_a_damaged_record_is_named(bed: ContainerBed) -> None:
         await bed.runtime.close()
 
     asyncio.run(main())
+
+
+def test_a_moved_volume_has_the_same_digest_and_is_no_restored_backup(bed: ContainerBed) -> None:
+    async def main() -> None:
+        await bed.runtime.open()
+        volumes = bed.runtime.volumes
+
+        async def digest(name: str) -> str:
+            return [each async for _, each in volumes.digest(name)][-1]
+
+        fill(volumes.mountpoint(await volumes.create(VolumeRecord("data"))))
+        copied = volumes.mountpoint(await volumes.create(VolumeRecord("copy")))
+        archive = await backed_up(volumes, "data")
+        await volumes.receive("copy", pieces(archive), volumes.uses("copy"), {"tier": "db"})
+        assert await digest("copy") == await digest("data") != ""
+        assert [(each.used, each.restored_ns) for each in (await volumes.report()).volumes] == 2 * [(True, 0)]
+        assert (await volumes.list())[0].labels == {"tier": "db"}
+        (copied / "file").chmod(0o644)
+        assert await digest("copy") != await digest("data")
+        await volumes.restore("copy", pieces(archive), None)
+        with pytest.raises(AlreadyExists, match="has a volume copy already"):
+            await volumes.receive("copy", pieces(END), volumes.uses("copy"), {})
+        await bed.runtime.close()
+
+    asyncio.run(main())

@@ -188,3 +188,25 @@ def test_a_task_that_begins_to_use_the_volume_meanwhile_is_not_surprised() -> No
     with pytest.raises(Conflict, match="a task has just begun to use volume data"):
         node.remove("data")
     assert node.remove(named=True) == []
+
+
+def test_files_of_a_move_only_go_to_a_volume_that_is_still_its_target() -> None:
+    node = VolumesOfNode()
+
+    def receive(move_id: str) -> None:
+        wanted = RestoreVolume(name="data", move_id=move_id, labels={"tier": "db"})
+        node.call(NodeCallRequest(restore_volume=wanted), NodeCallRequest(data=move_id.encode()), END)
+
+    node.create("data", move_id="first")
+    node.create("data", move_id="second")
+    receive("second")
+    with pytest.raises(FailedPrecondition, match="no longer the target of this move"):
+        receive("first")
+    stored = node.runtime.volumes.stored["data"]
+    assert (stored.archive, stored.record.labels) == (b"second", {"tier": "db"})
+    node.runtime.volumes.used["data"] += 1
+    with pytest.raises(Conflict, match="has just begun to use"):
+        receive("second")
+    node.call(NodeCallRequest(restore_volume=RestoreVolume(name="data")), END)
+    with pytest.raises(AlreadyExists, match="has a volume data already"):
+        node.create("data", move_id="third")
