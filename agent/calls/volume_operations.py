@@ -54,9 +54,11 @@ class VolumeOperations:
         kept = kept_volumes(self._node, [each.name for each in found])
         for each in volumes:
             each.kept_because = kept.get(each.name, "")
-        yield NodeCallResponse(
-            volumes=VolumeList(volumes=volumes, free_bytes=await self._volumes.free_bytes())
-        )
+        answer = VolumeList(volumes=volumes, free_bytes=await self._volumes.free_bytes())
+        if request.sizes:
+            report = await self._volumes.report()
+            answer.used.extend([*(each.name for each in report.volumes if each.used), *report.unreadable])
+        yield NodeCallResponse(volumes=answer)
 
     async def create(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Create a volume, unless it exists."""

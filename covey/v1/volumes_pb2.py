@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x63ovey/v1/volumes.proto\x12\x08\x63ovey.v1\"*\n\x0bListVolumes\x12\r\n\x05sizes\x18\x01 \x01(\x08\x12\x0c\n\x04name\x18\x02 \x01(\t\"U\n\nVolumeList\x12!\n\x07volumes\x18\x01 \x03(\x0b\x32\x10.covey.v1.Volume\x12\x10\n\x08warnings\x18\x02 \x03(\t\x12\x12\n\nfree_bytes\x18\x03 \x01(\x03\"\xe8\x02\n\x06Volume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x64river\x18\x02 \x01(\t\x12,\n\x06labels\x18\x03 \x03(\x0b\x32\x1c.covey.v1.Volume.LabelsEntry\x12.\n\x07options\x18\x04 \x03(\x0b\x32\x1d.covey.v1.Volume.OptionsEntry\x12\x12\n\ncreated_ns\x18\x05 \x01(\x03\x12\x12\n\nmountpoint\x18\x06 \x01(\t\x12\r\n\x05\x62ytes\x18\x07 \x01(\x03\x12#\n\x05users\x18\x08 \x03(\x0b\x32\x14.covey.v1.VolumeUser\x12\x11\n\tanonymous\x18\t \x01(\x08\x12\x14\n\x0ckept_because\x18\n \x01(\t\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x1a.\n\x0cOptionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"?\n\nVolumeUser\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x11\n\ttask_name\x18\x02 \x01(\t\x12\r\n\x05\x65nded\x18\x03 \x01(\x08\"\x86\x02\n\x0c\x43reateVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x64river\x18\x02 \x01(\t\x12\x32\n\x06labels\x18\x03 \x03(\x0b\x32\".covey.v1.CreateVolume.LabelsEntry\x12\x34\n\x07options\x18\x04 \x03(\x0b\x32#.covey.v1.CreateVolume.OptionsEntry\x12\x0f\n\x07move_id\x18\x05 \x01(\t\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x1a.\n\x0cOptionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"L\n\rRemoveVolumes\x12\r\n\x05names\x18\x01 \x03(\t\x12\r\n\x05named\x18\x02 \x01(\x08\x12\x0e\n\x06labels\x18\x03 \x03(\t\x12\r\n\x05\x66orce\x18\x04 \x01(\x08\"\x7f\n\x07Removed\x12\r\n\x05names\x18\x01 \x03(\t\x12\r\n\x05\x62ytes\x18\x02 \x01(\x03\x12)\n\x04kept\x18\x03 \x03(\x0b\x32\x1b.covey.v1.Removed.KeptEntry\x1a+\n\tKeptEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x1c\n\x0c\x42\x61\x63kUpVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\"\xa1\x01\n\rRestoreVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05\x66orce\x18\x02 \x01(\x08\x12\x0f\n\x07move_id\x18\x03 \x01(\t\x12\x33\n\x06labels\x18\x04 \x03(\x0b\x32#.covey.v1.RestoreVolume.LabelsEntry\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x1c\n\x0c\x44igestVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\"-\n\x0cVolumeDigest\x12\r\n\x05\x62ytes\x18\x01 \x01(\x03\x12\x0e\n\x06\x64igest\x18\x02 \x01(\tb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x63ovey/v1/volumes.proto\x12\x08\x63ovey.v1\"*\n\x0bListVolumes\x12\r\n\x05sizes\x18\x01 \x01(\x08\x12\x0c\n\x04name\x18\x02 \x01(\t\"c\n\nVolumeList\x12!\n\x07volumes\x18\x01 \x03(\x0b\x32\x10.covey.v1.Volume\x12\x10\n\x08warnings\x18\x02 \x03(\t\x12\x12\n\nfree_bytes\x18\x03 \x01(\x03\x12\x0c\n\x04used\x18\x04 \x03(\t\"\xe8\x02\n\x06Volume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x64river\x18\x02 \x01(\t\x12,\n\x06labels\x18\x03 \x03(\x0b\x32\x1c.covey.v1.Volume.LabelsEntry\x12.\n\x07options\x18\x04 \x03(\x0b\x32\x1d.covey.v1.Volume.OptionsEntry\x12\x12\n\ncreated_ns\x18\x05 \x01(\x03\x12\x12\n\nmountpoint\x18\x06 \x01(\t\x12\r\n\x05\x62ytes\x18\x07 \x01(\x03\x12#\n\x05users\x18\x08 \x03(\x0b\x32\x14.covey.v1.VolumeUser\x12\x11\n\tanonymous\x18\t \x01(\x08\x12\x14\n\x0ckept_because\x18\n \x01(\t\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x1a.\n\x0cOptionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"?\n\nVolumeUser\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x11\n\ttask_name\x18\x02 \x01(\t\x12\r\n\x05\x65nded\x18\x03 \x01(\x08\"\x86\x02\n\x0c\x43reateVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x64river\x18\x02 \x01(\t\x12\x32\n\x06labels\x18\x03 \x03(\x0b\x32\".covey.v1.CreateVolume.LabelsEntry\x12\x34\n\x07options\x18\x04 \x03(\x0b\x32#.covey.v1.CreateVolume.OptionsEntry\x12\x0f\n\x07move_id\x18\x05 \x01(\t\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x1a.\n\x0cOptionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"L\n\rRemoveVolumes\x12\r\n\x05names\x18\x01 \x03(\t\x12\r\n\x05named\x18\x02 \x01(\x08\x12\x0e\n\x06labels\x18\x03 \x03(\t\x12\r\n\x05\x66orce\x18\x04 \x01(\x08\"\x7f\n\x07Removed\x12\r\n\x05names\x18\x01 \x03(\t\x12\r\n\x05\x62ytes\x18\x02 \x01(\x03\x12)\n\x04kept\x18\x03 \x03(\x0b\x32\x1b.covey.v1.Removed.KeptEntry\x1a+\n\tKeptEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x1c\n\x0c\x42\x61\x63kUpVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\"\xa1\x01\n\rRestoreVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05\x66orce\x18\x02 \x01(\x08\x12\x0f\n\x07move_id\x18\x03 \x01(\t\x12\x33\n\x06labels\x18\x04 \x03(\x0b\x32#.covey.v1.RestoreVolume.LabelsEntry\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x1c\n\x0c\x44igestVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\"-\n\x0cVolumeDigest\x12\r\n\x05\x62ytes\x18\x01 \x01(\x03\x12\x0e\n\x06\x64igest\x18\x02 \x01(\tb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -46,35 +46,35 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_LISTVOLUMES']._serialized_start=36
   _globals['_LISTVOLUMES']._serialized_end=78
   _globals['_VOLUMELIST']._serialized_start=80
-  _globals['_VOLUMELIST']._serialized_end=165
-  _globals['_VOLUME']._serialized_start=168
-  _globals['_VOLUME']._serialized_end=528
-  _globals['_VOLUME_LABELSENTRY']._serialized_start=435
-  _globals['_VOLUME_LABELSENTRY']._serialized_end=480
-  _globals['_VOLUME_OPTIONSENTRY']._serialized_start=482
-  _globals['_VOLUME_OPTIONSENTRY']._serialized_end=528
-  _globals['_VOLUMEUSER']._serialized_start=530
-  _globals['_VOLUMEUSER']._serialized_end=593
-  _globals['_CREATEVOLUME']._serialized_start=596
-  _globals['_CREATEVOLUME']._serialized_end=858
-  _globals['_CREATEVOLUME_LABELSENTRY']._serialized_start=435
-  _globals['_CREATEVOLUME_LABELSENTRY']._serialized_end=480
-  _globals['_CREATEVOLUME_OPTIONSENTRY']._serialized_start=482
-  _globals['_CREATEVOLUME_OPTIONSENTRY']._serialized_end=528
-  _globals['_REMOVEVOLUMES']._serialized_start=860
-  _globals['_REMOVEVOLUMES']._serialized_end=936
-  _globals['_REMOVED']._serialized_start=938
-  _globals['_REMOVED']._serialized_end=1065
-  _globals['_REMOVED_KEPTENTRY']._serialized_start=1022
-  _globals['_REMOVED_KEPTENTRY']._serialized_end=1065
-  _globals['_BACKUPVOLUME']._serialized_start=1067
-  _globals['_BACKUPVOLUME']._serialized_end=1095
-  _globals['_RESTOREVOLUME']._serialized_start=1098
-  _globals['_RESTOREVOLUME']._serialized_end=1259
-  _globals['_RESTOREVOLUME_LABELSENTRY']._serialized_start=435
-  _globals['_RESTOREVOLUME_LABELSENTRY']._serialized_end=480
-  _globals['_DIGESTVOLUME']._serialized_start=1261
-  _globals['_DIGESTVOLUME']._serialized_end=1289
-  _globals['_VOLUMEDIGEST']._serialized_start=1291
-  _globals['_VOLUMEDIGEST']._serialized_end=1336
+  _globals['_VOLUMELIST']._serialized_end=179
+  _globals['_VOLUME']._serialized_start=182
+  _globals['_VOLUME']._serialized_end=542
+  _globals['_VOLUME_LABELSENTRY']._serialized_start=449
+  _globals['_VOLUME_LABELSENTRY']._serialized_end=494
+  _globals['_VOLUME_OPTIONSENTRY']._serialized_start=496
+  _globals['_VOLUME_OPTIONSENTRY']._serialized_end=542
+  _globals['_VOLUMEUSER']._serialized_start=544
+  _globals['_VOLUMEUSER']._serialized_end=607
+  _globals['_CREATEVOLUME']._serialized_start=610
+  _globals['_CREATEVOLUME']._serialized_end=872
+  _globals['_CREATEVOLUME_LABELSENTRY']._serialized_start=449
+  _globals['_CREATEVOLUME_LABELSENTRY']._serialized_end=494
+  _globals['_CREATEVOLUME_OPTIONSENTRY']._serialized_start=496
+  _globals['_CREATEVOLUME_OPTIONSENTRY']._serialized_end=542
+  _globals['_REMOVEVOLUMES']._serialized_start=874
+  _globals['_REMOVEVOLUMES']._serialized_end=950
+  _globals['_REMOVED']._serialized_start=952
+  _globals['_REMOVED']._serialized_end=1079
+  _globals['_REMOVED_KEPTENTRY']._serialized_start=1036
+  _globals['_REMOVED_KEPTENTRY']._serialized_end=1079
+  _globals['_BACKUPVOLUME']._serialized_start=1081
+  _globals['_BACKUPVOLUME']._serialized_end=1109
+  _globals['_RESTOREVOLUME']._serialized_start=1112
+  _globals['_RESTOREVOLUME']._serialized_end=1273
+  _globals['_RESTOREVOLUME_LABELSENTRY']._serialized_start=449
+  _globals['_RESTOREVOLUME_LABELSENTRY']._serialized_end=494
+  _globals['_DIGESTVOLUME']._serialized_start=1275
+  _globals['_DIGESTVOLUME']._serialized_end=1303
+  _globals['_VOLUMEDIGEST']._serialized_start=1305
+  _globals['_VOLUMEDIGEST']._serialized_end=1350
 # @@protoc_insertion_point(module_scope)

@@ -15,14 +15,16 @@ class ListVolumes(_message.Message):
     def __init__(self, sizes: _Optional[bool] = ..., name: _Optional[str] = ...) -> None: ...
 
 class VolumeList(_message.Message):
-    __slots__ = ("volumes", "warnings", "free_bytes")
+    __slots__ = ("volumes", "warnings", "free_bytes", "used")
     VOLUMES_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    USED_FIELD_NUMBER: _ClassVar[int]
     volumes: _containers.RepeatedCompositeFieldContainer[Volume]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     free_bytes: int
-    def __init__(self, volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., free_bytes: _Optional[int] = ...) -> None: ...
+    used: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., free_bytes: _Optional[int] = ..., used: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Volume(_message.Message):
     __slots__ = ("name", "driver", "labels", "options", "created_ns", "mountpoint", "bytes", "users", "anonymous", "kept_because")

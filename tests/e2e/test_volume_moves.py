@@ -27,13 +27,13 @@ FILE_BYTES = 64 << 20
 @pytest.fixture(autouse=True)
 def _volume_on_w1(dev: DevCluster) -> Iterator[None]:
     dev.covey("volume", "create", "--node", "w1", "--label", "tier=db", "moving")
-    dev.until("its report", lambda: dev.call(lambda client: client.volume_locations("moving")))
+    dev.until("its report", lambda: dev.call(lambda client: client.list_volume_locations("moving")))
     yield
     dev.power_on()
     dev.covey("node", "update", "--availability", "active", "w1")
     dev.sweep()
     dev.until("its removal", lambda: dev.covey("volume", "rm", "--force", "moving") is not None)
-    dev.until_none("locations", lambda: dev.call(lambda client: client.volume_locations("moving")))
+    dev.until_none("locations", lambda: dev.call(lambda client: client.list_volume_locations("moving")))
 
 
 def files(dev: DevCluster, node: str) -> Path:
@@ -42,7 +42,7 @@ def files(dev: DevCluster, node: str) -> Path:
 
 def counting(dev: DevCluster) -> list[str]:
     """The nodes whose copy counts, once no move is under way."""
-    locations = dev.call(lambda client: client.volume_locations("moving"))
+    locations = dev.call(lambda client: client.list_volume_locations("moving"))
     names = {node.id: node.description.hostname for node in dev.call(lambda client: client.nodes())}
     at_rest = not any(each.move for each in locations)
     return [names[each.node_id] for each in locations if at_rest and not each.superseded]
@@ -50,6 +50,11 @@ def counting(dev: DevCluster) -> list[str]:
 
 def test_a_copy_that_differs_does_not_count_and_the_next_move_replaces_it(dev: DevCluster) -> None:
     (files(dev, "w1") / "rows").write_text("1")
+    dev.covey("volume", "create", "--node", "w2", "moving")
+    (files(dev, "w2") / "by hand").touch()
+    assert "node w2 has a volume moving already" in dev.refused(*MOVE, "--from", "w1")
+    dev.covey("volume", "rm", "--node", "w2", "moving")
+    dev.until("its removal to be reported", lambda: counting(dev) == ["w1"])
 
     def write_meanwhile(step: MoveStep) -> None:
         if step.text == "verifying moving" and not step.done_bytes:

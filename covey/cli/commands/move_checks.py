@@ -1,10 +1,11 @@
 """Checks of planned moves that need the nodes' answers: the options of volumes, their sizes, and the free space."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from covey.client.volumes import NodeVolume, find_volumes
+from covey.client.cluster import ClusterClient
+from covey.client.volumes import NodeVolume, find_volumes, volume_from
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, location_id
@@ -15,26 +16,29 @@ from ..show.sizes import data_size
 
 
 class Disk(NamedTuple):
-    """A node with its volumes, by name, and the space that is left for them."""
+    """A node with its volumes, by name, and the space that is left for them.
+
+    `with_data` names those that must not be overwritten. The managers learn only after a while of files that were copied
+    there by hand.
+    """
 
     node: Node
     volumes: Mapping[str, NodeVolume]
     free_bytes: int
+    with_data: Collection[str] = ()
 
 
 async def read_disks(channel: Channel, nodes: Iterable[Node]) -> dict[str, Disk]:
     """Ask nodes about their volumes. Raises if one does not answer."""
-    found = await find_volumes(channel, nodes, sizes=True)
+    found, disks = await find_volumes(channel, nodes, sizes=True), dict[str, Disk]()
     for node, error in found.problems:
         raise FailedPrecondition(f"node {node_name(node)} does not tell its volumes: {error}")
-    return {
-        node.id: Disk(
-            node,
-            {each.name: each for each in found.volumes if each.node_id == node.id},
-            answer.volumes.free_bytes,
-        )
-        for node, answer in found.answers
-    }
+    for node, answer in found.answers:
+        locations = await ClusterClient(channel).list_volume_locations(node_id=node.id)
+        with_data = set(answer.volumes.used) - {each.name for each in locations if each.leftover}
+        volumes = {each.name: volume_from(each, node) for each in answer.volumes.volumes}
+        disks[node.id] = Disk(node, volumes, answer.volumes.free_bytes, with_data)
+    return disks
 
 
 def check_sources(moves: Sequence[PlannedMove], disks: Mapping[str, Disk]) -> None:
@@ -64,8 +68,13 @@ def unfit_targets(moves: Sequence[PlannedMove], disks: Mapping[str, Disk]) -> di
         needed = sum(max(source.volumes[name].size_bytes, 0) for name in move.volumes)
         freed = sum(max(each.size_bytes, 0) for each in there)  # leftovers are deleted first
         free = target.free_bytes + freed - taken[move.to_node_id]
-        if other := next((each.name for each in there if each.options), None):
-            why = f"node {node} has a volume {other} with options; remove it: covey volume rm --node {node} {other}"
+        if other := next(
+            (each.name for each in there if each.options or each.name in target.with_data), None
+        ):
+            why = (
+                f"node {node} has a volume {other} already; remove it if you do not need its files: "
+                f"covey volume rm --force --node {node} {other}"
+            )
         elif needed > free:
             why = (
                 f"node {node} has {data_size(free)} free, and volume {listed(move.volumes)} needs {data_size(needed)}; "

@@ -37,4 +37,4 @@ def test_directories_and_devices_of_a_node_are_neither_moved_nor_overwritten() -
     with pytest.raises(FailedPrecondition, match="volume one is /srv/data of node c, so it cannot be moved"):
         check_sources(MOVES, {"c": disk("c", one=bound, two={})})
     unfit = unfit_targets(MOVES, {"c": SOURCE, "a": disk("a", 10_000, one=bound)})
-    assert unfit == {"a.one": "node a has a volume one with options; remove it: covey volume rm --node a one"}
+    assert unfit["a.one"].startswith("node a has a volume one already; remove it")
