@@ -10,7 +10,8 @@ from typing import NamedTuple, TypeVar
 
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
-from covey.io.archives.tar_headers import END
+from covey.io.archives.entry import ArchivedKind, ArchiveEntry
+from covey.io.archives.tar_headers import END, header
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
 from covey.model.volume_moves import PlannedMove
@@ -201,7 +202,7 @@ def _on(node: Node) -> Iterator[None]:
 
 
 async def _no_files() -> AsyncIterator[bytes]:
-    yield END
+    yield header(ArchiveEntry(b"./", ArchivedKind.FOLDER, mode=0o755)) + END
 
 
 async def _first_done(*works: Awaitable[None]) -> None:

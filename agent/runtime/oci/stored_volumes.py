@@ -25,7 +25,7 @@ from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import call_errors
-from covey.io.process import require_program, run
+from covey.io.process import ProcessTimeout, require_program, run
 from covey.model.assignments import VolumeReport
 from covey.model.specs import Mount
 from covey.model.states import MountKind
@@ -126,7 +126,11 @@ class StoredVolumes:
             return {}
         program = require_program("du", "coreutils")
         argv = [program, "--summarize", "--one-file-system", "--block-size=1", "--", *wanted]
-        done = await run(argv, timeout_s=limits.volume_size_timeout_s)
+        try:
+            done = await run(argv, timeout_s=limits.volume_size_timeout_s)
+        except ProcessTimeout as error:
+            _log.warning("the sizes of volumes are not known: %s", error)
+            return {}
         lines = [line.partition("\t") for line in done.stdout.decode().splitlines()]
         return {paths[path]: int(size) for size, _, path in lines}
 

@@ -111,6 +111,10 @@ def _carry_out(host: Host, move: PlannedMove, disks: Mapping[str, Disk], quiet: 
     """Carry out one move, and return the services to wait for."""
     source, target = disks[move.from_node_id], disks[move.to_node_id]
     movers = list[VolumeMover]()
+    if unknown := [name for name in move.volumes if source.volumes[name].size_bytes < 0]:
+        print_notes(
+            [f"the size of volume {listed(unknown)} is not known; if it does not fit, the move is called off"]
+        )
 
     async def work() -> list[WaitTarget]:
         async with open_manager(host) as channel:

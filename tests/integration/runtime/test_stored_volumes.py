@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from agent.runtime.node_volumes import VolumeRecord
-from agent.runtime.oci import mounts
+from agent.runtime.oci import mounts, stored_volumes
 from agent.runtime.oci.bundle import Bundle
 from agent.runtime.oci.io import volume_files, volume_program
 from agent.runtime.oci.stored_volumes import StoredVolumes
@@ -438,6 +438,22 @@ def test_a_moved_volume_has_the_same_digest_and_is_no_restored_backup(bed: Conta
         await volumes.restore("copy", pieces(archive), None)
         with pytest.raises(AlreadyExists, match="has a volume copy already"):
             await volumes.receive("copy", pieces(END), volumes.uses("copy"), {})
+        await bed.runtime.close()
+
+    asyncio.run(main())
+
+
+def test_volumes_that_take_too_long_to_measure_have_no_size(
+    bed: ContainerBed, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def main() -> None:
+        await bed.runtime.open()
+        await bed.runtime.volumes.create(VolumeRecord("data"))
+        (bed.directory / "du").write_text("#!/bin/sh\nexec sleep 60\n")
+        (bed.directory / "du").chmod(0o755)
+        monkeypatch.setattr(stored_volumes, "require_program", lambda *_: str(bed.directory / "du"))
+        monkeypatch.setattr(limits, "volume_size_timeout_s", 0.01)
+        assert await bed.runtime.volumes.sizes(["data"]) == {}
         await bed.runtime.close()
 
     asyncio.run(main())
