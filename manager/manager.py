@@ -47,6 +47,7 @@ from manager.api.status.feature_levels import FeatureLevels
 from manager.api.status.status_server import StatusServer, status_client
 from manager.ca import AuthorityServer, join_token, rotate_token
 from manager.ca.admission import get_cluster
+from manager.ca.own_certificate import OwnCertificate
 from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer
 from manager.dispatcher.dispatcher import Dispatcher
@@ -94,8 +95,10 @@ async def _run(config: NodeConfig, stop: asyncio.Event) -> None:
     backend = await open_backend(config, identity)
     store = await Store.start(backend.log)
     try:
+        certificate = OwnCertificate(store, config.identity_dir, identity)
+        certificate.check()  # first, because the backend asks other managers
         await backend.start(store)
-        await _Manager(config, backend, store, identity).serve(stop)
+        await _Manager(config, backend, store, identity).serve(stop, certificate)
     finally:
         await store.close()
 
@@ -294,7 +297,7 @@ class _Manager:
             facts = replace(facts, sessions=read_sessions(self._dispatcher.core, now_ms()))
         return partial(manager_families, facts)
 
-    async def serve(self, stop: asyncio.Event) -> None:
+    async def serve(self, stop: asyncio.Event, certificate: OwnCertificate) -> None:
         """Run the manager until `stop` is set."""
         servers: list[wire.Server] = []
         metrics = serving_metrics(self._config.metrics_socket("manager"), self._read_metrics)
@@ -304,6 +307,7 @@ class _Manager:
                     parts.create_task(self._store.stopped(), name="store"),
                     parts.create_task(self._backend.track_staleness(), name="staleness"),
                     parts.create_task(self._feed.run(), name="change feed"),
+                    parts.create_task(certificate.run(), name="own certificate"),
                     parts.create_task(while_leading(self._store, self._run_leader_parts), name="leadership"),
                 ]
                 await self._listen(servers)

@@ -130,9 +130,9 @@ class Daemon:
         served = settings.docker_socket or settings.docker_address or settings.metrics_address
         return ["gateway"] if served else []
 
-    async def stop_processes(self) -> None:
-        """Stop the processes of this node, and wait for them."""
-        await self.processes.stop_all(leave=self._host_processes)
+    async def stop_processes(self, *leave: str) -> None:
+        """Stop the processes of this node, except those in `leave`, and wait for them."""
+        await self.processes.stop_all(leave=[*leave, *self._host_processes])
 
     def reload(self, settings: DaemonSettings) -> None:
         """Apply new settings, and restart the processes if the settings have changed; for those of the logs, do not."""
@@ -160,6 +160,7 @@ class Daemon:
         """Run an operation unless another one is running, and complete it even if the caller disconnects."""
         if self._under_way:
             raise FailedPrecondition(f"{self._under_way} is in progress on this host; wait until it is done")
+        self.read_certificate()
         self._under_way = what
 
         async def run() -> T:
@@ -237,11 +238,6 @@ class Daemon:
         key = node_identity.load_or_create_key(membership.identity_dir(self.state))
         joined = await manager_client.join(token, address, key, self.settings.node_name, availability)
         identity = joined.identity
-        if not identity.not_before_ns <= time.time_ns() < identity.not_after_ns:
-            raise FailedPrecondition(
-                "the clocks of this host and of the manager differ by more than "
-                f"{limits.node_certificate_backdate_hours} h; correct the clock, then join again"
-            )
         self.save_store_access(None)
         if identity.identity.role is NodeRole.MANAGER:
             addresses.require_manager_ports(listen)
@@ -319,12 +315,30 @@ class Daemon:
 
     # --- certificates ------------------------------------------------------------------------------
 
+    def read_certificate(self) -> None:
+        """Read the certificate again, because a manager replaces its own when that is not valid."""
+        if self.member is None:
+            return
+        try:
+            identity = node_identity.load(membership.identity_dir(self.state))
+        except (CoveyError, OSError) as error:
+            log.warning("cannot read the certificate again: %s", error)
+            return
+        if identity is not None and identity.identity == self.member[1].identity:
+            self.member = self.member[0], identity
+
+    def certificate_problem(self) -> str:
+        """Say why this node's certificate cannot be used now, with the remedy; empty if it can."""
+        self.read_certificate()
+        return self.member[1].problem(time.time_ns()) if self.member is not None else ""
+
     async def keep_renewing(self) -> None:
         """Renew the certificate before it expires, until cancelled. See `renewal_due`."""
         from_part, to_part = limits.certificate_renewal_from_part, limits.certificate_renewal_to_part
         part, retry_ms = self._rng.uniform(from_part, to_part), CERTIFICATE_RENEWAL_RETRY_MS_MIN
         while True:
             await asyncio.sleep(CERTIFICATE_RENEWAL_CHECK_S)
+            self.read_certificate()
             if (
                 self.member is None
                 or self._under_way

@@ -11,7 +11,7 @@ from covey.v1 import node_pb2, types_pb2
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import NodeDaemonService
 
-from . import manager_operations
+from . import manager_operations, rejoin
 from .daemon import Daemon
 from .new_cluster import cluster_spec
 from .store_options import store_access_from
@@ -64,20 +64,21 @@ class DaemonServer:
     async def join(self, request: node_pb2.JoinRequest, caller: Caller) -> node_pb2.JoinResponse:
         """Make this host a node of a cluster."""
         availability = _availability(request.availability)
+        given = (request.token, request.address, request.advertise_address, request.data_address)
+        is_member = rejoin.is_member(self._daemon)
         joined = await self._daemon.exclusively(
             "`covey join`",
-            lambda: self._daemon.join(
-                request.token,
-                request.address,
-                request.advertise_address,
-                request.data_address,
-                availability,
-                listen_address=request.listen_address,
+            lambda: (
+                rejoin.rejoin(self._daemon, *given, request.listen_address)
+                if is_member
+                else self._daemon.join(*given, availability, listen_address=request.listen_address)
             ),
         )
         identity = joined.identity
         role = types_pb2.NodeRole.Name(identity.role)
-        return node_pb2.JoinResponse(cluster_id=identity.cluster_id, node_id=identity.node_id, role=role)
+        return node_pb2.JoinResponse(
+            cluster_id=identity.cluster_id, node_id=identity.node_id, role=role, rejoined=is_member
+        )
 
     async def leave(self, request: node_pb2.LeaveRequest, caller: Caller) -> node_pb2.LeaveResponse:
         """Remove this host from its cluster."""
@@ -100,7 +101,7 @@ class DaemonServer:
             advertise_address=known.advertise_address if known else "",
             processes=[_process(child) for child in self._daemon.processes.children()],
             under_way=self._daemon.under_way,
-            problem=self._daemon.problem,
+            problem=self._daemon.problem or self._daemon.certificate_problem(),
         )
 
     async def force_new_cluster(

@@ -4,13 +4,23 @@
 
 import asyncio
 import ssl
+import time
 
 from msgspec import Struct
 
 from covey import limits
-from covey.errors import InvalidArgument, Refused, Unauthenticated, Unavailable
+from covey.errors import (
+    FailedPrecondition,
+    InvalidArgument,
+    Refused,
+    ResourceExhausted,
+    Unauthenticated,
+    Unavailable,
+)
 from covey.feature_level import FEATURE_LEVEL
-from covey.identity import NodeIdentity, create_request, parse_token, root_digest
+from covey.identity import JoinToken, NodeIdentity, create_request, parse_token, read_certificate, root_digest
+from covey.identity.certificates import validity_of
+from covey.identity.validity import BACKDATE_NS, date_text
 from covey.model.address import join_host_port
 from covey.model.states import Availability, NodeRole
 from covey.v1 import bootstrap_pb2, ca_pb2, dispatcher_pb2, types_pb2
@@ -18,6 +28,8 @@ from covey.wire.channel import connect_bootstrap, connect_control
 from covey.wire.services import BootstrapService, DispatcherService, NodeCaService, StoreKeepingService
 
 from .addresses import manager_address
+
+ASK_TIMEOUT_S = 5.0  # for a manager to show that it is there
 
 
 class JoinResult(Struct, frozen=True):
@@ -42,6 +54,52 @@ async def join(
     host, control_port = manager_address(address, limits.control_port)
     target = join_host_port(host, control_port + 1)
     shown, local_address = await _shown_certificate(host, control_port + 1)
+    root_pem = await _root_of_token(token, host, target, shown)
+    request = bootstrap_pb2.IssueNodeCertificateRequest(
+        signing_request_pem=create_request(key_pem).decode(),
+        token=str(token),
+        hostname=node_name,
+        availability=types_pb2.Availability.Name(availability),
+        feature_level=FEATURE_LEVEL,
+        now_ns=time.time_ns(),
+    )
+    async with connect_bootstrap(target, root_pem) as verified:
+        issued = await verified.call(BootstrapService.issue_node_certificate, request)
+    identity = _issued(target, key_pem, issued.certificate_pem, root_pem)
+    managers = tuple(issued.managers) or (join_host_port(host, control_port),)
+    return JoinResult(identity, managers, issued.vxlan_port, local_address)
+
+
+async def rejoin(token_text: str, address: str, own: NodeIdentity) -> tuple[NodeIdentity, tuple[str, ...]]:
+    """Get a new certificate for the node `own` with a join token, as in `join`; also returns the managers."""
+    token = parse_token(token_text)
+    host, control_port = manager_address(address, limits.control_port)
+    target = join_host_port(host, control_port + 1)
+    shown, _ = await _shown_certificate(host, control_port + 1)
+    root_pem = await _root_of_token(token, host, target, shown)
+    node_id, cluster_id = own.identity.node_id, own.identity.cluster_id
+    if (theirs := read_certificate(shown).identity.cluster_id) != cluster_id:
+        raise FailedPrecondition(
+            f"this host is already node {node_id} of cluster {cluster_id}, and {host} belongs to cluster {theirs}; "
+            "check the address and the token, or run `covey leave` first"
+        )
+    request = bootstrap_pb2.ReissueNodeCertificateRequest(
+        signing_request_pem=create_request(own.key_pem).decode(),
+        token=str(token),
+        node_id=node_id,
+        now_ns=time.time_ns(),
+    )
+    async with connect_bootstrap(target, root_pem) as verified:
+        issued = await verified.call(BootstrapService.reissue_node_certificate, request)
+    renewed = _issued(target, own.key_pem, issued.certificate_pem, root_pem)
+    if (renewed.identity.node_id, renewed.identity.cluster_id) != (node_id, cluster_id):
+        raise Unauthenticated(f"{target} sent the certificate of another node: {renewed.identity}")
+    return renewed, tuple(issued.managers) or (join_host_port(host, control_port),)
+
+
+async def _root_of_token(token: JoinToken, host: str, target: str, shown: bytes) -> bytes:
+    """Fetch the root certificate from the server that has `shown` its own, and compare it with the token."""
+    _require_valid_now(target, shown)
     async with connect_bootstrap(target, shown) as unverified:
         answer = await unverified.call(
             BootstrapService.get_root_certificate, bootstrap_pb2.GetRootCertificateRequest()
@@ -55,21 +113,45 @@ async def join(
         raise Unauthenticated(
             f"the token belongs to another cluster than the one at {host}; check the address and the token"
         )
-    request = bootstrap_pb2.IssueNodeCertificateRequest(
-        signing_request_pem=create_request(key_pem).decode(),
-        token=str(token),
-        hostname=node_name,
-        availability=types_pb2.Availability.Name(availability),
-        feature_level=FEATURE_LEVEL,
-    )
-    async with connect_bootstrap(target, root_pem) as verified:
-        issued = await verified.call(BootstrapService.issue_node_certificate, request)
+    return root_pem
+
+
+def _issued(target: str, key_pem: bytes, certificate_pem: str, root_pem: bytes) -> NodeIdentity:
     try:
-        identity = NodeIdentity.of(key_pem, issued.certificate_pem.encode(), root_pem)
+        identity = NodeIdentity.of(key_pem, certificate_pem.encode(), root_pem)
     except InvalidArgument as error:
         raise Unauthenticated(f"{target} sent an invalid certificate: {error}") from error
-    managers = tuple(issued.managers) or (join_host_port(host, control_port),)
-    return JoinResult(identity, managers, issued.vxlan_port, local_address)
+    _require_valid_now(target, identity.certificate_pem)
+    return identity
+
+
+def _require_valid_now(target: str, certificate_pem: bytes) -> None:
+    """Name both clocks if a certificate from `target` is not valid here. Only the certificate tells of the other."""
+    try:
+        not_before_ns, not_after_ns = validity_of(certificate_pem)
+    except ValueError as error:
+        raise Unauthenticated(f"{target} is not a manager of a Covey cluster: {error}") from error
+    if not not_before_ns <= (now_ns := time.time_ns()) < not_after_ns:
+        raise FailedPrecondition(
+            f"the clock of this host says {date_text(now_ns)}, but {target} has a certificate that was signed when "
+            f"the manager's clock said {date_text(not_before_ns + BACKDATE_NS)}, and ends on "
+            f"{date_text(not_after_ns)}; correct the clock that is wrong, then try again"
+        )
+
+
+async def any_accepts(identity: NodeIdentity, managers: tuple[str, ...]) -> bool:
+    """Return whether one of these managers answers, and takes this node for a member."""
+
+    async def accepts(address: str) -> bool:
+        request = bootstrap_pb2.GetRootCertificateRequest()
+        try:
+            async with connect_control(address, identity) as channel:
+                await channel.call(BootstrapService.get_root_certificate, request, ASK_TIMEOUT_S)
+        except (Unavailable, Refused) as error:
+            return isinstance(error, ResourceExhausted)
+        return True
+
+    return any(await asyncio.gather(*map(accepts, managers)))
 
 
 async def renew(
@@ -87,7 +169,8 @@ async def renew(
                 answer = await channel.call(NodeCaService.renew_certificate, request)
             root_pem = answer.root_certificate_pem.encode()
             renewed = NodeIdentity.of(identity.key_pem, answer.certificate_pem.encode(), root_pem)
-        except (Unavailable, InvalidArgument, Unauthenticated) as error:
+            _require_valid_now(address, renewed.certificate_pem)  # else the one that works is kept
+        except (Unavailable, InvalidArgument, Unauthenticated, FailedPrecondition) as error:
             failure = error
             continue
         now_is = renewed.identity.role

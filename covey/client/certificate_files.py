@@ -11,8 +11,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, Unauthenticated
-from covey.identity.certificates import check_pair
+from covey.identity.certificates import check_pair, validity_of
 from covey.identity.remote_certificates import read_operator
+from covey.identity.validity import invalidity
 from covey.io import files
 
 VARIABLE = "COVEY_CERT_PATH"
@@ -33,6 +34,12 @@ class CertificateFiles:
         """Describe the files without the key."""
         return "CertificateFiles(...)"
 
+    def problem(self, now_ns: int) -> str:
+        """Say why the certificate cannot be used at `now_ns`, with the remedy; empty if it can."""
+        why = invalidity(*validity_of(self.certificate_pem), now_ns)
+        remedy = "Get another one with `covey cluster client-certificate NAME`"
+        return why and f"the client certificate {why}. {remedy}"
+
 
 def load() -> CertificateFiles:
     """Read the files of the user. Raises an error with the remedy if they are missing, expired or do not fit."""
@@ -52,9 +59,7 @@ def load() -> CertificateFiles:
     if content is None:
         raise InvalidArgument(f"{directory / _CERTIFICATE} is not a client certificate of Covey")
     if time.time_ns() >= content.not_after_ns:
-        raise Unauthenticated(
-            f"{directory / _CERTIFICATE} has expired; get another one with `covey cluster client-certificate NAME`"
-        )
+        raise Unauthenticated(f"{directory / _CERTIFICATE}: {found.problem(time.time_ns())}")
     return found
 
 

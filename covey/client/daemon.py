@@ -43,11 +43,12 @@ class StoreOptions(Part, frozen=True):
 
 
 class Joined(Part, frozen=True):
-    """This host as a node. Its role depends on the token."""
+    """This host as a node. Its role depends on the token, unless it has `rejoined` as the node that it was."""
 
     cluster_id: str = ""
     node_id: str = ""
     role: NodeRole = NodeRole.WORKER
+    rejoined: bool = False
 
 
 class NodeOfCluster(Part, frozen=True):

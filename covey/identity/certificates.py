@@ -180,6 +180,12 @@ def read_certificate(certificate_pem: bytes) -> PeerCertificate:
     )
 
 
+def validity_of(certificate_pem: bytes) -> tuple[int, int]:
+    """Return when a certificate of any kind begins and ends, in UTC nanoseconds."""
+    certificate = x509.load_pem_x509_certificate(certificate_pem)
+    return utc_ns(certificate.not_valid_before_utc), utc_ns(certificate.not_valid_after_utc)
+
+
 def check_pair(root_pem: bytes, key_pem: bytes, certificate_pem: bytes) -> None:
     """Raise `InvalidArgument` unless the root signed the certificate and it belongs to the key."""
     try:

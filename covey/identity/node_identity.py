@@ -9,6 +9,7 @@ from covey.errors import Corrupt, InvalidArgument, Unauthenticated
 from covey.io import files
 
 from .certificates import Identity, check_pair, load_root, new_key, read_certificate
+from .validity import invalidity, renewal_remedy
 
 _KEY = "key.pem"
 _ROOT = "root.pem"
@@ -29,6 +30,11 @@ class NodeIdentity:
     def __repr__(self) -> str:
         """Describe the identity without its key."""
         return f"NodeIdentity({self.identity})"
+
+    def problem(self, now_ns: int) -> str:
+        """Say why the certificate cannot be used at `now_ns`, with the remedy; empty if it can."""
+        why = invalidity(self.not_before_ns, self.not_after_ns, now_ns)
+        return why and f"the certificate of this node {why}. {renewal_remedy(self.identity.role)}"
 
     @classmethod
     def of(cls, key_pem: bytes, certificate_pem: bytes, root_pem: bytes) -> Self:
@@ -77,6 +83,11 @@ def save(directory: Path, identity: NodeIdentity) -> None:
     files.remove_leftovers(directory)
     files.write_atomic(directory / _KEY, identity.key_pem)
     files.write_atomic(directory / _ROOT, identity.root_pem)
+    save_certificate(directory, identity)
+
+
+def save_certificate(directory: Path, identity: NodeIdentity) -> None:
+    """Replace only the certificate, by one for the same key from a root that the node trusts already."""
     files.write_atomic(directory / _CERTIFICATE, identity.certificate_pem)
 
 

@@ -16,6 +16,7 @@ from covey.errors import Unauthenticated
 from covey.model.objects import ClientCertificate, Cluster
 
 from .certificates import RootAuthority, make_subject, sign_certificate, single_value, utc_ns
+from .validity import date_text
 
 _OPERATOR_UNIT = "covey-operator"
 _SERVER_UNIT = "covey-docker-api"
@@ -86,7 +87,7 @@ def find_operator(cluster: Cluster, serial: str, now_ns: int) -> ClientCertifica
         )
     if now_ns >= found.expires_at_ns:
         raise Unauthenticated(
-            f"the client certificate {found.name} has expired; get another one with "
-            "`covey cluster client-certificate NAME`"
+            f"the client certificate {found.name} expired on {date_text(found.expires_at_ns)}; get another "
+            "one with `covey cluster client-certificate NAME`"
         )
     return found

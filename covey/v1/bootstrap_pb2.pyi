@@ -18,18 +18,20 @@ class GetRootCertificateResponse(_message.Message):
     def __init__(self, certificate_pem: _Optional[str] = ...) -> None: ...
 
 class IssueNodeCertificateRequest(_message.Message):
-    __slots__ = ("signing_request_pem", "token", "hostname", "availability", "feature_level")
+    __slots__ = ("signing_request_pem", "token", "hostname", "availability", "feature_level", "now_ns")
     SIGNING_REQUEST_PEM_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     HOSTNAME_FIELD_NUMBER: _ClassVar[int]
     AVAILABILITY_FIELD_NUMBER: _ClassVar[int]
     FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
+    NOW_NS_FIELD_NUMBER: _ClassVar[int]
     signing_request_pem: str
     token: str
     hostname: str
     availability: _types_pb2.Availability
     feature_level: int
-    def __init__(self, signing_request_pem: _Optional[str] = ..., token: _Optional[str] = ..., hostname: _Optional[str] = ..., availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., feature_level: _Optional[int] = ...) -> None: ...
+    now_ns: int
+    def __init__(self, signing_request_pem: _Optional[str] = ..., token: _Optional[str] = ..., hostname: _Optional[str] = ..., availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., feature_level: _Optional[int] = ..., now_ns: _Optional[int] = ...) -> None: ...
 
 class IssueNodeCertificateResponse(_message.Message):
     __slots__ = ("certificate_pem", "node_id", "cluster_id", "role", "managers", "vxlan_port")
@@ -46,3 +48,23 @@ class IssueNodeCertificateResponse(_message.Message):
     managers: _containers.RepeatedScalarFieldContainer[str]
     vxlan_port: int
     def __init__(self, certificate_pem: _Optional[str] = ..., node_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., managers: _Optional[_Iterable[str]] = ..., vxlan_port: _Optional[int] = ...) -> None: ...
+
+class ReissueNodeCertificateRequest(_message.Message):
+    __slots__ = ("signing_request_pem", "token", "node_id", "now_ns")
+    SIGNING_REQUEST_PEM_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    NOW_NS_FIELD_NUMBER: _ClassVar[int]
+    signing_request_pem: str
+    token: str
+    node_id: str
+    now_ns: int
+    def __init__(self, signing_request_pem: _Optional[str] = ..., token: _Optional[str] = ..., node_id: _Optional[str] = ..., now_ns: _Optional[int] = ...) -> None: ...
+
+class ReissueNodeCertificateResponse(_message.Message):
+    __slots__ = ("certificate_pem", "managers")
+    CERTIFICATE_PEM_FIELD_NUMBER: _ClassVar[int]
+    MANAGERS_FIELD_NUMBER: _ClassVar[int]
+    certificate_pem: str
+    managers: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, certificate_pem: _Optional[str] = ..., managers: _Optional[_Iterable[str]] = ...) -> None: ...

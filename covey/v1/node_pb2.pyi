@@ -140,14 +140,16 @@ class JoinRequest(_message.Message):
     def __init__(self, token: _Optional[str] = ..., address: _Optional[str] = ..., advertise_address: _Optional[str] = ..., data_address: _Optional[str] = ..., availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., listen_address: _Optional[str] = ...) -> None: ...
 
 class JoinResponse(_message.Message):
-    __slots__ = ("cluster_id", "node_id", "role")
+    __slots__ = ("cluster_id", "node_id", "role", "rejoined")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
+    REJOINED_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     node_id: str
     role: _types_pb2.NodeRole
-    def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[str] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ...) -> None: ...
+    rejoined: bool
+    def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[str] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., rejoined: _Optional[bool] = ...) -> None: ...
 
 class LeaveRequest(_message.Message):
     __slots__ = ("force",)

@@ -18,6 +18,7 @@ from urllib.parse import unquote
 from covey.errors import PermissionDenied, Unauthenticated
 from covey.identity import PeerCertificate, read_certificate
 from covey.identity.remote_certificates import read_operator
+from covey.identity.validity import date_text, renewal_remedy
 from covey.model.objects import ClientCertificate
 from covey.model.states import NodeRole
 
@@ -78,7 +79,8 @@ def authenticate(
     # TLS checks this only at the handshake, and connections stay open for long.
     if time.time_ns() >= peer.not_after_ns:
         raise Unauthenticated(
-            f"the certificate of node {identity.node_id} has expired; join the cluster again"
+            f"the certificate of node {identity.node_id} expired on {date_text(peer.not_after_ns)}. "
+            f"{renewal_remedy(identity.role)}"
         )
     certified = Role.MANAGER if identity.role is NodeRole.MANAGER else Role.WORKER
     role = _lesser(certified, identity.node_id, method, role_of)

@@ -1,7 +1,8 @@
 """Calls methods: one `Channel` per address, which returns responses or raises the errors of `covey.errors`."""
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Coroutine
+import time
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Coroutine
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
@@ -24,17 +25,25 @@ class Channel:
     """A connection to one server. It connects when first used, and reconnects automatically.
 
     A call raises the same error of `covey.errors` as the handler on the server. It raises `Unavailable`, with
-    the address, if there is no server, no response in time, or if TLS fails.
+    the address, if there is no server, no response in time, or if TLS fails. `own_problem` says what is
+    wrong with the caller's certificate: a server that refuses one only closes the connection.
     """
 
-    def __init__(self, address: str, channel: Any, metadata: Metadata | None = None) -> None:
+    def __init__(
+        self,
+        address: str,
+        channel: Any,
+        metadata: Metadata | None = None,
+        own_problem: Callable[[], str] = str,
+    ) -> None:
         self.address = address
         self._channel = channel
         self._metadata = metadata
+        self._own_problem = own_problem
 
     def with_metadata(self, metadata: Metadata) -> "Channel":
         """Return this channel with `metadata` added to each call. Only the original channel must be closed."""
-        return Channel(self.address, self._channel, metadata)
+        return Channel(self.address, self._channel, metadata, self._own_problem)
 
     async def call(
         self, method: Unary[RequestT, ResponseT], request: RequestT, timeout_s: float = limits.rpc_timeout_s
@@ -131,7 +140,9 @@ class Channel:
         if error.details() == _SENDING_FAILED:
             return Interrupted(f"{self.address} ended the call")
         raised = next((value for key, value in error.trailing_metadata() or () if key == RAISED_KEY), "")
-        return from_status(error.code(), error.details() or "", self.address, raised=raised)
+        return from_status(
+            error.code(), error.details() or "", self.address, raised=raised, own_problem=self._own_problem
+        )
 
     def _why_cancelled(self, source: "_Source | None") -> BaseException:
         """Tell a cancellation by our own caller from one by grpc, which raises the same exception."""
@@ -218,9 +229,8 @@ def connect_unix(path: Path, name: str = "") -> Channel:
 def connect_control(address: str, identity: tls.ClientKeys) -> Channel:
     """Open a channel to the control port of a manager, with the certificate of this node or of a person."""
     options = tls.channel_options(verified=True)
-    return Channel(
-        address, grpc.aio.secure_channel(address, tls.control_channel_credentials(identity), options=options)
-    )
+    channel = grpc.aio.secure_channel(address, tls.control_channel_credentials(identity), options=options)
+    return Channel(address, channel, own_problem=lambda: identity.problem(time.time_ns()))
 
 
 def connect_bootstrap(address: str, trusted_pem: bytes) -> Channel:

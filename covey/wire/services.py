@@ -188,6 +188,13 @@ class BootstrapService:
         bootstrap_pb2.IssueNodeCertificateResponse,
         ANYONE,
     )
+    reissue_node_certificate = Unary(
+        name,
+        "ReissueNodeCertificate",
+        bootstrap_pb2.ReissueNodeCertificateRequest,
+        bootstrap_pb2.ReissueNodeCertificateResponse,
+        ANYONE,
+    )
 
 
 class NodeAgentService:

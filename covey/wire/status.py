@@ -1,5 +1,7 @@
 """Converts our errors to gRPC statuses and back, so that a message reads the same on both sides."""
 
+from collections.abc import Callable
+
 from grpc import StatusCode
 
 from covey import limits
@@ -29,6 +31,17 @@ _RAISED, _RAISED_NOT_LEADER = "1", "not-leader"
 # grpc's words if it could not connect. After any other error, the request may have been carried out.
 _NOT_SENT = "failed to connect to all addresses"
 _NO_HANDSHAKE = "timed out before receiving SETTINGS frame"
+# BoringSSL's words for what is wrong with the server's certificate, and ours.
+_TLS_REASONS = {
+    "certificate has expired": "its certificate has expired by the clock of this host; check the clocks of both hosts",
+    "certificate is not yet valid": "its certificate is not valid yet; check the clocks of both hosts",
+    "CERTIFICATE_VERIFY_FAILED": "its certificate has a root that this host does not trust; is it another cluster?",
+}
+_CLOSED = "Socket closed"
+_CLOSED_AT_ONCE = (
+    "it closed the connection: it is stopping, or refuses this host's certificate; "
+    "if this lasts, check the clocks of both hosts"
+)
 
 _CODES: dict[type[CoveyError], StatusCode] = {
     InvalidArgument: StatusCode.INVALID_ARGUMENT,
@@ -60,15 +73,18 @@ def error_metadata(error: BaseException) -> tuple[tuple[str, str], ...]:
     return ((RAISED_KEY, _RAISED_NOT_LEADER if isinstance(error, NotLeader) else _RAISED),)
 
 
-def from_status(code: StatusCode, details: str, address: str, *, raised: str) -> CoveyError:
+def from_status(
+    code: StatusCode, details: str, address: str, *, raised: str, own_problem: Callable[[], str] = str
+) -> CoveyError:
     """Convert a gRPC status to the error that the server at `address` raised.
 
     `raised` is the value of `RAISED_KEY`. It is empty if the error comes from grpc, not from a handler.
+    `own_problem` returns why the caller's certificate is not valid, which then is the reason for a failed connection.
     """
     if code is StatusCode.UNAVAILABLE and raised:
         return NotLeader(details) if raised == _RAISED_NOT_LEADER else Unavailable(details)
     if code is StatusCode.UNAVAILABLE:
-        reason = _reason(details, address)
+        reason = own_problem() or _reason(details, address)
         if _NOT_SENT in details:
             return Unreachable(f"cannot connect to {address}: {reason}")
         return Interrupted(f"lost the connection to {address}{f': {reason}' if reason else ''}")
@@ -89,5 +105,10 @@ def _reason(details: str, address: str) -> str:
     """Extract the reason from grpc's long message: `... last error: UNKNOWN: ipv4:ADDRESS: reason`."""
     if _NO_HANDSHAKE in details:
         return "it accepts connections, but does not respond"
+    for theirs, ours in _TLS_REASONS.items():
+        if theirs in details:
+            return ours
+    if details.endswith(_CLOSED):
+        return _CLOSED_AT_ONCE if _NOT_SENT in details else "the other side closed it"
     reason = details.rpartition("last error: ")[2].rpartition(f"{address}: ")[2].rpartition(" error: ")[2]
     return reason.removeprefix("Failed to connect to remote host: ")

@@ -28,6 +28,7 @@ class ClientKeys(Protocol):
     def certificate_pem(self) -> bytes: ...  # noqa: D102
     @property
     def root_pem(self) -> bytes: ...  # noqa: D102
+    def problem(self, now_ns: int) -> str: ...  # noqa: D102
 
 
 def control_server_credentials(load: LoadIdentity) -> Any:

@@ -116,8 +116,9 @@ async def change(host: Host, path: str, query: Mapping[str, str], body: bytes) -
             await daemon.leave(force=query.get("force", "") in TRUE)
             return DockerAnswer()
         if path == "/swarm/join":
-            _require_no_cluster(found)
-            await _join(daemon, decode(body, DockerSwarmJoin))
+            if not found.problem:  # else it may be a node that needs a new certificate
+                _require_no_cluster(found)
+            await _join(daemon, decode(body, DockerSwarmJoin), found.node_id)
             return DockerAnswer()
         wanted = decode(body, DockerSwarmInit)
         if wanted.ForceNewCluster and found.node_id:
@@ -171,8 +172,8 @@ async def _force_new_cluster(daemon: DaemonClient, found: DaemonInfo, wanted: Do
     return (await daemon.force_new_cluster(advertise_address=wanted.AdvertiseAddr)).node_id
 
 
-async def _join(daemon: DaemonClient, wanted: DockerSwarmJoin) -> None:
-    """Join by the first of the given managers that can be reached."""
+async def _join(daemon: DaemonClient, wanted: DockerSwarmJoin, node_id: str) -> None:
+    """Join by the first of the given managers that can be reached. `node_id` is the one that the host has, if any."""
     if not wanted.RemoteAddrs:
         raise InvalidArgument("the address of a manager is missing: RemoteAddrs")
     for address in wanted.RemoteAddrs:
@@ -186,7 +187,7 @@ async def _join(daemon: DaemonClient, wanted: DockerSwarmJoin) -> None:
                 availability=availability(wanted.Availability),
             )
         except Unavailable:
-            if address == wanted.RemoteAddrs[-1] or (await daemon.info()).node_id:
+            if address == wanted.RemoteAddrs[-1] or (await daemon.info()).node_id != node_id:
                 raise
         else:
             return

@@ -9,6 +9,7 @@ from covey import limits
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, Unauthenticated
 from covey.feature_level import FEATURE_LEVEL
 from covey.identity import Identity, JoinToken, make_token, parse_token
+from covey.identity.validity import clock_problem
 from covey.ids import new_id
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, NodeDescription
@@ -110,6 +111,38 @@ def admit(
             )
         )
     return cluster, Identity(node_id, cluster.id, role)
+
+
+def readmit(view: View, token_text: str, node_id: str, id_of_key: str) -> tuple[Cluster, Identity]:
+    """Return what the certificate of a node must state that has no valid one. Writes nothing.
+
+    `id_of_key` is the id of the key that signed the request. The role is the one in the store. The token gives none,
+    but a manager needs the managers' token: its key alone, from an old disk, must not be enough with a worker's.
+    """
+    cluster = get_cluster(view)
+    token_role = role_of_token(cluster, token_text)
+    if id_of_key != node_id:
+        raise Unauthenticated(
+            f"the request is not signed with the key of node {node_id[:80]!r}; restore STATE/identity of that node, "
+            "or run `covey leave --force` and join as a new node"
+        )
+    node = view.get(Node, node_id)
+    if node is None:
+        raise FailedPrecondition(
+            f"node {node_id} was removed from this cluster; run `covey leave --force`, which stops its containers "
+            "and keeps its volumes, then join as a new node"
+        )
+    if node.role is NodeRole.MANAGER and token_role is not NodeRole.MANAGER:
+        raise Unauthenticated(
+            f"node {node_name(node)} is a manager; use the token that `covey join-token manager` prints"
+        )
+    return cluster, Identity(node.id, cluster.id, node.role)
+
+
+def check_clock(cluster: Cluster, host_ns: int, now_ns: int) -> None:
+    """Refuse a host by whose clock a new certificate would not be valid. Older hosts send 0."""
+    if host_ns and (problem := clock_problem(max(host_ns, 0), now_ns, cluster.spec.node_certificate_ns)):
+        raise FailedPrecondition(problem)
 
 
 def next_identity(view: View, node_id: str) -> tuple[Cluster, Identity]:

@@ -18,7 +18,7 @@ from covey.wire.services import BootstrapService, NodeCaService, StoreKeepingSer
 from manager.store.draft import Draft
 from manager.store.view import View
 
-from .admission import admit, get_cluster, next_identity
+from .admission import admit, check_clock, get_cluster, next_identity, readmit
 from .rate_limit import RateLimit
 
 BOOTSTRAP_HOSTS_REMEMBERED = 4096
@@ -66,6 +66,7 @@ class AuthorityServer:
         return [
             bind(BootstrapService.get_root_certificate, self.get_root_certificate),
             bind(BootstrapService.issue_node_certificate, self.issue_node_certificate),
+            bind(BootstrapService.reissue_node_certificate, self.reissue_node_certificate),
         ]
 
     def control_bindings(self) -> list[Binding]:
@@ -92,6 +93,7 @@ class AuthorityServer:
             signing_request = request.signing_request_pem.encode()
             node_id = node_id_of(signing_request)
             availability = _availability(request.availability)
+            check_clock(get_cluster(self._store), request.now_ns, time.time_ns())
             cluster, identity = await self._store.update(
                 lambda draft: admit(
                     draft, request.token, node_id, request.hostname, availability, request.feature_level or 1
@@ -109,6 +111,25 @@ class AuthorityServer:
             role=types_pb2.NodeRole.Name(identity.role),
             managers=self._managers(),
             vxlan_port=cluster.spec.vxlan_port,
+        )
+
+    async def reissue_node_certificate(
+        self, request: bootstrap_pb2.ReissueNodeCertificateRequest, caller: Caller
+    ) -> bootstrap_pb2.ReissueNodeCertificateResponse:
+        """Sign the next certificate of a node that has a valid token and its key, but no valid certificate."""
+        self.limit_rate(caller)
+        signing_request = request.signing_request_pem.encode()
+        try:
+            id_of_key = node_id_of(signing_request)
+            cluster, identity = readmit(self._store, request.token, request.node_id, id_of_key)
+            check_clock(cluster, request.now_ns, time.time_ns())
+        except CoveyError as error:
+            log.warning("%s was refused a certificate: %s", caller.host, error)
+            raise
+        certificate = _sign(cluster, signing_request, identity)
+        log.info("node %s (%s) got a new certificate with a join token", identity.node_id, caller.host)
+        return bootstrap_pb2.ReissueNodeCertificateResponse(
+            certificate_pem=certificate, managers=self._managers()
         )
 
     async def renew_certificate(

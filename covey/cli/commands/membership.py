@@ -134,12 +134,22 @@ def _checked_token(text: str) -> str:
 @availability
 @click.pass_obj
 def join(host: Host, /, manager: str, token: str, **options: Any) -> None:
-    """Join this host to a cluster. HOST is the address of one of its managers."""
+    """Join this host to a cluster. HOST is the address of one of its managers.
+
+    On a node whose certificate has expired, or whose managers have other addresses now, this gets a new certificate
+    and their addresses. The node keeps its id, role, labels, availability and volumes.
+    """
 
     async def work() -> None:
         async with connect_daemon(host) as daemon:
             joined = await daemon.join(token, manager, **given_options(options))
-        echo(f"This node joined a cluster as a {enum_text(joined.role)}.")
+        role = enum_text(joined.role)
+        if joined.rejoined:
+            echo(
+                f"This node rejoined its cluster as a {role}, with a new certificate and its id {joined.node_id}."
+            )
+        else:
+            echo(f"This node joined a cluster as a {role}.")
 
     run(work)
 
@@ -194,7 +204,9 @@ def info(host: Host, form: str | Template) -> None:
 def _info_lines(info: DaemonInfo, cluster: Cluster | None, nodes: list[Node], services: int) -> list[str]:
     lines = [f"Version: {info.version}"]
     if info.problem:
-        return [*lines, f"Problem: {info.problem}"]
+        lines.append(f"Problem: {info.problem}")
+        if not info.cluster_id:
+            return lines
     if not info.cluster_id:
         return [*lines, "Cluster: none; create one with `covey init`, or join one with `covey join`"]
     lines += [

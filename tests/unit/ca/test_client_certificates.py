@@ -64,7 +64,7 @@ def test_only_listed_certificates_count_and_only_until_they_expire() -> None:
     assert find_operator(cluster, "anna-serial", NOW_NS).name == "anna"
     with pytest.raises(Unauthenticated, match="was revoked"):
         find_operator(cluster, "other", NOW_NS)
-    with pytest.raises(Unauthenticated, match="anna has expired"):
+    with pytest.raises(Unauthenticated, match="anna expired on "):
         find_operator(cluster, "anna-serial", NOW_NS + HOUR_NS)
 
 

@@ -58,7 +58,7 @@ def test_a_very_long_message_is_cut() -> None:
             "Failed to connect to remote host: Connection refused",
             "cannot connect to 10.0.0.1:2377: Connection refused",
         ),
-        ("Socket closed", "lost the connection to 10.0.0.1:2377: Socket closed"),
+        ("Socket closed", "lost the connection to 10.0.0.1:2377: the other side closed it"),
         ("", "lost the connection to 10.0.0.1:2377"),
     ],
 )
