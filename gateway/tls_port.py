@@ -50,7 +50,7 @@ class TlsPort:
         self._runner: web.ServerRunner | None = None
         self._root = b""
         self._names: tuple[str, ...] = ()
-        self._renewal_s = 0.0
+        self._signed_s = 0.0
 
     async def run(self) -> None:
         """Listen once there is a certificate, and renew it in time, and when the host's names or its cluster change."""
@@ -71,7 +71,9 @@ class TlsPort:
         names = server_names(self._config, addresses_by_interface().values())
         async with connect(self._host) as manager:
             root = (await manager.cluster()).root_ca.certificate_pem.encode()
-            if (root, names) == (self._root, self._names) and time.monotonic() < self._renewal_s:
+            # By the wall clock, as clients check it. If that was set back, the certificate may not be valid yet.
+            is_fresh = 0 <= time.time() - self._signed_s < _LIFETIME_S / 2
+            if (root, names) == (self._root, self._names) and is_fresh:
                 return
             key = new_key()
             certificate, _ = await manager.issue_server_certificate(create_request(key), names)
@@ -80,7 +82,7 @@ class TlsPort:
         else:
             load_pair(self._context, key + certificate)  # for new connections
         self._root, self._names = root, names
-        self._renewal_s = time.monotonic() + _LIFETIME_S / 2
+        self._signed_s = time.time()
 
     async def _listen(self, root: bytes, pair: bytes) -> None:
         """Listen for clients of the cluster with this root certificate."""

@@ -29,5 +29,3 @@ _ONLY_TLS_1_3 = "ECDHE-PSK-CHACHA20-POLY1305"
 if "grpc" in sys.modules and os.environ.get("GRPC_SSL_CIPHER_SUITES") != _ONLY_TLS_1_3:
     raise Bug("grpc was imported before covey.wire, so TLS 1.2 would be accepted: import covey.wire first")
 os.environ["GRPC_SSL_CIPHER_SUITES"] = _ONLY_TLS_1_3
-# Otherwise grpc prints BoringSSL's text for every failed handshake. The caller gets the reason in words (`status`).
-os.environ.setdefault("GRPC_VERBOSITY", "ERROR")

@@ -6,6 +6,7 @@ import stat
 import subprocess
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -14,6 +15,7 @@ from devcluster import cgroups, cluster, cluster_config, members, namespaces, no
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric
 from devcluster.paths import OUTSIDE, REGISTRY, ClusterPaths, address_of
+from tests.support.expiry import boot, off_for_100_days, root_of
 from tests.support.managers import SeveralManagers
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
@@ -84,6 +86,13 @@ def test_managers_share_a_state_in_etcd(dev: ManagersOnEtcd) -> None:
     assert not (dev.paths.state("w1") / "manager").exists()
     dev.create("web", "--replicas", "2", f"{dev.web}:1")
     assert dev.covey("service", "ls", "-q", node="m1") == dev.covey("service", "ls", "-q", node="m2")
+
+
+@pytest.mark.campaign
+def test_managers_renew_their_expired_certificates(dev: ManagersOnEtcd, tmp_path: Path) -> None:
+    off_for_100_days(dev, root_of(dev, tmp_path), "m1", "m2")
+    boot(dev, "m1", "m2")
+    dev.until("all agents", lambda: queries.answering(dev.paths) == {"m1", "m2", "w1"})
 
 
 def test_the_other_one_leads_once_the_leader_is_dead(dev: ManagersOnEtcd) -> None:

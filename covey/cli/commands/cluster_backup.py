@@ -103,7 +103,7 @@ def restore(host: Host, /, file: Path, **options: Any) -> None:
     """Restore a cluster from the backup FILE. This host must not be in a cluster.
 
     This host becomes the only manager. Other nodes reconnect if they find it at an address they know;
-    otherwise they have to join again. Never restore a backup while managers of that cluster are still
+    otherwise run `covey join` on them. Never restore a backup while managers of that cluster are still
     running.
     """
     path = file.absolute()

@@ -90,7 +90,7 @@ async def an_authority(
         servers.append(
             await serve_control(
                 "127.0.0.1:0",
-                authority.control_bindings(),
+                [*authority.control_bindings(), *authority.bootstrap_bindings()],
                 lambda: new_cluster.identity,
                 lambda node_id, _: node.role if (node := store.get(Node, node_id)) else None,
             )
@@ -203,6 +203,7 @@ def test_a_man_in_the_middle_does_not_get_the_token() -> None:
         bindings = [
             bind(BootstrapService.get_root_certificate, impostor.get_root_certificate),
             bind(BootstrapService.issue_node_certificate, impostor.issue_node_certificate),
+            bind(BootstrapService.reissue_node_certificate, impostor.issue_node_certificate),
         ]
         server = await serve_bootstrap("127.0.0.1:0", bindings, lambda: own.identity)
         try:

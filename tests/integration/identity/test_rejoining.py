@@ -1,0 +1,110 @@
+"""Tests over real sockets what nodes are told whose certificates or clocks are wrong, and how they return."""
+
+import dataclasses
+import time
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from covey.errors import FailedPrecondition, Unauthenticated, Unavailable
+from covey.identity import NodeIdentity, RootAuthority, create_request, new_key, sign_request
+from covey.model.objects import Node
+from covey.model.states import NodeRole
+from covey.wire.server import serve_control
+from manager.ca import join_token
+from manager.ca.admission import get_cluster
+from node import manager_client
+from tests.integration.identity.test_joining import Authority, founded, with_authority
+from tests.support import pki
+from tests.support.pki import HOUR_NS
+
+
+def signed(authority: Authority, own: NodeIdentity, hours: int) -> NodeIdentity:
+    """Return `own` with a certificate for one hour that was signed `hours` from now."""
+    root_ca = get_cluster(authority.store).root_ca
+    root = RootAuthority(root_ca.certificate_pem.encode(), root_ca.key_pem.encode())
+    at_ns = time.time_ns() + hours * HOUR_NS
+    certificate = sign_request(root, create_request(own.key_pem), own.identity, at_ns, HOUR_NS)
+    return NodeIdentity.of(own.key_pem, certificate, own.root_pem)
+
+
+@pytest.mark.parametrize(("hours", "why"), [(-9, "expired on 20"), (9, "check the clock of this host")])
+def test_a_node_is_told_why_and_returns_as_itself(tmp_path: Path, hours: int, why: str) -> None:
+    async def body(authority: Authority) -> None:
+        own, managers = (
+            signed(authority, (await authority.join()).identity, hours),
+            (authority.control.address,),
+        )
+        before = list(authority.store.all(Node))
+        with pytest.raises(Unavailable, match=f"{why}.*covey join-token worker"):
+            await manager_client.renew(own, managers)
+        assert not await manager_client.any_accepts(own, managers)
+        renewed, told = await manager_client.rejoin(authority.token(NodeRole.MANAGER), authority.address, own)
+        assert (renewed.identity, told) == (own.identity, ("192.0.2.1:2377",))
+        assert await manager_client.any_accepts(renewed, managers)
+        assert list(authority.store.all(Node)) == before
+
+    with_authority(tmp_path, body)
+
+
+def test_another_key_token_or_cluster_is_refused(tmp_path: Path) -> None:
+    async def body(authority: Authority) -> None:
+        own, token = (await authority.join()).identity, authority.token()
+        with pytest.raises(Unauthenticated, match="not signed with the key of node"):
+            await manager_client.rejoin(token, authority.address, dataclasses.replace(own, key_pem=new_key()))
+        foreign = str(join_token(founded(8).bootstrap.cluster, NodeRole.WORKER))
+        with pytest.raises(Unauthenticated, match="another cluster"):
+            await manager_client.rejoin(foreign, authority.address, own)
+        with pytest.raises(FailedPrecondition, match=r"already node .* belongs to cluster"):
+            await manager_client.rejoin(token, authority.address, pki.Authority().expired())
+        assert len(list(authority.store.all(Node))) == 2
+
+    with_authority(tmp_path, body)
+
+
+@pytest.mark.parametrize(
+    ("module", "hours"), [("node.manager_client", -3), ("manager.ca.authority_server", 3)]
+)
+def test_a_join_with_a_wrong_clock_names_both_and_leaves_no_node(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, module: str, hours: int
+) -> None:
+    async def body(authority: Authority) -> None:
+        monkeypatch.setattr(
+            f"{module}.time", SimpleNamespace(time_ns=lambda: time.time_ns() + hours * HOUR_NS)
+        )
+        with pytest.raises(FailedPrecondition, match=r"clock of this host says 20.* manager's .* 20"):
+            await authority.join()
+        assert len(list(authority.store.all(Node))) == 1
+
+    with_authority(tmp_path, body)
+
+
+def test_a_renewal_does_not_accept_a_certificate_from_the_future(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def body(authority: Authority) -> None:
+        own = (await authority.join()).identity
+        ahead = SimpleNamespace(time_ns=lambda: time.time_ns() + 9 * HOUR_NS)
+        monkeypatch.setattr("manager.ca.authority_server.time", ahead)
+        with pytest.raises(FailedPrecondition, match="correct the clock"):
+            await manager_client.renew(own, (authority.control.address,))
+
+    with_authority(tmp_path, body)
+
+
+@pytest.mark.parametrize(("hours", "why"), [(-9, "has expired"), (9, "is not valid yet")])
+def test_a_managers_invalid_certificate_is_named(
+    tmp_path: Path, hours: int, why: str
+) -> None:
+    async def body(authority: Authority) -> None:
+        own = authority.new_cluster.identity
+        theirs = signed(authority, own, hours)
+        server = await serve_control("127.0.0.1:0", [], lambda: theirs, lambda _id, _method: None)
+        try:
+            with pytest.raises(Unavailable, match=f"its certificate {why}.*check the clocks of both hosts$"):
+                await manager_client.renew(own, (server.address,))
+        finally:
+            await server.stop(0)
+
+    with_authority(tmp_path, body)
