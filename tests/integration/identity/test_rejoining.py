@@ -94,9 +94,7 @@ def test_a_renewal_does_not_accept_a_certificate_from_the_future(
 
 
 @pytest.mark.parametrize(("hours", "why"), [(-9, "has expired"), (9, "is not valid yet")])
-def test_a_managers_invalid_certificate_is_named(
-    tmp_path: Path, hours: int, why: str
-) -> None:
+def test_a_managers_invalid_certificate_is_named(tmp_path: Path, hours: int, why: str) -> None:
     async def body(authority: Authority) -> None:
         own = authority.new_cluster.identity
         theirs = signed(authority, own, hours)
