@@ -6,7 +6,7 @@
 #   deploy/install.sh --dev    also what `covey dev`, the demo and the tests need
 #   deploy/install.sh --list   list the missing packages, and install nothing
 #
-# Packages with a daemon (docker-registry, etcd-server, prometheus) do not start it: Covey runs its own, in a namespace.
+# Packages with a daemon (docker-registry, etcd-server, prometheus, postgresql) do not start it: Covey runs its own.
 set -euo pipefail
 
 # PACKAGE=PROGRAM[|PROGRAM...]: the Debian package, and what Covey needs of it: any one of these programs or files.
@@ -28,8 +28,9 @@ dev=(
     prometheus=promtool                          # tests the alerts of deploy/monitoring
     iptables=iptables-legacy mount=mount         # for the tests with a host's firewall, and with a full disk
     strace=strace                                # records disk writes for the power-loss test
+    "postgresql=/usr/lib/postgresql/*/bin/initdb"  # contents of the image for the tests with a database
 )
-daemons=(docker-registry etcd-server prometheus)
+daemons=(docker-registry etcd-server prometheus postgresql)
 declare -A units=([etcd-server]=etcd) # where the unit's name is not the package's
 
 fail() {
@@ -54,7 +55,7 @@ done
 
 is_there() {
     case "$1" in
-        /*) [[ -e $1 ]] ;;
+        /*) compgen -G "$1" >/dev/null ;;
         venv) python3 -c 'import ensurepip, venv' 2>/dev/null ;;
         *) type -P "$1" >/dev/null ;;
     esac

@@ -97,10 +97,10 @@ def busybox_layer(binary: Path = BUSYBOX) -> tuple[LayerEntry, ...]:
     )
 
 
-def write(image: Image, directory: Path, tag: str = "latest") -> str:
+def write(image: Image, directory: Path, tag: str = "latest", compression: int = 6) -> str:
     """Write `image` to `directory` as an OCI layout and return the digest of its manifest.
 
-    Push it with `skopeo copy oci:DIRECTORY:TAG docker://...`.
+    `compression` is the level of gzip. Push it with `skopeo copy oci:DIRECTORY:TAG docker://...`.
     """
     blobs = directory / "blobs" / "sha256"
     blobs.mkdir(parents=True, exist_ok=True)
@@ -109,7 +109,7 @@ def write(image: Image, directory: Path, tag: str = "latest") -> str:
     for layer in image.layers:
         tar = _tar(layer)
         diff_ids.append(_digest(tar))
-        descriptors.append(_put(blobs, gzip.compress(tar, 6, mtime=0), _LAYER))
+        descriptors.append(_put(blobs, gzip.compress(tar, compression, mtime=0), _LAYER))
     config = {
         "architecture": image.architecture,
         "os": "linux",
