@@ -1,6 +1,7 @@
 """A released cluster is upgraded node by node under load, and nobody who uses it notices."""
 
 import json
+import os
 import re
 import signal
 from collections.abc import Iterator
@@ -30,6 +31,7 @@ PAUSE_MS = 40
 RULE = re.compile(r'comment "(covey [^"]+)" # handle (\d+)')
 MODULES = ("node", "manager", "agent", "agent.dns")
 COLUMNS = bytes([2])  # the first byte of a log entry with tasks as columns
+COUNT_STARTS = ("sh", "-c", "echo >>/data/starts; echo start $(wc -l </data/starts); exec idle")
 STACK = """
 services:
   reader:
@@ -59,6 +61,7 @@ def dev(release: Release) -> Iterator[SeveralManagers]:
 def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, release: Release) -> None:
     service = ServiceUnderLoad(dev, replicas=5)
     service.begin()
+    dev.create("keeper", "--network", "net1", "--mount", "source=kept,target=/data", dev.tools, *COUNT_STARTS)
     if release.commit == LATEST:
         _deploy_stack(dev, release)
     assert not any(_is_new(dev, release, node) for node in dev.config.nodes)
@@ -101,6 +104,7 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
     words = ("-m", "covey.cli", "service", "ls", "--format", "json")
     listed = json.loads(release.run(*words, COVEY_HOST=f"unix://{dev.paths.socket('m1')}"))
     assert {"web", "client"} <= {service["name"] for service in listed}, "an old program reads it"
+    _stay_with_data(dev)
 
 
 def _upgrade(dev: SeveralManagers, release: Release, node: str) -> None:
@@ -243,6 +247,21 @@ def _use_a_secret(dev: SeveralManagers) -> None:
     told = ["a-password"] * len(dev.config.nodes)
     dev.until("the secret", lambda: dev.covey("service", "logs", "--raw", "reader").split() == told)
     dev.covey("service", "rm", "reader")
+
+
+def _stay_with_data(dev: SeveralManagers) -> None:
+    """The successor of a task from before the upgrade waits for its node, although all others could take it."""
+    (old,) = dev.running("keeper")
+    dev.covey("node", "update", "--availability", "pause", old.node)
+    os.kill(traces.containers(dev.paths, old.node)[old.id].pid, signal.SIGKILL)
+    waits = f"volume kept is on node {old.node}"
+    dev.until("a task that waits", lambda: any(waits in task.error for task in dev.tasks("keeper")))
+    dev.covey("node", "update", "--availability", "active", old.node)
+    dev.until("its second start", lambda: "start 2" in dev.covey("service", "logs", "keeper"))
+    command = "covey cluster update --data-wait auto"
+    assert command in dev.covey("cluster", "status")
+    dev.covey(*command.split()[1:])
+    assert command not in dev.covey("cluster", "status")
 
 
 def _stack(dev: SeveralManagers, password: str = "first-password") -> Path:
