@@ -22,15 +22,11 @@ SLOW_STOP_S = 4.0  # enough for a second server to start, if nothing holds it
 @pytest.fixture
 def db(dev: DevCluster, tmp_path: Path) -> Iterator[Database]:
     made = Database(dev, tmp_path)
-    try:
-        made.begin()
-        yield made
-    finally:
-        dev.reset()
-        for node in dev.config.nodes:
-            dev.covey("node", "update", "--availability", "active", node)
-        if VOLUME in dev.covey("volume", "ls"):
-            dev.covey("volume", "rm", "--force", VOLUME)
+    made.begin()
+    yield made
+    dev.power_on()
+    for node in dev.config.nodes:
+        dev.covey("node", "update", "--availability", "active", node)
 
 
 def test_a_database_keeps_its_rows(db: Database) -> None:

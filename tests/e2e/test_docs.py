@@ -12,5 +12,4 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
 @pytest.mark.parametrize("page", ON_A_CLUSTER, ids=lambda page: page.name)
 def test_the_commands_of_a_page(page: Path, dev: DevCluster) -> None:
-    dev.covey("volume", "prune", "--force", "--all")  # those of earlier tests
     check_output(page, run_commands(page, dev.paths))

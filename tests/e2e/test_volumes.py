@@ -13,12 +13,6 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 TMPFS = ("-o", "type=tmpfs", "-o", "device=tmpfs", "-o", "o=size=1m")
 
 
-@pytest.fixture(autouse=True)
-def _no_volumes(dev: DevCluster) -> None:
-    """Remove those of earlier tests."""
-    dev.covey("volume", "prune", "--force", "--all")
-
-
 def places(dev: DevCluster) -> set[tuple[object, object]]:
     """The node and the name of each volume."""
     return {(row["node"], row["name"]) for row in dev.rows("volume", "ls")}

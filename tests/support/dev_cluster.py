@@ -195,6 +195,14 @@ class DevCluster:
         self.sweep()
         self.until_none("remains of tasks", self.remains)
         self.until("secrets, configs and labels to be removed", lambda: self.call(_remove_files_and_labels))
+        self.until("volumes to be removed", self._remove_volumes)
+
+    def _remove_volumes(self) -> bool:
+        """Whether none is left. One that stayed would decide where the tasks of a later test run."""
+        found = (each for node in self.config.nodes for each in self.paths.state(node).glob("volumes/[!.]*"))
+        if names := sorted({each.name for each in found}):
+            self.covey("volume", "rm", "--force", *names)
+        return not names
 
     def sweep(self) -> None:
         """Remove all services and networks."""
