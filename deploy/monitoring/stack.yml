@@ -28,6 +28,7 @@ services:
       - {source: prometheus, target: /etc/prometheus/prometheus.yml}
       - {source: rules, target: /etc/prometheus/rules.yml}
     volumes: ["prometheus:/prometheus"]
+    x-data-wait: 30s  # alerts about a lost node matter more than the history that was on it
     stop_grace_period: 1m
     deploy: {resources: {limits: {memory: 2G}}}
 
@@ -39,6 +40,7 @@ services:
       - --cluster.listen-address=
     configs: [{source: alertmanager, target: /etc/alertmanager/alertmanager.yml}]
     volumes: ["alertmanager:/alertmanager"]
+    x-data-wait: 30s
     deploy: {resources: {limits: {memory: 256M}}}
 
   grafana:
