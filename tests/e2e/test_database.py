@@ -15,6 +15,7 @@ from tests.support.dev_cluster import DevCluster
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
+DRAIN = ("node", "update", "--availability", "drain", "--drain-deadline", "1s")  # some tasks cannot leave
 CUT_S = 5.0
 SLOW_STOP_S = 4.0  # enough for a second server to start, if nothing holds it
 
@@ -30,7 +31,7 @@ def db(dev: DevCluster, tmp_path: Path) -> Iterator[Database]:
 
 
 def test_a_database_keeps_its_rows(db: Database) -> None:
-    for step in (update, crash):
+    for step in (update, crash, move):
         step(db)
 
 
@@ -107,7 +108,7 @@ def reboot_all(db: Database) -> None:
 
 def drain(db: Database) -> None:
     with db.replaced():
-        db.dev.covey("node", "update", "--availability", "drain", db.node)
+        db.dev.covey(*DRAIN, db.node)
         db.until_it_waits()
         db.dev.covey("node", "update", "--availability", "active", db.node)
 
@@ -122,7 +123,7 @@ def move(db: Database) -> None:
 def drain_with_volumes(db: Database) -> None:
     source, target = db.node, db.other_worker
     db.dev.covey("node", "update", "--availability", "pause", "m1")  # later steps cut its node's power
-    db.dev.covey("node", "update", "--availability", "drain", "--move-volumes", source, timeout_s=180)
+    db.dev.covey(*DRAIN, "--move-volumes", source, timeout_s=180)
     db.moved_to(target)
     for node in ("m1", source):
         db.dev.covey("node", "update", "--availability", "active", node)
