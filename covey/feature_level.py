@@ -20,7 +20,7 @@ from typing import NamedTuple, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.model.objects import Cluster, FileContent, Service, StoredFile, Task, VolumeLocation
+from covey.model.objects import Cluster, FileContent, Node, Service, StoredFile, Task, VolumeLocation
 from covey.option import DeclaredField, Option, fields_of
 
 S = TypeVar("S", bound=Struct)
@@ -49,6 +49,7 @@ STACKS = Feature(2, "covey stack")
 CLIENT_CERTIFICATES = _feature(Cluster, "client_certificates", "client certificates")
 REGISTRY_LOGINS = _feature(Cluster, "registry_logins", "logins at registries")
 HOLDS = _feature(Service, "hold", "the order of a deploy's updates")
+CERTIFICATE_ENDS = _feature(Node, "certificate_expires_at_ns", "when the certificates of nodes expire")
 TIMELINES = _feature(Task, "timeline", "time lines")
 VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volumes")
 

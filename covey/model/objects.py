@@ -189,7 +189,10 @@ class NodeStatus(Part, frozen=True):
 
 
 class Node(Part, frozen=True):
-    """A node. `role` is the one in its certificate, `spec.role` the one that people want."""
+    """A node. `role` is the one in its certificate, `spec.role` the one that people want.
+
+    `certificate_expires_at_ns` is of the last certificate that the leader signed for it; 0: unknown.
+    """
 
     id: str = ""
     meta: Meta = Meta()
@@ -197,6 +200,7 @@ class Node(Part, frozen=True):
     description: NodeDescription = NodeDescription()
     status: NodeStatus = NodeStatus()
     role: NodeRole = NodeRole.WORKER
+    certificate_expires_at_ns: Annotated[int, Option(since=3)] = 0
 
 
 class VirtualIp(Part, frozen=True):

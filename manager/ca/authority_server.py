@@ -9,7 +9,7 @@ from typing import Protocol, TypeVar
 
 from covey import limits
 from covey.errors import CoveyError, InvalidArgument, ResourceExhausted
-from covey.identity import Identity, RootAuthority, node_id_of, sign_request
+from covey.identity import Identity, RootAuthority, node_id_of, read_certificate, sign_request
 from covey.model.objects import Cluster
 from covey.model.states import Availability
 from covey.v1 import bootstrap_pb2, ca_pb2, types_pb2
@@ -19,6 +19,7 @@ from manager.store.draft import Draft
 from manager.store.view import View
 
 from .admission import admit, check_clock, get_cluster, next_identity, readmit
+from .expiry_record import record_expiry
 from .rate_limit import RateLimit
 
 BOOTSTRAP_HOSTS_REMEMBERED = 4096
@@ -103,6 +104,7 @@ class AuthorityServer:
             log.warning("%s was refused a certificate: %s", caller.host, error)
             raise
         certificate = _sign(cluster, signing_request, identity)
+        await self._record(certificate)
         log.info("node %s (%s, %s) joined", identity.node_id, request.hostname, caller.host)
         return bootstrap_pb2.IssueNodeCertificateResponse(
             certificate_pem=certificate,
@@ -127,6 +129,7 @@ class AuthorityServer:
             log.warning("%s was refused a certificate: %s", caller.host, error)
             raise
         certificate = _sign(cluster, signing_request, identity)
+        await self._record(certificate)
         log.info("node %s (%s) got a new certificate with a join token", identity.node_id, caller.host)
         return bootstrap_pb2.ReissueNodeCertificateResponse(
             certificate_pem=certificate, managers=self._managers()
@@ -139,6 +142,7 @@ class AuthorityServer:
         signing_request = request.signing_request_pem.encode()
         cluster, identity = next_identity(self._store, caller.node_id)
         certificate = _sign(cluster, signing_request, identity)
+        await self._record(certificate)
         log.info("the certificate of node %s was renewed", identity.node_id)
         return ca_pb2.RenewCertificateResponse(
             certificate_pem=certificate, root_certificate_pem=cluster.root_ca.certificate_pem
@@ -151,6 +155,16 @@ class AuthorityServer:
         if self._store_access:
             log.info("node %s gets the credentials for etcd", caller.node_id)
         return ca_pb2.GetStoreAccessResponse(access=self._store_access)
+
+    async def _record(self, certificate: str) -> None:
+        """Store when a certificate expires. The node gets it even if that fails, as on a full disk."""
+        signed = read_certificate(certificate.encode())
+        try:
+            await self._store.update(lambda draft: record_expiry(draft, signed))
+        except CoveyError as error:
+            log.warning(
+                "cannot store when the certificate of node %s expires: %s", signed.identity.node_id, error
+            )
 
     def limit_rate(self, caller: Caller) -> None:
         """Raise `ResourceExhausted` if the caller asks too often."""

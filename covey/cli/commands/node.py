@@ -43,6 +43,7 @@ from ..options import (
 )
 from ..show import text
 from ..show.docker_fields import NODE_HEADERS, node_fields
+from ..show.expired_nodes import expired_warnings
 from ..show.jsonable import json_array, jsonable
 from ..show.pretty import pretty
 from ..show.templates import ListTemplate
@@ -94,6 +95,7 @@ def ls(host: Host, filters: Filters, form: str | ListTemplate, quiet: bool) -> N
             )
         else:
             echo(_table(shown, answer.node_id, managers, left))
+            print_warnings(expired_warnings(shown, time.time_ns()))
 
     run(work)
 
@@ -197,6 +199,7 @@ def inspect(host: Host, nodes: tuple[str, ...], readable: bool, form: str | Temp
                 return
             left = await _left(cluster, found) if readable else {}
             managers = {} if readable else await _managers(cluster)
+        print_warnings(expired_warnings(found, time.time_ns()))
         if readable:
             echo("\n\n".join(_readable(item, left) for item in found))
         else:

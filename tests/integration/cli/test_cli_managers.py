@@ -12,6 +12,8 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
+from covey.model.objects import Node, NodeDescription, NodeStatus
+from covey.model.states import NodeState
 from covey.v1 import control_pb2 as pb
 from tests.support.cli_command import TIMEOUT_S, covey
 from tests.support.fake_cluster import FakeCluster, managers_line
@@ -157,3 +159,16 @@ def test_an_address_is_changed(fake_cluster: FakeCluster) -> None:
     assert "192.0.2.1" in covey(fake_cluster, "node", "set-address", "--advertise-addr", "192.0.2.1")[0]
     covey(fake_cluster, "node", "set-address", "--advertise-addr", "eth0:2377", "--data-path-addr", "eth1")
     assert "use --advertise-addr" in covey(fake_cluster, "node", "set-address", code=2)[1]
+
+
+def test_a_worker_that_is_down_with_an_expired_certificate_is_named(fake_cluster: FakeCluster) -> None:
+    node = Node(
+        id="x" * 25,
+        description=NodeDescription(hostname="late"),
+        status=NodeStatus(NodeState.DOWN),
+        certificate_expires_at_ns=86_400 * 10**9,
+    )
+    fake_cluster.change(lambda draft: draft.put(node))
+    for command in (["ls"], ["inspect", "late"]):
+        _, warnings = covey(fake_cluster, "node", *command)
+        assert "the certificate of late expired on 1970-01-02 00:00 UTC; run there" in warnings

@@ -10,7 +10,7 @@ import pytest
 from covey.errors import FailedPrecondition, Unauthenticated, Unavailable
 from covey.identity import NodeIdentity, RootAuthority, create_request, new_key, sign_request
 from covey.model.objects import Node
-from covey.model.states import NodeRole
+from covey.model.states import Availability, NodeRole
 from covey.wire.server import serve_control
 from manager.ca import join_token
 from manager.ca.admission import get_cluster
@@ -36,14 +36,15 @@ def test_a_node_is_told_why_and_returns_as_itself(tmp_path: Path, hours: int, wh
             signed(authority, (await authority.join()).identity, hours),
             (authority.control.address,),
         )
-        before = list(authority.store.all(Node))
         with pytest.raises(Unavailable, match=f"{why}.*covey join-token worker"):
             await manager_client.renew(own, managers)
         assert not await manager_client.any_accepts(own, managers)
         renewed, told = await manager_client.rejoin(authority.token(NodeRole.MANAGER), authority.address, own)
         assert (renewed.identity, told) == (own.identity, ("192.0.2.1:2377",))
         assert await manager_client.any_accepts(renewed, managers)
-        assert list(authority.store.all(Node)) == before
+        (node,) = (each for each in authority.store.all(Node) if each.role is NodeRole.WORKER)
+        assert (node.id, node.spec.availability) == (own.identity.node_id, Availability.DRAIN)
+        assert node.certificate_expires_at_ns == renewed.not_after_ns
 
     with_authority(tmp_path, body)
 

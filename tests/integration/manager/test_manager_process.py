@@ -19,7 +19,7 @@ import pytest
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.errors import Bug, CoveyError
-from covey.identity import new_key
+from covey.identity import NodeIdentity, RootAuthority, create_request, new_key, sign_request
 from covey.identity import node_identity as identity_store
 from covey.model import bootstrap
 from covey.model.node_config import NodeConfig
@@ -185,3 +185,22 @@ def test_a_bug_in_what_holds_state_ends_the_process(manager: Manager, function: 
         manager.create("web")
     assert process.wait(TIMEOUT_S) != 0
     assert injected_bug.TRACEBACK_END in manager.log
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("manager", ["0.0.0.0"], indirect=True)
+def test_a_manager_signs_itself_a_certificate_when_its_own_has_expired(manager: Manager) -> None:
+    folder, first = manager.config.identity_dir, bootstrap.load(manager.bootstrap)
+    own = identity_store.load(folder)
+    assert own is not None
+    assert first is not None
+    root = RootAuthority(own.root_pem, first.cluster.root_ca.key_pem.encode())
+    expired = sign_request(root, create_request(own.key_pem), own.identity, time.time_ns() // 2, 10**9)
+    identity_store.save(folder, NodeIdentity.of(own.key_pem, expired, own.root_pem))
+    manager.start()
+
+    def is_valid() -> bool:
+        found = identity_store.load(folder)
+        return found is not None and not found.problem(time.time_ns())
+
+    wait_until("a valid certificate", is_valid, details=lambda: manager.log)

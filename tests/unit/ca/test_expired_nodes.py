@@ -7,11 +7,13 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
+from covey.cli.show.expired_nodes import expired_warnings
 from covey.errors import FailedPrecondition, Unauthenticated
-from covey.identity import NodeIdentity, new_key, node_identity
-from covey.model.objects import Node
-from covey.model.states import Availability, NodeRole
+from covey.identity import NodeIdentity, new_key, node_identity, read_certificate
+from covey.model.objects import Node, NodeStatus
+from covey.model.states import Availability, NodeRole, NodeState
 from manager.ca.admission import check_clock, join_token, readmit
+from manager.ca.expiry_record import record_expiry
 from manager.ca.own_certificate import OwnCertificate, sign_own
 from manager.store.draft import Draft
 from manager.store.tables import Tables
@@ -28,8 +30,9 @@ TOKENS = {role: str(join_token(CLUSTER, role)) for role in NodeRole}
 
 def state(*nodes: Node) -> Draft:
     draft = Draft(Tables())
-    for item in (CLUSTER, *nodes):
-        draft.put(item)
+    draft.put(CLUSTER)
+    for node in nodes:
+        draft.put(node)
     return draft
 
 
@@ -82,6 +85,28 @@ def test_a_manager_needs_the_managers_token() -> None:
 def test_a_removed_node_is_told_the_remedy() -> None:
     with pytest.raises(FailedPrecondition, match=r"was removed .*covey leave --force"):
         readmit(state(), TOKENS[NodeRole.WORKER], WORKER.id, WORKER.id)
+
+
+@pytest.mark.parametrize(("level", "stored_ns"), [(2, 0), (3, EXPIRED.not_after_ns)], ids=["old", "new"])
+def test_the_end_is_stored_only_if_all_managers_can_read_it(level: int, stored_ns: int) -> None:
+    draft = state(MANAGER)
+    draft.put(replace(CLUSTER, feature_level=level))
+    record_expiry(draft, read_certificate(EXPIRED.certificate_pem))
+    assert [node.certificate_expires_at_ns for node in draft.all(Node)] == [stored_ns]
+
+
+def test_only_workers_that_cannot_return_are_named() -> None:
+    down = replace(WORKER, status=NodeStatus(NodeState.DOWN), certificate_expires_at_ns=DAY_NS)
+    others = [
+        replace(down, role=NodeRole.MANAGER),
+        replace(down, status=NodeStatus(NodeState.READY)),
+        replace(down, certificate_expires_at_ns=0),
+        replace(down, certificate_expires_at_ns=3 * DAY_NS),
+    ]
+    assert not expired_warnings(others, 2 * DAY_NS)
+    (warning,) = expired_warnings([down, *others], 2 * DAY_NS)
+    assert "expired on 1970-01-02" in warning
+    assert "covey join-token worker" in warning
 
 
 def test_both_clocks_are_named() -> None:
