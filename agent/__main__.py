@@ -12,6 +12,7 @@ import resource
 import signal
 import socket
 import sys
+import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from functools import partial
@@ -50,7 +51,7 @@ from agent.tunnels.node_tunnels import NodeTunnels
 from agent.tunnels.node_tunnels import TunnelSettings as TunnelSettings
 from agent.tunnels.tunnels import Tunnels
 from covey import identity
-from covey.errors import CoveyError, FailedPrecondition
+from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.ids import new_id
 from covey.io import logs
 from covey.io.architecture import architecture
@@ -292,6 +293,9 @@ def _connect(config: NodeConfig, address: str) -> Channel:
         raise FailedPrecondition(
             f"there is no certificate in {config.identity_dir}: this host has left the cluster"
         )
+    if (now_ns := time.time_ns()) >= found.not_after_ns:
+        # Each attempt would be a line in a manager's log. If only the clock is wrong, coveyd renews it.
+        raise Unavailable(found.problem(now_ns))
     return connect_control(address, found)
 
 

@@ -56,7 +56,8 @@ def test_a_cluster_with_one_manager_returns(one: SeveralManagers, tmp_path: Path
     until_ready(dev, "m1")
     assert "Problem" not in dev.covey(*INFO, node="m1")
     assert "Problem: the certificate of this node expired on 20" in dev.covey(*INFO, node="w1")
-    dev.until("the log to say why", lambda: "expired on 20" in dev.paths.log("w1").read_text())
+    said = "ended: the certificate of this node expired on 20"
+    dev.until("the log to say why", lambda: said in dev.paths.log("w1").read_text())
 
     assert "rejoined its cluster as a worker" in dev.covey(*join_command(dev), node="w1")
     token = dev.covey("join-token", "-q", "manager").strip()
