@@ -364,7 +364,9 @@ class Agent:
         try:
             await self._parts.apply_membership(membership)
         except (CoveyError, OSError) as error:
-            log.warning("coveyd could not change this node's role yet, trying again: %s", error)
+            log.warning(
+                "coveyd could not change this node's role or certificate yet, trying again: %s", error
+            )
             self._inbox.put_nowait(session_events.MembershipApplied(ok=False))
         else:
             self._inbox.put_nowait(session_events.MembershipApplied(ok=True))

@@ -69,7 +69,7 @@ async def _serve(config: NodeConfig, stop: asyncio.Event) -> None:
             await server.start(listen(config.docker_dir / "docker.sock"))
             await server.start(listen(config.read_only_docker_dir / "docker.sock"), read_only=True)
         if config.docker_address:
-            running.append(asyncio.create_task(TlsPort(config, host, server).run()))
+            running.append(asyncio.create_task(TlsPort(config, host, server, follower).run()))
         if config.docker_socket or config.docker_address:
             running.append(asyncio.create_task(follower.run()))
         if config.metrics_address:

@@ -28,6 +28,7 @@ from covey.model.address import is_server_name, parse_listen_address
 from covey.model.node_config import NodeConfig
 
 from .docker_api.server import DockerServer
+from .follower import Follower
 
 SERVER_CERTIFICATE_CHECK_S = 60.0
 SERVER_CERTIFICATE_RETRY_S = 2.0  # while there is no manager on this host, or it does not answer
@@ -41,10 +42,11 @@ _LIFETIME_S = limits.server_certificate_days * 86_400
 class TlsPort:
     """Serves Docker's clients on `docker_address` while `run` runs."""
 
-    def __init__(self, config: NodeConfig, host: Host, server: DockerServer) -> None:
+    def __init__(self, config: NodeConfig, host: Host, server: DockerServer, follower: Follower) -> None:
         self._config = config
         self._host = host
         self._server = server
+        self._follower = follower
         self._address = parse_listen_address(config.docker_address, limits.docker_port)
         self._context = new_context()
         self._runner: web.ServerRunner | None = None
@@ -65,7 +67,16 @@ class TlsPort:
                 if str(error) != problem:
                     problem = str(error)
                     log.warning("cannot serve Docker's clients on %s: %s", self._config.docker_address, error)
-            await asyncio.sleep(pause_s)
+            await self._pause(pause_s)
+
+    async def _pause(self, pause_s: float) -> None:
+        """Wait this long, or until the cluster has another root, whose clients could not connect meanwhile."""
+        until_s = time.monotonic() + pause_s
+        while time.monotonic() < until_s:
+            await asyncio.sleep(SERVER_CERTIFICATE_RETRY_S)
+            clusters = self._follower.tables.cluster.values()
+            if any(each.root_ca.certificate_pem.encode() != self._root for each in clusters):
+                return
 
     async def _update(self) -> None:
         names = server_names(self._config, addresses_by_interface().values())
@@ -76,7 +87,7 @@ class TlsPort:
             if (root, names) == (self._root, self._names) and is_fresh:
                 return
             key = new_key()
-            certificate, _ = await manager.issue_server_certificate(create_request(key), names)
+            certificate, root = await manager.issue_server_certificate(create_request(key), names)
         if root != self._root:
             await self._listen(root, key + certificate)
         else:

@@ -42,6 +42,7 @@ from manager.api.registries.login_server import LoginServer
 from manager.api.registries.logins import find_login
 from manager.api.registries.tag_digests import TagDigests
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
+from manager.api.root_rotation.rotation_server import RotationServer
 from manager.api.status.cluster_facts import ManagerInfo, describe_managers
 from manager.api.status.feature_levels import FeatureLevels
 from manager.api.status.status_server import StatusServer, status_client
@@ -126,6 +127,7 @@ class _Manager:
         )
         self._files = FileServer(store, self._rng, self._features.require, config.node_id)
         self._remote_access = RemoteAccessServer(store, self._features.require, config.node_id)
+        self._rotation = RotationServer(store, self._features.require, self._rng)
         self._tag_digests = TagDigests(config.registries)
         self._images = ImageLookups(self._ask_registry, self._tag_digests.get)
         self._logins = LoginServer(store, self._check_login, self._features.require, config.node_id)
@@ -173,7 +175,7 @@ class _Manager:
         )
         bindings = [*control.bindings(), *status.bindings(), *BackupServer(self._store).bindings()]
         bindings += [*self._audit.bindings(), *self._files.bindings(), *self._feed.bindings()]
-        bindings += self._logins.bindings()
+        bindings += [*self._logins.bindings(), *self._rotation.bindings()]
         bindings += [*self._remote_access.bindings(), *self._node_calls.people_bindings()]
         return self._forwarding.wrap([*bindings, *self._logs.reader_bindings()])
 
@@ -263,6 +265,7 @@ class _Manager:
                 parts.create_task(planning, name="planners")
                 parts.create_task(run_roles(self._store, self._backend.group), name="roles")
                 parts.create_task(rotate_keys(self._store), name="key rotation")
+                parts.create_task(self._rotation.run(), name="root rotation")
                 parts.create_task(self._audit.run_periodically(), name="audits")
                 parts.create_task(self._features.run(), name="feature levels")
                 parts.create_task(self._backend.watch_epoch(), name="epoch")

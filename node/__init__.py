@@ -17,6 +17,7 @@ its configuration is `RUN/host.json`.
 * `manager_operations`: what concerns managers: role changes, leaving, new addresses, forcing a new cluster and
   restoring a backup.
 * `rejoin`: `covey join` on a node that cannot reach its managers any more.
+* `root_trust`: follows a rotation of the root certificate.
 * `manager_client` calls other managers, `local_manager` the one on this host.
 
 Rules:

@@ -145,13 +145,13 @@ class DaemonServer:
     async def follow_membership(
         self, request: node_pb2.FollowMembershipRequest, caller: Caller
     ) -> node_pb2.FollowMembershipResponse:
-        """Apply the role that the managers gave this node."""
+        """Apply the role and the roots that the managers gave this node."""
         role, managers = NodeRole(request.role), tuple(request.managers)
         await self._daemon.exclusively(
-            "a role change",
-            lambda: manager_operations.follow_membership(self._daemon, role, managers),
+            "a role change or a certificate renewal",
+            lambda: manager_operations.follow_membership(self._daemon, role, managers, request.trust.roots),
         )
-        return node_pb2.FollowMembershipResponse()
+        return node_pb2.FollowMembershipResponse(trust=request.trust)
 
     def _ids(self) -> tuple[str, str, int]:
         if self._daemon.member is None:

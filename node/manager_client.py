@@ -65,7 +65,7 @@ async def join(
     )
     async with connect_bootstrap(target, root_pem) as verified:
         issued = await verified.call(BootstrapService.issue_node_certificate, request)
-    identity = _issued(target, key_pem, issued.certificate_pem, root_pem)
+    identity = _issued(target, key_pem, issued.certificate_pem, root_pem + issued.other_roots_pem.encode())
     managers = tuple(issued.managers) or (join_host_port(host, control_port),)
     return JoinResult(identity, managers, issued.vxlan_port, local_address)
 
@@ -91,7 +91,7 @@ async def rejoin(token_text: str, address: str, own: NodeIdentity) -> tuple[Node
     )
     async with connect_bootstrap(target, root_pem) as verified:
         issued = await verified.call(BootstrapService.reissue_node_certificate, request)
-    renewed = _issued(target, own.key_pem, issued.certificate_pem, root_pem)
+    renewed = _issued(target, own.key_pem, issued.certificate_pem, root_pem + issued.other_roots_pem.encode())
     if (renewed.identity.node_id, renewed.identity.cluster_id) != (node_id, cluster_id):
         raise Unauthenticated(f"{target} sent the certificate of another node: {renewed.identity}")
     return renewed, tuple(issued.managers) or (join_host_port(host, control_port),)
@@ -111,7 +111,8 @@ async def _root_of_token(token: JoinToken, host: str, target: str, shown: bytes)
         raise Unauthenticated(f"{target} is not a manager of a Covey cluster: {error}") from error
     if digest != token.digest:
         raise Unauthenticated(
-            f"the token belongs to another cluster than the one at {host}; check the address and the token"
+            f"the token belongs to another cluster than the one at {host}, or its root certificate was rotated since; "
+            "check the address, and get the current token with `covey join-token worker` on a manager"
         )
     return root_pem
 
@@ -167,7 +168,7 @@ async def renew(
         try:
             async with connect_control(address, identity) as channel:
                 answer = await channel.call(NodeCaService.renew_certificate, request)
-            root_pem = answer.root_certificate_pem.encode()
+            root_pem = (answer.root_certificate_pem + answer.other_roots_pem).encode()
             renewed = NodeIdentity.of(identity.key_pem, answer.certificate_pem.encode(), root_pem)
             _require_valid_now(address, renewed.certificate_pem)  # else the one that works is kept
         except (Unavailable, InvalidArgument, Unauthenticated, FailedPrecondition) as error:

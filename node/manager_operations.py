@@ -10,6 +10,7 @@ the rest.
 import asyncio
 import logging
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -23,15 +24,17 @@ from covey.model.address import join_host_port
 from covey.model.recovery import RecoveryOrder
 from covey.model.states import NodeRole
 
-from . import addresses, local_manager, manager_client, membership, new_cluster
+from . import addresses, local_manager, manager_client, membership, new_cluster, root_trust
 from .daemon import Daemon
 from .membership import HostMembership
 
 log = logging.getLogger(__name__)
 
 
-async def follow_membership(daemon: Daemon, role: NodeRole, managers: tuple[str, ...]) -> None:
-    """Apply the role that the managers gave this node, and save their addresses.
+async def follow_membership(
+    daemon: Daemon, role: NodeRole, managers: tuple[str, ...], roots: Sequence[str] = ()
+) -> None:
+    """Apply the role and the roots that the managers gave this node, and save their addresses.
 
     The role in the certificate decides: the manager process runs as long as it is that of a manager.
     """
@@ -46,6 +49,8 @@ async def follow_membership(daemon: Daemon, role: NodeRole, managers: tuple[str,
         await daemon.update_membership(record, renewed)
     elif record != known:
         await daemon.update_membership(record, identity)
+    if roots:
+        await root_trust.follow_roots(daemon, roots)
 
 
 async def leave(daemon: Daemon, force: bool) -> None:

@@ -27,6 +27,7 @@ from covey.identity import (
 from covey.ids import new_id
 from covey.model.bootstrap import ClusterBootstrap, ClusterContent
 from covey.model.objects import Cluster, JoinSecrets, Network, Node, NodeDescription, RootCa
+from covey.model.root_rotation import certificates_pem, trusted_roots
 from covey.model.specs import ClusterSpec, DataWait, IpamConfig, NetworkSpec, NodeSpec
 from covey.model.states import Availability, NodeRole
 from manager.api.backup import archive
@@ -163,10 +164,9 @@ def restore_cluster(
         raise InvalidArgument(str(error)) from error
     request = create_request(key_pem)
     identity = Identity(node_id_of(request), cluster.id, NodeRole.MANAGER)
-    root_pem = cluster.root_ca.certificate_pem.encode()
-    root = RootAuthority(root_pem, cluster.root_ca.key_pem.encode())
+    root = RootAuthority(cluster.root_ca.certificate_pem.encode(), cluster.root_ca.key_pem.encode())
     certificate = sign_request(root, request, identity, now_ns, cluster.spec.node_certificate_ns)
     return RestoredCluster(
         content_restored(cluster, objects, identity.node_id, node_name, now_ns),
-        NodeIdentity.of(key_pem, certificate, root_pem),
+        NodeIdentity.of(key_pem, certificate, certificates_pem(trusted_roots(cluster)).encode()),
     )

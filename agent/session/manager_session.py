@@ -175,7 +175,7 @@ class ManagerSession:
             case SelfAudited(summary):
                 return self._update_description(replace(self.description, audit=summary))
             case MembershipApplied(ok):
-                return self.membership_sync.finished(ok, self.now_ms)
+                return self._membership_applied(ok)
             case StreamOpened(number) | StreamClosed(number) | MessageReceived(number) if (
                 number != self.number
             ):
@@ -405,6 +405,12 @@ class ManagerSession:
             return ()  # the network was dropped meanwhile, or a newer table came into force earlier
         self.in_force[network_id] = self.unreported[network_id] = version
         return self._send_due() if self.phase is SessionPhase.OPEN else ()
+
+    def _membership_applied(self, ok: bool) -> Sequence[Effect]:
+        """Report the roots that coveyd has written to disk: a rotation waits for that."""
+        again = self.membership_sync.finished(ok, self.now_ms)
+        trust = self.membership_sync.applied.trust
+        return (*again, *self._update_description(replace(self.description, trust=trust)))
 
     def _update_remarks(self, remarks: tuple[str, ...], interfaces: tuple[str, ...]) -> Sequence[Effect]:
         every = (*self.probed_networking.remarks, *remarks)[: limits.node_remarks_max]

@@ -11,7 +11,7 @@ import msgspec
 from google.protobuf.message import Message
 
 from covey import limits
-from covey.errors import CoveyError
+from covey.errors import CoveyError, FailedPrecondition
 from covey.io import call_errors
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, VolumeReport
 from covey.model.objects import NodeDescription
@@ -74,7 +74,12 @@ async def send_membership(socket: Path, membership: NodeMembership) -> None:
     """Tell this host's coveyd the node's role and managers. Raises its error, or `Unavailable` if it does not answer."""
     request = to_message(membership, FollowMembershipRequest)
     async with connect_unix(socket) as channel:
-        await channel.call(NodeDaemonService.follow_membership, request, limits.membership_timeout_s)
+        answer = await channel.call(NodeDaemonService.follow_membership, request, limits.membership_timeout_s)
+    if answer.trust.step != membership.trust.step:
+        raise FailedPrecondition(
+            "coveyd runs an older release, which cannot follow a rotation of the root certificate; restart it: "
+            "systemctl restart coveyd"
+        )
 
 
 Spawn = Callable[[Coroutine[None, None, None], str], asyncio.Task[None]]

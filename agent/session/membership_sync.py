@@ -1,4 +1,4 @@
-"""Keeps coveyd up to date with the role that the managers give this node, and with the managers' addresses."""
+"""Keeps coveyd up to date with this node's role, the managers' addresses, and the roots to trust."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -60,4 +60,4 @@ def start_sync(known: NodeMembership) -> MembershipSync:
 
 
 def _sorted(membership: NodeMembership) -> NodeMembership:
-    return NodeMembership(membership.role, tuple(sorted(membership.managers)))
+    return NodeMembership(membership.role, tuple(sorted(membership.managers)), membership.trust)

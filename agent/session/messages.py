@@ -8,7 +8,7 @@ from covey import limits
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, TaskReport, VolumeReport
 from covey.model.audit import AuditReport
 from covey.model.host_files import HostFile
-from covey.model.objects import ClusterVersion, NodeDescription, Part
+from covey.model.objects import ClusterVersion, NodeDescription, NodeTrust, Part
 from covey.model.states import NodeRole
 from covey.model.tables import NetworkTable, NetworkTableDelta
 
@@ -74,10 +74,11 @@ class Alive(Part, frozen=True):
 
 
 class NodeMembership(Part, frozen=True):
-    """The role that this node should have, and the managers' addresses."""
+    """The role that this node should have, the managers' addresses, and the roots to trust."""
 
     role: NodeRole = NodeRole.WORKER
     managers: tuple[str, ...] = ()
+    trust: NodeTrust = NodeTrust()
 
 
 class Withdrawn(Part, frozen=True):

@@ -10,6 +10,7 @@ COMMANDS_HERE = {
     "swarm join": "join",
     "swarm join-token": "join-token",
     "swarm leave": "leave",
+    "swarm ca": "cluster ca",
     "swarm update": "cluster update",
     "system info": "info",
     "images": "image ls",
@@ -29,7 +30,6 @@ _HOSTS = "covey talks to the coveyd of its own host; set COVEY_HOST to the socke
 
 INSTEAD = {
     "swarm": "use covey init, join, leave, join-token and cluster",
-    "swarm ca": "the root certificate cannot be replaced yet; nodes get new certificates automatically",
     "swarm unlock": "managers start without a passphrase",
     "swarm unlock-key": "managers start without a passphrase",
     "compose": "use covey stack deploy --compose-file FILE NAME, which reads the same files",
@@ -137,7 +137,10 @@ FLAGS = {
             is_switch=True,
         ),
         "--detach-keys": DockerFlag("sessions cannot be left and resumed; start the command with -d"),
-        "--external-ca": DockerFlag("external certificate authorities are not there yet; leave it out"),
+        "--external-ca": DockerFlag(
+            "the managers sign all certificates themselves; for a root of your own, use "
+            "covey cluster ca --rotate --ca-cert FILE --ca-key FILE"
+        ),
     },
     "secret": {"--driver": _SECRET_DRIVER, "-d": _SECRET_DRIVER},
     "stack": {

@@ -131,6 +131,27 @@ class ClusterClient:
         request = pb.GetJoinTokenRequest(role=types_pb2.NodeRole.Name(role), rotate=rotate)
         return (await self._change(ControlService.get_join_token, request)).token
 
+    async def rotate_root(
+        self,
+        certificate_pem: str = "",
+        key_pem: str = "",
+        *,
+        revoke_clients: bool = False,
+        version: int = 0,
+        spec: ClusterSpec | None = None,
+        force_rotate: int = 0,
+    ) -> str:
+        """Start a rotation to this root, or to a new one, and return its digest. `spec` is as for `update_cluster`."""
+        request = pb.RotateRootRequest(
+            certificate_pem=certificate_pem,
+            key_pem=key_pem,
+            revoke_clients=revoke_clients,
+            version=version,
+            spec=None if spec is None else to_message(spec, specs_pb2.ClusterSpec),
+            force_rotate=force_rotate,
+        )
+        return (await self._change(ControlService.rotate_root, request)).digest
+
     async def issue_client_certificate(
         self, name: str, signing_request_pem: bytes, lifetime_ns: int = 0
     ) -> tuple[bytes, bytes]:

@@ -4,12 +4,12 @@ from msgspec import field
 
 from covey.client.views import ManagerStatus
 from covey.model import network_options, predefined
-from covey.model.objects import Node
+from covey.model.objects import Cluster, Node
 from covey.model.states import NodeRole
 
 from .common import DockerObject, DockerPart, DockerPlatform, always, generic, stored
 from .services import DockerResources
-from .trust import DockerTlsInfo, tls_info
+from .trust import DockerTlsInfo, node_tls_info
 
 _MACHINES = {"amd64": "x86_64", "arm64": "aarch64", "arm": "armv7l", "386": "i686"}
 
@@ -83,10 +83,10 @@ class DockerNode(DockerObject, frozen=True):
     ManagerStatus: DockerManagerStatus | None = None
 
 
-def node(node: Node, manager: ManagerStatus | None = None, root_certificate_pem: str = "") -> DockerNode:
+def node(node: Node, manager: ManagerStatus | None = None, cluster: Cluster | None = None) -> DockerNode:
     """Translate a node. `manager` is the status of its manager; without it, a manager's reachability is unknown.
 
-    The root certificate is that of the cluster.
+    Without the cluster, its root certificate is unknown.
     """
     spec, about, status = node.spec, node.description, node.status
     has = about.resources
@@ -100,7 +100,7 @@ def node(node: Node, manager: ManagerStatus | None = None, root_certificate_pem:
             Platform=DockerPlatform(machine(about.platform.architecture), about.platform.os),
             Resources=DockerResources(has.nano_cpus, has.memory_bytes, generic(has.generic)),
             Engine=DockerEngine(about.engine_version, about.engine_labels, PLUGINS),
-            TLSInfo=tls_info(root_certificate_pem),
+            TLSInfo=node_tls_info(cluster, node) if cluster else DockerTlsInfo(),
         ),
         Status=DockerNodeStatus(status.state.name.lower(), status.message, status.address),
         ManagerStatus=_manager(node, manager),

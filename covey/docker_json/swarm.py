@@ -9,7 +9,7 @@ from covey.model.objects import Cluster, Node
 from covey.model.states import NodeRole
 
 from .common import DockerDriver, DockerObject, DockerPart, always, stored
-from .trust import DockerTlsInfo, tls_info
+from .trust import DockerTlsInfo, cluster_tls_info
 
 
 class DockerOrchestration(DockerPart, frozen=True):
@@ -51,7 +51,7 @@ class DockerExternalCa(DockerPart, frozen=True):
 
 
 class DockerCaConfig(DockerPart, frozen=True):
-    """For how long certificates of nodes are valid. The other fields are only in requests, and Covey refuses them."""
+    """For how long certificates of nodes are valid. Another `ForceRotate`, or a root with its key, starts a rotation."""
 
     NodeCertExpiry: int = 0
     ExternalCAs: tuple[DockerExternalCa, ...] = ()
@@ -179,9 +179,10 @@ def _cluster(cluster: Cluster) -> DockerCluster:
             Orchestration=DockerOrchestration(spec.task_history_per_slot),
             Raft=RAFT,
             Dispatcher=DockerDispatcher(spec.heartbeat_period_ms * 1_000_000),
-            CAConfig=DockerCaConfig(spec.node_certificate_ns),
+            CAConfig=DockerCaConfig(spec.node_certificate_ns, ForceRotate=cluster.root_rotation.force_rotate),
         ),
-        TLSInfo=tls_info(cluster.root_ca.certificate_pem),
+        TLSInfo=cluster_tls_info(cluster),
+        RootRotationInProgress=cluster.root_rotation.in_progress,
         DefaultAddrPool=spec.address_pools + spec.address_pools_ipv6,
         SubnetSize=spec.subnet_prefix_length,
         DataPathPort=spec.vxlan_port,

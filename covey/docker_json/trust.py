@@ -2,6 +2,11 @@
 
 from functools import lru_cache
 
+from msgspec.structs import replace
+
+from covey.model.objects import Cluster, Node
+from covey.model.root_rotation import RotationPhase, is_awaited, phase_of, target_root, trusted_roots
+
 from .common import DockerPart
 
 
@@ -13,7 +18,30 @@ class DockerTlsInfo(DockerPart, frozen=True):
     CertIssuerPublicKey: bytes = b""
 
 
-@lru_cache(maxsize=4)
+def cluster_tls_info(cluster: Cluster) -> DockerTlsInfo:
+    """Translate the root of a cluster. As in Docker, the issuer is the root that a rotation leads to."""
+    return replace(tls_info(target_root(cluster).certificate_pem), TrustRoot=cluster.root_ca.certificate_pem)
+
+
+def node_tls_info(cluster: Cluster, node: Node) -> DockerTlsInfo:
+    """Translate the root of a node. Docker's clients count the nodes that have the cluster's issuer and trust root.
+
+    While a node trusts several roots, its `TrustRoot` has them all; one that was dropped is not known any more.
+    """
+    phase, trusted = phase_of(cluster), trusted_roots(cluster)
+    if phase is None:
+        return tls_info(cluster.root_ca.certificate_pem)
+    reported = node.description.trust.roots
+    pems = {root.digest: root.certificate_pem for root in trusted}
+    if phase is RotationPhase.DISTRUST:
+        known = tls_info(cluster.root_ca.certificate_pem)
+        return replace(known, TrustRoot="") if is_awaited(cluster, node) else known
+    if not reported or reported[0] not in pems:  # it has reported nothing in this rotation
+        return tls_info((*cluster.root_rotation.former_roots, cluster.root_ca)[0].certificate_pem)
+    return replace(tls_info(pems[reported[0]]), TrustRoot="".join(pems.get(each, "") for each in reported))
+
+
+@lru_cache(maxsize=8)
 def tls_info(certificate_pem: str) -> DockerTlsInfo:
     """Translate the root certificate of the cluster. An empty one means that it is unknown."""
     if not certificate_pem:

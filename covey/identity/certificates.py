@@ -9,7 +9,7 @@ from random import Random
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from covey import limits
@@ -53,7 +53,7 @@ class RootAuthority:
 
 def new_key() -> bytes:
     """Create a private key with the randomness of the operating system; returns PEM (PKCS #8)."""
-    return _private_pem(ec.generate_private_key(_CURVE()))
+    return private_pem(ec.generate_private_key(_CURVE()))
 
 
 def create_root(cluster_id: str, now_ns: int) -> RootAuthority:
@@ -79,7 +79,7 @@ def create_root(cluster_id: str, now_ns: int) -> RootAuthority:
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
     )
     certificate = builder.sign(key, hashes.SHA256())
-    return RootAuthority(certificate.public_bytes(serialization.Encoding.PEM), _private_pem(key))
+    return RootAuthority(certificate.public_bytes(serialization.Encoding.PEM), private_pem(key))
 
 
 def create_request(key_pem: bytes) -> bytes:
@@ -152,7 +152,7 @@ def sign_certificate(
     )
     if names:
         builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
-    key = _load_key(root.key_pem)
+    key = _load_root_key(root.key_pem)
     return builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
 
 
@@ -187,14 +187,34 @@ def validity_of(certificate_pem: bytes) -> tuple[int, int]:
 
 
 def check_pair(root_pem: bytes, key_pem: bytes, certificate_pem: bytes) -> None:
-    """Raise `InvalidArgument` unless the root signed the certificate and it belongs to the key."""
-    try:
-        certificate = x509.load_pem_x509_certificate(certificate_pem)
-        certificate.verify_directly_issued_by(x509.load_pem_x509_certificate(root_pem))
-    except (ValueError, TypeError, x509.InvalidVersion, InvalidSignature, UnsupportedAlgorithm) as error:
-        raise InvalidArgument(f"the certificate was not issued by this cluster: {error}") from error
+    """Raise `InvalidArgument` unless one of the roots signed the certificate and it belongs to the key."""
+    find_issuer(root_pem, certificate_pem)
+    certificate = x509.load_pem_x509_certificate(certificate_pem)
     if _public_bytes(certificate.public_key()) != _public_bytes(_load_key(key_pem).public_key()):
         raise InvalidArgument("the certificate belongs to another key, not to the one of this node")
+
+
+def split_roots(root_pem: bytes) -> list[bytes]:
+    """Return each of the roots that a node trusts; several during a rotation. Raises `InvalidArgument`."""
+    try:
+        found = x509.load_pem_x509_certificates(root_pem)
+    except (ValueError, x509.InvalidVersion) as error:
+        raise InvalidArgument(f"not a root certificate: {error}") from error
+    return [each.public_bytes(serialization.Encoding.PEM) for each in found]
+
+
+def find_issuer(root_pem: bytes, certificate_pem: bytes) -> bytes:
+    """Return the one of the roots that signed a certificate. Raises `InvalidArgument` if none did."""
+    reason = ""
+    for root in split_roots(root_pem):
+        authority = load_root(root)
+        try:
+            x509.load_pem_x509_certificate(certificate_pem).verify_directly_issued_by(authority)
+        except (ValueError, TypeError, x509.InvalidVersion, InvalidSignature, UnsupportedAlgorithm) as error:
+            reason = str(error) or "its signature is by another root"
+        else:
+            return root
+    raise InvalidArgument(f"the certificate was not issued by this cluster: {reason}")
 
 
 def load_root(certificate_pem: bytes) -> x509.Certificate:
@@ -239,7 +259,15 @@ def _load_key(key_pem: bytes) -> ec.EllipticCurvePrivateKey:
     return key
 
 
-def _private_pem(key: ec.EllipticCurvePrivateKey) -> bytes:
+def _load_root_key(key_pem: bytes) -> ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey:
+    """Read the key of a root. An RSA key was checked when it was supplied, which takes up to seconds."""
+    key = serialization.load_pem_private_key(key_pem, password=None, unsafe_skip_rsa_key_validation=True)
+    assert isinstance(key, ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey), type(key)
+    return key
+
+
+def private_pem(key: ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey) -> bytes:
+    """Return a key as PEM (PKCS #8)."""
     return key.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
@@ -273,7 +301,10 @@ def _key_usage(*, signs_certificates: bool) -> x509.KeyUsage:
 
 
 def _issuer_key_id(authority: x509.Certificate) -> x509.AuthorityKeyIdentifier:
-    own = authority.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
+    try:
+        own = authority.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
+    except x509.ExtensionNotFound:  # a supplied root may have none
+        own = x509.SubjectKeyIdentifier.from_public_key(authority.public_key())
     return x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(own)
 
 

@@ -8,7 +8,7 @@ from typing import Self
 from covey.errors import Corrupt, InvalidArgument, Unauthenticated
 from covey.io import files
 
-from .certificates import Identity, check_pair, load_root, new_key, read_certificate
+from .certificates import Identity, check_pair, new_key, read_certificate
 from .validity import invalidity, renewal_remedy
 
 _KEY = "key.pem"
@@ -18,7 +18,10 @@ _CERTIFICATE = "certificate.pem"
 
 @dataclass(frozen=True, slots=True)
 class NodeIdentity:
-    """What a node needs to identify itself and to verify others. It contains the key, so it is never logged."""
+    """What a node needs to identify itself and to verify others. It contains the key, so it is never logged.
+
+    During a rotation, `root_pem` has several certificates.
+    """
 
     identity: Identity
     not_before_ns: int
@@ -39,7 +42,6 @@ class NodeIdentity:
     @classmethod
     def of(cls, key_pem: bytes, certificate_pem: bytes, root_pem: bytes) -> Self:
         """Build an identity. Raises `InvalidArgument` or `Unauthenticated` if the parts do not match."""
-        load_root(root_pem)
         check_pair(root_pem, key_pem, certificate_pem)
         peer = read_certificate(certificate_pem)
         return cls(peer.identity, peer.not_before_ns, peer.not_after_ns, key_pem, certificate_pem, root_pem)
@@ -78,12 +80,18 @@ def load_or_create_key(directory: Path) -> bytes:
 
 
 def save(directory: Path, identity: NodeIdentity) -> None:
-    """Write all three files. The certificate is the last one, because it makes the host a member."""
+    """Write all three files. The certificate comes after the others, because it makes the host a member."""
     files.make_private_directory(directory)
     files.remove_leftovers(directory)
     files.write_atomic(directory / _KEY, identity.key_pem)
-    files.write_atomic(directory / _ROOT, identity.root_pem)
+    # The files must fit together at every moment, also if the roots have changed while this node was away.
+    roots = directory / _ROOT
+    before = roots.read_bytes() if (directory / _CERTIFICATE).exists() and roots.exists() else b""
+    dropped = b"" if before in identity.root_pem else before
+    files.write_atomic(roots, identity.root_pem + dropped)
     save_certificate(directory, identity)
+    if dropped:
+        files.write_atomic(roots, identity.root_pem)
 
 
 def save_certificate(directory: Path, identity: NodeIdentity) -> None:

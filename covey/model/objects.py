@@ -61,6 +61,27 @@ class RootCa(Part, frozen=True):
     digest: str = ""
 
 
+class RootRotation(Part, frozen=True):
+    """The last rotation of the root certificate. See `covey.model.root_rotation`.
+
+    `step` is a random name of what nodes must trust now. `next_root` is trusted, but signs nothing yet. `former_roots`
+    sign no more, but nodes may still have their certificates. `force_rotate` is the counter of Docker's clients.
+    """
+
+    in_progress: bool = False
+    step: str = ""
+    next_root: RootCa | None = None
+    former_roots: tuple[RootCa, ...] = ()
+    force_rotate: int = 0
+
+
+class NodeTrust(Part, frozen=True):
+    """The digests of the `roots` that a node trusts in a `step` of a rotation. The first signs its certificate."""
+
+    step: str = ""
+    roots: tuple[str, ...] = ()
+
+
 class JoinSecrets(Part, frozen=True):
     """The secrets in the join tokens."""
 
@@ -113,6 +134,7 @@ class Cluster(Part, frozen=True):
     tunnels: TunnelTurn = TunnelTurn()
     client_certificates: Annotated[tuple[ClientCertificate, ...], Option(since=2)] = ()
     registry_logins: Annotated[tuple[RegistryLogin, ...], Option(since=2)] = ()
+    root_rotation: Annotated[RootRotation, Option(since=3)] = RootRotation()
 
 
 class TunnelKey(Part, frozen=True):
@@ -178,6 +200,7 @@ class NodeDescription(Part, frozen=True):
     audit: AuditSummary = AuditSummary()
     feature_level: Annotated[int, Option(since=2)] = 1
     boot_id: Annotated[str, Option(since=2)] = ""
+    trust: Annotated[NodeTrust, Option(since=3)] = NodeTrust()
 
 
 class NodeStatus(Part, frozen=True):

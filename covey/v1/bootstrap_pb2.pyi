@@ -34,20 +34,22 @@ class IssueNodeCertificateRequest(_message.Message):
     def __init__(self, signing_request_pem: _Optional[str] = ..., token: _Optional[str] = ..., hostname: _Optional[str] = ..., availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., feature_level: _Optional[int] = ..., now_ns: _Optional[int] = ...) -> None: ...
 
 class IssueNodeCertificateResponse(_message.Message):
-    __slots__ = ("certificate_pem", "node_id", "cluster_id", "role", "managers", "vxlan_port")
+    __slots__ = ("certificate_pem", "node_id", "cluster_id", "role", "managers", "vxlan_port", "other_roots_pem")
     CERTIFICATE_PEM_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
     MANAGERS_FIELD_NUMBER: _ClassVar[int]
     VXLAN_PORT_FIELD_NUMBER: _ClassVar[int]
+    OTHER_ROOTS_PEM_FIELD_NUMBER: _ClassVar[int]
     certificate_pem: str
     node_id: str
     cluster_id: str
     role: _types_pb2.NodeRole
     managers: _containers.RepeatedScalarFieldContainer[str]
     vxlan_port: int
-    def __init__(self, certificate_pem: _Optional[str] = ..., node_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., managers: _Optional[_Iterable[str]] = ..., vxlan_port: _Optional[int] = ...) -> None: ...
+    other_roots_pem: str
+    def __init__(self, certificate_pem: _Optional[str] = ..., node_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., managers: _Optional[_Iterable[str]] = ..., vxlan_port: _Optional[int] = ..., other_roots_pem: _Optional[str] = ...) -> None: ...
 
 class ReissueNodeCertificateRequest(_message.Message):
     __slots__ = ("signing_request_pem", "token", "node_id", "now_ns")
@@ -62,9 +64,11 @@ class ReissueNodeCertificateRequest(_message.Message):
     def __init__(self, signing_request_pem: _Optional[str] = ..., token: _Optional[str] = ..., node_id: _Optional[str] = ..., now_ns: _Optional[int] = ...) -> None: ...
 
 class ReissueNodeCertificateResponse(_message.Message):
-    __slots__ = ("certificate_pem", "managers")
+    __slots__ = ("certificate_pem", "managers", "other_roots_pem")
     CERTIFICATE_PEM_FIELD_NUMBER: _ClassVar[int]
     MANAGERS_FIELD_NUMBER: _ClassVar[int]
+    OTHER_ROOTS_PEM_FIELD_NUMBER: _ClassVar[int]
     certificate_pem: str
     managers: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, certificate_pem: _Optional[str] = ..., managers: _Optional[_Iterable[str]] = ...) -> None: ...
+    other_roots_pem: str
+    def __init__(self, certificate_pem: _Optional[str] = ..., managers: _Optional[_Iterable[str]] = ..., other_roots_pem: _Optional[str] = ...) -> None: ...

@@ -21,9 +21,11 @@ class RenewCertificateRequest(_message.Message):
     def __init__(self, signing_request_pem: _Optional[str] = ...) -> None: ...
 
 class RenewCertificateResponse(_message.Message):
-    __slots__ = ("certificate_pem", "root_certificate_pem")
+    __slots__ = ("certificate_pem", "root_certificate_pem", "other_roots_pem")
     CERTIFICATE_PEM_FIELD_NUMBER: _ClassVar[int]
     ROOT_CERTIFICATE_PEM_FIELD_NUMBER: _ClassVar[int]
+    OTHER_ROOTS_PEM_FIELD_NUMBER: _ClassVar[int]
     certificate_pem: str
     root_certificate_pem: str
-    def __init__(self, certificate_pem: _Optional[str] = ..., root_certificate_pem: _Optional[str] = ...) -> None: ...
+    other_roots_pem: str
+    def __init__(self, certificate_pem: _Optional[str] = ..., root_certificate_pem: _Optional[str] = ..., other_roots_pem: _Optional[str] = ...) -> None: ...

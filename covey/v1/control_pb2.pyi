@@ -87,6 +87,28 @@ class GetJoinTokenResponse(_message.Message):
     token: str
     def __init__(self, token: _Optional[str] = ...) -> None: ...
 
+class RotateRootRequest(_message.Message):
+    __slots__ = ("certificate_pem", "key_pem", "revoke_clients", "version", "spec", "force_rotate")
+    CERTIFICATE_PEM_FIELD_NUMBER: _ClassVar[int]
+    KEY_PEM_FIELD_NUMBER: _ClassVar[int]
+    REVOKE_CLIENTS_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    SPEC_FIELD_NUMBER: _ClassVar[int]
+    FORCE_ROTATE_FIELD_NUMBER: _ClassVar[int]
+    certificate_pem: str
+    key_pem: str
+    revoke_clients: bool
+    version: int
+    spec: _specs_pb2.ClusterSpec
+    force_rotate: int
+    def __init__(self, certificate_pem: _Optional[str] = ..., key_pem: _Optional[str] = ..., revoke_clients: _Optional[bool] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ClusterSpec, _Mapping]] = ..., force_rotate: _Optional[int] = ...) -> None: ...
+
+class RotateRootResponse(_message.Message):
+    __slots__ = ("digest",)
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    digest: str
+    def __init__(self, digest: _Optional[str] = ...) -> None: ...
+
 class IssueClientCertificateRequest(_message.Message):
     __slots__ = ("name", "signing_request_pem", "lifetime_ns")
     NAME_FIELD_NUMBER: _ClassVar[int]

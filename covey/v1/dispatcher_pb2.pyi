@@ -152,12 +152,14 @@ class Alive(_message.Message):
     def __init__(self) -> None: ...
 
 class Membership(_message.Message):
-    __slots__ = ("role", "managers")
+    __slots__ = ("role", "managers", "trust")
     ROLE_FIELD_NUMBER: _ClassVar[int]
     MANAGERS_FIELD_NUMBER: _ClassVar[int]
+    TRUST_FIELD_NUMBER: _ClassVar[int]
     role: _types_pb2.NodeRole
     managers: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., managers: _Optional[_Iterable[str]] = ...) -> None: ...
+    trust: _objects_pb2.NodeTrust
+    def __init__(self, role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., managers: _Optional[_Iterable[str]] = ..., trust: _Optional[_Union[_objects_pb2.NodeTrust, _Mapping]] = ...) -> None: ...
 
 class Withdrawn(_message.Message):
     __slots__ = ("task_ids",)

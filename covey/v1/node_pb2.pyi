@@ -1,5 +1,6 @@
 from covey.v1 import dispatcher_pb2 as _dispatcher_pb2
 from covey.v1 import node_calls_pb2 as _node_calls_pb2
+from covey.v1 import objects_pb2 as _objects_pb2
 from covey.v1 import types_pb2 as _types_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
@@ -56,16 +57,20 @@ class SetAddressResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class FollowMembershipRequest(_message.Message):
-    __slots__ = ("role", "managers")
+    __slots__ = ("role", "managers", "trust")
     ROLE_FIELD_NUMBER: _ClassVar[int]
     MANAGERS_FIELD_NUMBER: _ClassVar[int]
+    TRUST_FIELD_NUMBER: _ClassVar[int]
     role: _types_pb2.NodeRole
     managers: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., managers: _Optional[_Iterable[str]] = ...) -> None: ...
+    trust: _objects_pb2.NodeTrust
+    def __init__(self, role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., managers: _Optional[_Iterable[str]] = ..., trust: _Optional[_Union[_objects_pb2.NodeTrust, _Mapping]] = ...) -> None: ...
 
 class FollowMembershipResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("trust",)
+    TRUST_FIELD_NUMBER: _ClassVar[int]
+    trust: _objects_pb2.NodeTrust
+    def __init__(self, trust: _Optional[_Union[_objects_pb2.NodeTrust, _Mapping]] = ...) -> None: ...
 
 class InitRequest(_message.Message):
     __slots__ = ("advertise_address", "data_address", "address_pools", "subnet_prefix_length", "vxlan_port", "availability", "store", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "listen_address")

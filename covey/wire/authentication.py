@@ -15,8 +15,9 @@ from functools import lru_cache
 from typing import Any
 from urllib.parse import unquote
 
-from covey.errors import PermissionDenied, Unauthenticated
+from covey.errors import InvalidArgument, PermissionDenied, Unauthenticated
 from covey.identity import PeerCertificate, read_certificate
+from covey.identity.certificates import find_issuer
 from covey.identity.remote_certificates import read_operator
 from covey.identity.validity import date_text, renewal_remedy
 from covey.model.objects import ClientCertificate
@@ -88,6 +89,24 @@ def authenticate(
     if CALLER_ROLE not in metadata:
         return caller
     return _original(caller, metadata, method, role_of, find_operator)
+
+
+def require_trusted_issuer(context: Any, root_pem: bytes) -> None:
+    """Refuse a call on a connection that has outlasted the root of its certificate. TLS checks only the handshake."""
+    shown = context.auth_context().get("x509_pem_cert")
+    if shown and not _is_trusted(root_pem, shown[0]):
+        raise Unauthenticated(
+            "the root of the caller's certificate was replaced; connect again with a new one"
+        )
+
+
+@lru_cache(maxsize=PEER_CERTIFICATES_CACHED)
+def _is_trusted(root_pem: bytes, certificate_pem: bytes) -> bool:
+    try:
+        find_issuer(root_pem, certificate_pem)
+    except InvalidArgument:
+        return False
+    return True
 
 
 def _lesser(certified: Role, node_id: str, method: Method[Any, Any], role_of: LookUpRole) -> Role:

@@ -23,6 +23,9 @@ class ControlService:
     get_join_token = Unary(
         name, "GetJoinToken", control_pb2.GetJoinTokenRequest, control_pb2.GetJoinTokenResponse, OPERATORS
     )
+    rotate_root = Unary(
+        name, "RotateRoot", control_pb2.RotateRootRequest, control_pb2.RotateRootResponse, OPERATORS
+    )
     issue_client_certificate = Unary(
         name,
         "IssueClientCertificate",

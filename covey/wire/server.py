@@ -25,6 +25,7 @@ from .authentication import (
     authenticate_local,
     no_operators,
     peer_host,
+    require_trusted_issuer,
 )
 from .authorization import authorize
 from .method import (
@@ -98,7 +99,12 @@ async def serve_control(
     certificate is still valid. `find_operator` does the same for people, whose certificates can be revoked. `address` is
     `host:port`. Port 0 means any free port.
     """
-    server = _server(bindings, lambda context, method: authenticate(context, method, role_of, find_operator))
+
+    def identify(context: Any, method: Method[Any, Any]) -> Caller:
+        require_trusted_issuer(context, identity().root_pem)
+        return authenticate(context, method, role_of, find_operator)
+
+    server = _server(bindings, identify)
     credentials = tls.control_server_credentials(identity)
     port = _listen(address, lambda: server.add_secure_port(address, credentials))
     await server.start()

@@ -35,7 +35,10 @@ _NO_HANDSHAKE = "timed out before receiving SETTINGS frame"
 _TLS_REASONS = {
     "certificate has expired": "its certificate has expired by the clock of this host; check the clocks of both hosts",
     "certificate is not yet valid": "its certificate is not valid yet; check the clocks of both hosts",
-    "CERTIFICATE_VERIFY_FAILED": "its certificate has a root that this host does not trust; is it another cluster?",
+    "CERTIFICATE_VERIFY_FAILED": (
+        "its certificate has a root that this host does not trust; is it another cluster? If the root was rotated, "
+        "people need a new client certificate, and nodes the command that `covey join-token` prints"
+    ),
 }
 _CLOSED = "Socket closed"
 _CLOSED_AT_ONCE = (

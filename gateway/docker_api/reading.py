@@ -169,7 +169,7 @@ def _node(request: DockerRequest, wanted: str) -> object:
 
 def _shown_node(request: DockerRequest, node: Node) -> object:
     managers = {manager.node_id: manager for manager in request.status.managers}
-    return docker_json.node(node, managers.get(node.id), request.cluster.root_ca.certificate_pem)
+    return docker_json.node(node, managers.get(node.id), request.cluster)
 
 
 # --- networks --------------------------------------------------------------------------------------

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, Unauthenticated
-from covey.feature_level import FEATURE_LEVEL
+from covey.feature_level import FEATURE_LEVEL, ROOT_ROTATION
 from covey.identity import Identity, JoinToken, make_token, parse_token
 from covey.identity.validity import clock_problem
 from covey.ids import new_id
@@ -53,7 +53,8 @@ def role_of_token(cluster: Cluster, token_text: str) -> NodeRole:
     is_manager = hmac.compare_digest(given, secrets.manager.encode())
     if not digest_fits:
         raise Unauthenticated(
-            f"this join token is for another cluster than {cluster.id}; run `covey join-token worker` on a manager of it"
+            f"this join token is for another cluster than {cluster.id}, or its root certificate was rotated since; "
+            "run `covey join-token worker` on a manager of it"
         )
     if is_manager:
         return NodeRole.MANAGER
@@ -95,6 +96,11 @@ def admit(
         )
     if role is NodeRole.MANAGER:
         check_feature_level(cluster, hostname, feature_level)
+    if cluster.root_rotation.in_progress and feature_level < ROOT_ROTATION.level:
+        raise FailedPrecondition(
+            f"{hostname} runs an older release of Covey, which cannot follow the rotation of the root certificate that "
+            "is in progress; upgrade that host, or join when the rotation has ended"
+        )
     known = draft.get(Node, node_id)
     if known is not None and known.role is not role:
         raise AlreadyExists(

@@ -11,6 +11,7 @@ from covey import limits
 from covey.errors import CoveyError, InvalidArgument, ResourceExhausted
 from covey.identity import Identity, RootAuthority, node_id_of, read_certificate, sign_request
 from covey.model.objects import Cluster
+from covey.model.root_rotation import certificates_pem, other_roots
 from covey.model.states import Availability
 from covey.v1 import bootstrap_pb2, ca_pb2, types_pb2
 from covey.wire.method import Binding, Caller, bind
@@ -33,6 +34,10 @@ class AuthorityStore(View, Protocol):
 
     async def update(self, change: Callable[[Draft], R]) -> R:
         """Commit a change. It is tried again after a conflict."""
+        ...
+
+    async def barrier(self) -> object:
+        """Wait until the store has every change that was acknowledged."""
         ...
 
 
@@ -113,6 +118,7 @@ class AuthorityServer:
             role=types_pb2.NodeRole.Name(identity.role),
             managers=self._managers(),
             vxlan_port=cluster.spec.vxlan_port,
+            other_roots_pem=certificates_pem(other_roots(cluster)),
         )
 
     async def reissue_node_certificate(
@@ -132,7 +138,9 @@ class AuthorityServer:
         await self._record(certificate)
         log.info("node %s (%s) got a new certificate with a join token", identity.node_id, caller.host)
         return bootstrap_pb2.ReissueNodeCertificateResponse(
-            certificate_pem=certificate, managers=self._managers()
+            certificate_pem=certificate,
+            managers=self._managers(),
+            other_roots_pem=certificates_pem(other_roots(cluster)),
         )
 
     async def renew_certificate(
@@ -140,12 +148,17 @@ class AuthorityServer:
     ) -> ca_pb2.RenewCertificateResponse:
         """Sign a node's next certificate. It is for the calling node, whatever the request says."""
         signing_request = request.signing_request_pem.encode()
+        await (
+            self._store.barrier()
+        )  # a deposed leader would hand out the roots of an earlier step of a rotation
         cluster, identity = next_identity(self._store, caller.node_id)
         certificate = _sign(cluster, signing_request, identity)
         await self._record(certificate)
         log.info("the certificate of node %s was renewed", identity.node_id)
         return ca_pb2.RenewCertificateResponse(
-            certificate_pem=certificate, root_certificate_pem=cluster.root_ca.certificate_pem
+            certificate_pem=certificate,
+            root_certificate_pem=cluster.root_ca.certificate_pem,
+            other_roots_pem=certificates_pem(other_roots(cluster)),
         )
 
     async def get_store_access(

@@ -13,7 +13,6 @@ from covey.model.objects import (
     Node,
     Object,
     Revision,
-    RootCa,
     Service,
     StoredFile,
     Task,
@@ -44,11 +43,10 @@ def _visible_fields(item: Object) -> dict[str, Any]:
     """Return the fields of a `StoredObject`. protobuf would copy finished messages, which takes as long again."""
     match item:
         case Cluster():
-            root = RootCa(certificate_pem=item.root_ca.certificate_pem, digest=item.root_ca.digest)
             logins = tuple(
                 replace(each, auth=RegistryAuth(each.auth.username)) for each in item.registry_logins
             )
-            shown = replace(item, root_ca=root, join_secrets=JoinSecrets(), registry_logins=logins)
+            shown = replace(_without_root_keys(item), join_secrets=JoinSecrets(), registry_logins=logins)
             return {"cluster": message_fields(shown)}
         case Node():
             return {"node": message_fields(item)}
@@ -66,3 +64,13 @@ def _visible_fields(item: Object) -> dict[str, Any]:
             return {"file": message_fields(item)}
         case FileContent() | VolumeLocation():
             raise AssertionError("the hidden kinds are left out")
+
+
+def _without_root_keys(cluster: Cluster) -> Cluster:
+    rotation = cluster.root_rotation
+    rotation = replace(
+        rotation,
+        next_root=rotation.next_root and replace(rotation.next_root, key_pem=""),
+        former_roots=tuple(replace(root, key_pem="") for root in rotation.former_roots),
+    )
+    return replace(cluster, root_ca=replace(cluster.root_ca, key_pem=""), root_rotation=rotation)

@@ -306,8 +306,9 @@ class Dispatcher:
                 return ManagerMessage(session_started=started)
             case AnswerHeartbeat():
                 return ManagerMessage(alive=Alive())
-            case SendMembership(_, role, managers):
-                membership = Membership(role=types_pb2.NodeRole.Name(role), managers=managers)
+            case SendMembership(_, role, managers, trust):
+                roots = to_message(trust, objects_pb2.NodeTrust)
+                membership = Membership(role=types_pb2.NodeRole.Name(role), managers=managers, trust=roots)
                 return ManagerMessage(membership=membership)
             case SendWithdrawn(_, task_ids):
                 return ManagerMessage(withdrawn=Withdrawn(task_ids=task_ids))

@@ -3,10 +3,10 @@
 Events say what has happened; effects say what the dispatcher has to do.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, TaskReport, VolumeReport
-from covey.model.objects import ClusterVersion, NodeDescription
+from covey.model.objects import ClusterVersion, NodeDescription, NodeTrust
 from covey.model.states import NodeRole, NodeState
 from covey.model.tables import NetworkTable, NetworkTableDelta
 from manager.store.transaction import Commit
@@ -133,11 +133,12 @@ class AnswerHeartbeat:
 
 @dataclass(frozen=True, slots=True)
 class SendMembership:
-    """Tell an agent its node's role and the addresses of the managers."""
+    """Tell an agent its node's role, the addresses of the managers, and the roots to trust."""
 
     session_id: str
     role: NodeRole
     managers: tuple[str, ...]
+    trust: NodeTrust = field(default_factory=NodeTrust)
 
 
 @dataclass(frozen=True, slots=True)

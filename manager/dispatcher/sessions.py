@@ -12,7 +12,8 @@ from covey import limits
 from covey.model.addressing import is_ipv6
 from covey.model.assignments import TaskReport
 from covey.model.changes import table_delta
-from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node
+from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node, NodeTrust
+from covey.model.root_rotation import wanted_trust
 from covey.model.states import NodeState
 from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.statemachine import StateMachine, Tick
@@ -299,6 +300,8 @@ class Sessions:
                 effects.extend(self._begin_anew("the heartbeat period has changed"))
             elif _raises_feature_level(change):
                 effects.extend(self._store_descriptions())
+            if _changes_trust(change):
+                effects.extend(self._send_membership(self.by_node))
         return effects
 
     def _begin_anew(self, reason: str) -> list[Effect]:
@@ -316,10 +319,11 @@ class Sessions:
     def _send_membership(self, node_ids: Iterable[str]) -> list[Effect]:
         """Tell the agents of these nodes their role and the managers, if their sessions have started."""
         effects: list[Effect] = []
+        trust = next(map(wanted_trust, self.view.all(Cluster)), NodeTrust())
         for node_id in node_ids:
             node, session_id = self.view.get(Node, node_id), self.session_id_of(node_id)
             if node is not None and session_id is not None:
-                effects.append(SendMembership(session_id, node.role, self.managers))
+                effects.append(SendMembership(session_id, node.role, self.managers, trust))
         return effects
 
     def _tick(self, now_ms: int) -> Sequence[Effect]:
@@ -443,6 +447,14 @@ def _changes_heartbeat(change: Change) -> bool:
     match change.before, change.after:
         case Cluster(spec=before), Cluster(spec=after):
             return before.heartbeat_period_ms != after.heartbeat_period_ms
+        case _:
+            return False
+
+
+def _changes_trust(change: Change) -> bool:
+    match change.before, change.after:
+        case Cluster(root_rotation=before), Cluster(root_rotation=after):
+            return before.step != after.step
         case _:
             return False
 

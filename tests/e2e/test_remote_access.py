@@ -3,20 +3,17 @@
 import os
 import shutil
 import signal
-import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from devcluster import cluster, members
-from devcluster.paths import OUTSIDE, address_of
+from devcluster import members
+from devcluster.paths import address_of
 from tests.support.dev_cluster import DevCluster
+from tests.support.elsewhere import BIN, Elsewhere
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
-
-BIN = Path(sys.executable).parent
 
 # It takes ssh's arguments, and runs the command on the node that is named as host.
 SSH = """#!/bin/sh
@@ -25,34 +22,6 @@ while [ "$1" != -- ]; do shift; done
 shift 3
 COVEY_HOST=unix://SOCKET exec COVEY "$@"
 """
-
-
-class Elsewhere:
-    """A machine outside the cluster, with the files of a person."""
-
-    def __init__(self, dev: DevCluster, directory: Path) -> None:
-        self.dev = dev
-        self.directory = directory
-        self.covey_host = f"tcp://{address_of('m1')}"
-
-    def run(
-        self, *program: str, certificate: str = "anna", given: str = ""
-    ) -> subprocess.CompletedProcess[str]:
-        argv, _ = cluster.inside(self.dev.paths, OUTSIDE, program)
-        path = str(self.directory / certificate)
-        environment = {
-            "PATH": f"{self.directory}:{BIN}:{os.environ['PATH']}",
-            "HOME": str(self.directory),
-            "COVEY_HOST": self.covey_host,
-            "COVEY_CERT_PATH": path,
-            "DOCKER_HOST": f"tcp://{address_of('m1')}:2376",
-            "DOCKER_TLS_VERIFY": "1",
-            "DOCKER_CERT_PATH": path,
-            "DOCKER_CONFIG": str(self.directory / "docker"),
-        }
-        return subprocess.run(
-            argv, input=given, capture_output=True, text=True, timeout=60, env=environment, check=False
-        )
 
 
 @pytest.fixture

@@ -42,6 +42,7 @@ from manager.api.backup.backup_server import BackupServer
 from manager.api.feed.feed_server import FeedServer
 from manager.api.registries.login_server import LoginServer
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
+from manager.api.root_rotation.rotation_server import RotationServer
 from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer
 from manager.dispatcher.applied_versions import AppliedVersions
@@ -136,6 +137,7 @@ class FakeCluster:
             *FileServer(store, Random(5), lambda _level, _what: None, "m1".ljust(25, "0")).bindings(),
             *BackupServer(store).bindings(),
             *RemoteAccessServer(store, lambda _level, _what: None, "m1".ljust(25, "0")).bindings(),
+            *RotationServer(store, lambda _level, _what: None, Random(1)).bindings(),
             *LoginServer(store, _check_login, lambda _level, _what: None, "m1".ljust(25, "0")).bindings(),
             *ClusterAuditServer(store, lambda: None, lambda: None, Random(4)).bindings(),
             bind(ControlService.get_cluster_status, self._status),

@@ -1,6 +1,13 @@
 """Creates certificates for tests: a cluster's authority and nodes of every kind."""
 
 import time
+from datetime import UTC, datetime, timedelta
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric.types import CertificateIssuerPrivateKeyTypes
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from covey.identity import (
     Identity,
@@ -35,3 +42,28 @@ class Authority:
     def expired(self, role: NodeRole = NodeRole.WORKER) -> NodeIdentity:
         """Create a node whose certificate expired an hour ago."""
         return self.node(role, from_now_ns=-2 * HOUR_NS)
+
+
+def own_root(
+    *extensions: x509.ExtensionType,
+    key: CertificateIssuerPrivateKeyTypes | None = None,
+    days: tuple[int, int] = (-1, 800),
+    is_ca: bool = True,
+    issuer: str = "Example Root",
+) -> tuple[str, str]:
+    """Create a root as people bring it, valid in this range of days from now; returns certificate and key as PEM."""
+    key = key or ec.generate_private_key(ec.SECP384R1())
+    start, end = (datetime.now(UTC) + timedelta(days=each) for each in days)
+    builder = x509.CertificateBuilder(
+        x509.Name.from_rfc4514_string(f"CN={issuer}"),
+        x509.Name.from_rfc4514_string("CN=Example Root"),
+        key.public_key(),
+        x509.random_serial_number(),
+        start,
+        end,
+    )
+    for extension in (x509.BasicConstraints(is_ca, None), *extensions):
+        builder = builder.add_extension(extension, critical=True)
+    certificate = builder.sign(key, hashes.SHA256()).public_bytes(Encoding.PEM)
+    plain = key.private_bytes(Encoding.PEM, PrivateFormat.TraditionalOpenSSL, NoEncryption())
+    return certificate.decode(), plain.decode()

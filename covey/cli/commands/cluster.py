@@ -30,6 +30,7 @@ from ..show.templates import ListTemplate
 _LAZY = {
     "backup": LazyCommand("cluster_backup", "Back up the whole cluster to FILE."),
     "restore": LazyCommand("cluster_backup", "Restore a cluster from the backup FILE."),
+    "ca": LazyCommand("cluster_ca", "Show the root certificate of the cluster, or rotate it."),
     "client-certificate": LazyCommand(
         "client_certificate",
         "Create a certificate with which a person operates the cluster from another machine.",

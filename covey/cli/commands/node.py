@@ -15,7 +15,8 @@ from covey.client.retry import retry_on_conflict
 from covey.errors import Unavailable
 from covey.gotemplate import Template
 from covey.model.names import node_name
-from covey.model.objects import Node, Task
+from covey.model.objects import Cluster, Node, Task
+from covey.model.root_rotation import is_awaited
 from covey.model.states import Availability, NodeRole, NodeState, TaskState
 from covey.parse import amounts
 from covey.parse.pairs import key_value
@@ -81,11 +82,15 @@ def ls(host: Host, filters: Filters, form: str | ListTemplate, quiet: bool) -> N
             nodes = await cluster.nodes()
             managers = await _managers(cluster)
             left = await _left(cluster, nodes)
+            found = await cluster.cluster() if isinstance(form, ListTemplate) else Cluster()
         answer = await node_info(host)
         shown = [each_node for each_node in nodes if _wanted(each_node, filters)]
         if isinstance(form, ListTemplate):
             own = answer.node_id
-            fields = [node_fields(item, _manager_status(item, managers), own) for item in shown]
+            fields = [
+                node_fields(item, _manager_status(item, managers), own, awaited=is_awaited(found, item))
+                for item in shown
+            ]
             echo(form.render(fields, NODE_HEADERS), nl=False)
         elif quiet:
             echo("".join(f"{item.id}\n" for item in shown), nl=False)

@@ -81,8 +81,8 @@ def service_fields(detail: ServiceDetail) -> Fields:
     )
 
 
-def node_fields(node: Node, manager_status: str, own_id: str) -> Fields:
-    """Return the fields of `node ls`. `.TLSStatus` is always ready: nodes renew their certificates themselves."""
+def node_fields(node: Node, manager_status: str, own_id: str, *, awaited: bool = False) -> Fields:
+    """Return the fields of `node ls`. A node is `awaited` if a rotation of the root waits for it."""
     return Fields(
         ID=node.id,
         Self=node.id == own_id,
@@ -90,7 +90,7 @@ def node_fields(node: Node, manager_status: str, own_id: str) -> Fields:
         Status=enum_text(node.status.state).capitalize(),
         Availability=enum_text(node.spec.availability).capitalize(),
         ManagerStatus=manager_status,
-        TLSStatus="Ready",
+        TLSStatus="Needs Rotation" if awaited else "Ready",
         EngineVersion=node.description.engine_version,
         Address=node.status.address,
     )

@@ -34,6 +34,10 @@ class DockerSwarmInit(DockerPart, frozen=True):
     @property
     def settings(self) -> DockerSwarmSpec:
         """The settings of the new cluster. Locking can be asked for in two places."""
+        if self.Spec.CAConfig.SigningCACert or self.Spec.CAConfig.SigningCAKey:
+            raise InvalidArgument(
+                "a new cluster makes its own root; give it yours afterwards, with `docker swarm ca --rotate`"
+            )
         locked = self.AutoLockManagers or self.Spec.EncryptionConfig.AutoLockManagers
         return replace(self.Spec, EncryptionConfig=DockerEncryption(locked))
 
@@ -83,11 +87,7 @@ def _not_offered(wanted: DockerSwarmSpec) -> Iterator[tuple[object, str]]:
     )
     ca = wanted.CAConfig
     yield ca.ExternalCAs, "Covey's managers sign all certificates themselves; leave out --external-ca"
-    yield (
-        ca.ForceRotate or ca.SigningCACert or ca.SigningCAKey,
-        "Covey cannot replace the root certificate of a cluster. Certificates of nodes are replaced by themselves: "
-        "see --cert-expiry",
-    )
+    yield not 0 <= ca.ForceRotate < 2**63, f"ForceRotate {ca.ForceRotate} is out of range; count up from 1"
     for field in DockerRaft.__struct_fields__:
         value = getattr(wanted.Raft, field)
         accepted = (None, 0, getattr(RAFT, field), getattr(_DOCKERS_RAFT, field))

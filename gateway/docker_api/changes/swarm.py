@@ -18,8 +18,13 @@ async def _update(request: ChangeRequest, _: str) -> DockerAnswer:
         raise Conflict("the cluster's settings changed since they were read; repeat the command")
     if request.read.wants("rotateManagerUnlockKey"):
         raise InvalidArgument("Covey does not lock its managers, so there is no unlock key to rotate")
-    spec = cluster_spec(request.decode(DockerSwarmSpec), present.spec)
-    if spec != present.spec:
+    wanted = request.decode(DockerSwarmSpec)
+    spec, ca = cluster_spec(wanted, present.spec), wanted.CAConfig
+    if ca.SigningCACert or ca.SigningCAKey or ca.ForceRotate not in (0, present.root_rotation.force_rotate):
+        await request.cluster.rotate_root(
+            ca.SigningCACert, ca.SigningCAKey, version=version, spec=spec, force_rotate=ca.ForceRotate
+        )
+    elif spec != present.spec:
         await request.cluster.update_cluster(version, spec)
     for option, role in _TOKENS.items():
         if request.read.wants(option):

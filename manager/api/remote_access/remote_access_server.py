@@ -15,8 +15,10 @@ from covey.v1 import control_pb2 as pb
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.ca.admission import get_cluster
+from manager.ca.rotation import require_lasting_root
 from manager.control.services.details import author_of
 from manager.control.services.spec_checker import RequireFeature
+from manager.store.draft import Draft
 from manager.store.store import Store
 
 from .client_certificates import add_certificate, check_request, check_server_names, revoke_certificate
@@ -66,7 +68,12 @@ class RemoteAccessServer:
             raise Bug("a client certificate was signed that is none")
         author = author_of(self._store, caller, self._node_id)
         made = ClientCertificate(request.name, content.serial, now_ns, content.not_after_ns, author)
-        await self._store.update(lambda draft: add_certificate(draft, made, now_ns))
+
+        def add(draft: Draft) -> None:
+            require_lasting_root(draft, cluster.root_ca)
+            add_certificate(draft, made, now_ns)
+
+        await self._store.update(add)
         log.info("%s issued the client certificate %s", caller, request.name)
         return pb.IssueClientCertificateResponse(
             certificate_pem=signed.decode(), root_certificate_pem=cluster.root_ca.certificate_pem

@@ -16,6 +16,7 @@ from covey.feature_level import (
     FEATURE_LEVEL,
     FILES,
     REGISTRY_LOGINS,
+    ROOT_ROTATION,
     STACKS,
     VOLUME_LOCATIONS,
     Feature,
@@ -41,6 +42,7 @@ _FEATURES_OF_REQUESTS: Mapping[type[Message], Feature] = {
     pb.UpdateFileRequest: FILES,
     pb.IssueClientCertificateRequest: CLIENT_CERTIFICATES,
     pb.LogInToRegistryRequest: REGISTRY_LOGINS,
+    pb.RotateRootRequest: ROOT_ROTATION,
     pb.DeployStackRequest: STACKS,
     pb.StartServiceEmptyRequest: VOLUME_LOCATIONS,
 }

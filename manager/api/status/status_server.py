@@ -3,6 +3,7 @@
 # shell: asks the other managers, with short waits
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable, Mapping
 
 from covey.client.views import Reachability
@@ -21,6 +22,7 @@ from manager.store.store import Store
 
 from .advice import advise, notes_on
 from .cluster_facts import ClusterFacts, ManagerInfo, describe_managers, with_answers
+from .root_notes import notes_on_root
 
 STATUS_ASK_TIMEOUT_S = 1.0  # how long a manager waits for the leader when asked for the cluster status
 
@@ -82,7 +84,7 @@ class StatusServer:
             epoch=cluster.epoch if cluster is not None else 0,
             store=facts.store,
             advice=advise(facts, self._join_error()),
-            notes=notes_on(cluster),
+            notes=(*notes_on(cluster), *notes_on_root(self._store, time.time_ns())),
             audit=audit,
             feature_level=FEATURE_LEVEL,
         )

@@ -110,7 +110,7 @@ def test_swarm() -> None:
 def test_nodes_trust_the_root_of_the_cluster() -> None:
     """`docker node ls` shows a TLS status of Ready if both are equal."""
     cluster = written(docker_json.info(NODE, CLUSTER, 1, STATUS))["Swarm"]["Cluster"]
-    node = written(docker_json.node(NODE, root_certificate_pem=ROOT))
+    node = written(docker_json.node(NODE, cluster=CLUSTER))
     assert node["Description"]["TLSInfo"] == cluster["TLSInfo"] != {}
 
 

@@ -56,7 +56,7 @@ def test_dockers_defaults_for_raft_are_accepted() -> None:
     [
         ({"EncryptionConfig": {"AutoLockManagers": True}}, "leave out --autolock"),
         ({"CAConfig": {"ExternalCAs": [{"Protocol": "cfssl", "URL": "https://ca"}]}}, "--external-ca"),
-        ({"CAConfig": {"ForceRotate": 1}}, "cannot replace the root certificate"),
+        ({"CAConfig": {"ForceRotate": -1}}, "ForceRotate -1 is out of range"),
         ({"Raft": {"SnapshotInterval": 5}}, "choose --snapshot-interval themselves, and not 5"),
         ({"TaskDefaults": {"LogDriver": {"Name": "syslog"}}}, "--log-driver for each service"),
         ({"Labels": {"a": "b"}}, "have no labels"),

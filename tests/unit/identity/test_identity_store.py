@@ -1,3 +1,4 @@
+import os
 import stat
 from pathlib import Path
 
@@ -63,3 +64,19 @@ def test_the_error_for_an_incomplete_identity_names_the_directory(tmp_path: Path
             (directory / name).write_bytes(content)
         with pytest.raises(Corrupt, match=str(directory)):
             node_identity.load(directory)
+
+
+def test_the_files_fit_together_after_each_write_of_an_identity_with_another_root(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    before, after = made(tmp_path), made(tmp_path)
+    node_identity.save(tmp_path, before)
+    loaded, rename = list[NodeIdentity | None](), os.replace
+
+    def rename_and_load(source: str, target: Path) -> None:
+        rename(source, target)
+        loaded.append(node_identity.load(tmp_path))
+
+    monkeypatch.setattr(os, "replace", rename_and_load)
+    node_identity.save(tmp_path, after)
+    assert loaded[-1] == after

@@ -1,0 +1,91 @@
+"""Serves `RotateRoot`, and takes the steps of a rotation while this manager leads."""
+
+# shell: serves the request, and commits a step when all nodes have reported
+
+import asyncio
+import logging
+import time
+from functools import partial
+from random import Random
+
+from msgspec.structs import replace
+
+from covey.errors import FailedPrecondition, Refused, Unavailable
+from covey.feature_level import ROOT_ROTATION, needed_by_managers
+from covey.model.objects import Node
+from covey.model.root_rotation import progress_text
+from covey.model.specs import ClusterSpec
+from covey.v1 import control_pb2 as pb
+from covey.wire.codec import from_message
+from covey.wire.method import Binding, Caller, bind
+from covey.wire.services import ControlService
+from manager.ca.admission import get_cluster
+from manager.ca.rotation import advance_rotation, begin_rotation, choose_root, is_step_complete
+from manager.control.clusters import update_cluster
+from manager.control.services.spec_checker import RequireFeature
+from manager.store.draft import Draft
+from manager.store.store import Store
+
+ROOT_ROTATION_CHECK_S = 0.25  # how often the leader looks whether all nodes have completed a step
+ROOT_ROTATION_IDLE_S = 2.0  # how often it looks whether a rotation has begun
+ROOT_ROTATION_RETRY_S = 5.0  # after a step could not be committed
+
+log = logging.getLogger(__name__)
+
+
+class RotationServer:
+    """Rotates the root. `rng` must be cryptographically secure, because it makes the join secrets."""
+
+    def __init__(self, store: Store, require_feature: RequireFeature, rng: Random) -> None:
+        self._store = store
+        self._require_feature = require_feature
+        self._rng = rng
+
+    def bindings(self) -> list[Binding]:
+        """List the methods this serves."""
+        return [bind(ControlService.rotate_root, self._rotate)]
+
+    async def _rotate(self, request: pb.RotateRootRequest, caller: Caller) -> pb.RotateRootResponse:
+        self._require_feature(*ROOT_ROTATION)
+        if caller.serial:
+            raise FailedPrecondition(
+                f"a new root would end the client certificate {caller.certificate}, which made this request; run "
+                "`covey cluster ca --rotate` on a manager, or with -H ssh://MANAGER"
+            )
+        spec = from_message(request.spec, ClusterSpec) if request.HasField("spec") else None
+        if spec is not None:
+            self._require_feature(*needed_by_managers(spec))
+        now_ns = time.time_ns()
+        root = await asyncio.to_thread(  # checking a large RSA key takes seconds
+            choose_root, get_cluster(self._store), request.certificate_pem, request.key_pem, now_ns
+        )
+
+        def change(draft: Draft) -> None:
+            if spec is not None:
+                update_cluster(draft, request.version, spec)
+            begin_rotation(draft, root, self._rng, now_ns, revoke_clients=request.revoke_clients)
+            if request.force_rotate:
+                cluster = get_cluster(draft)
+                rotation = replace(cluster.root_rotation, force_rotate=request.force_rotate)
+                draft.put(replace(cluster, root_rotation=rotation))
+
+        await self._store.update(change)
+        log.info("%s asked for the root certificate %s", caller, root.digest)
+        return pb.RotateRootResponse(digest=root.digest)
+
+    async def run(self) -> None:
+        """Take each step of a rotation when it is due. The leader runs this until it is cancelled."""
+        while True:
+            rotating = get_cluster(self._store).root_rotation.in_progress
+            await asyncio.sleep(ROOT_ROTATION_CHECK_S if rotating else ROOT_ROTATION_IDLE_S)
+            if not is_step_complete(self._store):
+                continue
+            try:
+                cluster = await self._store.update(partial(advance_rotation, rng=self._rng))
+            except (Refused, Unavailable) as error:
+                log.warning("cannot continue the rotation of the root certificate now: %s", error)
+                await asyncio.sleep(ROOT_ROTATION_RETRY_S)
+                continue
+            if cluster is not None:
+                state = progress_text(cluster, list(self._store.all(Node))) or "done"
+                log.info("rotation to the root certificate %s: %s", cluster.root_ca.digest, state)
