@@ -20,7 +20,16 @@ from typing import NamedTuple, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.model.objects import Cluster, FileContent, Node, Service, StoredFile, Task, VolumeLocation
+from covey.model.objects import (
+    ClientCertificate,
+    Cluster,
+    FileContent,
+    Node,
+    Service,
+    StoredFile,
+    Task,
+    VolumeLocation,
+)
 from covey.option import DeclaredField, Option, fields_of
 
 S = TypeVar("S", bound=Struct)
@@ -47,6 +56,7 @@ BASELINE = Feature(1, "")
 FILES = Feature(KINDS_SINCE[StoredFile], "secrets and configs")
 STACKS = Feature(2, "covey stack")
 CLIENT_CERTIFICATES = _feature(Cluster, "client_certificates", "client certificates")
+VIEWERS = _feature(ClientCertificate, "role", "client certificates with the role viewer")
 REGISTRY_LOGINS = _feature(Cluster, "registry_logins", "logins at registries")
 ROOT_ROTATION = _feature(Cluster, "root_rotation", "rotation of the root certificate")
 HOLDS = _feature(Service, "hold", "the order of a deploy's updates")

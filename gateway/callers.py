@@ -21,6 +21,8 @@ from covey.client.host import Host, RemoteCaller
 from covey.errors import PermissionDenied
 from covey.identity.remote_certificates import read_operator
 from covey.model.names import place_name
+from covey.wire.authentication import role_of_client
+from covey.wire.method import Caller, Role
 
 from .read_model import StateTables
 
@@ -57,15 +59,15 @@ def find_caller(transport: asyncio.BaseTransport | None) -> GatewayCaller:
     return GatewayCaller(_user_name(uid), cgroup_names(text))
 
 
-async def admit(host: Host, transport: asyncio.BaseTransport | None) -> Host:
-    """Return the host with the caller, so that the manager knows for whom it is asked. Callers by TCP need a certificate.
+async def admit(host: Host, transport: asyncio.BaseTransport | None) -> tuple[Host, Caller]:
+    """Return the caller, and the host that tells the manager for whom it is asked.
 
-    Raises `PermissionDenied` or `Unauthenticated`. The manager is asked each time: a certificate can be revoked while a
-    connection is open.
+    Callers by TCP need a certificate. Raises `PermissionDenied` or `Unauthenticated`. The manager is asked each time:
+    a certificate can be revoked while a connection is open.
     """
     tls = transport.get_extra_info("ssl_object") if transport else None
     if transport is None or tls is None:
-        return host
+        return host, Caller(Role.LOCAL)
     operator = read_operator(ssl.DER_cert_to_PEM_cert(tls.getpeercert(binary_form=True)).encode())
     if operator is None:
         raise PermissionDenied(
@@ -74,7 +76,7 @@ async def admit(host: Host, transport: asyncio.BaseTransport | None) -> Host:
     found = replace(host, caller=RemoteCaller(operator.serial, transport.get_extra_info("peername")[0]))
     async with connect(found) as cluster:
         await cluster.cluster()
-    return found
+    return found, Caller(role_of_client(operator.role), serial=operator.serial, certificate=operator.name)
 
 
 def cgroup_names(text: str) -> frozenset[str]:

@@ -20,7 +20,7 @@ from covey.model.objects import (
 )
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, RegistryAuth, ServiceSpec, StoredFileSpec
 from covey.model.stacks import StackSpecs
-from covey.model.states import FileKind, NodeRole
+from covey.model.states import ClientRole, FileKind, NodeRole
 from covey.model.volume_moves import PlannedMove
 from covey.v1 import control_pb2 as pb
 from covey.v1 import dispatcher_pb2, logs_pb2, objects_pb2, specs_pb2, types_pb2
@@ -153,16 +153,24 @@ class ClusterClient:
         return (await self._change(ControlService.rotate_root, request)).digest
 
     async def issue_client_certificate(
-        self, name: str, signing_request_pem: bytes, lifetime_ns: int = 0
+        self,
+        name: str,
+        signing_request_pem: bytes,
+        lifetime_ns: int = 0,
+        role: ClientRole = ClientRole.OPERATOR,
     ) -> tuple[bytes, bytes]:
-        """Return a certificate for a person on another machine, who owns the cluster then, and the root certificate.
+        """Return a certificate for a person on another machine, and the root certificate.
 
-        A lifetime of 0 is the default.
+        An operator owns the cluster; a viewer only reads. A lifetime of 0 is the default.
         """
         request = pb.IssueClientCertificateRequest(
             name=name, signing_request_pem=signing_request_pem.decode(), lifetime_ns=lifetime_ns
         )
-        answer = await self._change(ControlService.issue_client_certificate, request)
+        if role is ClientRole.OPERATOR:
+            answer = await self._change(ControlService.issue_client_certificate, request)
+        else:
+            for_viewer = pb.IssueViewerCertificateRequest(certificate=request)
+            answer = (await self._change(ControlService.issue_viewer_certificate, for_viewer)).certificate
         return answer.certificate_pem.encode(), answer.root_certificate_pem.encode()
 
     async def revoke_client_certificate(self, name: str) -> None:

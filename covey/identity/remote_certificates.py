@@ -14,11 +14,14 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from covey.errors import Unauthenticated
 from covey.model.objects import ClientCertificate, Cluster
+from covey.model.states import ClientRole
 
 from .certificates import RootAuthority, make_subject, sign_certificate, single_value, utc_ns
 from .validity import date_text
 
-_OPERATOR_UNIT = "covey-operator"
+# Releases without viewers know only the first unit, so they refuse a viewer and cannot take it for an operator.
+_UNITS = {ClientRole.OPERATOR: "covey-operator", ClientRole.VIEWER: "covey-viewer"}
+_ROLES = {unit: role for role, unit in _UNITS.items()}
 _SERVER_UNIT = "covey-docker-api"
 
 
@@ -29,13 +32,20 @@ class OperatorCertificate:
     name: str
     serial: str
     not_after_ns: int
+    role: ClientRole
 
 
 def sign_operator(
-    root: RootAuthority, request_pem: bytes, name: str, cluster_id: str, now_ns: int, lifetime_ns: int
+    root: RootAuthority,
+    request_pem: bytes,
+    name: str,
+    cluster_id: str,
+    now_ns: int,
+    lifetime_ns: int,
+    role: ClientRole = ClientRole.OPERATOR,
 ) -> bytes:
     """Sign a person's certificate. It is only valid for clients."""
-    subject = make_subject(name, cluster_id, _OPERATOR_UNIT)
+    subject = make_subject(name, cluster_id, _UNITS[role])
     usages = [ExtendedKeyUsageOID.CLIENT_AUTH]
     return sign_certificate(root, request_pem, subject, usages, (), now_ns, lifetime_ns)
 
@@ -67,13 +77,14 @@ def read_operator(certificate_pem: bytes) -> OperatorCertificate | None:
     """Read a person's certificate; None if it is that of something else. TLS has checked whether it is genuine."""
     try:
         certificate = x509.load_pem_x509_certificate(certificate_pem)
-        if single_value(certificate.subject, NameOID.ORGANIZATIONAL_UNIT_NAME) != _OPERATOR_UNIT:
+        role = _ROLES.get(single_value(certificate.subject, NameOID.ORGANIZATIONAL_UNIT_NAME))
+        if role is None:
             return None
         name = single_value(certificate.subject, NameOID.COMMON_NAME)
     except (ValueError, x509.InvalidVersion, UnsupportedAlgorithm):
         return None
     return OperatorCertificate(
-        name, f"{certificate.serial_number:x}", utc_ns(certificate.not_valid_after_utc)
+        name, f"{certificate.serial_number:x}", utc_ns(certificate.not_valid_after_utc), role
     )
 
 

@@ -23,6 +23,7 @@ from covey.model.specs import (
     StoredFileSpec,
 )
 from covey.model.states import (
+    ClientRole,
     DataState,
     EndpointState,
     HealthState,
@@ -107,6 +108,7 @@ class ClientCertificate(Part, frozen=True):
     created_at_ns: int = 0
     expires_at_ns: int = 0
     issued_by: str = ""
+    role: Annotated[ClientRole, Option(since=3)] = ClientRole.OPERATOR
 
 
 class RegistryLogin(Part, frozen=True):

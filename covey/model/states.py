@@ -47,6 +47,13 @@ class NodeRole(IntEnum):
     MANAGER = 1
 
 
+class ClientRole(IntEnum):
+    """What a person with a client certificate may do: everything, or only read."""
+
+    OPERATOR = 0
+    VIEWER = 1
+
+
 class Availability(IntEnum):
     """Whether the scheduler may use a node."""
 

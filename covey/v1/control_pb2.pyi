@@ -127,6 +127,18 @@ class IssueClientCertificateResponse(_message.Message):
     root_certificate_pem: str
     def __init__(self, certificate_pem: _Optional[str] = ..., root_certificate_pem: _Optional[str] = ...) -> None: ...
 
+class IssueViewerCertificateRequest(_message.Message):
+    __slots__ = ("certificate",)
+    CERTIFICATE_FIELD_NUMBER: _ClassVar[int]
+    certificate: IssueClientCertificateRequest
+    def __init__(self, certificate: _Optional[_Union[IssueClientCertificateRequest, _Mapping]] = ...) -> None: ...
+
+class IssueViewerCertificateResponse(_message.Message):
+    __slots__ = ("certificate",)
+    CERTIFICATE_FIELD_NUMBER: _ClassVar[int]
+    certificate: IssueClientCertificateResponse
+    def __init__(self, certificate: _Optional[_Union[IssueClientCertificateResponse, _Mapping]] = ...) -> None: ...
+
 class RevokeClientCertificateRequest(_message.Message):
     __slots__ = ("name",)
     NAME_FIELD_NUMBER: _ClassVar[int]

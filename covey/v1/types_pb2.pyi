@@ -26,6 +26,11 @@ class NodeRole(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     NODE_ROLE_WORKER: _ClassVar[NodeRole]
     NODE_ROLE_MANAGER: _ClassVar[NodeRole]
 
+class ClientRole(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    CLIENT_ROLE_OPERATOR: _ClassVar[ClientRole]
+    CLIENT_ROLE_VIEWER: _ClassVar[ClientRole]
+
 class Availability(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     AVAILABILITY_ACTIVE: _ClassVar[Availability]
@@ -158,6 +163,8 @@ TASK_STATE_REMOVE: TaskState
 TASK_STATE_ORPHANED: TaskState
 NODE_ROLE_WORKER: NodeRole
 NODE_ROLE_MANAGER: NodeRole
+CLIENT_ROLE_OPERATOR: ClientRole
+CLIENT_ROLE_VIEWER: ClientRole
 AVAILABILITY_ACTIVE: Availability
 AVAILABILITY_PAUSE: Availability
 AVAILABILITY_DRAIN: Availability

@@ -21,10 +21,10 @@ from covey.identity.certificates import find_issuer
 from covey.identity.remote_certificates import read_operator
 from covey.identity.validity import date_text, renewal_remedy
 from covey.model.objects import ClientCertificate
-from covey.model.states import NodeRole
+from covey.model.states import ClientRole, NodeRole
 
 from .metadata import CALLER_HOST, CALLER_NODE, CALLER_ROLE, CALLER_SERIAL, READ, STALE, read_user
-from .method import Caller, Method, Role
+from .method import CERTIFIED_PEOPLE, Caller, Method, Role
 
 PEER_CERTIFICATES_CACHED = 4096
 
@@ -58,9 +58,14 @@ def authenticate_local(context: Any, find_operator: FindOperator) -> Caller:
     return _operator_caller(metadata[CALLER_SERIAL], host, find_operator, stale=stale, user=user)
 
 
+def role_of_client(role: ClientRole) -> Role:
+    """Return the role of a caller with such a client certificate."""
+    return Role.OPERATOR if role is ClientRole.OPERATOR else Role.VIEWER
+
+
 def _operator_caller(serial: str, host: str, find_operator: FindOperator, **others: Any) -> Caller:
     found = find_operator(serial)
-    return Caller(Role.OPERATOR, host=host, serial=serial, certificate=found.name, **others)
+    return Caller(role_of_client(found.role), host=host, serial=serial, certificate=found.name, **others)
 
 
 def authenticate(
@@ -133,7 +138,7 @@ def _original(
             f"{via} forwards a request of an unknown role {metadata[CALLER_ROLE]!r}"
         ) from None
     node_id, host = metadata.get(CALLER_NODE, ""), metadata.get(CALLER_HOST, "")
-    if role is Role.OPERATOR:
+    if role in CERTIFIED_PEOPLE:
         serial = metadata.get(CALLER_SERIAL, "")
         others = {"via": via.node_id, "stale": via.stale, "user": via.user}
         return _operator_caller(serial, host, find_operator, **others)

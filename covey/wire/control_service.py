@@ -2,7 +2,7 @@
 
 from covey.v1 import control_pb2
 
-from .method import LOCAL, NODES, OPERATORS, ServedBy, ServerStream, Unary
+from .method import LOCAL, NODES, OPERATORS, READERS, ServedBy, ServerStream, Unary
 
 
 class ControlService:
@@ -14,7 +14,7 @@ class ControlService:
         "GetCluster",
         control_pb2.GetClusterRequest,
         control_pb2.GetClusterResponse,
-        OPERATORS,
+        READERS,
         ServedBy.UP_TO_DATE,
     )
     update_cluster = Unary(
@@ -31,6 +31,13 @@ class ControlService:
         "IssueClientCertificate",
         control_pb2.IssueClientCertificateRequest,
         control_pb2.IssueClientCertificateResponse,
+        OPERATORS,
+    )
+    issue_viewer_certificate = Unary(
+        name,
+        "IssueViewerCertificate",
+        control_pb2.IssueViewerCertificateRequest,
+        control_pb2.IssueViewerCertificateResponse,
         OPERATORS,
     )
     revoke_client_certificate = Unary(
@@ -67,7 +74,7 @@ class ControlService:
         "GetClusterStatus",
         control_pb2.GetClusterStatusRequest,
         control_pb2.GetClusterStatusResponse,
-        OPERATORS | NODES,
+        READERS | NODES,
         ServedBy.ANY,
     )
     backup = ServerStream(
@@ -78,7 +85,7 @@ class ControlService:
         "ListNodes",
         control_pb2.ListNodesRequest,
         control_pb2.ListNodesResponse,
-        OPERATORS,
+        READERS,
         ServedBy.UP_TO_DATE,
     )
     list_volume_locations = ServerStream(
@@ -86,7 +93,7 @@ class ControlService:
         "ListVolumeLocations",
         control_pb2.ListVolumeLocationsRequest,
         control_pb2.ListVolumeLocationsResponse,
-        OPERATORS,
+        READERS,
         ServedBy.UP_TO_DATE,
     )
     plan_volume_moves = Unary(
@@ -121,7 +128,7 @@ class ControlService:
         "GetNode",
         control_pb2.GetNodeRequest,
         control_pb2.GetNodeResponse,
-        OPERATORS,
+        READERS,
         ServedBy.UP_TO_DATE,
     )
     update_node = Unary(
@@ -138,7 +145,7 @@ class ControlService:
         "ListServices",
         control_pb2.ListServicesRequest,
         control_pb2.ListServicesResponse,
-        OPERATORS,
+        READERS,
         ServedBy.UP_TO_DATE,
     )
     get_service = Unary(
@@ -146,7 +153,7 @@ class ControlService:
         "GetService",
         control_pb2.GetServiceRequest,
         control_pb2.GetServiceResponse,
-        OPERATORS,
+        READERS,
         ServedBy.UP_TO_DATE,
     )
     update_service = Unary(
@@ -188,7 +195,7 @@ class ControlService:
         "ExplainService",
         control_pb2.ExplainServiceRequest,
         control_pb2.ExplainServiceResponse,
-        OPERATORS,
+        READERS,
         ServedBy.UP_TO_DATE,
     )
     list_revisions = ServerStream(
@@ -196,7 +203,7 @@ class ControlService:
         "ListRevisions",
         control_pb2.ListRevisionsRequest,
         control_pb2.ListRevisionsResponse,
-        OPERATORS,
+        READERS,
         ServedBy.UP_TO_DATE,
     )
     watch_service = ServerStream(
@@ -204,7 +211,7 @@ class ControlService:
         "WatchService",
         control_pb2.WatchServiceRequest,
         control_pb2.WatchServiceResponse,
-        OPERATORS,
+        READERS,
         ServedBy.UP_TO_DATE,
     )
     deploy_stack = Unary(
@@ -215,7 +222,7 @@ class ControlService:
         "ListTasks",
         control_pb2.ListTasksRequest,
         control_pb2.ListTasksResponse,
-        OPERATORS,
+        READERS,
         ServedBy.UP_TO_DATE,
     )
     create_network = Unary(
@@ -226,7 +233,7 @@ class ControlService:
         "ListNetworks",
         control_pb2.ListNetworksRequest,
         control_pb2.ListNetworksResponse,
-        OPERATORS,
+        READERS,
         ServedBy.UP_TO_DATE,
     )
     get_network = ServerStream(
@@ -234,7 +241,7 @@ class ControlService:
         "GetNetwork",
         control_pb2.GetNetworkRequest,
         control_pb2.GetNetworkResponse,
-        OPERATORS,
+        READERS,
         ServedBy.UP_TO_DATE,
     )
     remove_network = Unary(
@@ -245,7 +252,7 @@ class ControlService:
         "InspectNetwork",
         control_pb2.InspectNetworkRequest,
         control_pb2.InspectNetworkResponse,
-        OPERATORS,
+        READERS,
     )
     create_file = Unary(
         name, "CreateFile", control_pb2.CreateFileRequest, control_pb2.CreateFileResponse, OPERATORS
@@ -255,7 +262,7 @@ class ControlService:
         "ListFiles",
         control_pb2.ListFilesRequest,
         control_pb2.ListFilesResponse,
-        OPERATORS,
+        READERS,
         ServedBy.UP_TO_DATE,
     )
     get_file = Unary(
@@ -263,7 +270,7 @@ class ControlService:
         "GetFile",
         control_pb2.GetFileRequest,
         control_pb2.GetFileResponse,
-        OPERATORS,
+        READERS,
         ServedBy.UP_TO_DATE,
     )
     update_file = Unary(
@@ -277,9 +284,9 @@ class ControlService:
         "WatchChanges",
         control_pb2.WatchChangesRequest,
         control_pb2.WatchChangesResponse,
-        OPERATORS,
+        READERS,
         ServedBy.UP_TO_DATE,
     )
     audit_cluster = ServerStream(
-        name, "AuditCluster", control_pb2.AuditClusterRequest, control_pb2.AuditClusterResponse, OPERATORS
+        name, "AuditCluster", control_pb2.AuditClusterRequest, control_pb2.AuditClusterResponse, READERS
     )

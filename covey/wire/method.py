@@ -19,9 +19,12 @@ class Role(Enum):
     MANAGER = "manager"  # has a manager's certificate
     LOCAL = "local"  # root on this host, through a unix socket
     OPERATOR = "operator"  # a person on another machine, with a client certificate
+    VIEWER = "viewer"  # the same, with a certificate that only reads
 
 
 OPERATORS = frozenset({Role.LOCAL, Role.MANAGER, Role.OPERATOR})
+READERS = OPERATORS | {Role.VIEWER}  # only for what changes nothing, and shows no secret, token, key or file
+CERTIFIED_PEOPLE = frozenset({Role.OPERATOR, Role.VIEWER})
 NODES = frozenset({Role.WORKER, Role.MANAGER})
 MANAGERS = frozenset({Role.MANAGER})
 LOCAL = frozenset({Role.LOCAL})
@@ -41,7 +44,7 @@ class Caller(Struct, frozen=True):
 
     `host` is the caller's address without the port; empty for a unix socket. `via` is the node whose manager
     forwarded the call; the other fields then describe the original caller. `stale`: reads may be outdated.
-    `user` is what the client sent as user name, which is shown but never trusted. An operator has the `serial` number
+    `user` is what the client sent as user name, which is shown but never trusted. A person has the `serial` number
     and the name of a client `certificate`. A handler can add to `response_metadata`, which is sent back with the
     response.
     """

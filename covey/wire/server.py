@@ -29,6 +29,7 @@ from .authentication import (
 )
 from .authorization import authorize
 from .method import (
+    CERTIFIED_PEOPLE,
     Bidirectional,
     Binding,
     Caller,
@@ -40,6 +41,7 @@ from .method import (
     Unary,
 )
 from .status import error_metadata, to_status
+from .viewer_responses import for_viewer
 
 log = logging.getLogger(__name__)
 
@@ -182,6 +184,25 @@ def _admit(method: Method[Any, Any], identify: Identify, context: Any, request: 
     return caller
 
 
+def _admitted(method: Method[Any, Any], caller: Caller, requests: AsyncIterable[Any]) -> AsyncIterable[Any]:
+    """Authorize each request of a viewer's stream before the handler gets it."""
+
+    async def checked() -> AsyncIterator[Any]:
+        async for request in requests:
+            try:
+                authorize(caller, method, request)
+            except Refused as error:
+                log.warning("refused a call from %s: %s", caller.host, error)
+                raise
+            yield request
+
+    return checked() if caller.role is Role.VIEWER else requests
+
+
+def _shown(caller: Caller, response: Any) -> Any:
+    return for_viewer(response) if caller.role is Role.VIEWER else response
+
+
 @contextmanager
 def _logged(method: Method[Any, Any], caller: Caller) -> Iterator[None]:
     """Log why somebody was refused a change. Conflicts are left out, because clients try again."""
@@ -229,10 +250,10 @@ def _unary(binding: Binding, identify: Identify) -> Any:
             caller = _admit(binding.method, identify, context, request)
             with _logged(binding.method, caller):
                 response = await binding.handler(request, caller)
-            if caller.role is Role.OPERATOR and binding.method.served_by is ServedBy.UP_TO_DATE:
+            if caller.role in CERTIFIED_PEOPLE and binding.method.served_by is ServedBy.UP_TO_DATE:
                 identify(context, binding.method)  # this manager may only now know of a revocation
             _set_response_metadata(context, caller)
-            return response
+            return _shown(caller, response)
         except Exception as error:  # noqa: BLE001  the one place where everything becomes a status
             await _fail(binding.method, context, error)
 
@@ -244,10 +265,10 @@ def _server_stream(binding: Binding, identify: Identify) -> Any:
         try:
             caller = _admit(binding.method, identify, context, request)
             async with aclosing(binding.handler(request, caller)) as responses:
-                if caller.role is Role.OPERATOR:
+                if caller.role in CERTIFIED_PEOPLE:
                     responses = _while_valid(responses, partial(identify, context, binding.method))
                 async for response in responses:
-                    yield response
+                    yield _shown(caller, response)
             _set_response_metadata(context, caller)
         except Exception as error:  # noqa: BLE001
             await _fail(binding.method, context, error)
@@ -259,9 +280,9 @@ def _client_stream(binding: Binding, identify: Identify) -> Any:
     async def run(requests: AsyncIterable[Any], context: Any) -> Any:
         try:
             caller = _admit(binding.method, identify, context, None)
-            response = await binding.handler(requests, caller)
+            response = await binding.handler(_admitted(binding.method, caller, requests), caller)
             _set_response_metadata(context, caller)
-            return response
+            return _shown(caller, response)
         except Exception as error:  # noqa: BLE001
             await _fail(binding.method, context, error)
 
@@ -272,11 +293,13 @@ def _bidirectional(binding: Binding, identify: Identify) -> Any:
     async def run(requests: AsyncIterable[Any], context: Any) -> AsyncIterator[Any]:
         try:
             caller = _admit(binding.method, identify, context, None)
-            async with aclosing(binding.handler(requests, caller)) as responses:
-                if caller.role is Role.OPERATOR:
+            async with aclosing(
+                binding.handler(_admitted(binding.method, caller, requests), caller)
+            ) as responses:
+                if caller.role in CERTIFIED_PEOPLE:
                     responses = _while_valid(responses, partial(identify, context, binding.method))
                 async for response in responses:
-                    yield response
+                    yield _shown(caller, response)
             _set_response_metadata(context, caller)
         except Exception as error:  # noqa: BLE001
             await _fail(binding.method, context, error)

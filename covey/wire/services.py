@@ -21,7 +21,7 @@ from .method import (
     LOCAL,
     MANAGERS,
     NODES,
-    OPERATORS,
+    READERS,
     Bidirectional,
     ClientStream,
     Method,
@@ -91,7 +91,7 @@ class LogsService:
     """Reads the logs of tasks."""
 
     name = "covey.v1.Logs"
-    read_logs = ServerStream(name, "ReadLogs", logs_pb2.ReadLogsRequest, logs_pb2.ReadLogsResponse, OPERATORS)
+    read_logs = ServerStream(name, "ReadLogs", logs_pb2.ReadLogsRequest, logs_pb2.ReadLogsResponse, READERS)
 
 
 class LogBrokerService:
@@ -112,7 +112,7 @@ class NodeCallsService:
         "CallNode",
         node_calls_pb2.NodeCallRequest,
         node_calls_pb2.NodeCallResponse,
-        OPERATORS,
+        READERS,
         ServedBy.ANY,
     )
 

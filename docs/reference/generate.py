@@ -302,6 +302,10 @@ def rpcs_page() -> str:
     lines += ["Every call is checked before its handler runs (`covey/wire/authorization.py`).", ""]
     lines += ["| Role | Caller |", "|---|---|", "| local | root on the host, by a unix socket |"]
     lines += ["| manager, worker | a node with a certificate for this role |"]
+    lines += ["| operator | a person with a client certificate |"]
+    lines += [
+        "| viewer | the same, [only for reading](../how-to/operate-from-another-machine.md#certificates-that-only-read) |"
+    ]
     lines += ["| anyone | hosts without a certificate, on the port for joining |", ""]
     lines += ["| Service | Method | Kind | Roles |", "|---|---|---|---|"]
     for service in SERVICES:

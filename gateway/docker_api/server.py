@@ -21,6 +21,8 @@ from covey.client.views import ClusterStatus
 from covey.errors import Bug, CoveyError, Unavailable
 from covey.io import call_errors
 from covey.model.objects import Node
+from covey.wire.authorization import authorize_docker
+from covey.wire.method import Role
 
 from ..callers import admit, find_caller
 from ..follower import Follower
@@ -38,6 +40,7 @@ from .reading import answer, find_config, find_logs
 from .registries import Registries
 from .streams import events, log_lines
 from .versions import split_version
+from .viewer_answers import json_for_viewer
 
 GATEWAY_STOP_S = 1.0  # for the answers that are being sent
 
@@ -89,7 +92,18 @@ class DockerServer:
         path = split_version(request.path)[1]
         if read_only:
             check_read_only(request.method, path)
-        host = await admit(self._host, request.transport)
+        host, caller = await admit(self._host, request.transport)
+        authorize_docker(caller, request.method, path)
+        response = await self._answer(request, path, host)
+        if (
+            caller.role is Role.VIEWER
+            and isinstance(response, web.Response)
+            and isinstance(response.body, bytes)
+        ):
+            response.body = json_for_viewer(response.body)
+        return response
+
+    async def _answer(self, request: web.BaseRequest, path: str, host: Host) -> web.StreamResponse:
         if host.caller is not None:
             membership.check_from_afar(request.method, path)
         response = await self._handle_anywhere(request, path)

@@ -14,10 +14,11 @@ from covey.client.host import Host
 from covey.errors import FailedPrecondition
 from covey.identity import create_request, new_key
 from covey.model.objects import ClientCertificate
+from covey.model.states import ClientRole
 from covey.parse import amounts
 
 from ..app import run
-from ..options import ParsedType, example, output_format_of_one
+from ..options import EnumChoice, ParsedType, example, output_format_of_one
 from ..show import text
 from ..show.jsonable import formatted
 from ..show.templates import ListTemplate
@@ -30,6 +31,7 @@ _DAY_NS = 24 * 3_600 * 1_000_000_000
     epilog=example(
         "covey cluster client-certificate anna",
         "covey cluster client-certificate --expiry 720h --directory ~/.covey anna",
+        "covey cluster client-certificate --role viewer dashboard",
         "covey cluster client-certificate --revoke anna",
         "covey cluster client-certificate",
     ),
@@ -47,6 +49,11 @@ _DAY_NS = 24 * 3_600 * 1_000_000_000
     help=f"Validity period, such as 720h. [default: {limits.client_certificate_days * 24}h]",
 )
 @click.option(
+    "--role",
+    type=EnumChoice(ClientRole),
+    help="An operator may do everything. A viewer only reads, and gets no secrets, tokens or files. [default: operator]",
+)
+@click.option(
     "--revoke", is_flag=True, help="Revoke the certificate NAME at once, also for open connections."
 )
 @output_format_of_one
@@ -56,31 +63,34 @@ def client_certificate(
     name: str | None,
     directory: Path | None,
     lifetime_ns: int | None,
+    role: ClientRole | None,
     revoke: bool,
     form: str | ListTemplate,
 ) -> None:
     """Create a certificate with which a person operates the cluster from another machine.
 
-    Whoever has the files owns the cluster, like root on a manager. They work with `covey -H tcp://HOST` and with the
-    docker command. Without NAME, list the certificates that are valid.
+    Whoever has the files of an operator owns the cluster, like root on a manager. They work with `covey -H tcp://HOST`
+    and with the docker command. Without NAME, list the certificates that are valid.
     """
-    creating = directory is not None or lifetime_ns is not None
+    creating = directory is not None or lifetime_ns is not None or role is not None
     if (revoke and creating) or (name is None and (revoke or creating)):
-        raise click.UsageError("use NAME with --directory and --expiry, NAME with --revoke, or nothing")
+        raise click.UsageError(
+            "use NAME with --directory, --expiry and --role, NAME with --revoke, or nothing"
+        )
     if name is None:
         _print_valid(host, form)
     elif revoke:
         _revoke(host, name)
     else:
-        _create(host, name, directory or Path(name), lifetime_ns)
+        _create(host, name, directory or Path(name), lifetime_ns, role or ClientRole.OPERATOR)
 
 
-def _create(host: Host, name: str, directory: Path, lifetime_ns: int | None) -> None:
+def _create(host: Host, name: str, directory: Path, lifetime_ns: int | None, role: ClientRole) -> None:
     async def work(reserved: Path) -> None:
         key = new_key()
         async with connect(host) as manager:
             certificate, root = await manager.issue_client_certificate(
-                name, create_request(key), lifetime_ns or 0
+                name, create_request(key), lifetime_ns or 0, role
             )
             try:
                 certificate_files.save(reserved, CertificateFiles(root, certificate, key))
@@ -94,7 +104,8 @@ def _create(host: Host, name: str, directory: Path, lifetime_ns: int | None) -> 
     except OSError as error:
         raise FailedPrecondition(f"cannot write to {directory}: {error.strerror or error}") from error
     path = directory.absolute()
-    echo(f"{directory}: ca.pem, cert.pem and key.pem. Whoever has these files owns the cluster.\n")
+    may = "owns the cluster" if role is ClientRole.OPERATOR else "can read settings, variables and logs"
+    echo(f"{directory}: ca.pem, cert.pem and key.pem. Whoever has these files {may}.\n")
     echo("To use them on another machine, copy the directory there, and set:\n")
     echo(f"    export COVEY_HOST=tcp://MANAGER {certificate_files.VARIABLE}={path}\n")
     echo("For the docker command, if the manager has a docker-address:\n")
@@ -123,7 +134,10 @@ def _print_valid(host: Host, form: str | ListTemplate) -> None:
             text.ago(each.created_at_ns, now_ns),
             f"in {text.age((each.expires_at_ns - now_ns) / 1e9)}",
             each.issued_by,
+            each.role.name.lower(),
         )
         for each in valid
     ]
-    echo(formatted(form, valid, lambda: text.table(("NAME", "CREATED", "EXPIRES", "ISSUED BY"), rows)))
+    echo(
+        formatted(form, valid, lambda: text.table(("NAME", "CREATED", "EXPIRES", "ISSUED BY", "ROLE"), rows))
+    )

@@ -7,10 +7,11 @@ import time
 
 from covey import limits
 from covey.errors import Bug
-from covey.feature_level import CLIENT_CERTIFICATES
+from covey.feature_level import CLIENT_CERTIFICATES, VIEWERS
 from covey.identity import RootAuthority
 from covey.identity.remote_certificates import find_operator, read_operator, sign_operator, sign_server
 from covey.model.objects import ClientCertificate, Cluster
+from covey.model.states import ClientRole
 from covey.v1 import control_pb2 as pb
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
@@ -40,6 +41,7 @@ class RemoteAccessServer:
         """List the methods this serves."""
         return [
             bind(ControlService.issue_client_certificate, self._issue_client),
+            bind(ControlService.issue_viewer_certificate, self._issue_viewer),
             bind(ControlService.revoke_client_certificate, self._revoke_client),
             bind(ControlService.issue_server_certificate, self._issue_server),
         ]
@@ -52,6 +54,18 @@ class RemoteAccessServer:
         self, request: pb.IssueClientCertificateRequest, caller: Caller
     ) -> pb.IssueClientCertificateResponse:
         self._require_feature(*CLIENT_CERTIFICATES)
+        return await self._issue(request, caller, ClientRole.OPERATOR)
+
+    async def _issue_viewer(
+        self, request: pb.IssueViewerCertificateRequest, caller: Caller
+    ) -> pb.IssueViewerCertificateResponse:
+        self._require_feature(*VIEWERS)
+        issued = await self._issue(request.certificate, caller, ClientRole.VIEWER)
+        return pb.IssueViewerCertificateResponse(certificate=issued)
+
+    async def _issue(
+        self, request: pb.IssueClientCertificateRequest, caller: Caller, role: ClientRole
+    ) -> pb.IssueClientCertificateResponse:
         lifetime_ns = request.lifetime_ns or limits.client_certificate_days * _DAY_NS
         check_request(request.name, lifetime_ns)
         cluster, now_ns = get_cluster(self._store), time.time_ns()
@@ -62,19 +76,20 @@ class RemoteAccessServer:
             cluster.id,
             now_ns,
             lifetime_ns,
+            role,
         )
         content = read_operator(signed)
         if content is None:
             raise Bug("a client certificate was signed that is none")
         author = author_of(self._store, caller, self._node_id)
-        made = ClientCertificate(request.name, content.serial, now_ns, content.not_after_ns, author)
+        made = ClientCertificate(request.name, content.serial, now_ns, content.not_after_ns, author, role)
 
         def add(draft: Draft) -> None:
             require_lasting_root(draft, cluster.root_ca)
             add_certificate(draft, made, now_ns)
 
         await self._store.update(add)
-        log.info("%s issued the client certificate %s", caller, request.name)
+        log.info("%s issued the client certificate %s (%s)", caller, request.name, role.name.lower())
         return pb.IssueClientCertificateResponse(
             certificate_pem=signed.decode(), root_certificate_pem=cluster.root_ca.certificate_pem
         )

@@ -3,10 +3,18 @@ from cryptography import x509
 
 from covey import limits
 from covey.errors import AlreadyExists, InvalidArgument, NotFound, ResourceExhausted, Unauthenticated
-from covey.identity import Identity, create_request, create_root, new_key, node_id_of, sign_request
+from covey.identity import (
+    Identity,
+    create_request,
+    create_root,
+    new_key,
+    node_id_of,
+    read_certificate,
+    sign_request,
+)
 from covey.identity.remote_certificates import find_operator, read_operator, sign_operator, sign_server
 from covey.model.objects import ClientCertificate, Cluster
-from covey.model.states import NodeRole
+from covey.model.states import ClientRole, NodeRole
 from manager.api.remote_access.client_certificates import (
     add_certificate,
     check_request,
@@ -99,3 +107,15 @@ def test_a_port_cannot_pose_as_a_manager_or_have_bad_names(names: list[str]) -> 
     check_server_names(["m1", "*.example.com", "2001:db8::1"])
     with pytest.raises(InvalidArgument):
         check_server_names(names)
+
+
+def test_releases_without_viewers_do_not_know_a_viewers_certificate() -> None:
+    signed = sign_operator(
+        ROOT, create_request(new_key()), "vera", "c" * 25, NOW_NS, HOUR_NS, ClientRole.VIEWER
+    )
+    content = read_operator(signed)
+    assert content is not None
+    assert content.role is ClientRole.VIEWER
+    assert "covey-operator" not in x509.load_pem_x509_certificate(signed).subject.rfc4514_string()
+    with pytest.raises(Unauthenticated, match="not the certificate of a Covey node"):
+        read_certificate(signed)

@@ -31,6 +31,7 @@ from covey.option import Option
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
+from manager.api.remote_access.remote_access_server import RemoteAccessServer
 from manager.api.status.cluster_facts import ManagerInfo
 from manager.api.status.feature_levels import FeatureLevels
 from manager.control.control_server import ControlServer
@@ -178,6 +179,7 @@ REQUESTS: list[tuple[Message, int, str]] = [
     ),
     (pb.CreateFileRequest(spec=specs_pb2.StoredFileSpec(name="db"), data=b"x"), 2, "secrets and configs"),
     (pb.IssueClientCertificateRequest(), 2, "client certificates"),
+    (pb.IssueViewerCertificateRequest(), 3, "client certificates with the role viewer"),
     (pb.LogInToRegistryRequest(), 2, "logins at registries"),
     (pb.DeployStackRequest(services=[service(tty=True)]), 2, "covey stack"),
     (pb.CreateServiceRequest(spec=service(tty=True, init=True)), 3, "init"),
@@ -235,6 +237,7 @@ def test_a_leader_refuses_every_kind_of_spec_with_an_option_above_the_level(
         store, features = await at_level(2, Managers(m2=4, m3=2))
         control = ControlServer(store, Random(1), unused, unused, require_feature=features.require)
         bindings = [*control.bindings(), *FileServer(store, Random(1), features.require, "n1").bindings()]
+        bindings += RemoteAccessServer(store, features.require, "n1").bindings()
         handler: Any = next(each.handler for each in bindings if each.method.request is type(request_))
         with pytest.raises(FailedPrecondition, match=f"{what} can be used once all managers"):
             await handler(request_, None)
