@@ -79,6 +79,7 @@ class VolumeMover:
         names, source = listed(self._move.volumes), node_name(self._source)
         try:
             complete = await self._cluster.end_volume_move(self._move, verified=False)
+            copies = await self._cluster.list_volume_locations(self._move.volumes[0], self._source.id)
         except CoveyError as error:
             self.outcome = (
                 f"The managers could not be told ({error}). Unless the move is complete, they call it off by "
@@ -87,6 +88,10 @@ class VolumeMover:
             return False
         if complete:
             self.outcome = f"The move is complete: volume {names} is on node {node_name(self._target)}."
+        elif all(each.superseded for each in copies):
+            self.outcome = (
+                f"The move is called off, and the tasks have left node {source} since; see `covey volume ls`."
+            )
         else:
             self.outcome = (
                 f"The move is called off: volume {names} stays on node {source}, and so do its tasks."

@@ -108,6 +108,9 @@ def command_until(dev: DevCluster, moment: str, *arguments: str) -> Iterator[sub
     with subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as command:
         assert command.stdout is not None
         assert any(line.startswith(moment) for line in command.stdout), command.communicate()
+        if moment == "copying":  # the line comes before the first byte
+            stage = files(dev, "w2").with_name("restore")
+            dev.until("files on their way", lambda: stage.exists() or command.poll() is not None)
         yield command
 
 
@@ -160,7 +163,7 @@ def test_a_command_that_wakes_up_after_its_lease_replaces_nothing(dev: DevCluste
             assert_goes_on(dev, data, *MOVE)
         finally:
             command.send_signal(signal.SIGCONT)
-        print(command.communicate())
+        assert "the tasks have left node w1 since" in command.communicate()[1]
     assert (command.returncode, counting(dev), runs(dev, "w2")) == (1, ["w2"], ["w1", "w1", "w2"])
 
 
@@ -168,8 +171,30 @@ def test_a_command_that_wakes_up_after_its_lease_replaces_nothing(dev: DevCluste
 def test_a_drain_that_is_killed_leaves_no_task_without_its_data(dev: DevCluster) -> None:
     data = start_writer(dev)
     dev.covey("service", "update", "--detach", "--data-wait", "0", "db")
+    dev.covey("service", "update", "--detach", "--constraint-add", "node.role==worker", "db")
     drain = ("node", "update", "--availability", "drain", "--move-volumes", "w1")
     with command_until(dev, "copying", *drain) as command:
         command.kill()
     assert_goes_on(dev, data, *drain)
     assert "Drain" in dev.covey(*drain) + dev.covey("node", "ls")
+
+
+@pytest.mark.campaign
+def test_a_full_disk_is_refused_and_one_that_fills_up_calls_the_move_off(dev: DevCluster) -> None:
+    data, disk = start_writer(dev), dev.paths.state("w2") / "volumes"
+    subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={FILE_BYTES * 3 // 2}", "none", disk], check=True)
+    try:
+        (disk / ".filler").write_bytes(data)
+        assert "free, and volume moving needs 67.1MB; free some space" in dev.refused(*MOVE)
+        (disk / ".filler").unlink()
+        with command_until(dev, "waiting for db.1", *MOVE) as command:
+            command.send_signal(signal.SIGSTOP)
+            (disk / ".filler").write_bytes(data)
+            command.send_signal(signal.SIGCONT)
+            assert "No space left on device; free some space" in command.communicate()[1]
+        (disk / ".filler").unlink()
+        assert_goes_on(dev, data, *MOVE)
+        dev.sweep()
+        dev.until("its removal", lambda: dev.covey("volume", "rm", "--force", "moving"))
+    finally:
+        subprocess.run(["umount", "--lazy", disk], check=True)

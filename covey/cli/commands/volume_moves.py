@@ -70,11 +70,20 @@ def move_volumes_off(host: Host, node: str, change: Callable[[NodeSpec], NodeSpe
         async with connect(host) as cluster:
             change((await find_node(cluster, host, node)).spec)
 
+    async def name_the_rest() -> None:
+        async with connect(host) as cluster:
+            found = await cluster.list_volume_locations(node_id=(await find_node(cluster, host, node)).id)
+        if rest := sorted(each.name for each in found if each.used and not (each.superseded or each.shared)):
+            print_notes(
+                [f"volume {listed(rest)} binds no task and stays on {node}; `covey volume move` moves it"]
+            )
+
     run(check_change)
     for _ in range(DRAIN_ROUNDS_MAX):
         try:
             plan = run(lambda: _plan(host, (), "", node))
             if not plan.moves:
+                run(name_the_rest)
                 return
             for each in plan.moves:
                 waited = _carry_out(host, each, plan.disks, quiet=False)

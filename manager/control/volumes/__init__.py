@@ -2,4 +2,8 @@
 
 The volumes themselves are their agents' business: creating, removing, backing up and restoring are calls to nodes
 (`manager.api.node_calls`). What is here reads and changes which copy counts for a slot (`manager.volumes`).
+
+* `move_plan`: which volumes move together and where, or why they cannot. `moves`: the steps of a move.
+* `other_copy`: sending slots to another copy. `empty_start`: letting them start without their data.
+* `users`: the slots and tasks that depend on a copy, and whether another node could run them.
 """

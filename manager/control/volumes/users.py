@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from shlex import quote
 from typing import NamedTuple
 
 from covey.model.names import task_name
@@ -15,7 +16,7 @@ from manager.scheduler.filters import ConstraintFilter, PlatformFilter, ReadyFil
 from manager.scheduler.placement import Placer, reject
 from manager.scheduler.task_group import DataNodes, TaskGroup, read_group
 from manager.store.view import BY_NODE, BY_SERVICE, View
-from manager.volumes.claims import claimed_slots
+from manager.volumes.claims import claimed_slots, satisfied
 from manager.volumes.service_volumes import volumes_of
 
 
@@ -134,7 +135,9 @@ class Room:
                 continue  # there may be room by the time that it starts
             detail, remedy = filter.explain(infos)
             if isinstance(filter, ConstraintFilter):
-                remove = f"remove the constraint (covey service update --constraint-rm ... {slot.key[0]})"
+                wanted = slot.group.placement.constraints
+                flags = [f"--constraint-rm {quote(each)}" for each in wanted if not satisfied((each,), node)]
+                remove = f"remove the constraint first: covey service update {' '.join(flags)} {slot.key[0]}"
                 remedy = f"{remedy}, or {remove}" if remedy else remove
             hint = f"; hint: {remedy}" if remedy else ""
             return f"node {infos[0].name} cannot run {slot.name} ({filter.name}: {detail}){hint}"

@@ -241,7 +241,7 @@ REFUSALS: dict[str, Callable[[MovingCluster], object]] = {
     "node a is paused; hint: covey node update": lambda c: c.set_node("a", availability=Availability.PAUSE),
     "node a has a volume data already; remove it": lambda c: c.volume("a", "data", used=True),
     r"cannot run db.1 \(resources: needs 1.0 cpus.*free 0.5 cpus on a": fill_a,
-    r"cannot run db.1 \(constraint: needs node.hostname == c.*--constraint-rm": pin_stopped,
+    r"cannot run db.1 \(constraint: needs node.hostname == c.*-rm node.hostname==c db": pin_stopped,
     "is on node c, which is down; start it again, or restore": lambda c: c.set_node("c", NodeState.DOWN),
     "is on a file server": lambda c: c.volume("c", "data", used=True, shared=True),
     "a task of global service agent on node c; stop it first": lambda c: (
