@@ -135,7 +135,7 @@ class ServiceVolumes:
             old = [
                 each
                 for each in self._view.find(VolumeLocation, BY_VOLUME, name)
-                if each.used and each.superseded
+                if each.used and each.superseded and not each.leftover
             ]
             self._unclaimed[name, writes] = () if spreads else best or old
         return self._unclaimed[name, writes]

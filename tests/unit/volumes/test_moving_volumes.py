@@ -358,3 +358,14 @@ def test_a_drain_is_refused_as_a_whole_if_one_volume_finds_no_node() -> None:
         FailedPrecondition, match=r"take volume two:\n  node a cannot run two.1 .*\n  b is full"
     ):
         plan_drain(cluster.tables, "c", {"b.two": "b is full"})
+
+
+def test_a_leftover_is_not_named_as_earlier_data() -> None:
+    cluster = MovingCluster()
+    cluster.volume("c", "data", used=True)
+    move = cluster.begin("a")
+    cluster.copy(move)
+    cluster.end(move, verified=False)
+    cluster.remove_volume("c", "data")
+    cluster.only("b")
+    assert [left_data(task) for task in cluster.running(cluster.deploy())] == [None]
