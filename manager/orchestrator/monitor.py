@@ -54,6 +54,10 @@ def check_new_tasks(
     for key, update in list(rollout.updating.items()):
         slot = ctx.slots.get(key)
         task = None if slot is None else next((t for t in slot.tasks if t.id == update.task_id), None)
+        if slot is not None and task is None and (task := next(iter(tasks[key].new), None)) is not None:
+            # The plan that replaced the new task was refused, and the next one made another.
+            update.task_id = task.id
+            rollout.first_running_ms.setdefault(task.id, None)
         if slot is None or task is None:
             # The slot was scaled away, its node was lost, or the plan that made the task was refused.
             rollout.finish_slot(key, ctx.plan.now_ms, 0)

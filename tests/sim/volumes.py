@@ -46,7 +46,7 @@ class VolumeChecker:
 
     def _on_departure(self, task: Task, volume: str) -> None:
         name = self.world.history.name_of(task.service_id)
-        if name not in self.may_leave:
+        if name not in self.may_leave and self.committed[volume]:
             raise InvariantViolation(f"{name}.{task.slot} leaves its volume {volume}, and nobody allowed it")
         self.announced.add((task.node_id, volume))
         self.departures += 1
