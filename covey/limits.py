@@ -68,6 +68,12 @@ unix_path_bytes_max = 107
 heartbeat_period_ms = 1_000  # Swarm has 5 s; with 1 s, a dead node is detected after about 3 s
 heartbeat_grace_periods = 3
 agent_restart_grace_ms = 15_000  # a host that closes its connection is alive; above `child_backoff_ms_max`
+mass_silence_hold_ms = 60_000  # how long no task is replaced when most workers are silent at once
+mass_silence_return_ms = 15_000  # and after one of them is back; agents come back over 8 s
+mass_silence_hold_ms_max = 300_000  # for one node, however often others come and go
+mass_silence_release_ms = (
+    10_000  # after the hold: between two nodes (or 2 % of them) whose tasks are replaced
+)
 heartbeats_per_s_max = 500  # above this, managers make the heartbeat period longer
 status_batch_ms = 20
 withdrawal_wait_ms = 5_000  # how long a task that will stop waits for all nodes; agents restart in less

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 
 from covey.model.dependencies import with_wait
-from covey.model.missing_data import awaited_data
+from covey.model.missing_data import counted_state
 from covey.model.objects import Endpoint, Network, Revision, Service, Task, TaskStatus
 from covey.model.specs import PortConfig
 from covey.model.states import PublishMode, TaskState
@@ -97,7 +97,7 @@ def task(
 
 def _status(task: Task, ports: tuple[PortConfig, ...]) -> DockerTaskStatus:
     status = task.status
-    if task.node_id and awaited_data(task):  # else proxies such as Traefik would send it traffic
+    if counted_state(task) is not status.state:  # else proxies such as Traefik would send it traffic
         status = TaskStatus(TaskState.PENDING, "waits for its node", status.err, status.at_ns)
     up = TaskState.READY <= status.state <= TaskState.RUNNING
     container = None

@@ -25,8 +25,8 @@ def waits_for_ever(task: Task) -> bool:
 
 
 def counted_state(task: Task) -> TaskState:
-    """Return the state in which a task is counted, and shown to programs: pending while it waits for a silent node."""
-    return task.status.state if awaited_data(task) is None else TaskState.PENDING
+    """Return the state in which a task is counted, and shown to programs: pending while it is cut off with its node."""
+    return TaskState.PENDING if task.silence and not task.status.state.terminal else task.status.state
 
 
 def left_data(task: Task) -> MissingData | None:

@@ -29,6 +29,7 @@ from covey.model.states import (
     HealthState,
     NodeRole,
     NodeState,
+    SilenceState,
     TaskState,
     UpdateState,
 )
@@ -206,11 +207,15 @@ class NodeDescription(Part, frozen=True):
 
 
 class NodeStatus(Part, frozen=True):
-    """Whether a node is alive, according to the managers. `address` is the source address of its session."""
+    """Whether a node is alive, according to the managers. `address` is the source address of its session.
+
+    `keeps_tasks`: it is down, but so are most others, and its tasks are not replaced for now.
+    """
 
     state: NodeState = NodeState.UNKNOWN
     message: str = ""
     address: str = ""
+    keeps_tasks: Annotated[bool, Option(since=3)] = False
 
 
 class Node(Part, frozen=True):
@@ -358,7 +363,8 @@ class Task(Part, frozen=True):
     each node has one task. `desired_state` never goes back; it is COMPLETE for tasks of a job. A restart
     creates a new task in the same slot. `generic` are the generic resources assigned to the task. `quick_ends`
     is the number of previous tasks in the slot that failed in a row soon after they had started.
-    `missing_data` is set while it waits for the node of its volume, and if it got another node instead.
+    `missing_data` is set while it waits for the node of its volume, and if it got another node instead. `silence`
+    is set while its node is down and it is still meant to run.
     """
 
     id: str = ""
@@ -373,6 +379,7 @@ class Task(Part, frozen=True):
     quick_ends: int = 0
     timeline: Annotated[Timeline, Option(since=2)] = Timeline()
     missing_data: Annotated[MissingData | None, Option(since=3)] = None
+    silence: Annotated[SilenceState, Option(since=3)] = SilenceState.NONE
 
 
 class Subnet(Part, frozen=True):

@@ -3,9 +3,10 @@
 from collections.abc import Iterable, Mapping, Sequence
 
 from .jobs import extent
-from .missing_data import awaited_data
 from .objects import Revision, Task
-from .states import ServiceModeKind, TaskState
+from .states import ServiceModeKind, SilenceState, TaskState
+
+_REPLACEABLE = SilenceState.REPLACEABLE  # enum lookups are slow
 
 
 def count_tasks(
@@ -14,7 +15,7 @@ def count_tasks(
     """Return the three numbers. `tasks` are all of the service, and `revisions` at least those of its tasks that
     succeeded, by id.
 
-    A task that waits for a silent node does not count as running.
+    A task that is cut off with its node does not count as running.
 
     It looks at each task once: of 100,000 tasks, most are not in the processor's cache.
     """
@@ -25,8 +26,8 @@ def count_tasks(
         if state is TaskState.COMPLETE:
             succeeded.append(task)
         elif task.desired_state.wants_up:
-            running += state is TaskState.RUNNING and (task.missing_data is None or not awaited_data(task))
-            live += not state.terminal
+            running += state is TaskState.RUNNING and not task.silence
+            live += not state.terminal and task.silence is not _REPLACEABLE
     completed = _completed(current, succeeded, revisions)
     match current.spec.mode.kind:
         case ServiceModeKind.REPLICATED:

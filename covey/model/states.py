@@ -225,6 +225,18 @@ class DataState(IntEnum):
     OTHER_COPY = 3
 
 
+class SilenceState(IntEnum):
+    """What becomes of a task while its node is down.
+
+    NONE: nothing special. KEPT: it gets no traffic, and nothing replaces it. REPLACEABLE: it gets no traffic, and is
+    stopped once another task of its slot has a node.
+    """
+
+    NONE = 0
+    KEPT = 1
+    REPLACEABLE = 2
+
+
 class PullPolicy(IntEnum):
     """When a node asks the registry for the image of a task: if it does not have it, each time, or never."""
 

@@ -124,6 +124,12 @@ class DataState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     DATA_STATE_EMPTY: _ClassVar[DataState]
     DATA_STATE_OTHER_COPY: _ClassVar[DataState]
 
+class SilenceState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    SILENCE_STATE_NONE: _ClassVar[SilenceState]
+    SILENCE_STATE_KEPT: _ClassVar[SilenceState]
+    SILENCE_STATE_REPLACEABLE: _ClassVar[SilenceState]
+
 class PullPolicy(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     PULL_POLICY_MISSING: _ClassVar[PullPolicy]
@@ -213,6 +219,9 @@ DATA_STATE_AWAITED: DataState
 DATA_STATE_RELEASED: DataState
 DATA_STATE_EMPTY: DataState
 DATA_STATE_OTHER_COPY: DataState
+SILENCE_STATE_NONE: SilenceState
+SILENCE_STATE_KEPT: SilenceState
+SILENCE_STATE_REPLACEABLE: SilenceState
 PULL_POLICY_MISSING: PullPolicy
 PULL_POLICY_ALWAYS: PullPolicy
 PULL_POLICY_NEVER: PullPolicy

@@ -98,14 +98,14 @@ class Allocator:
         state, wants_up = after.status.state, after.desired_state.wants_up
         if isinstance(before, Task):
             same = before.desired_state is after.desired_state and before.status.health is after.status.health
-            same = same and before.missing_data == after.missing_data
+            same = same and before.silence is after.silence
             if same and (before.status.state is state or _PENDING <= state < _RUNNING):
                 return
         elif (
             wants_up
             and _ASSIGNED <= state < _RUNNING
             and after.status.health is _NO_HEALTH
-            and after.missing_data is None
+            and not after.silence
         ):
             return  # It has had all its endpoints since it got its node. Most tasks are committed like this.
         if state.terminal and after.service_id in self._incomplete_services:

@@ -7,7 +7,6 @@ from msgspec.structs import replace
 from covey.ids import new_id
 from covey.model import predefined
 from covey.model.addressing import addresses_of
-from covey.model.missing_data import awaited_data
 from covey.model.network_options import MACVLAN
 from covey.model.objects import Endpoint, Network, Task
 from covey.model.specs import ServiceSpec
@@ -53,11 +52,9 @@ def update_endpoints(draft: Draft, addresses: AddressPools, task_id: str) -> boo
 def endpoint_state(task: Task) -> EndpointState:
     """Say whether a task that has not ended may get traffic: if it runs and no health check says otherwise.
 
-    One that is kept on a silent node because of its data gets none until the node is back.
+    One that is cut off with its node gets none until the node is back.
     """
-    if not task.desired_state.wants_up or task.status.health is HealthState.UNHEALTHY:
-        return EndpointState.DRAINING
-    if task.missing_data is not None and task.node_id and awaited_data(task):
+    if not task.desired_state.wants_up or task.status.health is HealthState.UNHEALTHY or task.silence:
         return EndpointState.DRAINING
     if task.status.state is TaskState.RUNNING and task.status.health is not HealthState.STARTING:
         return EndpointState.ACTIVE

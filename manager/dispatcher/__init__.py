@@ -9,6 +9,7 @@ tables: whole ones first, then numbered deltas.
 * `sessions`: the state machine. Commits and agents' messages go in; messages and writes come out.
 * `agent_session`: what one agent was sent, and what it has applied.
 * `liveness`: a state machine that finds nodes whose heartbeats have stopped.
+* `mass_silence`: which of those keep their tasks, because most nodes have stopped at once.
 * `assignments`: what a node needs to run its tasks, and the delta between two such sets.
 * `network_table`: the table of a network, and its last deltas for agents that reconnect.
 * `kept_volumes`: which volumes no prune on a node may remove.

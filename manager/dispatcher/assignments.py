@@ -1,6 +1,6 @@
 """Collects what a node needs to know to run its tasks, and computes the delta between two such sets.
 
-Tasks are sent without `meta`, `timeline` and `missing_data`. Of their status only the state is sent, so that an agent
+Tasks are sent without what only managers use, like `meta`. Of their status only the state is sent, so that an agent
 that lost its disk knows which tasks have already run. A change of the status alone makes no delta, as it comes from the
 agent itself.
 """
@@ -26,7 +26,7 @@ from covey.model.objects import (
     Timeline,
 )
 from covey.model.specs import NodeSpec
-from covey.model.states import TaskState, UpdateOrder
+from covey.model.states import SilenceState, TaskState, UpdateOrder
 from manager.allocator.ports import with_numbers
 from manager.store.view import BY_NODE, BY_TASK, View
 
@@ -54,7 +54,16 @@ def assignment_set(view: View, node_id: str) -> AssignmentSet:
         revision = view.get(Revision, task.revision_id)
         assert revision is not None, f"task {task.id} has no revision {task.revision_id}"
         status = TaskStatus(state=task.status.state)
-        tasks.append(replace(task, meta=_NO_META, status=status, timeline=_NO_TIMELINE, missing_data=None))
+        tasks.append(
+            replace(
+                task,
+                meta=_NO_META,
+                status=status,
+                timeline=_NO_TIMELINE,
+                missing_data=None,
+                silence=SilenceState.NONE,
+            )
+        )
         revisions[revision.id] = _with_current_settings(revision, view)
         for endpoint in view.find(Endpoint, BY_TASK, task.id):
             endpoints[endpoint.id] = endpoint

@@ -121,6 +121,7 @@ class PendingWrites:
                 write.message,
                 write.address or before.address,
                 before.description if write.description is None else write.description,
+                write.keeps_tasks,
             )
         self._not_empty.set()
 

@@ -190,6 +190,7 @@ class WriteNode:
     message: str
     address: str = ""
     description: NodeDescription | None = None
+    keeps_tasks: bool = False
 
 
 @dataclass(frozen=True, slots=True)

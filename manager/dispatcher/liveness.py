@@ -54,6 +54,8 @@ class Liveness:
     period_ms: int = limits.heartbeat_period_ms
     now_ms: int = 0
     deadline_ms: dict[str, int] = field(default_factory=dict[str, int])
+    heard_ms: dict[str, int] = field(default_factory=dict[str, int])
+    was_late_ms: dict[str, int] = field(default_factory=dict[str, int])  # when a node was heard after a gap
 
     @property
     def grace_ms(self) -> int:
@@ -66,6 +68,9 @@ class Liveness:
         """Process one event. Returns the nodes whose deadline has passed, ordered by id."""
         match event:
             case NodeHeard(node_id):
+                if node_id in self.deadline_ms and self._is_late(node_id):
+                    self.was_late_ms[node_id] = self.now_ms
+                self.heard_ms[node_id] = self.now_ms
                 self.deadline_ms[node_id] = self.now_ms + self.grace_ms
             case NodeExpected(node_id):
                 # Agents that lost their manager may first try one that is down, and come back with backoff.
@@ -76,9 +81,19 @@ class Liveness:
                 self.deadline_ms[node_id] = self.now_ms + max(self.grace_ms, limits.agent_restart_grace_ms)
             case NodeForgotten(node_id):
                 self.deadline_ms.pop(node_id, None)
+                self.heard_ms.pop(node_id, None)
+                self.was_late_ms.pop(node_id, None)
             case Tick(now_ms):
                 return self._expire(now_ms)
         return ()
+
+    def late(self) -> set[str]:
+        """Find the nodes that are up, but are silent for half of the time that they may, or were a moment ago."""
+        lately = {id for id, ms in self.was_late_ms.items() if ms + self.grace_ms > self.now_ms}
+        return {id for id in self.deadline_ms if id in lately or self._is_late(id)}
+
+    def _is_late(self, node_id: str) -> bool:
+        return node_id in self.heard_ms and self.now_ms - self.heard_ms[node_id] >= self.grace_ms // 2
 
     def _expire(self, now_ms: int) -> Sequence[MarkDown]:
         assert now_ms >= self.now_ms, "time runs forward"
@@ -86,6 +101,7 @@ class Liveness:
         self.now_ms = now_ms
         if stall_ms > 0:
             self.deadline_ms = {node: deadline + stall_ms for node, deadline in self.deadline_ms.items()}
+            self.heard_ms = {node: heard + stall_ms for node, heard in self.heard_ms.items()}
         late = sorted(node for node, deadline in self.deadline_ms.items() if deadline <= now_ms)
         for node_id in late:
             del self.deadline_ms[node_id]

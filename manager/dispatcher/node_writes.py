@@ -25,8 +25,10 @@ def write_node(draft: Draft, write: WriteNode) -> None:
     if node is None:
         return
     address = write.address or node.status.address
-    status = NodeStatus(state=write.state, message=write.message, address=address)
-    if write.state is NodeState.DOWN and node.status.state is NodeState.DOWN:
+    status = NodeStatus(
+        state=write.state, message=write.message, address=address, keeps_tasks=write.keeps_tasks
+    )
+    if write.state is NodeState.DOWN and node.status.state is NodeState.DOWN and not node.status.keeps_tasks:
         status = node.status
     description = node.description if write.description is None else write.description
     description = without_newer_fields(description, cluster_level(draft.all(Cluster)))

@@ -54,6 +54,7 @@ from manager.dispatcher.liveness import (
     NodeHeard,
     heartbeat_period_ms,
 )
+from manager.dispatcher.mass_silence import MassSilence
 from manager.dispatcher.network_table import DeltaHistory, network_table
 from manager.dispatcher.withdrawals import DrainPoint, Withdrawals
 from manager.store.transaction import Change, Commit
@@ -82,6 +83,7 @@ class Sessions:
     dirty_set: DirtySet = field(default_factory=DirtySet)
     waiting: dict[str, AgentSession] = field(default_factory=dict[str, AgentSession])
     withdrawals: Withdrawals = field(init=False)
+    silence: MassSilence = field(init=False)
     volume_keeping: VolumeKeeping = field(init=False)
     reports: list[tuple[str, TaskReport]] = field(default_factory=list[tuple[str, TaskReport]])
     acknowledgements: dict[str, int] = field(default_factory=dict[str, int])
@@ -92,6 +94,7 @@ class Sessions:
     def __post_init__(self) -> None:
         """Give every node that is up a first grace period."""
         self.withdrawals = Withdrawals(self.view)
+        self.silence = MassSilence(self.view)
         self.volume_keeping = VolumeKeeping(self.view)
         # Before the first tick: it takes a time without ticks that is longer than this period for a stall.
         self.liveness.period_ms = max(self.liveness.period_ms, self._configured_period_ms())
@@ -216,6 +219,7 @@ class Sessions:
 
     def _sign_off(self, node_id: str) -> Sequence[Effect]:
         self.liveness.step(NodeForgotten(node_id))
+        self.silence.forget(node_id)
         reason = "the node left the cluster"
         return [WriteNode(node_id, NodeState.DOWN, reason), *self._end_session(node_id, reason)]
 
@@ -258,6 +262,7 @@ class Sessions:
         )
         self.sessions[session.id] = session
         self.by_node[session.node_id] = session.id
+        self.silence.returned(session.node_id, self.now_ms)
         self.liveness.step(NodeHeard(session.node_id))
         effects.append(WriteNode(session.node_id, NodeState.READY, "", event.address, event.description))
         self.waiting[session.id] = session
@@ -295,6 +300,7 @@ class Sessions:
                     effects.extend(self._send_membership((change.after.id,)))
             elif isinstance(change.before, Node):
                 self.liveness.step(NodeForgotten(change.before.id))
+                self.silence.forget(change.before.id)
                 effects.extend(self._end_session(change.before.id, "the node was removed from the cluster"))
             elif _changes_heartbeat(change):
                 effects.extend(self._begin_anew("the heartbeat period has changed"))
@@ -328,11 +334,11 @@ class Sessions:
 
     def _tick(self, now_ms: int) -> Sequence[Effect]:
         self.now_ms = now_ms
-        effects: list[Effect] = []
-        for down in self.liveness.step(Tick(now_ms)):
-            effects.append(WriteNode(down.node_id, NodeState.DOWN, "heartbeat failure"))
+        down = [each.node_id for each in self.liveness.step(Tick(now_ms))]
+        effects: list[Effect] = [*self.silence.step(down, self.liveness)]
+        for node_id in down:
             # Its connection may outlast a link that was down for a while: the node must register again to be ready.
-            effects.extend(self._end_session(down.node_id, "no heartbeat came within the grace period"))
+            effects.extend(self._end_session(node_id, "no heartbeat came within the grace period"))
         due = self.flush_at_ms
         if due is not None and now_ms >= due:
             self.flushed_at_ms = now_ms

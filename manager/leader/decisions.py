@@ -49,7 +49,7 @@ def describe_decisions(view: View, commit: Commit) -> Iterator[tuple[bool, str]]
             case _, Task() as task:
                 if outcome := _outcome(view, change.before, task):
                     outcomes[outcome].append(task)
-            case Node() as before, Node() as after if before.status.state is not after.status.state:
+            case Node() as before, Node() as after if _liveness(before) != _liveness(after):
                 reason = f": {after.status.message}" if after.status.message else ""
                 state_name = after.status.state.name.lower()
                 text = f"node {name_of_node(view, after.id)} ({after.id}) is {state_name}{reason}"
@@ -70,6 +70,10 @@ def describe_decisions(view: View, commit: Commit) -> Iterator[tuple[bool, str]]
             what != _ASSIGNED,
             f"{who} {what}{f' on {nodes}' if nodes else ''}{f': {reason}' if reason else ''}",
         )
+
+
+def _liveness(node: Node) -> object:
+    return node.status.state, node.status.keeps_tasks
 
 
 def _outcome(view: View, before: Object | None, after: Task) -> _TaskOutcome | None:

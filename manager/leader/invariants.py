@@ -34,7 +34,7 @@ from covey.model.states import (
 )
 from manager.allocator.endpoints import endpoint_state, network_ids
 from manager.orchestrator.eviction import over_capacity
-from manager.orchestrator.slots import SlotKey, slot_key
+from manager.orchestrator.slots import SlotKey, is_live, slot_key
 from manager.scheduler.demand import demand_of, occupies_node
 from manager.store.view import BY_SERVICE, BY_TASK, View
 
@@ -212,7 +212,7 @@ def _jobs(view: View) -> Iterator[str]:
             continue
         if task.slot >= extent(mode)[0]:
             yield f"task {task.id} has slot {task.slot} of job {current.spec.name}, which has fewer"
-        live[current.id] += task.desired_state.wants_up and not task.status.state.terminal
+        live[current.id] += is_live(task)
     for revision_id, tasks in live.items():
         revision = view.get(Revision, revision_id)
         if revision is not None and tasks > (most := extent(revision.spec.mode)[1]):

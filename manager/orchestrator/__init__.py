@@ -34,6 +34,7 @@ What is done for one service, in this order (`Orchestrator._reconcile`). Each st
 | | whether what a deploy brought may start, or waits for the rest of that deploy | `holds` |
 | 2 | where the data of its slots is, and whether they wait for that node | `slot_claims`, `data_wait` |
 | | whether a move of a volume is called off, once for all services | `move_leases` |
+| | what becomes of tasks on nodes that are down | `silent_nodes` |
 | | which tasks must leave their node: it is lost, or they do not fit there any more | `eviction` |
 | 3 | which slots there should be | `wanted_slots` (of a job: `jobs`) |
 | 4 | what follows a task that ended, and how much later | `restart`, `backoff` |

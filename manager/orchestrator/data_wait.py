@@ -6,7 +6,7 @@
 
 In both cases the task says so in `missing_data`. Once the slot has waited for as long as its service allows, or when
 people ask for it, the task is *released*: it, or its replacement, takes another node unless that of the data can take it
-after all. A new leader counts the wait anew.
+after all. A new leader counts the wait anew, and it pauses while most nodes are silent.
 
 While a volume is moved, the tasks that have it are stopped. Their replacements wait for the move to end.
 """
@@ -20,6 +20,8 @@ from covey.model.states import Availability, DataState, NodeState, TaskState
 
 from .service_context import ServiceContext
 from .slots import Slot
+
+PAUSED_CHECK_MS = 1_000  # how often a wait that is nearly over is looked at while it pauses
 
 
 def update_waits(ctx: ServiceContext) -> None:
@@ -60,7 +62,7 @@ def _keep_on_silent_node(ctx: ServiceContext, slot: Slot, task: Task) -> None:
     """Mark a task that has a node as waiting while that is silent, and remove the mark afterwards."""
     before = task.missing_data
     if before is not None and before.state is DataState.RELEASED and ctx.plan.is_down(task.node_id):
-        return  # `eviction` stops it
+        return  # it is replaced now
     missing = _on_silent_node(ctx, task)
     if missing is not None:
         remedy, wait_ns = f"start {missing.node_name} again", _wait_ns(ctx, task, missing)
@@ -76,11 +78,9 @@ def _keep_on_silent_node(ctx: ServiceContext, slot: Slot, task: Task) -> None:
 def _on_silent_node(ctx: ServiceContext, task: Task) -> MissingData | None:
     """Name a volume that only the node of a task has, if that is silent and worth waiting for."""
     node = ctx.plan.draft.get(Node, task.node_id)  # also if it has been down for days
-    if (
-        node is None
-        or node.status.state is not NodeState.DOWN
-        or node.spec.availability is Availability.DRAIN
-    ):
+    if node is None or node.status.state is not NodeState.DOWN or node.status.keeps_tasks:
+        return None
+    if node.spec.availability is Availability.DRAIN:
         return None
     own = ctx.volumes.get(task.revision_id)
     if own is None or not own.wait_ns(node.id):
@@ -97,12 +97,13 @@ def _release_when_due(ctx: ServiceContext, slot: Slot) -> None:
     if not waiting:
         ctx.tracker.data_awaited_since_ms.pop(slot.key, None)
         return
-    since_ms = ctx.tracker.data_awaited_since_ms.setdefault(slot.key, ctx.plan.now_ms)
+    clock = ctx.plan.data_clock
+    since_ms = ctx.tracker.data_awaited_since_ms.setdefault(slot.key, clock.now_ms)
     wait_ns = _wait_ns(ctx, *waiting[0])
     if wait_ns == FOREVER_NS:
         return
-    if (until_ms := since_ms + wait_ns // 1_000_000) > ctx.plan.now_ms:
-        ctx.plan.wake_at(until_ms)
+    if (left_ms := since_ms + wait_ns // 1_000_000 - clock.now_ms) > 0:
+        ctx.plan.wake_at(ctx.plan.now_ms + max(left_ms, PAUSED_CHECK_MS * clock.paused))
         return
     for task, _ in waiting:
         slot.put(ctx.plan.put(released(task)))

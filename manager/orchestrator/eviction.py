@@ -3,7 +3,7 @@
 There are two reasons. The task says in its status which one it was.
 
 * Its node is *lost*: down, removed or drained. What runs on a drained node may stay for a while (`drain`),
-  and so may what has its data on a node that is down (`data_wait`).
+  and so may what runs on one that is down (`silent_nodes`).
 * Its node has changed so that the task does not fit there any more. Somebody took a label off a node. Or a host came back
   with less memory, another processor, without its GPU or without what encrypts. Where there is not enough for all, the
   newest tasks go until the rest fits.
@@ -15,7 +15,6 @@ from collections import Counter
 
 from covey.model import network_options
 from covey.model.constraint import parse_all
-from covey.model.missing_data import awaited_data
 from covey.model.names import node_name
 from covey.model.objects import Endpoint, Network, Node, Revision, Task
 from covey.model.platforms import made_for
@@ -48,7 +47,7 @@ def stop_lost_tasks(ctx: ServiceContext) -> None:
         for task in slot.tasks:
             if known.get(task.node_id) is False or task.status.state >= TaskState.COMPLETE:
                 continue
-            if not plan.is_lost(task.node_id) or drain.is_leaving(ctx, task) or awaited_data(task):
+            if not plan.is_lost(task.node_id) or drain.is_leaving(ctx, task) or task.silence:
                 continue
             if task.desired_state.wants_up:
                 task = plan.set_desired(task, TaskState.SHUTDOWN)

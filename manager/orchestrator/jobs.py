@@ -52,6 +52,8 @@ def _stop_unneeded(ctx: ServiceContext) -> None:
         if slot.live:
             done = is_done(ctx, slot)
             ctx.set_desired(slot, [t for t in slot.live if done or ctx.is_stale(t)], TaskState.SHUTDOWN)
+        if len(slot.live) > 1:  # a silent node is back before its task was replaced
+            ctx.set_desired(slot, sorted(slot.live, key=lambda t: t.status.state)[:-1], TaskState.SHUTDOWN)
         if slot.unhandled:
             ctx.set_desired(slot, [t for t in slot.unhandled if ctx.is_stale(t)], TaskState.SHUTDOWN)
 

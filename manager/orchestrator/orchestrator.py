@@ -6,6 +6,7 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
+from covey.feature_level import SILENT_TASKS
 from covey.model.objects import Cluster, Network, Node, Object, Revision, Service, Task, VolumeLocation
 from covey.model.states import NodeState, TaskState
 from manager.allocator.allocator import differ_in_addresses
@@ -24,6 +25,7 @@ from . import (
     reaper,
     restart,
     rollout,
+    silent_nodes,
     slot_claims,
     start_order,
 )
@@ -33,7 +35,7 @@ from .outage import BootIdOf, OutageDetector
 from .plan_context import PlanContext, loses_tasks
 from .service_context import ServiceContext, build_service_context
 from .slots import Slot
-from .trackers import ServiceTracker
+from .trackers import PausingClock, ServiceTracker
 from .wanted_slots import SlotsToOpen, adjust_slots, first_slots, slots_to_open
 
 
@@ -60,6 +62,8 @@ class Orchestrator:
         # By node; None until the next pass, which has a clock.
         self._down_since_ms: dict[str, int | None] = {}
         self._given_up: set[str] = set()  # nodes that have been down for a day
+        self._keeping_nodes: set[str] = set()  # those that keep their tasks in a mass silence
+        self._data_clock = PausingClock()
         self._usable_nodes: set[str] = set()  # those that do not lose their tasks
         self._changed_nodes: set[str] = set()  # their tasks may have to leave
         # Tasks that must leave, with the reason, by node; until all services have been looked at.
@@ -152,7 +156,9 @@ class Orchestrator:
         )
         if isinstance(before, Node) and isinstance(after, Node) and _is_same_for_tasks(before, after):
             return
-        usable = isinstance(after, Node) and not loses_tasks(after)
+        keeps = isinstance(after, Node) and after.status.keeps_tasks
+        (self._keeping_nodes.add if keeps else self._keeping_nodes.discard)(id)
+        usable = isinstance(after, Node) and not loses_tasks(after) and not keeps
         (self._usable_nodes.add if usable else self._usable_nodes.discard)(id)
         self._drains.observe(id, after if isinstance(after, Node) else None)
         if isinstance(after, Node) and after.status.state is NodeState.DOWN:
@@ -248,6 +254,7 @@ class Orchestrator:
     def _plan_context(self, draft: Draft, now_ms: int, now_ns: int, objects_max: int) -> PlanContext:
         cluster = next(iter(draft.all(Cluster)), None)
         history = limits.task_history_per_slot if cluster is None else cluster.spec.task_history_per_slot
+        self._data_clock.advance(now_ms, pause=bool(self._keeping_nodes))
         return PlanContext(
             draft,
             self._rng,
@@ -257,6 +264,8 @@ class Orchestrator:
             history,
             frozenset(self._given_up),
             outages=self._outages,
+            marks_silence=cluster is not None and cluster.feature_level >= SILENT_TASKS.level,
+            data_clock=self._data_clock,
         )
 
     def _give_up_nodes(self, now_ms: int) -> None:
@@ -328,6 +337,7 @@ class Orchestrator:
         if ctx.volumes:
             slot_claims.update_claims(ctx)
             data_wait.update_waits(ctx)
+        silent = silent_nodes.mark_tasks(ctx)
         eviction.stop_lost_tasks(ctx)
         eviction.stop_unfit_tasks(ctx)
         eviction.stop_unplaced_tasks(ctx)
@@ -341,6 +351,7 @@ class Orchestrator:
             restart.fill_slots(ctx, slots)
             rollout.step(ctx, slots)
             draining = drain.replace_tasks(ctx)
+        silent_nodes.stop_replaced(ctx)
         if not ctx.service.stopped:
             _start_ready_tasks(ctx)
         reaper.delete_old(ctx)
@@ -349,7 +360,7 @@ class Orchestrator:
         ctx.tracker.seen_before = True
         ctx.tracker.prune(lambda task_id: plan.draft.get(Task, task_id) is None, ctx.slots)
         (self._global.add if ctx.is_global else self._global.discard)(id)
-        watched = draining or ctx.service.update_status.state.in_progress
+        watched = draining or silent or ctx.service.update_status.state.in_progress
         (self._watched.add if watched else self._watched.discard)(id)
 
     def _tracker_of(self, service_id: str) -> ServiceTracker:
@@ -406,9 +417,8 @@ def _changes_data_rules(before: Object | None, after: Object | None) -> bool:
 
 def _is_same_for_tasks(before: Node, after: Node) -> bool:
     """Tell whether a node's change means nothing to tasks."""
-    return (before.status.state, before.status.address, before.spec, before.description, before.role) == (
-        after.status.state,
-        after.status.address,
+    same_status = replace(before.status, message=after.status.message) == after.status
+    return same_status and (before.spec, before.description, before.role) == (
         after.spec,
         after.description,
         after.role,

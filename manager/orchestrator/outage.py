@@ -71,7 +71,11 @@ class OutageDetector:
 
     def has_survived(self, task: Task) -> bool:
         """Tell whether the status of a running task can be believed: its node has not booted since it was written."""
-        return task.node_id not in self._unheard and task.meta.version > self._booted.get(task.node_id, -1)
+        return task.node_id not in self._unheard and not self.has_booted_since(task)
+
+    def has_booted_since(self, task: Task) -> bool:
+        """Tell whether the node of a task is known to have booted since the task was last written."""
+        return task.meta.version <= self._booted.get(task.node_id, -1)
 
 
 def _has_booted(before: str, after: str) -> bool:

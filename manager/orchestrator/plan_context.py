@@ -9,17 +9,19 @@ from msgspec.structs import replace
 from covey.ids import new_id
 from covey.model.missing_data import awaited_data
 from covey.model.objects import MissingData, Node, Revision, Task, TaskStatus
-from covey.model.states import Availability, NodeState, TaskState
+from covey.model.states import Availability, NodeState, SilenceState, TaskState
 from covey.model.timeline import Stage
 from manager.store.draft import Draft
 from manager.timeline import with_stage, with_stop
 
 from .outage import OutageDetector
+from .trackers import PausingClock
 
 
 def loses_tasks(node: Node) -> bool:
-    """Tell whether a node's tasks must run elsewhere: it is down or drained."""
-    return node.status.state is NodeState.DOWN or node.spec.availability is Availability.DRAIN
+    """Tell whether a node's tasks must run elsewhere: it is drained, or down other than in a mass silence."""
+    down = node.status.state is NodeState.DOWN and not node.status.keeps_tasks
+    return down or node.spec.availability is Availability.DRAIN
 
 
 @dataclass(slots=True)
@@ -40,6 +42,10 @@ class PlanContext:
     drain_until_ms: Mapping[str, int] = field(default_factory=dict[str, int])
     """The deadlines of the drained nodes that may keep their tasks for now."""
     outages: OutageDetector = field(default_factory=OutageDetector)
+    marks_silence: bool = False
+    """Whether all managers can read `Task.silence`."""
+    data_clock: PausingClock = field(default_factory=PausingClock)
+    """The time for waits for data. It stands still in a mass silence."""
     wake_ms: int | None = None
     revisions: dict[str, Revision] = field(default_factory=dict[str, Revision])  # a cache
     lost_nodes: dict[str, bool] = field(default_factory=lambda: {"": False})  # a cache of `is_lost`
@@ -128,6 +134,8 @@ class PlanContext:
         told = state >= TaskState.SHUTDOWN and task.desired_state.wants_up and not task.status.state.terminal
         timed = with_stop(self.draft, task, self.now_ns) if told else task
         after = replace(timed, desired_state=state)
+        if told and task.silence:
+            after = replace(after, silence=SilenceState.NONE)
         if told and awaited_data(task):
             after = replace(after, missing_data=None, status=replace(task.status, err=""))
         if why:

@@ -176,6 +176,8 @@ def start_ready_task(ctx: ServiceContext, slot: Slot) -> None:
         return  # most slots are like this at most times
     if not ready or any(task.desired_state >= TaskState.RUNNING for task in ready):
         return  # nothing waits, or another task is meant to run here for now
+    if slot.replaceable:
+        return  # the same: it may go on, until this one has a node
     task = max(ready, key=lambda task: (not ctx.is_stale(task), task.status.state, task.id))
     ctx.set_desired(slot, [other for other in ready if other.id != task.id], TaskState.SHUTDOWN)
     if ctx.must_wait(ctx.plan.revision(task.revision_id)):

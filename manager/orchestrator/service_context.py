@@ -217,7 +217,11 @@ def build_service_context(
         slot = slots.get(key)
         if slot is not None:
             slot.add(task)
-        elif task.desired_state < TaskState.SHUTDOWN and task.status.state < TaskState.COMPLETE:
+        elif (
+            task.desired_state < TaskState.SHUTDOWN
+            and task.status.state < TaskState.COMPLETE
+            and not task.silence
+        ):
             slots[key] = Slot(key, (task,), (task,))  # one live task, as in most slots
         else:
             slots[key] = slot = Slot(key)

@@ -7,7 +7,9 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from covey.model.objects import Task
-from covey.model.states import ServiceModeKind, TaskState
+from covey.model.states import ServiceModeKind, SilenceState, TaskState
+
+_REPLACEABLE = SilenceState.REPLACEABLE  # enum lookups are slow
 
 SlotKey = tuple[int, str]
 """(number, "") of a replicated service, (0, node id) of a global one."""
@@ -23,14 +25,15 @@ class Slot:
     """The tasks of one slot, without those that are to be removed.
 
     `live` tasks run or are meant to. `unhandled` ones ended though they were meant to run, and nobody has decided yet
-    what follows them. Both are kept, because most slots of a large service are only read (they are tuples, which the
-    garbage collector stops tracking).
+    what follows them. `replaceable` ones would be live, but their node is down (`silent_nodes`). These are kept, because
+    most slots of a large service are only read (they are tuples, which the garbage collector stops tracking).
     """
 
     key: SlotKey
     tasks: tuple[Task, ...] = ()
     live: tuple[Task, ...] = ()
     unhandled: tuple[Task, ...] = ()
+    replaceable: tuple[Task, ...] = ()
 
     def put(self, task: Task) -> None:
         """Add a task, or its new version."""
@@ -41,8 +44,10 @@ class Slot:
         """Add a task that is not here yet."""
         self.tasks = (*self.tasks, task)
         if task.desired_state.wants_up:
-            if task.status.state < TaskState.COMPLETE:
+            if is_live(task):
                 self.live = (*self.live, task)
+            elif task.status.state < TaskState.COMPLETE:
+                self.replaceable = (*self.replaceable, task)
             elif not (task.desired_state is TaskState.COMPLETE and task.status.state is TaskState.COMPLETE):
                 self.unhandled = (*self.unhandled, task)
 
@@ -51,6 +56,7 @@ class Slot:
         self.tasks = tuple(present for present in self.tasks if present.id != task.id)
         self.live = tuple(present for present in self.live if present.id != task.id)
         self.unhandled = tuple(present for present in self.unhandled if present.id != task.id)
+        self.replaceable = tuple(present for present in self.replaceable if present.id != task.id)
 
     @property
     def newest(self) -> Task | None:
@@ -71,8 +77,9 @@ class LiveTasks(NamedTuple):
 
 
 def is_live(task: Task) -> bool:
-    """Tell whether a task runs or is meant to."""
-    return task.desired_state.wants_up and task.status.state < TaskState.COMPLETE
+    """Tell whether a task runs or is meant to, and no other has to take its place."""
+    wanted = task.desired_state.wants_up and task.silence is not _REPLACEABLE
+    return wanted and task.status.state < TaskState.COMPLETE
 
 
 def age_key(task: Task) -> tuple[bool, int, int, str]:

@@ -13,6 +13,21 @@ from .slots import SlotKey
 
 
 @dataclass(slots=True)
+class PausingClock:
+    """A clock that can stand still."""
+
+    now_ms: int = 0
+    paused: bool = False
+    set_at_ms: int = 0
+
+    def advance(self, real_ms: int, *, pause: bool) -> None:
+        """Go on to a real time, and stand still from there on if `pause` is set."""
+        if not self.paused:
+            self.now_ms += real_ms - self.set_at_ms
+        self.set_at_ms, self.paused = real_ms, pause
+
+
+@dataclass(slots=True)
 class SlotUpdate:
     """A slot whose task a rollout is replacing: it waits for the new task, `task_id`.
 
@@ -103,7 +118,7 @@ class ServiceTracker:
     starts_anew: bool = False
     """Set after an outage, until the store says that its tasks wait for the services that it depends on."""
     data_awaited_since_ms: dict[SlotKey, int] = field(default_factory=dict[SlotKey, int])
-    """Since when a slot waits for the node that has its data."""
+    """Since when a slot waits for the node that has its data, by `PlanContext.data_clock`."""
     stable_tasks: set[str] = field(default_factory=set[str])
     """Tasks that ended after they had run for a while: their restarts are not delayed more and more."""
     was_stopped: bool = False

@@ -7,9 +7,14 @@ import pytest
 
 from devcluster import nodes, queries
 from devcluster.fabric import Fabric
+from devcluster.paths import OUTSIDE, address_of
 from tests.support import traces
 from tests.support.dev_cluster import ANSWER, DevCluster
+from tests.support.load import Load
+from tests.support.load_generator import Settings
 from tests.support.prober import addresses_of, asked_by_name, web_and_clients
+from tests.support.service_under_load import PORT as LOADED_PORT
+from tests.support.service_under_load import ServiceUnderLoad
 from tests.support.traces import Process
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
@@ -71,12 +76,42 @@ def test_a_worker_whose_link_is_cut_and_healed(dev: DevCluster) -> None:
 
 
 @pytest.mark.campaign
-def test_a_manager_whose_link_is_cut_and_healed(dev: DevCluster) -> None:
+def test_a_manager_whose_link_is_cut_for_long(dev: DevCluster) -> None:
     create_web(dev)
     Fabric(dev.paths).cut("m1")
-    dev.until("tasks on m1", lambda: moved_from(dev, "w1", "w2"))
+    dev.until("tasks on m1, after the hold", lambda: moved_from(dev, "w1", "w2"), 180)
     Fabric(dev.paths).heal("m1")
     until_recovered(dev)
+
+
+@pytest.mark.campaign
+def test_workers_that_are_cut_off_from_the_managers_restart_nothing_and_lose_no_request(
+    dev: DevCluster,
+) -> None:
+    workers = ["w1", "w2"]
+    service = ServiceUnderLoad(dev, 4)
+    service.begin("--constraint", "node.role==worker")
+    before = traces.all_containers(dev.paths, dev.config.nodes)
+    ports = Settings([f"{address_of(node)}:{LOADED_PORT}" for node in workers], 4, pause_ms=50)
+    names = Settings(["web:80", "tasks.web:80"], 2, pause_ms=50)
+    sources = {
+        "outside": (dev.paths.netns(OUTSIDE), ports),
+        **{n: (service.client(n), names) for n in workers},
+    }
+
+    with Load(sources) as load, load.phase("the managers are cut off"):
+        Fabric(dev.paths).cut("m1")
+        dev.until("both workers to be down", lambda: queries.ready(dev.paths) == {"m1"})
+        status = dev.call(lambda client: client.status())
+        time.sleep(7)  # the length of the cut, not a wait for something
+        Fabric(dev.paths).heal("m1")
+        dev.power_on()
+        dev.until_ready("web")
+
+    assert "not replaced for now: w1, w2" in " ".join(status.advice)
+    service.lose_nothing(load)
+    assert traces.all_containers(dev.paths, dev.config.nodes).keys() == before.keys()
+    assert len(dev.tasks("web")) == 4
 
 
 def test_a_worker_loses_power_and_boots(dev: DevCluster) -> None:

@@ -231,7 +231,7 @@ class ContainerChecker:
     # --- at the end of a run ---
 
     def check_no_restarts(self) -> None:
-        """Check a run in which only managers failed and nothing was scaled down: no task was stopped or replaced."""
+        """Check a run in which only managers failed, or all agents were cut off at once: no task was stopped."""
         if self.signalled:
             raise InvariantViolation(f"tasks {sorted(self.signalled)[:5]} were stopped for no reason")
         twice = {slot: ids for slot, ids in self.per_slot.items() if len(ids) > 1}

@@ -35,6 +35,8 @@ class Faults:
             self.kinds += [self.partition_agent] * 2
         else:  # otherwise a heartbeat that is seconds late would rightly get its node marked as down
             world.network.stream_delay_ms_max = 300.0
+        if world.profile == "cluster":
+            self.kinds += [self.partition_all_agents]
         self.normal_delay_ms = (0.3, 2.0)
         # Leaders crash soon after their election, and entries are sent one at a time. Then an entry of an old term can
         # reach a majority and still be overwritten (Raft paper, figure 8).
@@ -169,6 +171,12 @@ class Faults:
         agent = self.rng.choice(self.world.agents).name
         for manager in self.rng.choice((list(self.world.managers), [self._victim().name])):
             self.world.network.cut |= {(agent, manager), (manager, agent)}
+
+    def partition_all_agents(self) -> None:
+        """Partition all agents from all managers, as a switch that fails does."""
+        for agent in self.world.agents:
+            for manager in self.world.managers:
+                self.world.network.cut |= {(agent.name, manager), (manager, agent.name)}
 
     def crash_node(self) -> None:
         """Power a worker off, and restart it later."""

@@ -92,7 +92,9 @@ def configure_orchestration(faults: "Faults") -> None:
     faults.world.network.stream_delay_ms_max = 300.0
     nodes, partitions, leaders = (
         [faults.crash_node] * 4 + [faults.restart_agent] * 2,
-        [faults.partition_agent] * 4 + [faults.isolate] * 2 + [faults.partition_one_way],
+        [faults.partition_agent] * 4
+        + [faults.isolate] * 2
+        + [faults.partition_one_way, faults.partition_all_agents],
         [faults.crash] * 4 + [faults.transfer_leadership] * 2 + [faults.stall, faults.slow_disk],
     )
     mixed = {

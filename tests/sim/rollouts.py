@@ -321,9 +321,10 @@ class RolloutChecker:
 
 
 def is_healthy(task: Task) -> bool:
-    """Whether a task should run, does run, and is not known to be unhealthy."""
+    """Whether a task should run, does run, and is not known to be unhealthy or cut off."""
     return (
         task.desired_state.wants_up
         and task.status.state is TaskState.RUNNING
         and task.status.health is not HealthState.UNHEALTHY
+        and not task.silence
     )

@@ -24,6 +24,7 @@ from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric, default_publish
 from devcluster.paths import OUTSIDE, ClusterPaths, address_of, ipv6_of
 from devcluster.queries import TaskLine
+from manager.dispatcher.mass_silence import KEEPS_TASKS
 from tests.support import traces, warm_covey
 from tests.support.unix_http import ask
 from tests.support.waiting import TIMEOUT_S, wait_until
@@ -50,6 +51,7 @@ class DevCluster:
 
     paths: ClusterPaths
     config: DevClusterConfig
+    mass_silences: int = 0  # lines about them in the logs, at the last reset
 
     @property
     def web(self) -> str:
@@ -191,6 +193,7 @@ class DevCluster:
     def reset(self) -> None:
         """Undo what a test did, so that tests can come in any order. Fails if removed tasks leave anything behind."""
         self.power_on()
+        self._end_mass_silence()
         self.until_gateways_answer()
         self.sweep()
         self.until_none("remains of tasks", self.remains)
@@ -203,6 +206,15 @@ class DevCluster:
         if names := sorted({each.name for each in found}):
             self.covey("volume", "rm", "--force", *names)
         return not names
+
+    def _end_mass_silence(self) -> None:
+        """For a minute after one, a leader replaces no tasks of nodes that go down. A new one knows nothing of it."""
+        logs = {node: self.paths.log(node).read_text(errors="replace") for node in self.config.nodes}
+        before, self.mass_silences = self.mass_silences, sum(log.count(KEEPS_TASKS) for log in logs.values())
+        if self.mass_silences != before:
+            for node in (node for node, log in logs.items() if KEEPS_TASKS in log):
+                self.kill(node, "manager")
+            self.power_on()
 
     def sweep(self) -> None:
         """Remove all services and networks."""

@@ -35,6 +35,7 @@ from manager.leader.invariants import validate
 from manager.leader.leader import PLANNER_DEBOUNCE_MS, Changed, Leader, PlanCommitted, PlanRefused
 from manager.orchestrator import revisions
 from manager.orchestrator.outage import BootIdOf
+from manager.orchestrator.slots import is_live
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
@@ -171,12 +172,14 @@ class PlannerCluster:
         state: NodeState | None = None,
         availability: Availability | None = None,
         deadline_s: float | None = None,
+        *,
+        keeps_tasks: bool = False,
         **labels: str,
     ) -> None:
         node = self.tables.get(Node, id)
         assert node is not None
         if state is not None:
-            node = replace(node, status=replace(node.status, state=state))
+            node = replace(node, status=replace(node.status, state=state, keeps_tasks=keeps_tasks))
         if availability is not None:
             node = replace(node, spec=replace(node.spec, availability=availability))
         if deadline_s is not None:
@@ -350,10 +353,7 @@ class PlannerCluster:
         return list(self.tables.find(Task, BY_SERVICE, service_id))
 
     def live(self, service_id: str) -> list[Task]:
-        tasks = [
-            t for t in self.tasks(service_id) if t.desired_state.wants_up and not t.status.state.terminal
-        ]
-        return sorted(tasks, key=lambda t: (t.slot, t.node_id))
+        return sorted(filter(is_live, self.tasks(service_id)), key=lambda t: (t.slot, t.node_id))
 
     def running(self, service_id: str) -> list[Task]:
         return [t for t in self.live(service_id) if t.status.state is TaskState.RUNNING]

@@ -10,12 +10,12 @@ in commit order. `tests/scenarios/rewrite.py` regenerates the output.
     leader                      show web                        stop web | start web
     describe a cpus=2 gpu=x,y   keep job:1                      rollback web [2] | resume web
     hold web:2 preparing        release web:2               ask-network back [ingress]
-    drop-network back           deploy db image=db:2; web depends=db
+    drop-network back           cut a b           deploy db image=db:2; web depends=db
 
 A network may be `ipv6` or `ipv6-only`. `ask-network` and `drop-network` go through the control API, which may refuse
-them. Tasks of an image fail at their start after `break`, and are rejected after `lose`. `silence` turns an agent's
-reports off or on. A job's task completes after one second, unless its image was given to `keep`. `deploy` changes
-the named services in a stack's file, and deploys all of it.
+them. Tasks of an image fail at their start after `break`, and are rejected after `lose`. `cut` is `down` in a mass
+silence. `silence` turns an agent's reports off or on. A job's task completes after one second, unless its image was given
+to `keep`. `deploy` changes the named services in a stack's file, and deploys all of it.
 """
 
 from collections.abc import Callable, Iterator
@@ -143,6 +143,9 @@ class World(PlannerCluster):
                 self.stop(f"svc-{name}", verb == "stop")
             case "down" | "up", [name]:
                 self.set_node(name, NodeState.DOWN if verb == "down" else NodeState.READY)
+            case "cut", names:
+                for name in names:
+                    self.set_node(name, NodeState.DOWN, keeps_tasks=True)
             case "drain", [name, deadline]:
                 self.set_node(name, None, Availability.DRAIN, float(deadline.removesuffix("s")))
             case "drain" | "pause" | "activate", [name]:
@@ -279,6 +282,8 @@ class World(PlannerCluster):
             words.append(f"on {after.node_id}")
         if after.desired_state != was.desired_state:
             words.append(f"to be {after.desired_state.name.lower()}")
+        if bool(after.silence) != bool(was.silence) and after.desired_state.wants_up:
+            words.append("gets no traffic" if after.silence else "gets traffic again")
         state = after.status.state
         if state != was.status.state and (state is TaskState.RUNNING or state.terminal):
             words.append(state.name.lower())

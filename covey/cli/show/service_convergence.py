@@ -6,7 +6,7 @@ from covey import limits
 from covey.client.views import Progress
 from covey.model.missing_data import counted_state
 from covey.model.objects import Task
-from covey.model.states import HealthState, TaskState, UpdateState
+from covey.model.states import HealthState, SilenceState, TaskState, UpdateState
 
 from ..options import enum_text
 from .convergence import (
@@ -204,7 +204,7 @@ def _slots_with_task(progress: Progress, only_revision: str) -> tuple[SlotProgre
     earlier: dict[str, list[Task]] = {}
     for task in sorted(progress.tasks, key=lambda task: (task.meta.created_at_ns, task.id)):
         key = task.node_id if per_node else f"{task.slot:06d}"
-        if task.desired_state.wants_up:
+        if task.desired_state.wants_up and task.silence is not SilenceState.REPLACEABLE:
             newest[key] = task
         else:
             earlier.setdefault(key, []).append(task)

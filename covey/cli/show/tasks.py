@@ -103,7 +103,7 @@ def rows(
 
 def _state_text(task: Task, now_ns: int) -> str:
     """Return the state of a task, since when it has been in it, and the result of its health check."""
-    if task.node_id and awaited_data(task):
+    if counted_state(task) is not task.status.state:
         return "Waiting (its node is down)"
     state = f"{enum_text(task.status.state).capitalize()} {ago(task.status.at_ns, now_ns)}".rstrip()
     known = task.status.health is not HealthState.NONE and task.status.state is TaskState.RUNNING

@@ -1,11 +1,12 @@
 """Says what is wrong with a cluster's managers, and what to do. One sentence each, the most urgent first."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from covey import limits
 from covey.client.views import Reachability
 from covey.feature_level import VOLUME_LOCATIONS
-from covey.model.objects import Cluster
+from covey.model.names import listed, node_name
+from covey.model.objects import Cluster, Node
 from covey.model.quantity import duration_text
 
 from .cluster_facts import ClusterFacts, ManagerInfo
@@ -18,6 +19,21 @@ def advise(facts: ClusterFacts, join_error: str = "") -> tuple[str, ...]:
     if facts.store != "raft":
         return tuple(_on_etcd(facts))
     return (*_on_quorum(facts), *_on_members(facts), *_on_numbers(facts))
+
+
+def on_silent_nodes(nodes: Iterable[Node]) -> tuple[str, ...]:
+    """Say that evictions are held back, if they are."""
+    names = sorted(node_name(node) for node in nodes if node.status.keeps_tasks)
+    if not names:
+        return ()
+    hold, step = (
+        duration_text(ms * 1_000_000) for ms in (limits.mass_silence_hold_ms, limits.mass_silence_release_ms)
+    )
+    return (
+        f"most workers went silent at once, so the tasks of these are not replaced for now: {listed(names)}. Check the "
+        f"network between them and the managers. After {hold} their tasks are replaced, a few nodes every {step}; to "
+        "replace those of a node now, run `covey node update --availability drain NODE`",
+    )
 
 
 def notes_on(cluster: Cluster | None) -> tuple[str, ...]:

@@ -11,7 +11,7 @@ from covey.model.states import TaskState
 from covey.v1 import objects_pb2
 from covey.v1.control_pb2 import ExplainServiceResponse, RuledOut, TaskExplanation
 from covey.wire.codec import to_message
-from manager.orchestrator.slots import SlotKey, slot_key
+from manager.orchestrator.slots import SlotKey, is_live, slot_key
 from manager.scheduler.feasibility import check_feasibility
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.view import BY_SERVICE, View
@@ -42,7 +42,7 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
     revision = view.get(Revision, service.revision_id)
     assert revision is not None, f"the current revision of service {service.name} is there"
     tasks = view.find(Task, BY_SERVICE, service.id)
-    wanted = [t for t in tasks if t.desired_state.wants_up and not t.status.state.terminal]
+    wanted = [t for t in tasks if is_live(t)]
     slots = _tasks_by_slot(revision, tasks)
     completed = sum(any(_proves_done(revision, task) for task in here) for here in slots.values())
     shown = _tasks_of_slot(slots, target) if isinstance(target, Task) else _problems_first(slots)

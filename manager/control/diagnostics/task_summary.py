@@ -6,7 +6,7 @@ from covey.model.dependencies import describe_wait
 from covey.model.missing_data import awaited_data
 from covey.model.names import node_name, place_name
 from covey.model.objects import Node, Revision, Service, Task
-from covey.model.states import Availability, HealthState, NodeState, RestartCondition, TaskState
+from covey.model.states import Availability, HealthState, NodeState, RestartCondition, SilenceState, TaskState
 from manager.store.view import View
 
 S = TaskState
@@ -57,6 +57,8 @@ def _current_state(view: View, service: Service, task: Task) -> str:
         return _stopping(view, task, where)
     if awaited_data(task) and status.err:
         return status.err
+    if task.silence is SilenceState.REPLACEABLE:
+        return f"gets no traffic, as its node {where} is down; it goes on if that is back before the task is replaced"
     if status.state < S.ASSIGNED:
         if task.desired_state < S.RUNNING and task.quick_ends:
             return status.message
@@ -92,6 +94,7 @@ def _running(view: View, task: Task, where: str) -> str:
     node = view.get(Node, task.node_id)
     if node is not None and node.status.state is not NodeState.READY:
         text += f"; the node is {node.status.state.name.lower()}, so this may be out of date"
+        text += "; many nodes are silent, so it is not replaced for now" * node.status.keeps_tasks
     elif node is not None and node.spec.availability is Availability.DRAIN:
         text += (
             "; the node is drained: the task stops when its replacement is ready, or at the drain deadline"

@@ -95,6 +95,6 @@ def test_a_node_that_comes_back_during_a_paused_update_runs_what_it_ran_before()
     assert cluster.service(service_id).update_status.state is UpdateState.PAUSED
     cluster.report(lost, TaskState.FAILED, "lost: the host restarted")
     cluster.set_node("n1", NodeState.READY)
-    cluster.run(1)
+    cluster.run(6)
     (task,) = (task for task in cluster.running(service_id) if task.node_id == "n1")
     assert task.revision_id == first

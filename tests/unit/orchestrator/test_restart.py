@@ -114,7 +114,7 @@ def test_a_task_lost_with_its_node_is_not_waited_for() -> None:
     cluster.plan()
     (task,) = cluster.live(service_id)
     assert (task.desired_state, task.status.state) == (TaskState.RUNNING, TaskState.ASSIGNED)
-    assert cluster.commits == before + 1
+    assert cluster.commits == before + 2, "one gives it a node, the next one stops the old task"
     old = [t for t in cluster.tasks(service_id) if t.node_id == home]
     assert [t.desired_state for t in old] == [TaskState.SHUTDOWN]
 

@@ -1,0 +1,74 @@
+"""Tasks on nodes that are down. Nobody knows whether they run, so two questions have separate answers.
+
+*Does the task get traffic?* No, except in a mass silence (`manager.dispatcher.mass_silence`): then a service keeps its
+endpoints on silent nodes unless it has others.
+
+*Is it replaced?* Not in a mass silence, and not while it waits for its data (`data_wait`). Otherwise its slot gets a new
+task at once. But the old one is only told to stop once that has a node. So if its own node returns first, it goes on
+untouched, and the new task is stopped; unless the node has booted meanwhile.
+
+`Task.silence` stores both answers. Tasks that have not started, and all tasks below feature level 3, are stopped at once
+(`eviction`).
+"""
+
+from msgspec.structs import replace
+
+from covey.model.missing_data import awaited_data
+from covey.model.objects import Task
+from covey.model.states import Availability, SilenceState, TaskState
+
+from . import drain, jobs
+from .service_context import ServiceContext
+
+
+def mark_tasks(ctx: ServiceContext) -> bool:
+    """Bring `Task.silence` up to date. Tells whether it depends on what other tasks of the service do next."""
+    plan = ctx.plan
+    node_ids = {task.node_id for slot in ctx.slots.values() for task in slot.live}
+    down = {id for id in node_ids if id and plan.is_down(id)} if plan.marks_silence else set[str]()
+    marked = [
+        (slot, task)
+        for slot in ctx.slots.values()
+        for task in (slot.live + slot.replaceable if slot.replaceable else slot.live)
+        if task.silence or task.node_id in down
+    ]
+    live = (task for slot in ctx.slots.values() for task in slot.live)
+    served = bool(marked) and any(task.node_id not in down and drain.is_serving(task) for task in live)
+    depends = False
+    for slot, task in marked:
+        if plan.exhausted:
+            return True
+        if task.silence and plan.outages.has_booted_since(task):
+            ctx.set_desired(slot, [task], TaskState.SHUTDOWN)
+            continue
+        state = _state_of(ctx, task, served=served)
+        if state is not task.silence:
+            slot.put(plan.put(replace(task, silence=state)))
+        replaced = state is SilenceState.REPLACEABLE and not ctx.is_global
+        depends = depends or replaced or (task.node_id in down and not plan.is_lost(task.node_id))
+    return depends
+
+
+def _state_of(ctx: ServiceContext, task: Task, *, served: bool) -> SilenceState:
+    if awaited_data(task):
+        return SilenceState.KEPT
+    node = ctx.plan.node(task.node_id)
+    if node is None or not ctx.plan.is_down(node.id) or node.spec.availability is Availability.DRAIN:
+        return SilenceState.NONE
+    if node.status.keeps_tasks:
+        return SilenceState.KEPT if served else SilenceState.NONE
+    if task.status.state < TaskState.STARTING or (ctx.is_job and ctx.is_global):
+        return SilenceState.NONE
+    return SilenceState.REPLACEABLE
+
+
+def stop_replaced(ctx: ServiceContext) -> None:
+    """Stop the tasks on silent nodes whose replacements have a node, and those that are not needed any more."""
+    for slot in ctx.slots.values():
+        if not slot.replaceable or ctx.plan.exhausted:
+            continue
+        placed = any(task.node_id and not ctx.plan.is_down(task.node_id) for task in slot.live)
+        if placed or ctx.service.stopped or jobs.is_done(ctx, slot):
+            ctx.set_desired(slot, slot.replaceable, TaskState.SHUTDOWN)
+        elif ctx.is_job:
+            ctx.set_desired(slot, filter(ctx.is_stale, slot.replaceable), TaskState.SHUTDOWN)
