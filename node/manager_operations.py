@@ -172,9 +172,10 @@ async def force_new_cluster(daemon: Daemon, advertise_address: str) -> None:
             "the state of this cluster is in etcd, so a single manager is enough once it can connect to etcd; repair "
             "etcd (see its disaster recovery guide), or restore a backup on a host that is not in a cluster"
         )
-    if not (daemon.state / "manager" / "log.db").exists():
+    log_file = daemon.state / "manager" / "log.db"
+    if not log_file.exists() or not log_file.stat().st_size:
         raise FailedPrecondition(
-            f"{daemon.state / 'manager'} is missing, so this manager has no state; run this on another "
+            f"{log_file} is missing or empty, so this manager has no state; run this on another "
             "manager, or run `covey leave --force` and restore a backup"
         )
     await _require_no_majority(daemon.run)

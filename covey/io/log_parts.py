@@ -42,7 +42,7 @@ _DELETED = frozenset(
     agent.runtime.fake_volumes agent.runtime.faulty_runtime agent.tunnels.fake_tunnels manager.raft.fake_disk
     manager.raft.faulty_disk manager.raft.io.loopback manager.roles.fake_group manager.store.log.fake_log
     manager.store.log.faulty_log manager.orchestrator.first_tasks manager.store.new_tasks
-    covey.io.kept_connections covey.io.partial_import
+    covey.io.kept_connections covey.io.partial_import manager.raft.io.wal
     covey.cli.late_modules covey.wire.daemon_service covey.wire.direct_channel covey.wire.event_loop covey.wire.http2
     """.split()
 )

@@ -3,7 +3,7 @@
 With it, a restarted agent can continue while no manager answers. Rows are replaced as a whole. They are collected for a
 few milliseconds, and a thread writes them in one transaction. If that fails (a full disk), it is retried, together
 with newer rows. `wait_durable` waits until earlier rows are on disk. Registry credentials are never written
-(`agent.tasks.assignment_cache.redact_credentials`).
+(`agent.tasks.assignment_cache.redact_credentials`). A damaged file is refused when it is opened (see `checksum`).
 """
 
 import asyncio
@@ -20,10 +20,12 @@ from agent.tasks.events import SavedTaskState
 from agent.tasks.kept_volumes import VolumesToKeep
 from covey import limits
 from covey.errors import Corrupt, FailedPrecondition, Unavailable
+from covey.io.sqlite_wal import lost_frame
 from covey.model.assignments import AssignmentSet
 from covey.model.objects import ClusterVersion
 from covey.model.tables import NetworkTable, NetworkTableDelta
 
+from . import checksum
 from .table_journal import CHANGE, TABLE, TableJournal, replay
 
 AGENT_WRITE_BATCH_MS = 5
@@ -85,15 +87,27 @@ class Database:
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             self._sqlite = self._open(cluster_id)
         except sqlite3.OperationalError as error:
+            if getattr(error, "sqlite_errorcode", 0) == sqlite3.SQLITE_ERROR:  # its tables are damaged
+                raise self._corrupt(str(error)) from error
             raise self._write_error(error) from error
-        except sqlite3.DatabaseError as error:
+        except (
+            sqlite3.DatabaseError,
+            UnicodeDecodeError,
+        ) as error:  # the latter: sqlite quotes damaged bytes
             raise self._corrupt(str(error)) from error
 
     def _open(self, cluster_id: str) -> sqlite3.Connection:
+        # First, because sqlite drops everything after a damaged frame.
+        if lost_frame(self._path.with_name(f"{self._path.name}-wal")) is not None:
+            raise self._corrupt("its write-ahead file is damaged")
         sqlite = sqlite3.connect(self._path, check_same_thread=False, isolation_level=None)
+        sqlite.text_factory = lambda text: text.decode(errors="replace")  # the checksum finds damaged text
         try:
+            if damage := checksum.find_damage(sqlite):
+                raise self._corrupt(damage)
             sqlite.execute("PRAGMA journal_mode=WAL")
             sqlite.execute("PRAGMA synchronous=FULL")
+            sqlite.execute("BEGIN")
             sqlite.execute(
                 "CREATE TABLE IF NOT EXISTS rows (kind TEXT, id TEXT, body BLOB, PRIMARY KEY (kind, id)) WITHOUT ROWID"
             )
@@ -110,6 +124,8 @@ class Database:
                     f"{self._path} belongs to cluster {found['cluster']}, but this node to {cluster_id}: "
                     "run `covey leave`, or remove the file if that cluster is gone"
                 )
+            checksum.begin(sqlite)
+            sqlite.execute("COMMIT")
         except BaseException:
             sqlite.close()
             raise
@@ -209,12 +225,10 @@ class Database:
 
     def _write(self, batch: dict[_Row, msgspec.Struct | None]) -> None:
         encode = msgspec.msgpack.encode
-        rows = [(kind, id, encode(value)) for (kind, id), value in batch.items() if value is not None]
-        gone = [row for row, value in batch.items() if value is None]
+        rows = [(row, None if value is None else encode(value)) for row, value in batch.items()]
         self._sqlite.execute("BEGIN IMMEDIATE")
         try:
-            self._sqlite.executemany("INSERT OR REPLACE INTO rows VALUES (?, ?, ?)", rows)
-            self._sqlite.executemany("DELETE FROM rows WHERE kind = ? AND id = ?", gone)
+            checksum.write_rows(self._sqlite, rows)
             self._sqlite.execute("COMMIT")
         except sqlite3.Error:
             if self._sqlite.in_transaction:

@@ -2,7 +2,7 @@
 
 * `sqlite_disk`: `SqliteDisk`, the `RaftDisk` that managers use. One thread of its own writes the log. Writes that
   wait while it syncs go into the next transaction together, so that one fsync serves many.
-* `sqlite_log`: the log and the hard state, in a sqlite file. `database` opens the file, `wal` checks it for damage.
+* `sqlite_log`: the log and the hard state, in a sqlite file. `database` opens the file, and checks it for damage.
 * `snapshots`: snapshots as files. `keys`: the key that log and snapshots are encrypted with.
 * `member_files`: opens all of that, and checks that it fits together. `files`: durable directories and files.
 * `recovery`: makes a member the only one, after the majority was lost.

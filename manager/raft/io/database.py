@@ -7,11 +7,12 @@ from pathlib import Path
 from covey import errors
 from covey.errors import LogFailed
 from covey.io.files import sync_directory
+from covey.io.sqlite_wal import lost_frame
 
 from .files import make_directory, refusal, rejoin, sync_file
-from .wal import lost_frame
 
 FORMAT = 2
+_CREATED = "log-created"
 # What sqlite raises. If a message quotes damaged bytes, decoding it fails.
 SQLITE_ERRORS = (sqlite3.Error, UnicodeDecodeError)
 
@@ -44,7 +45,10 @@ def probe(path: Path, cluster_id: str) -> int | None:
 
     To be called before anything else opens the log: sqlite deletes what it takes for an incomplete end.
     """
-    if not path.exists():
+    if (
+        not path.exists() or not path.stat().st_size
+    ):  # sqlite would delete the write-ahead file of an empty one
+        _refuse_if_lost(path)
         return None
     ahead = path.with_name(f"{path.name}-wal")
     if (frame := lost_frame(ahead)) is not None:
@@ -54,11 +58,30 @@ def probe(path: Path, cluster_id: str) -> int | None:
         )
     database = connect(path)
     try:
-        return format_of(database, path, cluster_id)
+        found = format_of(database, path, cluster_id)
     except SQLITE_ERRORS as error:
         raise unopened(path, error) from error
     finally:
         database.close()
+    if found is None:
+        _refuse_if_lost(path)
+    return found
+
+
+def note_created(path: Path) -> None:
+    """Record beside a log that it exists, so that its loss is not taken for the first start of a manager."""
+    marker = path.with_name(_CREATED)
+    if not marker.exists():
+        marker.touch(mode=0o600)
+        sync_directory(path.parent)
+
+
+def _refuse_if_lost(path: Path) -> None:
+    if path.with_name(_CREATED).exists():
+        raise errors.Corrupt(
+            f"the log {path} is {'empty' if path.exists() else 'missing'}, but this manager had one; put back a copy "
+            f"of {path.parent}. Or, {rejoin(path.parent)}"
+        )
 
 
 def format_of(database: sqlite3.Connection, path: Path, cluster_id: str) -> int | None:

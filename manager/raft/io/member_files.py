@@ -7,7 +7,7 @@ from msgspec import Struct
 from covey import errors
 
 from ..entry import PersistentState, SnapshotMark
-from .database import probe
+from .database import note_created, probe
 from .files import DirectoryLock, make_directory, refusal, rejoin
 from .keys import DataKey, KeyFile
 from .snapshots import SnapshotFiles
@@ -57,6 +57,7 @@ def _open(lock: DirectoryLock, directory: Path, cluster_id: str, key: DataKey | 
         key = file.create() if found is None and not file.exists else file.key()
     log = SqliteLog(path, cluster_id, key)
     try:
+        note_created(path)
         snapshots = SnapshotFiles(folder, cluster_id, key)
         snapshots.recover(log.state.installed)
         return MemberFiles(lock, log, snapshots)

@@ -1,8 +1,12 @@
 import asyncio
+import shutil
 import sqlite3
 from collections.abc import Awaitable, Callable
+from contextlib import closing
 from pathlib import Path
+from random import Random
 
+import msgspec
 import pytest
 
 from agent.tasks.events import SavedTaskState
@@ -11,6 +15,7 @@ from covey.errors import Corrupt, FailedPrecondition, Unavailable
 from covey.model.objects import ClusterVersion, TaskStatus
 from covey.model.states import TaskState
 from covey.model.tables import NetworkTable
+from tests.support.campaign import in_campaign
 from tests.support.task_host import NETWORK, endpoint, revision, task
 from tests.support.waiting import wait_until_async
 
@@ -128,4 +133,56 @@ def test_a_file_that_is_no_database_is_named_with_the_remedy(tmp_path: Path) -> 
     path = tmp_path / "tasks.db"
     path.write_bytes(b"not a database at all" * 100)
     with pytest.raises(Corrupt, match="move it away"):
+        Database(path, "c1")
+
+
+async def some_tasks(database: Database) -> None:
+    for n in range(40):
+        database.put("task", f"t{n}", task(f"t{n}"))
+        database.put("endpoint", f"e{n}", endpoint(f"t{n}"))
+
+
+@pytest.mark.parametrize("flips", [60, in_campaign(3000)])
+def test_a_flipped_bit_never_loads_as_other_content(tmp_path: Path, flips: int) -> None:
+    path, rng, refused = tmp_path / "tasks.db", Random(1), 0
+    using(path, some_tasks)
+    saved, intact = using(path, nothing), path.read_bytes()
+    for _ in range(flips):
+        damaged = bytearray(intact)
+        damaged[rng.randrange(len(damaged))] ^= 1 << rng.randrange(8)
+        path.write_bytes(damaged)
+        try:
+            assert using(path, nothing) == saved
+        except Corrupt:
+            refused += 1
+    assert refused > flips // 10
+
+
+def test_a_flipped_bit_in_the_write_ahead_file_of_a_killed_agent_is_noticed(tmp_path: Path) -> None:
+    async def write_and_copy(database: Database) -> None:
+        for n in range(3):
+            database.put("task", f"t{n}", task(f"t{n}"))
+            await database.wait_durable(database.ticket)
+        shutil.copytree(tmp_path / "running", tmp_path / "killed")
+
+    using(tmp_path / "running" / "tasks.db", write_and_copy)
+    ahead = tmp_path / "killed" / "tasks.db-wal"
+    damaged = bytearray(ahead.read_bytes())
+    damaged[len(damaged) // 2] ^= 1
+    ahead.write_bytes(damaged)
+    with pytest.raises(Corrupt, match=r"write-ahead file is damaged.*move it away"):
+        Database(tmp_path / "killed" / "tasks.db", "c1")
+
+
+def test_an_earlier_release_can_write_in_between(tmp_path: Path) -> None:
+    path = tmp_path / "tasks.db"
+    using(path, some_tasks)
+    with closing(sqlite3.connect(path, isolation_level=None)) as earlier:  # with its statements
+        assert {kind for (kind,) in earlier.execute("SELECT kind FROM rows")} == {"meta", "task", "endpoint"}
+        body = msgspec.msgpack.encode(task("written-by-earlier"))
+        earlier.execute("INSERT OR REPLACE INTO rows VALUES (?, ?, ?)", ("task", "t0", body))
+        earlier.execute("DELETE FROM rows WHERE kind = ? AND id = ?", ("task", "t1"))
+    assert len(using(path, nothing).assigned.tasks) == 39
+    path.write_bytes(path.read_bytes().replace(b"written-by-earlier", b"written-by-earlies"))
+    with pytest.raises(Corrupt, match="do not match their checksum"):
         Database(path, "c1")

@@ -421,7 +421,7 @@ def test_a_log_that_no_snapshot_reaches_is_an_error(tmp_path: Path) -> None:
 
 def test_a_lost_log_beside_a_snapshot_is_an_error(tmp_path: Path) -> None:
     run(fill(tmp_path))
-    for path in tmp_path.glob("log.db*"):
+    for path in tmp_path.glob("log*"):  # also `log-created`, which earlier releases do not write
         path.unlink()
     for _ in range(2):
         with pytest.raises(
