@@ -11,11 +11,11 @@ import time
 
 from msgspec.structs import replace
 
-from covey.errors import FailedPrecondition, InvalidArgument
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.identity import NodeIdentity
 from covey.model.states import NodeRole
 
-from . import addresses, manager_client, membership
+from . import addresses, local_manager, manager_client, membership
 from .daemon import Daemon
 from .membership import HostMembership
 
@@ -33,7 +33,7 @@ async def rejoin(
     """Return to the cluster by the manager at `address`. Raises `FailedPrecondition` if there is no need."""
     assert daemon.member is not None
     known, identity = daemon.member
-    if not identity.problem(time.time_ns()) and await manager_client.any_accepts(identity, known.managers):
+    if not identity.problem(time.time_ns()) and await _has_managers(daemon, known, identity):
         daemon.require_no_cluster()
     _require_same_addresses(daemon, known, advertise_address, data_address, listen_address)
     renewed, managers = await manager_client.rejoin(token, address, identity)
@@ -49,6 +49,16 @@ async def rejoin(
         raise
     log.info("this node has a new certificate, and its managers are at %s", ", ".join(managers))
     return renewed
+
+
+async def _has_managers(daemon: Daemon, known: HostMembership, identity: NodeIdentity) -> bool:
+    """Return whether this node reaches its cluster. A manager that was left behind reaches only itself."""
+    if identity.identity.role is NodeRole.WORKER:
+        return await manager_client.any_accepts(identity, known.managers)
+    try:
+        return (await local_manager.status(daemon.run)).has_quorum
+    except (CoveyError, OSError):
+        return False  # a manager that does not start has no quorum either
 
 
 def _require_same_addresses(

@@ -123,5 +123,12 @@ def test_several_managers_return_and_a_demoted_one_gains_nothing(
 
     off_for_100_days(dev, root, "m1", "m2")
     boot(dev, "m1")
-    dev.covey("init", "--force-new-cluster", node="m1", timeout_s=120)
-    until_ready(dev, "m1", "m3")
+    moved = address_of("m1").rpartition(".")[0] + ".201"
+    dev.set_address("m1", moved, remove=address_of("m1"))
+    dev.covey("init", "--force-new-cluster", "--advertise-addr", moved, node="m1", timeout_s=120)
+    boot(dev, "m2")
+    dev.until("m2 to renew", lambda: "Problem" not in dev.covey(*INFO, node="m2"))
+    for node in ("m2", "m3"):
+        assert "rejoined its cluster as a worker" in dev.covey(*join_command(dev), node=node)
+    until_ready(dev, "m1", "m2", "m3")
+    assert "already node" in dev.refused(*join_command(dev), node="m1")
