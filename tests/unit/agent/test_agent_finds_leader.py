@@ -39,7 +39,7 @@ from agent.session.messages import (
     SessionStarted,
 )
 from covey import limits
-from covey.model.objects import ClusterVersion, NodeDescription
+from covey.model.objects import ClusterVersion, NodeDescription, NodeTrust
 from covey.model.states import NodeRole
 from covey.statemachine import Tick
 
@@ -269,6 +269,20 @@ def test_a_change_of_role_or_of_managers_is_passed_on_to_coveyd_once() -> None:
     assert hear(session, promoted) == [], "while coveyd is at it"
     assert list(session.step(MembershipApplied(ok=True))) == []
     assert hear(session, promoted) == []
+
+
+def test_roots_are_reported_as_trusted_only_once_coveyd_has_them() -> None:
+    session = opened(new())
+    first, second = (NodeMembership(NodeRole.WORKER, ALL, NodeTrust(step, ("root",))) for step in "12")
+    assert hear(session, first) == [ApplyMembership(first)]
+    assert list(session.step(MembershipApplied(ok=False))) == []
+    assert hear(session, first) == [ApplyMembership(first)]
+    hear(session, second)
+    assert list(session.step(MembershipApplied(ok=True))) == [
+        ApplyMembership(second),
+        SendToManager(session.number, session.description),
+    ]
+    assert session.description.trust == first.trust
 
 
 def test_the_order_of_managers_makes_no_difference() -> None:

@@ -12,7 +12,10 @@ from covey.model.objects import (
     Node,
     NodeDescription,
     NodeNetworking,
+    NodeTrust,
     Revision,
+    RootCa,
+    RootRotation,
     Service,
     Task,
     TaskStatus,
@@ -256,6 +259,18 @@ def test_agents_learn_another_heartbeat_period_at_once() -> None:
         ]
         assert started.heartbeat_period_ms == period_ms
         assert sessions.liveness.grace_ms == 3 * period_ms
+
+
+def test_agents_learn_each_step_of_a_rotation_of_the_root_at_once_or_when_they_connect() -> None:
+    tables = two_nodes_one_service()
+    sessions = Sessions(tables)
+    register(sessions, "s", "n1")
+    (cluster,) = tables.all(Cluster)
+    rotation = RootRotation(in_progress=True, step="one", next_root=RootCa(digest="new"))
+    changed = change(tables, replace(cluster, root_ca=RootCa(digest="old"), root_rotation=rotation))
+    trust = NodeTrust("one", ("old", "new"))
+    assert list(sessions.step(CommitApplied(changed))) == [SendMembership("s", NodeRole.WORKER, (), trust)]
+    assert SendMembership("t", NodeRole.WORKER, (), trust) in register(sessions, "t", "n2")
 
 
 def test_a_silent_node_must_register_again_to_be_ready() -> None:
