@@ -261,6 +261,7 @@ manager_starting_ms = 600_000  # on a slow host, while the first process of a ne
 manager_joined_ms = 60_000  # until a joining manager has the state and may vote, or a single manager leads
 demotion_timeout_s = 60.0
 events_reconnect_s = 60.0  # how long `covey events` waits for a manager to come back
+logs_reconnect_s = 60.0  # how long `service logs --follow` waits for a manager and a leader to come back
 status_timeout_s = 5.0  # a manager answers from memory, and asks the leader at most once
 stop_tasks_timeout_s = 600  # tasks choose their own grace periods
 

@@ -7,6 +7,7 @@ rotated by renaming. A manager asks for logs over the session (`LogSubscription`
 new lines until the tasks have ended.
 
 * `lines.py`: the format, joining of long lines, and which lines are selected.
+* `cursors.py`: how far a reader has got, so that another subscription can go on there.
 * `log_files.py`: reads a log's history and new lines, across rotations.
 * `log_reader.py`: the logs of some containers, as one reader gets them.
 * `log_publisher.py`: the streams to managers.

@@ -1,5 +1,6 @@
 """The lines of a container's log: parses them, joins the parts of long ones, and selects those that a reader wants."""
 
+from collections.abc import Iterator
 from datetime import datetime
 from typing import NamedTuple
 
@@ -13,12 +14,14 @@ class OutputLine(NamedTuple):
     """One line as the container wrote it, without its newline.
 
     If `partial`, the line continues in the next record of its stream. All parts of a line have the time of its beginning.
+    For readers who follow, `cursor` says where the log goes on after it.
     """
 
     at_ns: int
     stderr: bool
     data: bytes
     partial: bool = False
+    cursor: bytes = b""
 
 
 class FileLine(NamedTuple):
@@ -63,22 +66,30 @@ class LineJoiner:
 
     def __init__(self) -> None:
         self._parts: dict[bool, tuple[int, bytearray]] = {}
+        self._places: dict[bool, int] = {}
 
-    def feed(self, line: FileLine) -> OutputLine | None:
-        """Take the next line of the file. Returns the container's line if it is complete now, or too long to wait."""
+    def feed(self, line: FileLine, place: int = 0) -> OutputLine | None:
+        """Take the file's line at `place`. Returns the container's line if it is complete now, or too long to wait."""
         held = self._parts.pop(line.stderr, None)
         if held is None and line.full:
             return OutputLine(line.at_ns, line.stderr, line.data)
         at_ns, data = held or (line.at_ns, bytearray())
+        if not data:
+            self._places[line.stderr] = place
         data += line.data
         if line.full:
             return OutputLine(at_ns, line.stderr, bytes(data))
         self._parts[line.stderr] = (at_ns, data)
         return self._take(line.stderr) if len(data) >= limits.container_log_record_bytes_max else None
 
-    def flush(self) -> list[OutputLine]:
+    def flush(self) -> Iterator[OutputLine]:
         """What is there of lines whose end has not been written."""
-        return [self._take(stderr) for stderr, (_, data) in sorted(self._parts.items()) if data]
+        return (self._take(stderr) for stderr, (_, data) in sorted(self._parts.items()) if data)
+
+    def returned_up_to(self, stderr: bool, place: int) -> int:
+        """Where that begins of a stream which was not returned yet, if the file was read up to `place`."""
+        held = self._parts.get(stderr)
+        return self._places[stderr] if held and held[1] else place
 
     def _take(self, stderr: bool) -> OutputLine:
         at_ns, data = self._parts[stderr]

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from agent.session.messages import LogSelection
 
+from .cursors import FILE_HEAD_BYTES, LogCursors
 from .lines import LineJoiner, OutputLine, is_selected, parse
 
 CONTAINER_LOG_READ_BYTES = 64 * 1024
@@ -17,23 +18,48 @@ CONTAINER_LOG_READ_BYTES = 64 * 1024
 class LogFiles:
     """One container's log. `history` has the lines up to the moment when this object was made, `appended` those after it.
 
-    Files are kept open, so that a rotation in between neither hides nor repeats a line.
+    Files are kept open, so that a rotation in between neither hides nor repeats a line. With a `cursor`, the history is
+    all that follows it; `has_gap` says that rotation has deleted its file, and perhaps lines after it.
     """
 
-    def __init__(self, path: Path, options: LogSelection) -> None:
+    def __init__(self, path: Path, options: LogSelection, cursor: bytes = b"") -> None:
         self._path = path
         self._options = options
         self._joiner = LineJoiner()
         self._rest = b""
         self._current = _open(path)
-        self._end = os.fstat(self._current).st_size if self._current >= 0 else 0
-        self._offset = self._end
         numbers = sorted(
             (int(each.suffix[1:]) for each in path.parent.glob(f"{path.name}.[0-9]*")), reverse=True
         )
         self._older = [fd for number in numbers if (fd := _open_older(path, number)) >= 0]
         if self._current >= 0:
             self._older = [fd for fd in self._older if not _same(fd, self._current)]
+        self._ranges = [(fd, os.fstat(fd).st_size) for fd in (*self._older, self._current) if fd >= 0]
+        self._offset = self._ranges[-1][1] if self._current >= 0 else 0  # in the current file
+        self._place = 0  # the same, in all files
+        self._cursors = LogCursors()
+        for fd, size in self._ranges:
+            if size:
+                self._add_file(fd)
+            self._place += size
+        self._resumes = bool(cursor)
+        stdout, stderr = self._cursors.decode(cursor) if cursor else (0, 0)
+        self._first = (stdout or 0, stderr or 0)  # the places before which the reader has all lines
+        self.has_gap = bool(self._ranges) and None in (stdout, stderr)
+
+    def _add_file(self, fd: int) -> None:
+        self._cursors.add_file(self._place, os.fstat(fd).st_ino, os.pread(fd, FILE_HEAD_BYTES, 0))
+
+    @property
+    def cursor(self) -> bytes:
+        """Where the log goes on, once the history has been read."""
+        return self._cursor_at(self._place - len(self._rest), self._joiner)
+
+    def _cursor_at(self, place: int, joiner: LineJoiner) -> bytes:
+        return self._cursors.encode(
+            max(self._first[False], joiner.returned_up_to(False, place)),
+            max(self._first[True], joiner.returned_up_to(True, place)),
+        )
 
     def close(self) -> None:
         """Close the files."""
@@ -44,64 +70,77 @@ class LogFiles:
 
     def history(self) -> Iterator[OutputLine]:
         """The selected lines that were there when this object was made, oldest first."""
-        ranges = [(fd, os.fstat(fd).st_size) for fd in self._older]
-        if self._current >= 0:
-            ranges.append((self._current, self._end))
         tail = self._options.tail
-        if tail is None or tail < 0:
-            yield from self._records(ranges, 0)
+        if self._resumes or tail is None or tail < 0:
+            yield from self._records(min(self._first), cut=False)
         elif tail > 0:
-            yield from self._tail(ranges, tail)
+            yield from self._tail(tail)
 
-    def _tail(self, ranges: list[tuple[int, int]], tail: int) -> Iterator[OutputLine]:
+    def _tail(self, tail: int) -> Iterator[OutputLine]:
         """The last `tail` lines. Reads more and more of the end until there are enough."""
-        total = sum(size for _, size in ranges)
         window = CONTAINER_LOG_READ_BYTES
         while True:
-            skipped = max(0, total - window)
+            skipped = max(0, self._place - window)
             # One more than needed: the first may be half a line.
-            newest = deque(_lines(self._records(ranges, skipped)), maxlen=min(tail, sys.maxsize - 1) + 1)
+            newest = deque(
+                _lines(self._records(skipped, cut=skipped > 0)), maxlen=min(tail, sys.maxsize - 1) + 1
+            )
             if skipped == 0 or len(newest) > tail:
                 yield from chain.from_iterable(list(newest)[-tail:])
                 return
             window *= 4
 
-    def _records(self, ranges: list[tuple[int, int]], skip: int) -> Iterator[OutputLine]:
-        joiner, rest, cut = LineJoiner(), b"", skip > 0
-        for fd, size in ranges:
-            offset = min(skip, size)
-            skip -= offset
+    def _records(self, skip: int, *, cut: bool) -> Iterator[OutputLine]:
+        """The history from the place `skip` on. If `cut`, that may be within a line."""
+        joiner, rest, begin = LineJoiner(), b"", 0
+        for fd, size in self._ranges:
+            offset = max(0, skip - begin)
             while offset < size:
                 block = os.pread(fd, min(CONTAINER_LOG_READ_BYTES, size - offset), offset)
                 if not block:
                     break
+                place = begin + offset - len(rest)
                 offset += len(block)
                 *lines, rest = (rest + block).split(b"\n")
                 if cut and lines:
-                    del lines[0]
+                    place += len(lines.pop(0)) + 1
                     cut = False
-                yield from self._wanted(lines, joiner)
-        yield from self._selected(joiner.flush())
+                yield from self._wanted(lines, place, joiner)
+            begin += size
         # `appended` completes a line that was cut off at the end of the current file.
         self._joiner, self._rest = joiner, rest
+        yield from self._flushed()
 
-    def _wanted(self, lines: list[bytes], joiner: LineJoiner) -> Iterator[OutputLine]:
-        parsed = filter(None, map(parse, lines))
-        return self._selected(record for line in parsed if (record := joiner.feed(line)) is not None)
+    def _wanted(self, lines: list[bytes], place: int, joiner: LineJoiner) -> Iterator[OutputLine]:
+        """The selected ones of the lines of the file that begin at `place`."""
+        for text in lines:
+            begin, place = place, place + len(text) + 1
+            line = parse(text)
+            if line is None or begin < self._first[line.stderr]:
+                continue
+            record = joiner.feed(line, begin)
+            if record is not None and is_selected(record, self._options):
+                yield self._with_cursor(record, place, joiner)
 
-    def _selected(self, records: Iterable[OutputLine]) -> Iterator[OutputLine]:
-        return (record for record in records if is_selected(record, self._options))
+    def _flushed(self) -> Iterator[OutputLine]:
+        for record in self._joiner.flush():
+            if is_selected(record, self._options):
+                yield self._with_cursor(record, self._place - len(self._rest), self._joiner)
+
+    def _with_cursor(self, record: OutputLine, place: int, joiner: LineJoiner) -> OutputLine:
+        return record._replace(cursor=self._cursor_at(place, joiner)) if self._options.follow else record
 
     def appended(self, flush: bool) -> list[OutputLine]:
         """The complete lines that were appended since the last call, up to a size limit.
 
         If there is nothing new and `flush` is set, it is what there is of a line whose end has not been written.
         """
+        place = self._place - len(self._rest)
         block = self._read()
         if not block and flush:
-            return list(self._selected(self._joiner.flush()))
+            return list(self._flushed())
         *lines, self._rest = (self._rest + block).split(b"\n")
-        return list(self._wanted(lines, self._joiner))
+        return list(self._wanted(lines, place, self._joiner))
 
     def _read(self) -> bytes:
         """The next bytes. If the file is read to its end and there is a newer one, they come from that."""
@@ -112,7 +151,10 @@ class LogFiles:
                     return b""
             rotated = not _is_at(self._path, self._current)
             block = os.pread(self._current, CONTAINER_LOG_READ_BYTES, self._offset)
+            if block and not self._offset:
+                self._add_file(self._current)
             self._offset += len(block)
+            self._place += len(block)
             if block or not rotated:  # checked in this order, no line from before the rotation is missed
                 return block
             os.close(self._current)

@@ -4,7 +4,7 @@
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing
 from pathlib import Path
 
@@ -15,9 +15,14 @@ from covey.v1.logs_pb2 import PublishLogsRequest
 from covey.wire.channel import Channel
 from covey.wire.services import LogBrokerService
 
-from .log_reader import log_records, read_logs
+from .log_reader import log_records, open_logs, read_files
 
 log = logging.getLogger(__name__)
+
+_GAP = (
+    "lines of task {} may be missing: the file of its log was deleted before they were sent; to keep more, raise "
+    "--log-opt max-size or max-file"
+)
 
 
 class LogPublisher:
@@ -52,7 +57,7 @@ class LogPublisher:
             self._running[id].add_done_callback(lambda _: self._running.pop(id, None))
 
     def session_ended(self) -> None:
-        """Stop all streams. The managers have told their readers that the logs were interrupted."""
+        """Stop all streams. For readers who follow, the leader asks again in the next session."""
         for task in self._running.values():
             task.cancel()
 
@@ -67,16 +72,28 @@ class LogPublisher:
         yield PublishLogsRequest(subscription_id=subscription.subscription_id)
         warnings = list[str]()
         try:
-            paths = {task_id: self._log_path(task_id) for task_id in subscription.task_ids}
-            async with aclosing(read_logs(paths, subscription.options, self._ended)) as batches:
-                async for batch in batches:
-                    # An empty one comes before new lines: the manager delays lines of other nodes no longer than needed.
-                    yield PublishLogsRequest(records=log_records(batch, self._node_id))
+            async with aclosing(self._lines(subscription)) as requests:
+                async for request in requests:
+                    yield request
         except Exception as error:  # noqa: BLE001
             # Raising would cancel the stream, perhaps before the manager knows of it. Its reader would then wait forever.
             _log_failure(subscription, error)
             warnings.append(f"node {self._node_id} could not read all logs; its own log says why")
         yield PublishLogsRequest(warnings=warnings, finished=True)
+
+    async def _lines(self, subscription: LogSubscription) -> AsyncGenerator[PublishLogsRequest, None]:
+        paths = {task_id: self._log_path(task_id) for task_id in subscription.task_ids}
+        with open_logs(paths, subscription.options, subscription.cursors) as files:
+            if gaps := [_GAP.format(task_id) for task_id, each in files.items() if each.has_gap]:
+                yield PublishLogsRequest(warnings=gaps)
+            async with aclosing(
+                read_files(files, self._ended, follow=subscription.options.follow)
+            ) as batches:
+                async for batch in batches:
+                    if batch:
+                        yield PublishLogsRequest(records=log_records(batch, self._node_id))
+                    else:  # before new lines: the manager delays lines of other nodes no longer than needed
+                        yield PublishLogsRequest(cursors={id: each.cursor for id, each in files.items()})
 
 
 def _log_failure(subscription: LogSubscription, error: Exception) -> None:

@@ -5,7 +5,7 @@
 import asyncio
 import heapq
 from collections.abc import AsyncGenerator, Callable, Iterator, Mapping, Sequence, Set
-from contextlib import ExitStack
+from contextlib import ExitStack, aclosing, closing, contextmanager
 from functools import partial
 from itertools import islice
 from pathlib import Path
@@ -27,34 +27,51 @@ TaggedLine = tuple[OutputLine, str]
 async def read_logs(
     paths: Mapping[str, Path], options: LogSelection, ended: Callable[[str], bool]
 ) -> AsyncGenerator[Sequence[TaggedLine], None]:
+    """Open the logs of some tasks, and yield what `read_files` does."""
+    with open_logs(paths, options, {}) as files:
+        async with aclosing(read_files(files, ended, follow=options.follow)) as batches:
+            async for batch in batches:
+                yield batch
+
+
+@contextmanager
+def open_logs(
+    paths: Mapping[str, Path], options: LogSelection, cursors: Mapping[str, bytes]
+) -> Iterator[dict[str, LogFiles]]:
+    """Open the logs of some tasks. Those with a cursor go on after it."""
+    with ExitStack() as stack:
+        yield {
+            task_id: stack.enter_context(closing(LogFiles(path, options, cursors.get(task_id, b""))))
+            for task_id, path in paths.items()
+        }
+
+
+async def read_files(
+    files: dict[str, LogFiles], ended: Callable[[str], bool], *, follow: bool
+) -> AsyncGenerator[Sequence[TaggedLine], None]:
     """Yield the selected lines of the tasks with these logs, in batches that fit into a message.
 
-    If the reader follows the logs, an empty batch comes after the history, and this ends once all tasks have `ended`.
+    With `follow`, an empty batch comes after the history, and this ends once all tasks have `ended`.
     """
-    with ExitStack() as stack:
-        files = {}
-        for task_id, path in paths.items():
-            files[task_id] = LogFiles(path, options)
-            stack.callback(files[task_id].close)
-        history = _merged(files)
-        while batch := await _in_thread(lambda: _batch(history)):
+    history = _merged(files)
+    while batch := await _in_thread(lambda: _batch(history)):
+        for part in _parts(batch):
+            yield part
+    if follow:
+        yield ()
+    waited = False
+    while follow and files:
+        over = {task_id for task_id in files if ended(task_id)}
+        flushed = set(files) if waited else over
+        waited = False
+        if batch := await _in_thread(partial(_appended, files, flushed)):
             for part in _parts(batch):
                 yield part
-        if options.follow:
-            yield ()
-        waited = False
-        while options.follow and files:
-            over = {task_id for task_id in files if ended(task_id)}
-            flushed = set(files) if waited else over
-            waited = False
-            if batch := await _in_thread(partial(_appended, files, flushed)):
-                for part in _parts(batch):
-                    yield part
-                continue
-            for task_id in over:  # it had ended before its file was read to the end
-                files.pop(task_id).close()
-            await asyncio.sleep(CONTAINER_LOG_FOLLOW_MS / 1000)
-            waited = True
+            continue
+        for task_id in over:  # it had ended before its file was read to the end
+            files.pop(task_id).close()
+        await asyncio.sleep(CONTAINER_LOG_FOLLOW_MS / 1000)
+        waited = True
 
 
 def log_records(batch: Sequence[TaggedLine], node_id: str) -> list[LogRecord]:
@@ -67,6 +84,7 @@ def log_records(batch: Sequence[TaggedLine], node_id: str) -> list[LogRecord]:
             stream=LogStream.LOG_STREAM_STDERR if line.stderr else LogStream.LOG_STREAM_STDOUT,
             data=line.data,
             partial=line.partial,
+            cursor=line.cursor,
         )
         for line, task_id in batch
     ]
@@ -93,8 +111,8 @@ def _merged(files: dict[str, LogFiles]) -> Iterator[TaggedLine]:
 
 def _appended(files: dict[str, LogFiles], flushed: Set[str]) -> list[TaggedLine]:
     """What is new in all files, ordered by time. Of tasks in `flushed`, lines without an end are returned, too."""
-    new = ((record, task_id) for task_id in files for record in files[task_id].appended(task_id in flushed))
-    return sorted(new, key=_time)
+    new = [[(record, task_id) for record in files[task_id].appended(task_id in flushed)] for task_id in files]
+    return list(heapq.merge(*new, key=_time))  # which keeps the order within a log, as cursors need it
 
 
 def _time(tagged: TaggedLine) -> int:

@@ -104,6 +104,7 @@ class LogSubscription(Part, frozen=True):
     task_ids: tuple[str, ...] = ()
     options: LogSelection = LogSelection()
     cancel: bool = False
+    cursors: dict[str, bytes] = {}  # noqa: RUF012  msgspec copies it
 
 
 class AuditQuestion(Part, frozen=True):

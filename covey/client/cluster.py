@@ -27,9 +27,10 @@ from covey.v1 import dispatcher_pb2, logs_pb2, objects_pb2, specs_pb2, types_pb2
 from covey.wire.codec import from_message, to_message
 from covey.wire.metadata import Metadata, operator_metadata, stale_reads, user_metadata
 from covey.wire.method import RequestT, ResponseT, ServerStream, Unary
-from covey.wire.services import ControlService, LogsService
+from covey.wire.services import ControlService
 
 from .host import Host
+from .log_stream import log_responses
 from .manager_connection import open_manager
 from .pages import joined
 from .retry import NOT_DONE, retry_unavailable
@@ -523,7 +524,10 @@ class ClusterClient:
     async def logs(
         self, options: LogOptions, service_id: str = "", task_id: str = ""
     ) -> AsyncGenerator[LogLine | str, None]:
-        """Yield the log lines of a service or a task. A string is a warning about missing lines."""
+        """Yield the log lines of a service or a task. A string is a warning about missing lines.
+
+        With `follow`, they go on after restarts of agents and managers, each once.
+        """
         request = logs_pb2.ReadLogsRequest(
             service_id=service_id,
             task_id=task_id,
@@ -535,7 +539,7 @@ class ClusterClient:
                 no_stderr=options.no_stderr,
             ),
         )
-        async with aclosing(self._channel.stream(LogsService.read_logs, request)) as answers:
+        async with aclosing(log_responses(self._channel, request)) as answers:
             async for answer in answers:
                 for warning in answer.warnings:
                     yield warning

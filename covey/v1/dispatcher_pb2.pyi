@@ -190,16 +190,25 @@ class StatusAcknowledged(_message.Message):
     def __init__(self, sequence: _Optional[int] = ...) -> None: ...
 
 class LogSubscription(_message.Message):
-    __slots__ = ("subscription_id", "task_ids", "options", "cancel")
+    __slots__ = ("subscription_id", "task_ids", "options", "cancel", "cursors")
+    class CursorsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: bytes
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[bytes] = ...) -> None: ...
     SUBSCRIPTION_ID_FIELD_NUMBER: _ClassVar[int]
     TASK_IDS_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
     CANCEL_FIELD_NUMBER: _ClassVar[int]
+    CURSORS_FIELD_NUMBER: _ClassVar[int]
     subscription_id: str
     task_ids: _containers.RepeatedScalarFieldContainer[str]
     options: LogOptions
     cancel: bool
-    def __init__(self, subscription_id: _Optional[str] = ..., task_ids: _Optional[_Iterable[str]] = ..., options: _Optional[_Union[LogOptions, _Mapping]] = ..., cancel: _Optional[bool] = ...) -> None: ...
+    cursors: _containers.ScalarMap[str, bytes]
+    def __init__(self, subscription_id: _Optional[str] = ..., task_ids: _Optional[_Iterable[str]] = ..., options: _Optional[_Union[LogOptions, _Mapping]] = ..., cancel: _Optional[bool] = ..., cursors: _Optional[_Mapping[str, bytes]] = ...) -> None: ...
 
 class LogOptions(_message.Message):
     __slots__ = ("follow", "tail", "since_ns", "no_stdout", "no_stderr")

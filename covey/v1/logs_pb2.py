@@ -25,27 +25,33 @@ _sym_db = _symbol_database.Default()
 from covey.v1 import dispatcher_pb2 as covey_dot_v1_dot_dispatcher__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13\x63ovey/v1/logs.proto\x12\x08\x63ovey.v1\x1a\x19\x63ovey/v1/dispatcher.proto\"]\n\x0fReadLogsRequest\x12\x12\n\nservice_id\x18\x01 \x01(\t\x12\x0f\n\x07task_id\x18\x02 \x01(\t\x12%\n\x07options\x18\x03 \x01(\x0b\x32\x14.covey.v1.LogOptions\"\x80\x01\n\tLogRecord\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\r\n\x05\x61t_ns\x18\x03 \x01(\x03\x12#\n\x06stream\x18\x04 \x01(\x0e\x32\x13.covey.v1.LogStream\x12\x0c\n\x04\x64\x61ta\x18\x05 \x01(\x0c\x12\x0f\n\x07partial\x18\x06 \x01(\x08\"J\n\x10ReadLogsResponse\x12$\n\x07records\x18\x01 \x03(\x0b\x32\x13.covey.v1.LogRecord\x12\x10\n\x08warnings\x18\x02 \x03(\t\"w\n\x12PublishLogsRequest\x12\x17\n\x0fsubscription_id\x18\x01 \x01(\t\x12$\n\x07records\x18\x02 \x03(\x0b\x32\x13.covey.v1.LogRecord\x12\x10\n\x08warnings\x18\x03 \x03(\t\x12\x10\n\x08\x66inished\x18\x04 \x01(\x08\"\x15\n\x13PublishLogsResponse*9\n\tLogStream\x12\x15\n\x11LOG_STREAM_STDOUT\x10\x00\x12\x15\n\x11LOG_STREAM_STDERR\x10\x01\x32K\n\x04Logs\x12\x43\n\x08ReadLogs\x12\x19.covey.v1.ReadLogsRequest\x1a\x1a.covey.v1.ReadLogsResponse0\x01\x32Y\n\tLogBroker\x12L\n\x0bPublishLogs\x12\x1c.covey.v1.PublishLogsRequest\x1a\x1d.covey.v1.PublishLogsResponse(\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13\x63ovey/v1/logs.proto\x12\x08\x63ovey.v1\x1a\x19\x63ovey/v1/dispatcher.proto\"\x98\x01\n\x0fReadLogsRequest\x12\x12\n\nservice_id\x18\x01 \x01(\t\x12\x0f\n\x07task_id\x18\x02 \x01(\t\x12%\n\x07options\x18\x03 \x01(\x0b\x32\x14.covey.v1.LogOptions\x12\x0f\n\x07resumed\x18\x04 \x01(\x08\x12(\n\tpositions\x18\x05 \x03(\x0b\x32\x15.covey.v1.LogPosition\"R\n\x0bLogPosition\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0e\n\x06\x63ursor\x18\x02 \x01(\x0c\x12\x15\n\x08\x61\x66ter_ns\x18\x03 \x01(\x03H\x00\x88\x01\x01\x42\x0b\n\t_after_ns\"\x90\x01\n\tLogRecord\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\r\n\x05\x61t_ns\x18\x03 \x01(\x03\x12#\n\x06stream\x18\x04 \x01(\x0e\x32\x13.covey.v1.LogStream\x12\x0c\n\x04\x64\x61ta\x18\x05 \x01(\x0c\x12\x0f\n\x07partial\x18\x06 \x01(\x08\x12\x0e\n\x06\x63ursor\x18\x07 \x01(\x0c\"\x87\x01\n\x10ReadLogsResponse\x12$\n\x07records\x18\x01 \x03(\x0b\x32\x13.covey.v1.LogRecord\x12\x10\n\x08warnings\x18\x02 \x03(\t\x12\x11\n\tresumable\x18\x03 \x01(\x08\x12(\n\tpositions\x18\x04 \x03(\x0b\x32\x15.covey.v1.LogPosition\"\xe3\x01\n\x12PublishLogsRequest\x12\x17\n\x0fsubscription_id\x18\x01 \x01(\t\x12$\n\x07records\x18\x02 \x03(\x0b\x32\x13.covey.v1.LogRecord\x12\x10\n\x08warnings\x18\x03 \x03(\t\x12\x10\n\x08\x66inished\x18\x04 \x01(\x08\x12:\n\x07\x63ursors\x18\x05 \x03(\x0b\x32).covey.v1.PublishLogsRequest.CursorsEntry\x1a.\n\x0c\x43ursorsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"\x15\n\x13PublishLogsResponse*9\n\tLogStream\x12\x15\n\x11LOG_STREAM_STDOUT\x10\x00\x12\x15\n\x11LOG_STREAM_STDERR\x10\x01\x32K\n\x04Logs\x12\x43\n\x08ReadLogs\x12\x19.covey.v1.ReadLogsRequest\x1a\x1a.covey.v1.ReadLogsResponse0\x01\x32Y\n\tLogBroker\x12L\n\x0bPublishLogs\x12\x1c.covey.v1.PublishLogsRequest\x1a\x1d.covey.v1.PublishLogsResponse(\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'covey.v1.logs_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_LOGSTREAM']._serialized_start=506
-  _globals['_LOGSTREAM']._serialized_end=563
-  _globals['_READLOGSREQUEST']._serialized_start=60
-  _globals['_READLOGSREQUEST']._serialized_end=153
-  _globals['_LOGRECORD']._serialized_start=156
-  _globals['_LOGRECORD']._serialized_end=284
-  _globals['_READLOGSRESPONSE']._serialized_start=286
-  _globals['_READLOGSRESPONSE']._serialized_end=360
-  _globals['_PUBLISHLOGSREQUEST']._serialized_start=362
-  _globals['_PUBLISHLOGSREQUEST']._serialized_end=481
-  _globals['_PUBLISHLOGSRESPONSE']._serialized_start=483
-  _globals['_PUBLISHLOGSRESPONSE']._serialized_end=504
-  _globals['_LOGS']._serialized_start=565
-  _globals['_LOGS']._serialized_end=640
-  _globals['_LOGBROKER']._serialized_start=642
-  _globals['_LOGBROKER']._serialized_end=731
+  _globals['_PUBLISHLOGSREQUEST_CURSORSENTRY']._loaded_options = None
+  _globals['_PUBLISHLOGSREQUEST_CURSORSENTRY']._serialized_options = b'8\001'
+  _globals['_LOGSTREAM']._serialized_start=837
+  _globals['_LOGSTREAM']._serialized_end=894
+  _globals['_READLOGSREQUEST']._serialized_start=61
+  _globals['_READLOGSREQUEST']._serialized_end=213
+  _globals['_LOGPOSITION']._serialized_start=215
+  _globals['_LOGPOSITION']._serialized_end=297
+  _globals['_LOGRECORD']._serialized_start=300
+  _globals['_LOGRECORD']._serialized_end=444
+  _globals['_READLOGSRESPONSE']._serialized_start=447
+  _globals['_READLOGSRESPONSE']._serialized_end=582
+  _globals['_PUBLISHLOGSREQUEST']._serialized_start=585
+  _globals['_PUBLISHLOGSREQUEST']._serialized_end=812
+  _globals['_PUBLISHLOGSREQUEST_CURSORSENTRY']._serialized_start=766
+  _globals['_PUBLISHLOGSREQUEST_CURSORSENTRY']._serialized_end=812
+  _globals['_PUBLISHLOGSRESPONSE']._serialized_start=814
+  _globals['_PUBLISHLOGSRESPONSE']._serialized_end=835
+  _globals['_LOGS']._serialized_start=896
+  _globals['_LOGS']._serialized_end=971
+  _globals['_LOGBROKER']._serialized_start=973
+  _globals['_LOGBROKER']._serialized_end=1062
 # @@protoc_insertion_point(module_scope)

@@ -4,6 +4,8 @@
 
 import asyncio
 import contextlib
+import time
+from collections import Counter
 from collections.abc import AsyncIterable, AsyncIterator, Iterable
 from dataclasses import dataclass, field
 from random import Random
@@ -15,7 +17,14 @@ from covey.io.clock import now_ms
 from covey.model.objects import Revision, Service, Task
 from covey.model.states import TaskState
 from covey.v1.dispatcher_pb2 import LogOptions, LogSubscription, ManagerMessage
-from covey.v1.logs_pb2 import PublishLogsRequest, PublishLogsResponse, ReadLogsRequest, ReadLogsResponse
+from covey.v1.logs_pb2 import (
+    LogPosition,
+    LogRecord,
+    PublishLogsRequest,
+    PublishLogsResponse,
+    ReadLogsRequest,
+    ReadLogsResponse,
+)
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import LogBrokerService, LogsService
 from manager.dispatcher.agent_session import SendToNode, SessionIdOf
@@ -25,9 +34,12 @@ from manager.store.view import BY_SERVICE
 from manager.store.watch_queue import Lagged
 
 from .log_order import WaitingLines, in_messages, take_in_order
+from .positions import advance, selection
 
 LOG_ORDER_CHECK_S = 0.1
-LOG_SOURCE_CHECK_S = 2.0  # how long a log reader waits in silence before it checks which nodes are gone
+LOG_SOURCE_CHECK_S = 1.0  # how often a log reader checks which nodes are gone, and which are back
+LOG_SOURCE_START_MS = 10_000  # after which an agent that has not started to publish is asked again
+LOG_ABSENCE_MS = 5_000  # after which a reader who follows is told that a node is away
 
 _NOT_KEPT = (
     "the log driver of tasks is none, so their output is not kept; to change that for new tasks, use covey service "
@@ -39,12 +51,15 @@ _NOT_KEPT = (
 class LogSource:
     """What one agent was asked for: in which of its sessions, for which tasks, and whether it has started to publish.
 
-    It publishes into `lines` when `room` is set, which is when its last ones were taken out.
+    It publishes into `lines` when `room` is set, which is when its last ones were taken out. `is_broken`: it will
+    not send all that it was asked for.
     """
 
     session_id: str
     task_ids: frozenset[str]
+    asked_ms: int
     started: bool = False
+    is_broken: bool = False
     lines: WaitingLines = field(default_factory=WaitingLines)
     room: asyncio.Event = field(default_factory=asyncio.Event)
 
@@ -53,16 +68,24 @@ class LogSource:
 class LogReader:
     """One reader's request, the agents that have not finished, and warnings that were not passed on yet.
 
-    `follows` is True while new tasks of the service may still come. `tasks` are those whose logs were asked for.
+    `follows` is True while new tasks of the service may still come.
     `publishing` has what agents were asked for, by (subscription id, node id): tasks that come later get a subscription
     of their own. `lost` is True once this manager no longer leads, and agents publish to another one. `told_none` is
     True once the reader knows of tasks whose output is not kept. `news` is set when any of this has changed.
+
+    `positions` has the tasks whose logs were asked for, and `moved` the positions that have changed without a line. If
+    the reader follows, `interrupted` has the tasks whose agents must be asked again, and since when; `absent` has the
+    nodes that it was warned of.
     """
 
+    options: LogOptions
     follows: bool
     lost: bool = False
     told_none: bool = False
-    tasks: set[str] = field(default_factory=set[str])
+    positions: dict[str, LogPosition] = field(default_factory=dict[str, LogPosition])
+    moved: list[LogPosition] = field(default_factory=list[LogPosition])
+    interrupted: dict[str, int] = field(default_factory=dict[str, int])
+    absent: set[str] = field(default_factory=set[str])
     publishing: dict[tuple[str, str], LogSource] = field(default_factory=dict[tuple[str, str], LogSource])
     warnings: list[str] = field(default_factory=list[str])
     news: asyncio.Event = field(default_factory=asyncio.Event)
@@ -70,7 +93,7 @@ class LogReader:
     @property
     def finished(self) -> bool:
         """Tell whether nothing more will come."""
-        return not self.follows and not self.publishing and not self.warnings
+        return not (self.follows or self.publishing or self.interrupted or self.warnings)
 
     def warn(self, warnings: Iterable[str]) -> None:
         """Have the reader told that something is missing."""
@@ -79,13 +102,21 @@ class LogReader:
 
     async def put(self, source: LogSource, request: PublishLogsRequest) -> None:
         """Add what an agent has sent, once there is room. An empty message says that it follows its containers now."""
+        follows_now = source.started and not (request.records or request.warnings or request.finished)
+        while (request.records or follows_now) and source.lines.records:
+            source.room.clear()
+            await source.room.wait()
+        if source.is_broken:
+            return
         if request.records:
-            while source.lines.records:
-                source.room.clear()
-                await source.room.wait()
             source.lines.records, source.lines.arrived_ms = list(request.records), now_ms()
-        elif source.started:
+        elif follows_now:
             source.lines.is_live = True
+            for task_id in source.task_ids:
+                position = self.positions[task_id]
+                # An older agent sends no cursors. If it had no line for the tail, all that come are wanted.
+                position.cursor, position.after_ns = request.cursors.get(task_id, b""), position.after_ns
+                self.moved.append(position)
         self.warn(request.warnings)
 
     def take(self) -> list[ReadLogsResponse]:
@@ -96,29 +127,41 @@ class LogReader:
                 source.room.set()
                 if source.lines.finished:
                     del self.publishing[key]
-        responses = [ReadLogsResponse(records=part) for part in in_messages(records)]
+                    if source.is_broken and self.options.follow:
+                        self.interrupted |= dict.fromkeys(source.task_ids, now_ms())
+        responses = [self.response(positions=self.moved)] if self.moved else []
+        for part in in_messages(records):
+            moved = advance(self.positions, part) if self.options.follow else ()
+            responses.append(self.response(records=part, positions=moved))
         if self.warnings:
-            responses.append(ReadLogsResponse(warnings=self.warnings))
-            self.warnings = []
+            responses.append(self.response(warnings=self.warnings))
+        self.moved, self.warnings = [], []
         return responses
 
-    async def wait(self) -> bool:
-        """Wait for news, or until lines have waited long enough for earlier ones; tell whether there was any."""
+    def response(
+        self,
+        records: Iterable[LogRecord] = (),
+        positions: Iterable[LogPosition] = (),
+        warnings: Iterable[str] = (),
+    ) -> ReadLogsResponse:
+        """Return a response to this reader."""
+        return ReadLogsResponse(
+            records=records, positions=positions, warnings=warnings, resumable=self.options.follow
+        )
+
+    async def wait(self) -> None:
+        """Wait for news, or until lines have waited long enough for earlier ones."""
         lines_wait = any(source.lines.records for source in self.publishing.values())
-        try:
+        with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(LOG_ORDER_CHECK_S if lines_wait else LOG_SOURCE_CHECK_S):
                 await self.news.wait()
-        except TimeoutError:
-            return False
         self.news.clear()
-        return True
 
-    def finish(self, subscription_id: str, node_id: str, warning: str = "") -> None:
-        """Record that an agent has finished, and wake the reader."""
-        source = self.publishing.get((subscription_id, node_id))
-        if source is not None and not source.lines.finished:
-            source.lines.finished = True
-            self.warn([warning] if warning else [])
+    def finish(self, source: LogSource, problem: str = "") -> None:
+        """Record that an agent sends no more, and wake the reader. One who follows gets the rest, not the `problem`."""
+        if not source.lines.finished:
+            source.lines.finished, source.is_broken = True, bool(problem)
+            self.warn([problem] if problem and not self.options.follow else [])
 
 
 class LogsServer:
@@ -160,17 +203,23 @@ class LogsServer:
 
     async def _read_logs(self, request: ReadLogsRequest, caller: Caller) -> AsyncIterator[ReadLogsResponse]:
         tasks = self._tasks(request)
-        reader = LogReader(follows=request.options.follow and not request.task_id)
+        reader = LogReader(request.options, follows=request.options.follow and not request.task_id)
         self._readers.append(reader)
         following_tasks = None
         if reader.follows:
             # The watch opens without a wait after the tasks were read, so that it misses none.
             following_tasks = asyncio.create_task(self._follow(reader, request, self._store.watch()))
         try:
-            reader.warn(self._subscribe(reader, tasks, request.options))
+            self._begin(reader, request, tasks)
+            if request.options.follow:
+                yield reader.response(positions=reader.positions.values())
+            checked_ms = now_ms()
             while not reader.finished:
-                if not await unless_failed([following_tasks] if following_tasks else [], reader.wait()):
-                    reader.warn(self._drop_disconnected(reader))
+                await unless_failed([following_tasks] if following_tasks else [], reader.wait())
+                if now_ms() - checked_ms >= LOG_SOURCE_CHECK_S * 1000:
+                    checked_ms = now_ms()
+                    self._drop_disconnected(reader)
+                    self._ask_again(reader)
                 for response in reader.take():
                     yield response
                 if reader.lost:
@@ -185,14 +234,28 @@ class LogsServer:
                 with contextlib.suppress(asyncio.CancelledError):
                     await following_tasks
 
+    def _begin(self, reader: LogReader, request: ReadLogsRequest, tasks: Iterable[Task]) -> None:
+        """Ask for the logs of the tasks that exist."""
+        tasks = self._new_tasks(reader, tasks)
+        if request.resumed:
+            known = {each.task_id: each for each in request.positions}
+            for task in tasks:
+                reader.positions[task.id] = known.get(task.id) or _beginning(task)
+            self._subscribe(reader, tasks)  # after an election, agents need a moment
+            return
+        reader.positions |= {task.id: LogPosition(task_id=task.id) for task in tasks}
+        self._warn_absent(reader, self._subscribe(reader, tasks))
+        if request.options.HasField("tail") and request.options.tail == 0:
+            for position in reader.positions.values():
+                position.after_ns = (
+                    time.time_ns()
+                )  # by another clock, so only until the agent says where that is
+
     async def _follow(self, reader: LogReader, request: ReadLogsRequest, watch: Watch) -> None:
         """Subscribe to new tasks while the reader reads, until the service is removed.
 
         Their logs are read from the beginning, whatever part of the older tasks' logs was asked for.
         """
-        options = LogOptions()
-        options.CopyFrom(request.options)
-        options.tail = -1
         try:
             while self._store.get(Service, request.service_id) is not None:
                 try:
@@ -208,42 +271,80 @@ class LogsServer:
                     changed = [
                         t for t in objects if isinstance(t, Task) and t.service_id == request.service_id
                     ]
-                reader.warn(self._subscribe(reader, changed, options))
+                new = self._new_tasks(reader, changed)
+                reader.positions |= {task.id: _beginning(task) for task in new}
+                self._subscribe(reader, new)
         finally:
             watch.close()
         reader.follows = False
         reader.news.set()
 
-    def _subscribe(self, reader: LogReader, tasks: Iterable[Task], options: LogOptions) -> list[str]:
-        """Ask agents for the logs of their tasks, unless that was done. Returns a warning for each that is not connected.
+    def _new_tasks(self, reader: LogReader, tasks: Iterable[Task]) -> list[Task]:
+        """Return the tasks with logs that the reader has not asked for yet.
 
         Tasks that do not run yet are left out: they have written nothing, and their agents may not know them.
         """
-        by_node: dict[str, list[str]] = {}
-        warnings = []
+        new = dict[str, Task]()
         for task in tasks:
             has_run = task.node_id and task.status.state >= TaskState.RUNNING
-            if not has_run or task.id in reader.tasks:
+            if not has_run or task.id in reader.positions:
                 continue
-            reader.tasks.add(task.id)
             if self._keeps_logs(task):
-                by_node.setdefault(task.node_id, []).append(task.id)
+                new[task.id] = task
             elif not reader.told_none:
                 reader.told_none = True
-                warnings.append(_NOT_KEPT)
-        for node_id, task_ids in sorted(by_node.items()):
+                reader.warn([_NOT_KEPT])
+        return list(new.values())
+
+    def _subscribe(self, reader: LogReader, tasks: Iterable[Task]) -> list[Task]:
+        """Ask agents for the logs of tasks, from the reader's positions on. Return those whose node is not connected."""
+        groups: dict[tuple[str, int, int], list[Task]] = {}
+        for task in tasks:
+            groups.setdefault(
+                (task.node_id, *selection(reader.options, reader.positions[task.id])), []
+            ).append(task)
+        missing = list[Task]()
+        for (node_id, tail, since_ns), group in sorted(groups.items()):
+            ids = [task.id for task in group]
+            cursors = {id: cursor for id in ids if (cursor := reader.positions[id].cursor)}
             subscription = LogSubscription(
-                subscription_id=new_id(self._rng), task_ids=task_ids, options=options
+                subscription_id=new_id(self._rng), task_ids=ids, options=reader.options, cursors=cursors
             )
+            subscription.options.tail, subscription.options.since_ns = tail, since_ns
             session_id = self._session_id_of(node_id)
-            message = ManagerMessage(log_subscription=subscription)
-            if session_id is None or not self._send_to_node(node_id, message):
-                warnings.append(self._missing(node_id, "is not connected", len(task_ids)))
+            if session_id is None or not self._send_to_node(
+                node_id, ManagerMessage(log_subscription=subscription)
+            ):
+                missing += group
                 continue
             self._by_subscription[subscription.subscription_id] = reader
-            source = LogSource(session_id, frozenset(task_ids))
-            reader.publishing[subscription.subscription_id, node_id] = source
-        return warnings
+            reader.publishing[subscription.subscription_id, node_id] = LogSource(
+                session_id, frozenset(ids), now_ms()
+            )
+            reader.absent.discard(node_id)
+        if reader.options.follow:
+            reader.interrupted |= {task.id: now_ms() for task in missing}
+        return missing
+
+    def _ask_again(self, reader: LogReader) -> None:
+        """Ask for the rest of the logs that were interrupted, as long as their tasks exist."""
+        since_ms, reader.interrupted = reader.interrupted, {}
+        tasks = (self._store.get(Task, id) for id in since_ms)
+        missing = self._subscribe(
+            reader, (t for t in tasks if t and t.status.state is not TaskState.ORPHANED)
+        )
+        reader.interrupted = {task.id: since_ms[task.id] for task in missing}
+        self._warn_absent(
+            reader, (task for task in missing if now_ms() - since_ms[task.id] >= LOG_ABSENCE_MS)
+        )
+
+    def _warn_absent(self, reader: LogReader, tasks: Iterable[Task]) -> None:
+        """Warn of the nodes of these tasks, once for each time that they are away."""
+        until = " until it is back" if reader.options.follow else ""
+        for node_id, count in Counter(task.node_id for task in tasks).items():
+            if node_id not in reader.absent:
+                reader.absent.add(node_id)
+                reader.warn([self._missing(node_id, "is not connected", count) + until])
 
     def _keeps_logs(self, task: Task) -> bool:
         """Return whether nodes store the output of a task."""
@@ -256,25 +357,29 @@ class LogsServer:
         logs = "the logs of 1 task are" if tasks == 1 else f"the logs of {tasks} tasks are"
         return f"node {name_of_node(self._store, node_id)} {why}: {logs} missing"
 
-    def _drop_disconnected(self, reader: LogReader) -> list[str]:
-        """Stop waiting for agents whose session ended before they started to publish; return a warning for each."""
-        warnings = []
-        for (subscription_id, node_id), source in list(reader.publishing.items()):
-            if not source.started and self._session_id_of(node_id) != source.session_id:
-                del reader.publishing[subscription_id, node_id]
-                warnings.append(self._missing(node_id, "disconnected", len(source.task_ids)))
-        return warnings
+    def _drop_disconnected(self, reader: LogReader) -> None:
+        """Stop waiting for agents whose session has ended. If a link is down, their streams would stay open for long."""
+        for (subscription_id, node_id), source in reader.publishing.items():
+            is_gone = self._session_id_of(node_id) != source.session_id
+            if reader.options.follow:
+                is_gone |= not source.started and now_ms() - source.asked_ms >= LOG_SOURCE_START_MS
+            elif source.started:
+                continue  # the rest may be on its way
+            if is_gone and not source.lines.finished:
+                reader.finish(source, self._missing(node_id, "disconnected", len(source.task_ids)))
+                self._cancel(subscription_id, node_id)
+
+    def _cancel(self, subscription_id: str, node_id: str) -> None:
+        cancel = LogSubscription(subscription_id=subscription_id, cancel=True)
+        self._send_to_node(node_id, ManagerMessage(log_subscription=cancel))
+        self._by_subscription.pop(subscription_id, None)
 
     def _unsubscribe(self, reader: LogReader) -> None:
         """Tell the agents that still publish for a reader to stop."""
         for (subscription_id, node_id), source in reader.publishing.items():
-            cancel = LogSubscription(subscription_id=subscription_id, cancel=True)
-            self._send_to_node(node_id, ManagerMessage(log_subscription=cancel))
+            self._cancel(subscription_id, node_id)
             source.lines.records.clear()
             source.room.set()  # its stream may wait for that
-        self._by_subscription = {
-            id: other for id, other in self._by_subscription.items() if other is not reader
-        }
 
     async def _publish_logs(
         self, requests: AsyncIterable[PublishLogsRequest], caller: Caller
@@ -293,14 +398,15 @@ class LogsServer:
                 await reader.put(source, request)
                 source.started = True
                 if request.finished:
-                    reader.finish(subscription_id, caller.node_id)
+                    reader.finish(source)
                     break
         finally:
-            if reader is not None and subscription_id in self._by_subscription:
+            if reader is not None and source is not None and subscription_id in self._by_subscription:
+                del self._by_subscription[subscription_id]
                 warning = (
                     f"node {name_of_node(self._store, caller.node_id)} stopped sending logs before their end"
                 )
-                reader.finish(subscription_id, caller.node_id, warning)
+                reader.finish(source, warning)
         return PublishLogsResponse()
 
     def _find_subscription(self, subscription_id: str, caller: Caller) -> tuple[LogReader, LogSource]:
@@ -309,6 +415,11 @@ class LogsServer:
         if reader is None or source is None:
             raise InvalidArgument(f"{caller} was not asked for the logs of subscription {subscription_id!r}")
         return reader, source
+
+
+def _beginning(task: Task) -> LogPosition:
+    """Return the position of a task that came after the request: its whole log is wanted."""
+    return LogPosition(task_id=task.id, after_ns=0)
 
 
 def _check_records(request: PublishLogsRequest, source: LogSource, caller: Caller) -> None:

@@ -1,0 +1,56 @@
+"""Reads logs from a manager. A reader who follows them goes on where it was when the manager or the leader changes."""
+
+import asyncio
+import time
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from typing import TYPE_CHECKING
+
+from covey import limits
+from covey.errors import NotFound, Unavailable
+from covey.v1.logs_pb2 import LogPosition, ReadLogsRequest, ReadLogsResponse
+from covey.wire.services import LogsService
+
+if TYPE_CHECKING:
+    from covey.wire.channel import Channel
+
+LOGS_RETRY_S = 0.5
+
+
+async def log_responses(
+    channel: "Channel", request: ReadLogsRequest
+) -> AsyncGenerator[ReadLogsResponse, None]:
+    """Yield the responses to a request, each line once. Raises `Unavailable` if no manager goes on with them in time."""
+    positions = dict[str, LogPosition]()
+    resumable, give_up_s = False, None
+    while True:
+        try:
+            async with aclosing(channel.stream(LogsService.read_logs, request)) as responses:
+                async for response in responses:
+                    resumable = response.resumable
+                    if request.resumed and not resumable:
+                        raise Unavailable(
+                            "a manager of an older release leads now, which cannot go on where the logs were; run the "
+                            "command again"
+                        )
+                    if give_up_s is not None:  # the first response has all tasks that still exist
+                        positions, give_up_s = {}, None
+                    positions.update((each.task_id, each) for each in response.positions)
+                    yield response
+            return
+        except NotFound:
+            if not request.resumed:
+                raise
+            return  # it was removed meanwhile
+        except Unavailable:
+            give_up_s = give_up_s or time.monotonic() + limits.logs_reconnect_s
+            if not resumable or time.monotonic() >= give_up_s:
+                raise
+        request = ReadLogsRequest(
+            service_id=request.service_id,
+            task_id=request.task_id,
+            options=request.options,
+            resumed=True,
+            positions=positions.values(),
+        )
+        await asyncio.sleep(LOGS_RETRY_S)
