@@ -99,6 +99,6 @@ def find_operator(cluster: Cluster, serial: str, now_ns: int) -> ClientCertifica
     if now_ns >= found.expires_at_ns:
         raise Unauthenticated(
             f"the client certificate {found.name} expired on {date_text(found.expires_at_ns)}; get another "
-            "one with `covey cluster client-certificate NAME`"
+            f"one with `covey cluster client-certificate {found.arguments}`"
         )
     return found

@@ -111,6 +111,13 @@ class ClientCertificate(Part, frozen=True):
     issued_by: str = ""
     role: Annotated[ClientRole, Option(since=3)] = ClientRole.OPERATOR
 
+    @property
+    def arguments(self) -> str:
+        """What to give `covey cluster client-certificate` for another one like this."""
+        return (
+            self.name if self.role is ClientRole.OPERATOR else f"{self.name} --role {self.role.name.lower()}"
+        )
+
 
 class RegistryLogin(Part, frozen=True):
     """The credentials for a registry (`HOST` or `HOST:PORT`), for all services that have none of their own.

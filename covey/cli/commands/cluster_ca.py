@@ -127,7 +127,7 @@ def _consequences(before: Cluster, digest: str) -> list[str]:
     lines = ["This rotation replaces the one that was in progress."] if rotation.in_progress else []
     lines.append("Rotating the root. Afterwards, hand out the new join tokens, and make a new backup.")
     if names := sorted(
-        each.name for each in before.client_certificates if each.expires_at_ns > time.time_ns()
+        each.arguments for each in before.client_certificates if each.expires_at_ns > time.time_ns()
     ):
         lines.append(
             f"These client certificates end with step 1: {', '.join(names)}. "

@@ -119,3 +119,9 @@ def test_releases_without_viewers_do_not_know_a_viewers_certificate() -> None:
     assert "covey-operator" not in x509.load_pem_x509_certificate(signed).subject.rfc4514_string()
     with pytest.raises(Unauthenticated, match="not the certificate of a Covey node"):
         read_certificate(signed)
+
+
+def test_the_remedy_for_an_expired_viewer_makes_no_operator() -> None:
+    cluster = Cluster(client_certificates=(ClientCertificate("vera", "1", role=ClientRole.VIEWER),))
+    with pytest.raises(Unauthenticated, match="client-certificate vera --role viewer`"):
+        find_operator(cluster, "1", NOW_NS)
