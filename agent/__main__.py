@@ -53,7 +53,7 @@ from agent.tunnels.tunnels import Tunnels
 from covey import identity
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.ids import new_id
-from covey.io import logs
+from covey.io import host_key, logs
 from covey.io.architecture import architecture
 from covey.io.files import write_atomic
 from covey.io.host_description import describe_host
@@ -76,6 +76,7 @@ def main() -> int:
     try:
         config = logs.start("agent", arguments.config)
         forbid_core_dumps()
+        host_key.inherit()
         _raise_file_limit()
         gc.freeze()  # else each full garbage collection spends 30 ms on the loaded modules
         with _node_lock(config):

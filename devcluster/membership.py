@@ -7,7 +7,7 @@ from typing import Any, TypeVar
 
 from covey import limits
 from covey.client.cluster import connect
-from covey.client.daemon import connect_daemon
+from covey.client.daemon import DaemonInfo, connect_daemon
 from covey.client.host import Host
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model.states import NodeRole
@@ -46,8 +46,16 @@ def wait_until_ready(paths: ClusterPaths, wanted: Iterable[str], say: ReportStep
 
 
 def wait_until_back(paths: ClusterPaths, node: str) -> None:
-    """Wait until a restarted node is ready again, unless it has left the cluster."""
-    if asyncio.run(_belongs(paths, node)):
+    """Wait until a restarted node is ready again, unless it has left the cluster or is locked."""
+
+    async def started() -> DaemonInfo:
+        async with connect_daemon(_host(paths, node)) as daemon:
+            if (info := await daemon.info()).under_way:
+                raise Unavailable(f"{info.under_way} is in progress")
+            return info
+
+    info = asyncio.run(_retried(started, f"the coveyd of {node}"))
+    if info.node_id and not info.locked:
         wait_until_ready(paths, [node])
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import covey.wire  # noqa: F401  before grpc is imported by anything: it sets what TLS versions grpc takes
 from covey.errors import CoveyError
-from covey.io import logs
+from covey.io import host_key, logs
 from covey.io.syscalls import forbid_core_dumps
 from covey.model import node_config
 from manager.gc_tuning import freeze_survivors
@@ -27,6 +27,7 @@ def main() -> int:
     try:
         config = logs.start("manager", arguments.config)
         forbid_core_dumps()
+        host_key.inherit()
         freeze_survivors()
         asyncio.run(_main(config))
     except* CoveyError as group:

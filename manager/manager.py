@@ -32,6 +32,8 @@ from covey.wire.services import RaftService
 from covey.wire.tls import LoadIdentity
 from manager.allocator.allocator import Allocator
 from manager.api.audit.cluster_audit_server import ClusterAuditServer
+from manager.api.autolock.key_reporter import KeyReporter
+from manager.api.autolock.unlock_key_server import UnlockKeyServer
 from manager.api.backup.backup_server import BackupServer
 from manager.api.feed.feed_server import FeedServer
 from manager.api.forwarding import Forwarding, LeaderConnection
@@ -132,6 +134,7 @@ class _Manager:
         self._images = ImageLookups(self._ask_registry, self._tag_digests.get)
         self._logins = LoginServer(store, self._check_login, self._features.require, config.node_id)
         self._feed = FeedServer(store)
+        self._key_reporter = KeyReporter(store, config.daemon_socket)
         self._traces = open_traces(config.otlp_endpoint)
         self._forwarding = Forwarding(
             store, self._leader, backend.staleness_ms, self._features.check_forwarded, self._feed.hurry
@@ -176,6 +179,7 @@ class _Manager:
         bindings = [*control.bindings(), *status.bindings(), *BackupServer(self._store).bindings()]
         bindings += [*self._audit.bindings(), *self._files.bindings(), *self._feed.bindings()]
         bindings += [*self._logins.bindings(), *self._rotation.bindings()]
+        bindings += UnlockKeyServer(self._store, self._key_reporter).bindings()
         bindings += [*self._remote_access.bindings(), *self._node_calls.people_bindings()]
         return self._forwarding.wrap([*bindings, *self._logs.reader_bindings()])
 
@@ -311,6 +315,7 @@ class _Manager:
                     parts.create_task(self._backend.track_staleness(), name="staleness"),
                     parts.create_task(self._feed.run(), name="change feed"),
                     parts.create_task(certificate.run(), name="own certificate"),
+                    parts.create_task(self._key_reporter.run(), name="autolock"),
                     parts.create_task(while_leading(self._store, self._run_leader_parts), name="leadership"),
                 ]
                 await self._listen(servers)

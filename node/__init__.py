@@ -18,6 +18,7 @@ its configuration is `RUN/host.json`.
   restoring a backup.
 * `rejoin`: `covey join` on a node that cannot reach its managers any more.
 * `root_trust`: follows a rotation of the root certificate.
+* `autolock`: which files are encrypted, and with what. `lock_operations`: unlocking, and following the cluster's key.
 * `manager_client` calls other managers, `local_manager` the one on this host.
 
 Rules:

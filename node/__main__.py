@@ -20,11 +20,12 @@ import click
 import covey.wire  # before grpc  # noqa: F401
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, Unavailable
-from covey.io import logs, process
+from covey.io import host_key, logs, process
+from covey.io.syscalls import forbid_core_dumps
 from covey.metrics.page_server import serving_metrics
 from covey.wire.server import serve_unix
 
-from . import lock, orphans
+from . import lock, lock_operations, orphans
 from .daemon import Daemon
 from .daemon_server import DaemonServer
 from .membership import host_config
@@ -150,6 +151,10 @@ def _config_name(process: str) -> str:
     help="URL of an OpenTelemetry collector for the steps of tasks, such as http://192.0.2.7:4318/v1/traces [none].",
 )
 @click.option(
+    "--unlock-key-file",
+    help="File with unlock keys, one a line, by which a locked manager unlocks itself [none].",
+)
+@click.option(
     "--stop-tasks",
     is_flag=True,
     help="Stop all containers of this node, then exit. coveyd must not be running.",
@@ -170,6 +175,7 @@ def main(config: Path | None, stop_tasks: bool, **flags: Any) -> None:
             )
         settings = load(config, flags)
         _configure_logs(settings)
+        forbid_core_dumps()
         reload = lambda: load(config, flags)  # noqa: E731
         asyncio.run(run(settings, python_commands(settings), reload, stop_tasks=stop_tasks))
     except CoveyError as error:
@@ -210,7 +216,7 @@ async def _run(
     ended = await asyncio.to_thread(orphans.end_orphans, own, [*old, stop_command])
     if ended:
         log.warning("stopped processes that an earlier coveyd left behind: %s", ", ".join(map(str, ended)))
-    processes = Processes(commands, environment)
+    processes = Processes(commands, environment, host_key.create())
     daemon = Daemon(settings, processes, stop_command, environment, random.SystemRandom())
     if stop_tasks:
         await daemon.stop_tasks()
@@ -224,6 +230,7 @@ async def _run(
     background = [
         asyncio.create_task(processes.run()),
         asyncio.create_task(daemon.keep_renewing()),
+        asyncio.create_task(lock_operations.watch_stored_keys(daemon)),
         asyncio.create_task(_recover(daemon, partial(orphans.end_orphans, own, [commands["dns"]]))),
     ]
     _tell_systemd(notify, "READY=1")
@@ -273,7 +280,7 @@ def _serves_names(settings: DaemonSettings) -> bool:
 async def _recover(daemon: Daemon, end_names: Callable[[], object]) -> None:
     try:
         await daemon.recover()
-        if daemon.member is None:
+        if daemon.known is None:
             await asyncio.to_thread(end_names)  # not in a cluster, but the DNS process has the names of one
     except (CoveyError, OSError) as error:
         # The socket stays open, because `covey info` and `covey leave --force` are the way out.

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, Unavailable
 from covey.identity import NodeIdentity, make_token, node_identity
-from covey.io import call_errors, files, process
+from covey.io import call_errors, files, host_key, process
 from covey.model import bootstrap, store_access
 from covey.model.address import join_host_port
 from covey.model.node_config import NodeConfig
@@ -24,7 +24,7 @@ from covey.model.states import Availability, NodeRole
 from covey.model.store_access import StoreAccess
 from manager.store.log.etcd import ping
 
-from . import addresses, local_manager, manager_client, membership, new_cluster
+from . import addresses, autolock, local_manager, manager_client, membership, new_cluster
 from .membership import HostMembership
 from .processes import Processes
 from .settings import DaemonSettings
@@ -55,6 +55,8 @@ class Daemon:
         self.settings = settings
         self.processes = processes
         self.member: tuple[HostMembership, NodeIdentity] | None = None
+        self.locked: tuple[HostMembership, NodeIdentity] | None = None  # instead of `member`; it has no key
+        self.lock_notes: list[str] = []  # what is wrong with autolock on this host
         self._stop_tasks_command = stop_tasks
         self._environment = environment
         self._rng = rng
@@ -72,6 +74,11 @@ class Daemon:
         return Path(self.settings.run_dir)
 
     @property
+    def known(self) -> tuple[HostMembership, NodeIdentity] | None:
+        """Which node this host is, also while it is locked."""
+        return self.member or self.locked
+
+    @property
     def under_way(self) -> str:
         """The operation in progress, as shown to users, or nothing."""
         return self._under_way
@@ -80,8 +87,15 @@ class Daemon:
 
     async def recover(self) -> None:
         """Continue where the last coveyd stopped: in a cluster, without one, or while leaving one."""
+        await self.exclusively("the start of coveyd", lambda: self._noting_problem(self._recover()))
+
+    async def resume(self) -> None:
+        """Continue the start of coveyd, after this host was unlocked."""
+        await self._noting_problem(self._start_node())
+
+    async def _noting_problem(self, start: Awaitable[None]) -> None:
         try:
-            await self.exclusively("the start of coveyd", self._recover)
+            await start
         except (CoveyError, OSError) as error:
             self.problem = str(error)
             raise
@@ -95,10 +109,48 @@ class Daemon:
             log.warning("`covey leave` was interrupted; finishing it")
             await self._finish_leave(force=False)
             return
-        member = membership.load(self.state)
-        if member is not None and member[1].identity.role is NodeRole.WORKER:
-            membership.forget_manager(self.state)  # complete an interrupted demotion
+        if not self._stays_locked():
+            await self._start_node()
+
+    def _stays_locked(self) -> bool:
+        """If this node is locked, run it without its manager, and try the unlock keys that are stored for it."""
+        if not autolock.is_locked(self.state):
+            return False
+        self.locked = membership.load(self.state, with_key=False)
+        if self.locked is None:
+            return False
+        config = membership.node_config(self.settings, *self.locked)
+        membership.write_config(config)
+        self._run_processes(config)
+        key, why_not = autolock.find_stored_key(self.state, self.settings.unlock_key_file)
+        if key:
+            autolock.unlock(self.state, key)
+            log.info("this manager was unlocked by a stored key")
+        else:
+            self.problem = host_key.LOCKED
+            log.warning("%s%s", self.problem, f" ({why_not})" if why_not else "")
+        return not key
+
+    async def _start_node(self) -> None:
+        try:
+            member = membership.load(self.state)
+            if member is not None and member[1].identity.role is NodeRole.WORKER:
+                self._forget_manager()  # complete an interrupted demotion
+            elif member is not None and host_key.is_on():
+                await self._finish_protecting(member[0].cluster_id)
+        finally:
+            self.locked = None
         self.start_processes()
+
+    async def _finish_protecting(self, cluster_id: str) -> None:
+        try:
+            await asyncio.to_thread(autolock.protect, self.state, cluster_id)
+        except (CoveyError, OSError) as error:  # the manager can run without that, and asks for it again
+            log.error("cannot encrypt the files of this manager: %s", error)
+
+    def _forget_manager(self) -> None:
+        membership.forget_manager(self.state)
+        autolock.turn_off(self.state)
 
     def start_processes(self) -> None:
         """Start the processes that this host needs, according to its state on disk."""
@@ -113,7 +165,8 @@ class Daemon:
         self._run_processes(config)
 
     def _run_processes(self, config: NodeConfig) -> None:
-        self.processes.set_wanted([*config.processes, *self._host_processes])
+        own = [name for name in config.processes if name != "manager" or self.locked is None]
+        self.processes.set_wanted([*own, *self._host_processes])
 
     def _run_host_processes(self) -> None:
         """Run only what a host without a cluster needs."""
@@ -142,7 +195,7 @@ class Daemon:
         if settings == before:
             return
         membership.write_config(membership.host_config(settings))
-        config = membership.node_config(settings, *self.member) if self.member is not None else None
+        config = membership.node_config(settings, *self.known) if self.known is not None else None
         if config is not None:
             membership.write_config(config)
         if settings == replace(before, log_level=settings.log_level, log_format=settings.log_format):
@@ -180,22 +233,24 @@ class Daemon:
         access: StoreAccess | None = None,
         *,
         listen_address: str = "",
+        unlock_key: str = "",
     ) -> str:
         """Create a cluster with this host as its manager; returns the worker token. With `access`, its state is
-        stored in etcd.
+        stored in etcd. With `unlock_key`, autolock is on.
         """
         self.require_no_cluster()
         listen = addresses.choose_listen_address(listen_address, addresses.addresses_by_interface())
         advertise, data = self.manager_addresses(advertise_address, data_address, listen)
         if access is not None:
             await ping(access)
+        autolock.prepare(self.state, unlock_key)
         self.save_store_access(access)
         key = node_identity.load_or_create_key(membership.identity_dir(self.state))
         name = self.settings.node_name
-        made = new_cluster.create_cluster(spec, key, name, availability, self._rng, time.time_ns())
-        first = bootstrap.path_in(self.state)
-        files.make_private_directory(first.parent)
-        files.write_atomic(first, bootstrap.encode(made.bootstrap))
+        made = new_cluster.create_cluster(
+            spec, key, name, availability, self._rng, time.time_ns(), unlock_key
+        )
+        bootstrap.save(self.state, made.bootstrap)
         control = join_host_port(advertise, limits.control_port)
         self.become_node(
             HostMembership(
@@ -235,6 +290,7 @@ class Daemon:
             data = addresses.default_data_address(target, interfaces) if ":" in target else ""
         if data:
             addresses.require_local(data, "--data-path-addr")
+        autolock.prepare(self.state, "")
         key = node_identity.load_or_create_key(membership.identity_dir(self.state))
         joined = await manager_client.join(token, address, key, self.settings.node_name, availability)
         identity = joined.identity
@@ -260,6 +316,11 @@ class Daemon:
     async def leave(self, force: bool) -> None:
         """Stop this node's tasks and remove it from its cluster. See `manager_operations.leave` for managers."""
         leaving = membership.is_leaving(self.state)
+        if self.locked is not None and not leaving and not force:
+            raise FailedPrecondition(
+                "this manager is locked, so it cannot tell the others that it leaves; run `covey unlock` first, or "
+                "use --force, which deletes its state"
+            )
         if self.member is None and not leaving and not force:
             raise FailedPrecondition(self.problem or "this host is not in a cluster")
         membership.begin_leave(self.state)
@@ -275,7 +336,7 @@ class Daemon:
                 raise
             log.error("leaving the cluster anyway: %s", error)
         membership.forget(self.state, self.run)
-        self.member, self.problem = None, ""
+        self.member, self.locked, self.problem = None, None, ""
         log.info("this host has left its cluster")
 
     async def _sign_off(self) -> None:
@@ -297,7 +358,7 @@ class Daemon:
         The agent must not run. A host without a certificate has no tasks, because the certificate is deleted after them.
         """
         try:
-            member = membership.load(self.state)
+            member = membership.load(self.state, with_key=False)
         except Corrupt as error:
             log.error("%s", error)  # the last configuration file still has the paths of the containers
         else:
@@ -370,7 +431,7 @@ class Daemon:
         self.start_processes()
         if identity.identity.role is NodeRole.WORKER:
             await self.processes.wait_stopped("manager")
-            membership.forget_manager(self.state)
+            self._forget_manager()
 
     # --- small steps -------------------------------------------------------------------------------
 
@@ -418,8 +479,10 @@ class Daemon:
 
     async def fetch_store_access(self, identity: NodeIdentity, managers: tuple[str, ...]) -> None:
         """Ask the managers how to access the cluster's state, before this node starts to use a manager's certificate."""
-        if answer := await manager_client.store_access(identity, managers):
-            self.save_store_access(store_access.decode(answer, "the answer of the managers"))
+        answer = await manager_client.store_access(identity, managers)
+        autolock.prepare(self.state, answer.unlock_key, identity.identity.cluster_id)
+        if answer.access:
+            self.save_store_access(store_access.decode(answer.access, "the answer of the managers"))
 
     def data_address(self, wanted: str) -> str:
         """Check the requested source address of overlay packets, if there is one."""

@@ -6,12 +6,13 @@ from importlib.metadata import version
 from pathlib import Path
 
 from covey.errors import InvalidArgument
+from covey.identity.unlock_keys import new_unlock_key
 from covey.model.states import Availability, NodeRole
 from covey.v1 import node_pb2, types_pb2
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import NodeDaemonService
 
-from . import manager_operations, rejoin
+from . import lock_operations, manager_operations, rejoin
 from .daemon import Daemon
 from .new_cluster import cluster_spec
 from .store_options import store_access_from
@@ -25,6 +26,7 @@ class DaemonServer:
 
     def __init__(self, daemon: Daemon) -> None:
         self._daemon = daemon
+        self._key_follower = lock_operations.KeyFollower(daemon)
 
     def bindings(self) -> list[Binding]:
         """Return the methods that the local socket serves."""
@@ -37,6 +39,8 @@ class DaemonServer:
             bind(NodeDaemonService.restore, self.restore),
             bind(NodeDaemonService.set_address, self.set_address),
             bind(NodeDaemonService.follow_membership, self.follow_membership),
+            bind(NodeDaemonService.unlock, self.unlock),
+            bind(NodeDaemonService.follow_unlock_key, self.follow_unlock_key),
         ]
 
     async def init(self, request: node_pb2.InitRequest, caller: Caller) -> node_pb2.InitResponse:
@@ -47,6 +51,7 @@ class DaemonServer:
         )
         availability = _availability(request.availability)
         access = store_access_from(request.store) if request.HasField("store") else None
+        unlock_key = new_unlock_key() if request.autolock else ""
         token = await self._daemon.exclusively(
             "`covey init`",
             lambda: self._daemon.init(
@@ -55,11 +60,14 @@ class DaemonServer:
                 request.data_address,
                 availability,
                 access,
+                unlock_key=unlock_key,
                 listen_address=request.listen_address,
             ),
         )
         node_id, cluster_id, _ = self._ids()
-        return node_pb2.InitResponse(cluster_id=cluster_id, node_id=node_id, worker_token=token)
+        return node_pb2.InitResponse(
+            cluster_id=cluster_id, node_id=node_id, worker_token=token, unlock_key=unlock_key
+        )
 
     async def join(self, request: node_pb2.JoinRequest, caller: Caller) -> node_pb2.JoinResponse:
         """Make this host a node of a cluster."""
@@ -90,7 +98,7 @@ class DaemonServer:
     async def info(self, request: node_pb2.InfoRequest, caller: Caller) -> node_pb2.InfoResponse:
         """Return the state of this host and of its processes."""
         node_id, cluster_id, role = self._ids()
-        known = self._daemon.member[0] if self._daemon.member else None
+        known = self._daemon.known[0] if self._daemon.known else None
         return node_pb2.InfoResponse(
             version=version("covey"),
             node_id=node_id,
@@ -102,6 +110,8 @@ class DaemonServer:
             processes=[_process(child) for child in self._daemon.processes.children()],
             under_way=self._daemon.under_way,
             problem=self._daemon.problem or self._daemon.certificate_problem(),
+            locked=self._daemon.locked is not None and bool(self._daemon.problem),
+            lock_notes=self._daemon.lock_notes,
         )
 
     async def force_new_cluster(
@@ -153,10 +163,24 @@ class DaemonServer:
         )
         return node_pb2.FollowMembershipResponse(trust=request.trust)
 
+    async def unlock(self, request: node_pb2.UnlockRequest, caller: Caller) -> node_pb2.UnlockResponse:
+        """Unlock this manager."""
+        await self._daemon.exclusively(
+            "`covey unlock`", lambda: lock_operations.unlock(self._daemon, request.key)
+        )
+        return node_pb2.UnlockResponse()
+
+    async def follow_unlock_key(
+        self, request: node_pb2.FollowUnlockKeyRequest, caller: Caller
+    ) -> node_pb2.FollowUnlockKeyResponse:
+        """Apply the cluster's unlock key."""
+        await self._key_follower.follow(request.key)
+        return node_pb2.FollowUnlockKeyResponse()
+
     def _ids(self) -> tuple[str, str, int]:
-        if self._daemon.member is None:
+        if self._daemon.known is None:
             return "", "", 0
-        identity = self._daemon.member[1].identity
+        identity = self._daemon.known[1].identity
         return identity.node_id, identity.cluster_id, identity.role
 
 

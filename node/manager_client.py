@@ -181,8 +181,8 @@ async def renew(
     raise failure
 
 
-async def store_access(identity: NodeIdentity, managers: tuple[str, ...]) -> bytes:
-    """Ask how managers access the cluster's state in etcd. The result is empty if the managers store it themselves."""
+async def store_access(identity: NodeIdentity, managers: tuple[str, ...]) -> ca_pb2.GetStoreAccessResponse:
+    """Ask how managers access the cluster's state in etcd, and for the unlock key. Each is empty if there is none."""
     failure: Exception = Unavailable("no manager is known to ask for the cluster state")
     for address in managers:
         try:
@@ -193,7 +193,7 @@ async def store_access(identity: NodeIdentity, managers: tuple[str, ...]) -> byt
         except (Unavailable, Refused) as error:
             failure = error
         else:
-            return answer.access
+            return answer
     raise failure
 
 

@@ -24,7 +24,7 @@ from covey.model.address import join_host_port
 from covey.model.recovery import RecoveryOrder
 from covey.model.states import NodeRole
 
-from . import addresses, local_manager, manager_client, membership, new_cluster, root_trust
+from . import addresses, autolock, local_manager, manager_client, membership, new_cluster, root_trust
 from .daemon import Daemon
 from .membership import HostMembership
 
@@ -217,14 +217,15 @@ async def restore(
     """Restore a cluster from a backup, with this host as its only manager. The host must not be in a cluster."""
     daemon.require_no_cluster()
     advertise, data = daemon.manager_addresses(advertise_address, data_address)
+    autolock.prepare(daemon.state, "")
     daemon.save_store_access(None)
     key = node_identity.load_or_create_key(membership.identity_dir(daemon.state))
     made = await asyncio.to_thread(
         new_cluster.restore_cluster, path, passphrase, key, daemon.settings.node_name, time.time_ns()
     )
+    autolock.prepare(daemon.state, made.content.cluster.unlock_keys.current)
+    bootstrap.save(daemon.state, made.content)
     first = bootstrap.path_in(daemon.state)
-    files.make_private_directory(first.parent)
-    files.write_atomic(first, bootstrap.encode(made.content))
     control = join_host_port(advertise, limits.control_port)
     cluster = made.content.cluster
     record = HostMembership(
@@ -240,5 +241,7 @@ async def restore(
 
 def _member(daemon: Daemon) -> tuple[HostMembership, NodeIdentity]:
     if daemon.member is None:
-        raise FailedPrecondition("this host is not in a cluster; run `covey init` or `covey join`")
+        raise FailedPrecondition(
+            daemon.problem or "this host is not in a cluster; run `covey init` or `covey join`"
+        )
     return daemon.member

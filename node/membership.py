@@ -44,9 +44,9 @@ def save(state: Path, membership: HostMembership) -> None:
     files.write_atomic(state / _RECORD, msgspec.json.format(msgspec.json.encode(values)))
 
 
-def load(state: Path) -> tuple[HostMembership, NodeIdentity] | None:
+def load(state: Path, *, with_key: bool = True) -> tuple[HostMembership, NodeIdentity] | None:
     """Read the record, or return None if the host is not in a cluster. Raises `Corrupt` with the name of the file."""
-    identity = node_identity.load(identity_dir(state))
+    identity = (node_identity.load if with_key else node_identity.load_without_key)(identity_dir(state))
     if identity is None:
         return None
     path = state / _RECORD
@@ -103,6 +103,13 @@ def forget_manager(state: Path) -> None:
         if folder.exists():
             shutil.rmtree(folder)
             files.sync_directory(state)
+
+
+def forget_removed_manager(state: Path) -> None:
+    """Durably delete the files that a removed manager has set aside."""
+    if (state / _ASIDE).exists():
+        shutil.rmtree(state / _ASIDE)
+        files.sync_directory(state)
 
 
 def host_config(settings: DaemonSettings) -> NodeConfig:

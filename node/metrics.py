@@ -11,12 +11,13 @@ from .supervisor import Child, ChildState
 
 def read_metrics(daemon: Daemon) -> Callable[[], Iterable[MetricFamily]]:
     """Copy what the metrics are computed from."""
-    expiry_ns = daemon.member[1].not_after_ns if daemon.member else 0
+    expiry_ns = daemon.known[1].not_after_ns if daemon.known else 0
+    locked = daemon.locked is not None
     children, name, state = daemon.processes.children(), daemon.settings.node_name, daemon.state
 
     def compute() -> Iterable[MetricFamily]:
         disk = shutil.disk_usage(state)
-        return coveyd_families(children, expiry_ns, name, disk.free, disk.total)
+        return coveyd_families(children, expiry_ns, name, disk.free, disk.total, locked=locked)
 
     return compute
 
@@ -27,6 +28,8 @@ def coveyd_families(
     node_name: str = "",
     disk_free_bytes: int = 0,
     disk_size_bytes: int = 0,
+    *,
+    locked: bool = False,
 ) -> Iterator[MetricFamily]:
     """Return all metrics of coveyd."""
     yield gauge("covey_node_info", "Always 1. Its label is the name of this node.", {node_name: 1}, ("node",))
@@ -36,6 +39,7 @@ def coveyd_families(
         disk_free_bytes,
     )
     yield gauge("covey_node_disk_size_bytes", "Size of that disk.", disk_size_bytes)
+    yield gauge("covey_node_locked", "Whether this manager waits for `covey unlock`.", locked)
     yield gauge(
         "covey_process_running",
         "Whether a process that coveyd supervises is running.",

@@ -26,7 +26,7 @@ from covey.identity import (
 )
 from covey.ids import new_id
 from covey.model.bootstrap import ClusterBootstrap, ClusterContent
-from covey.model.objects import Cluster, JoinSecrets, Network, Node, NodeDescription, RootCa
+from covey.model.objects import Cluster, JoinSecrets, Network, Node, NodeDescription, RootCa, UnlockKeys
 from covey.model.root_rotation import certificates_pem, trusted_roots
 from covey.model.specs import ClusterSpec, DataWait, IpamConfig, NetworkSpec, NodeSpec
 from covey.model.states import Availability, NodeRole
@@ -93,7 +93,13 @@ def cluster_spec(
 
 
 def create_cluster(
-    spec: ClusterSpec, key_pem: bytes, node_name: str, availability: Availability, rng: Random, now_ns: int
+    spec: ClusterSpec,
+    key_pem: bytes,
+    node_name: str,
+    availability: Availability,
+    rng: Random,
+    now_ns: int,
+    unlock_key: str = "",
 ) -> NewCluster:
     """Create a cluster with one manager. `rng` must be unpredictable, because it makes the join secrets."""
     cluster_id = new_id(rng)
@@ -103,7 +109,8 @@ def create_cluster(
     certificate = sign_request(root, request, identity, now_ns, spec.node_certificate_ns)
     cluster = Cluster(
         id=cluster_id,
-        spec=replace(spec, data_wait=spec.data_wait or DataWait()),
+        spec=replace(spec, data_wait=spec.data_wait or DataWait(), autolock=bool(unlock_key) or None),
+        unlock_keys=UnlockKeys(current=unlock_key),
         feature_level=FEATURE_LEVEL,
         root_ca=RootCa(
             certificate_pem=root.certificate_pem.decode(),

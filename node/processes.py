@@ -13,6 +13,7 @@ from typing import assert_never
 
 from covey import limits
 from covey.errors import Unavailable
+from covey.io import host_key
 from covey.io.clock import now_ms
 from covey.io.process import wait_ended
 from covey.statemachine import Tick
@@ -34,6 +35,8 @@ from .supervisor import (
 
 log = logging.getLogger(__name__)
 
+_WITH_HOST_KEY = ("agent", "manager")
+
 
 class Processes:
     """The processes of a node. `commands` has the command line of each one by name.
@@ -41,7 +44,13 @@ class Processes:
     Each process has its own session, so that signals to coveyd's terminal do not reach it.
     """
 
-    def __init__(self, commands: Mapping[str, Sequence[str]], environment: Mapping[str, str]) -> None:
+    def __init__(
+        self,
+        commands: Mapping[str, Sequence[str]],
+        environment: Mapping[str, str],
+        host_key_fd: int | None = None,
+    ) -> None:
+        self._host_key_fd = host_key_fd
         self._commands = commands
         self._environment = dict(environment)
         self._machine = Supervisor(now_ms=now_ms())
@@ -55,6 +64,11 @@ class Processes:
         """Set which processes run from now on. All others are stopped."""
         if not self._closing:
             self._events.put_nowait(WantedChanged(frozenset(names)))
+
+    @property
+    def wanted(self) -> frozenset[str]:
+        """The processes that should run."""
+        return self._machine.wanted
 
     def restart_all(self) -> None:
         """Restart all processes, because their configuration has changed."""
@@ -155,6 +169,7 @@ class Processes:
                 assert_never(effect)
 
     def _start(self, name: str) -> None:
+        inherited = (self._host_key_fd,) if self._host_key_fd is not None and name in _WITH_HOST_KEY else ()
         # Blocked until the process can handle it (`covey.io.logs.start`): SIGHUP would end it.
         unblocked = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGHUP,))
         try:
@@ -163,7 +178,8 @@ class Processes:
                 stdin=subprocess.DEVNULL,
                 stdout=sys.stderr.fileno(),  # all processes write to coveyd's stderr
                 stderr=sys.stderr.fileno(),
-                env=self._environment,
+                env=self._environment | ({host_key.VARIABLE: str(inherited[0])} if inherited else {}),
+                pass_fds=inherited,
                 cwd="/",
                 start_new_session=True,
             )

@@ -44,7 +44,8 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
     `metrics_certificate` names a PEM file with a certificate and its key. `otlp_endpoint` is where a manager sends
     traces. `registry_mirror` and `registry_ca` have mirrors and certificate authorities of registries
     (`covey.model.registries`). `image_gc_...` say when unused images are removed: above the high threshold of the disk's
-    use, in percent, until it is at the low one, or at the maximum age.
+    use, in percent, until it is at the low one, or at the maximum age. With a key in `unlock_key_file`, a locked manager
+    unlocks itself.
     """
 
     state_dir: str = "/var/lib/covey"
@@ -73,6 +74,7 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
     image_gc_low_threshold: int = limits.image_disk_low_percent
     image_gc_min_age: str = f"{limits.image_age_min_ns // 1_000_000_000}s"
     image_gc_max_age: str = "0"
+    unlock_key_file: str = ""
 
     @property
     def image_ages_ns(self) -> tuple[int, int]:
@@ -190,6 +192,8 @@ def _check(settings: DaemonSettings) -> None:
 
 
 def _check_paths(settings: DaemonSettings) -> None:
+    if settings.unlock_key_file.strip().startswith("SWMKEY"):  # the error below would log it
+        raise InvalidArgument("--unlock-key-file takes the path of a file with the key, not the key itself")
     for flag, path in (
         ("state-dir", settings.state_dir),
         ("run-dir", settings.run_dir),
@@ -197,6 +201,7 @@ def _check_paths(settings: DaemonSettings) -> None:
         ("cgroup-parent", settings.cgroup_parent),
         ("docker-socket", settings.docker_socket or "/"),
         ("metrics-certificate", settings.metrics_certificate or "/"),
+        ("unlock-key-file", settings.unlock_key_file or "/"),
     ):
         if not path.startswith("/") or "\0" in path or ".." in Path(path).parts:
             raise InvalidArgument(f"--{flag} {path!r} is not an absolute path")

@@ -32,6 +32,8 @@ _COMMANDS = {
     "join-token": LazyCommand(
         "membership", "Show the token that lets a host join as a worker or as a manager."
     ),
+    "unlock": LazyCommand("autolock", "Unlock this manager after a restart."),
+    "unlock-key": LazyCommand("autolock", "Show the key that unlocks managers after a restart."),
     "cluster": LazyCommand(
         "cluster", "Manage the cluster: status, settings, client certificates, backup and restore."
     ),

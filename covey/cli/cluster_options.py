@@ -38,6 +38,11 @@ _OPTIONS = (
         type=_DURATION,
         help="How often encrypted networks get new keys.",
     ),
+    click.option(
+        "--autolock/--no-autolock",
+        default=None,
+        help="Encrypt the keys on the managers' disks. A manager that restarts then needs `covey unlock`.",
+    ),
 )
 
 

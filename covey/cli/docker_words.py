@@ -11,6 +11,8 @@ COMMANDS_HERE = {
     "swarm join-token": "join-token",
     "swarm leave": "leave",
     "swarm ca": "cluster ca",
+    "swarm unlock": "unlock",
+    "swarm unlock-key": "unlock-key",
     "swarm update": "cluster update",
     "system info": "info",
     "images": "image ls",
@@ -30,8 +32,6 @@ _HOSTS = "covey talks to the coveyd of its own host; set COVEY_HOST to the socke
 
 INSTEAD = {
     "swarm": "use covey init, join, leave, join-token and cluster",
-    "swarm unlock": "managers start without a passphrase",
-    "swarm unlock-key": "managers start without a passphrase",
     "compose": "use covey stack deploy --compose-file FILE NAME, which reads the same files",
     "network connect": "use covey service update --network-add NETWORK SERVICE",
     "network disconnect": "use covey service update --network-rm NETWORK SERVICE",
@@ -128,9 +128,6 @@ FLAGS = {
         "--password": _PASSWORD,
         "--max-snapshots": _RAFT,
         "--snapshot-interval": _RAFT,
-        "--autolock": DockerFlag(
-            "managers start without a passphrase; leave it out", ("false",), is_switch=True
-        ),
         "--privileged": DockerFlag(
             "commands have the capabilities of their container; give the service more with --cap-add",
             ("false",),

@@ -5,7 +5,7 @@ from contextlib import aclosing, asynccontextmanager
 from typing import TYPE_CHECKING
 
 from covey import limits
-from covey.errors import Interrupted
+from covey.errors import Interrupted, Unavailable
 from covey.model.audit import AuditReport
 from covey.model.host_files import HostFile
 from covey.model.objects import (
@@ -152,6 +152,26 @@ class ClusterClient:
             force_rotate=force_rotate,
         )
         return (await self._change(ControlService.rotate_root, request)).digest
+
+    async def unlock_key(self, rotate: bool = False) -> str:
+        """Return the unlock key, or nothing without autolock; `rotate` makes a new one. See `confirm_unlock_key`."""
+        if rotate:
+            return (await self._change(ControlService.rotate_unlock_key, pb.RotateUnlockKeyRequest())).key
+        return (await self._read(ControlService.get_unlock_key, pb.GetUnlockKeyRequest())).key
+
+    async def wait_autolock_applied(self) -> None:
+        """Wait until this manager's files follow the last change of autolock. It may restart for that."""
+
+        async def check() -> None:
+            if not (await self._read(ControlService.get_unlock_key, pb.GetUnlockKeyRequest())).applied:
+                raise Unavailable("this manager has not changed its files yet; see `covey info` on its host")
+
+        await retry_unavailable(check, timeout_s=limits.membership_timeout_s)
+
+    async def confirm_unlock_key(self, key: str) -> None:
+        """Say that this key has been shown or stored. Only then do the managers use a new one."""
+        request = pb.ConfirmUnlockKeyRequest(key=key)
+        await retry_unavailable(lambda: self._change(ControlService.confirm_unlock_key, request))
 
     async def issue_client_certificate(
         self,

@@ -23,11 +23,12 @@ if TYPE_CHECKING:
 
 
 class Initialised(Part, frozen=True):
-    """A new cluster, and the token for workers."""
+    """A new cluster, the token for workers, and with autolock the unlock key."""
 
     cluster_id: str = ""
     node_id: str = ""
     worker_token: str = ""
+    unlock_key: str = ""
 
 
 class StoreOptions(Part, frozen=True):
@@ -72,7 +73,8 @@ class DaemonInfo(Part, frozen=True):
     """What coveyd reports about itself. The ids are empty while the host is not in a cluster.
 
     `under_way` is the operation in progress (such as `covey join`), if there is one. `problem` is why this host cannot
-    run as the node that it should be, if it cannot.
+    run as the node that it should be, if it cannot. A `locked` manager waits for the unlock key, and `lock_notes` say
+    what is wrong with autolock on this host.
     """
 
     version: str = ""
@@ -85,6 +87,8 @@ class DaemonInfo(Part, frozen=True):
     processes: tuple[ProcessInfo, ...] = ()
     under_way: str = ""
     problem: str = ""
+    locked: bool = False
+    lock_notes: tuple[str, ...] = ()
 
 
 class DaemonClient:
@@ -108,6 +112,7 @@ class DaemonClient:
         heartbeat_period_ms: int | None = None,
         node_certificate_ns: int | None = None,
         tunnel_rotation_ns: int | None = None,
+        autolock: bool = False,
     ) -> Initialised:
         """Create a cluster with this host as its first manager. Empty values and None mean the defaults."""
         request = pb.InitRequest(
@@ -123,6 +128,7 @@ class DaemonClient:
             heartbeat_period_ms=heartbeat_period_ms,
             node_certificate_ns=node_certificate_ns,
             tunnel_rotation_ns=tunnel_rotation_ns,
+            autolock=autolock,
         )
         timeout_s = limits.membership_timeout_s + limits.manager_starting_ms / 1000
         answer = await self._channel.call(NodeDaemonService.init, request, timeout_s=timeout_s)
@@ -183,6 +189,15 @@ class DaemonClient:
         await self._channel.call(
             NodeDaemonService.set_address, request, timeout_s=limits.membership_timeout_s
         )
+
+    async def unlock(self, key: str) -> None:
+        """Start a locked manager.
+
+        Raises `InvalidArgument` if this is no key, `Unauthenticated` for a wrong one, and `AlreadyExists` if the host
+        is not locked.
+        """
+        request = pb.UnlockRequest(key=key)
+        await self._channel.call(NodeDaemonService.unlock, request, timeout_s=limits.membership_timeout_s)
 
     async def leave(self, force: bool = False) -> None:
         """Remove this host from its cluster, and stop its tasks."""

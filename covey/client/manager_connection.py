@@ -51,6 +51,8 @@ async def _manager_returns(host: Host, refusal: FailedPrecondition) -> None:
             info = await daemon.info()
     except (TimeoutError, Unavailable):
         raise refusal from None
+    if info.locked:
+        raise FailedPrecondition(info.problem)
 
     async def check() -> None:
         try:
@@ -65,6 +67,8 @@ async def _manager_returns(host: Host, refusal: FailedPrecondition) -> None:
                 "and `covey info` for the state of its processes"
             ) from error
 
-    starting = any(process.name == "manager" and process.running for process in info.processes)
+    starting = bool(info.under_way) or any(
+        process.name == "manager" and process.running for process in info.processes
+    )
     timeout_s = limits.manager_ready_ms / 1000 if starting else limits.failover_timeout_s
     await retry_unavailable(check, timeout_s=timeout_s)

@@ -67,9 +67,9 @@ class DockerTaskDefaults(DockerPart, frozen=True):
 
 
 class DockerEncryption(DockerPart, frozen=True):
-    """Whether a manager needs a passphrase to start. It never does."""
+    """Whether a manager needs the unlock key to start. An update without the field keeps it as it is."""
 
-    AutoLockManagers: bool = always(False)
+    AutoLockManagers: bool | None = None
 
 
 class DockerSwarmSpec(DockerPart, frozen=True):
@@ -154,6 +154,8 @@ def swarm_info(node: Node, cluster: Cluster, nodes: int, status: ClusterStatus) 
 
 def swarm_info_of_host(host: DaemonInfo, problem: str = "") -> DockerSwarmInfo:
     """Translate what a host knows about its cluster without a manager. `problem` is why none answers, if one should."""
+    if host.locked:
+        return DockerSwarmInfo(LocalNodeState="locked", Error=host.problem)
     if host.node_id:
         state = "active"
     elif host.problem:
@@ -180,6 +182,7 @@ def _cluster(cluster: Cluster) -> DockerCluster:
             Raft=RAFT,
             Dispatcher=DockerDispatcher(spec.heartbeat_period_ms * 1_000_000),
             CAConfig=DockerCaConfig(spec.node_certificate_ns, ForceRotate=cluster.root_rotation.force_rotate),
+            EncryptionConfig=DockerEncryption(bool(spec.autolock)),
         ),
         TLSInfo=cluster_tls_info(cluster),
         RootRotationInProgress=cluster.root_rotation.in_progress,

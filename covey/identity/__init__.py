@@ -10,6 +10,7 @@ servers.
 * `validity`: why a certificate is not valid now, in words.
 * `supplied_root`: checks a root that people supply for a rotation.
 * `tokens`: join tokens, `COVEY-1-<digest of the root>-<secret>`.
+* `unlock_keys`: the keys of autolock, `SWMKEY-1-<secret>`.
 * `node_identity`: the three files of a node, `STATE/identity/{key.pem,root.pem,certificate.pem}`. The certificate
   is written last, and a host is a member if and only if it exists. Without it, a join was not completed.
 

@@ -14,6 +14,7 @@ import msgspec
 from msgspec import Struct
 
 from covey.errors import Corrupt
+from covey.io import files, host_key
 from covey.model.objects import (
     Cluster,
     Endpoint,
@@ -113,10 +114,17 @@ def encode(bootstrap: Bootstrap) -> bytes:
     return msgspec.msgpack.encode(bootstrap)
 
 
+def save(state_dir: Path, bootstrap: Bootstrap) -> None:
+    """Write the file durably. Only root can read it."""
+    path = path_in(state_dir)
+    files.make_private_directory(path.parent)
+    host_key.write(path, encode(bootstrap))
+
+
 def load(path: Path) -> Bootstrap | None:
     """Read the file, or return None if it is missing. Raises `Corrupt` with its name if it is invalid."""
     try:
-        data = path.read_bytes()
+        data = host_key.read(path)
     except FileNotFoundError:
         return None
     try:

@@ -91,6 +91,13 @@ class JoinSecrets(Part, frozen=True):
     manager: str = ""
 
 
+class UnlockKeys(Part, frozen=True):
+    """The keys of autolock. Managers use `current`. An `offered` one replaces it once somebody has been shown it."""
+
+    current: str = ""
+    offered: str = ""
+
+
 class TunnelTurn(Part, frozen=True):
     """The current generation of encryption keys, and since when it is the current one."""
 
@@ -145,6 +152,7 @@ class Cluster(Part, frozen=True):
     client_certificates: Annotated[tuple[ClientCertificate, ...], Option(since=2)] = ()
     registry_logins: Annotated[tuple[RegistryLogin, ...], Option(since=2)] = ()
     root_rotation: Annotated[RootRotation, Option(since=3)] = RootRotation()
+    unlock_keys: Annotated[UnlockKeys, Option(since=3)] = UnlockKeys()
 
 
 class TunnelKey(Part, frozen=True):

@@ -542,6 +542,8 @@ class ClusterSpec(Spec, frozen=True):
 
     Clusters that earlier releases created have no `data_wait` until somebody sets it. Their tasks wait for
     `limits.data_wait_ns`, and leave a drained node at once.
+
+    With `autolock`, managers need the unlock key to start. An update turns it off with False; None keeps it as it is.
     """
 
     address_pools: tuple[str, ...] = (limits.address_pool_default,)
@@ -561,3 +563,4 @@ class ClusterSpec(Spec, frozen=True):
     )
     address_pools_ipv6: tuple[str, ...] = ()
     data_wait: Annotated[DataWait | None, Option(since=3)] = None
+    autolock: Annotated[bool | None, Option(since=3)] = None

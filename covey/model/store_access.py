@@ -15,7 +15,7 @@ import msgspec
 
 from covey import limits
 from covey.errors import Corrupt, InvalidArgument
-from covey.io import files, text_files
+from covey.io import files, host_key, text_files
 from covey.model.address import join_host_port
 from covey.model.objects import Part
 
@@ -169,7 +169,7 @@ def load(state_dir: Path) -> StoreAccess | None:
     """Read the file, or return None if it is missing. Raises `Corrupt` with its name if it is invalid."""
     path = path_in(state_dir)
     try:
-        data = path.read_bytes()
+        data = host_key.read(path)
     except FileNotFoundError:
         return None
     return decode(data, f"{path} (copy it from another manager, or `covey leave --force` and join again)")
@@ -179,4 +179,4 @@ def save(state_dir: Path, access: StoreAccess) -> None:
     """Write the file durably. Only root can read it."""
     path = path_in(state_dir)
     files.make_private_directory(path.parent)
-    files.write_atomic(path, encode(access))
+    host_key.write(path, encode(access))

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x11\x63ovey/v1/ca.proto\x12\x08\x63ovey.v1\"\x17\n\x15GetStoreAccessRequest\"(\n\x16GetStoreAccessResponse\x12\x0e\n\x06\x61\x63\x63\x65ss\x18\x01 \x01(\x0c\"6\n\x17RenewCertificateRequest\x12\x1b\n\x13signing_request_pem\x18\x01 \x01(\t\"j\n\x18RenewCertificateResponse\x12\x17\n\x0f\x63\x65rtificate_pem\x18\x01 \x01(\t\x12\x1c\n\x14root_certificate_pem\x18\x02 \x01(\t\x12\x17\n\x0fother_roots_pem\x18\x03 \x01(\t2c\n\x06NodeCa\x12Y\n\x10RenewCertificate\x12!.covey.v1.RenewCertificateRequest\x1a\".covey.v1.RenewCertificateResponse2c\n\x0cStoreKeeping\x12S\n\x0eGetStoreAccess\x12\x1f.covey.v1.GetStoreAccessRequest\x1a .covey.v1.GetStoreAccessResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x11\x63ovey/v1/ca.proto\x12\x08\x63ovey.v1\"\x17\n\x15GetStoreAccessRequest\"<\n\x16GetStoreAccessResponse\x12\x0e\n\x06\x61\x63\x63\x65ss\x18\x01 \x01(\x0c\x12\x12\n\nunlock_key\x18\x02 \x01(\t\"6\n\x17RenewCertificateRequest\x12\x1b\n\x13signing_request_pem\x18\x01 \x01(\t\"j\n\x18RenewCertificateResponse\x12\x17\n\x0f\x63\x65rtificate_pem\x18\x01 \x01(\t\x12\x1c\n\x14root_certificate_pem\x18\x02 \x01(\t\x12\x17\n\x0fother_roots_pem\x18\x03 \x01(\t2c\n\x06NodeCa\x12Y\n\x10RenewCertificate\x12!.covey.v1.RenewCertificateRequest\x1a\".covey.v1.RenewCertificateResponse2c\n\x0cStoreKeeping\x12S\n\x0eGetStoreAccess\x12\x1f.covey.v1.GetStoreAccessRequest\x1a .covey.v1.GetStoreAccessResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,13 +34,13 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_GETSTOREACCESSREQUEST']._serialized_start=31
   _globals['_GETSTOREACCESSREQUEST']._serialized_end=54
   _globals['_GETSTOREACCESSRESPONSE']._serialized_start=56
-  _globals['_GETSTOREACCESSRESPONSE']._serialized_end=96
-  _globals['_RENEWCERTIFICATEREQUEST']._serialized_start=98
-  _globals['_RENEWCERTIFICATEREQUEST']._serialized_end=152
-  _globals['_RENEWCERTIFICATERESPONSE']._serialized_start=154
-  _globals['_RENEWCERTIFICATERESPONSE']._serialized_end=260
-  _globals['_NODECA']._serialized_start=262
-  _globals['_NODECA']._serialized_end=361
-  _globals['_STOREKEEPING']._serialized_start=363
-  _globals['_STOREKEEPING']._serialized_end=462
+  _globals['_GETSTOREACCESSRESPONSE']._serialized_end=116
+  _globals['_RENEWCERTIFICATEREQUEST']._serialized_start=118
+  _globals['_RENEWCERTIFICATEREQUEST']._serialized_end=172
+  _globals['_RENEWCERTIFICATERESPONSE']._serialized_start=174
+  _globals['_RENEWCERTIFICATERESPONSE']._serialized_end=280
+  _globals['_NODECA']._serialized_start=282
+  _globals['_NODECA']._serialized_end=381
+  _globals['_STOREKEEPING']._serialized_start=383
+  _globals['_STOREKEEPING']._serialized_end=482
 # @@protoc_insertion_point(module_scope)

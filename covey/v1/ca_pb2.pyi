@@ -9,10 +9,12 @@ class GetStoreAccessRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class GetStoreAccessResponse(_message.Message):
-    __slots__ = ("access",)
+    __slots__ = ("access", "unlock_key")
     ACCESS_FIELD_NUMBER: _ClassVar[int]
+    UNLOCK_KEY_FIELD_NUMBER: _ClassVar[int]
     access: bytes
-    def __init__(self, access: _Optional[bytes] = ...) -> None: ...
+    unlock_key: str
+    def __init__(self, access: _Optional[bytes] = ..., unlock_key: _Optional[str] = ...) -> None: ...
 
 class RenewCertificateRequest(_message.Message):
     __slots__ = ("signing_request_pem",)

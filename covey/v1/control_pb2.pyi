@@ -73,6 +73,38 @@ class UpdateClusterResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
+class GetUnlockKeyRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class GetUnlockKeyResponse(_message.Message):
+    __slots__ = ("key", "applied")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    APPLIED_FIELD_NUMBER: _ClassVar[int]
+    key: str
+    applied: bool
+    def __init__(self, key: _Optional[str] = ..., applied: _Optional[bool] = ...) -> None: ...
+
+class RotateUnlockKeyRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class RotateUnlockKeyResponse(_message.Message):
+    __slots__ = ("key",)
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    key: str
+    def __init__(self, key: _Optional[str] = ...) -> None: ...
+
+class ConfirmUnlockKeyRequest(_message.Message):
+    __slots__ = ("key",)
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    key: str
+    def __init__(self, key: _Optional[str] = ...) -> None: ...
+
+class ConfirmUnlockKeyResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
 class GetJoinTokenRequest(_message.Message):
     __slots__ = ("role", "rotate")
     ROLE_FIELD_NUMBER: _ClassVar[int]

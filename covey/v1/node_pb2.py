@@ -28,7 +28,7 @@ from covey.v1 import objects_pb2 as covey_dot_v1_dot_objects__pb2
 from covey.v1 import types_pb2 as covey_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13\x63ovey/v1/node.proto\x12\x08\x63ovey.v1\x1a\x19\x63ovey/v1/dispatcher.proto\x1a\x19\x63ovey/v1/node_calls.proto\x1a\x16\x63ovey/v1/objects.proto\x1a\x14\x63ovey/v1/types.proto\"3\n\x16\x46orceNewClusterRequest\x12\x19\n\x11\x61\x64vertise_address\x18\x01 \x01(\t\">\n\x17\x46orceNewClusterResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\"c\n\x0eRestoreRequest\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x19\n\x11\x61\x64vertise_address\x18\x02 \x01(\t\x12\x14\n\x0c\x64\x61ta_address\x18\x03 \x01(\t\x12\x12\n\npassphrase\x18\x04 \x01(\t\"6\n\x0fRestoreResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\"D\n\x11SetAddressRequest\x12\x19\n\x11\x61\x64vertise_address\x18\x01 \x01(\t\x12\x14\n\x0c\x64\x61ta_address\x18\x02 \x01(\t\"\x14\n\x12SetAddressResponse\"q\n\x17\x46ollowMembershipRequest\x12 \n\x04role\x18\x01 \x01(\x0e\x32\x12.covey.v1.NodeRole\x12\x10\n\x08managers\x18\x02 \x03(\t\x12\"\n\x05trust\x18\x03 \x01(\x0b\x32\x13.covey.v1.NodeTrust\">\n\x18\x46ollowMembershipResponse\x12\"\n\x05trust\x18\x01 \x01(\x0b\x32\x13.covey.v1.NodeTrust\"\xde\x03\n\x0bInitRequest\x12\x19\n\x11\x61\x64vertise_address\x18\x01 \x01(\t\x12\x14\n\x0c\x64\x61ta_address\x18\x02 \x01(\t\x12\x15\n\raddress_pools\x18\x03 \x03(\t\x12\x1c\n\x14subnet_prefix_length\x18\x04 \x01(\x03\x12\x12\n\nvxlan_port\x18\x05 \x01(\x03\x12,\n\x0c\x61vailability\x18\x06 \x01(\x0e\x32\x16.covey.v1.Availability\x12%\n\x05store\x18\x07 \x01(\x0b\x32\x16.covey.v1.StoreOptions\x12\"\n\x15task_history_per_slot\x18\x08 \x01(\x03H\x00\x88\x01\x01\x12 \n\x13heartbeat_period_ms\x18\t \x01(\x03H\x01\x88\x01\x01\x12 \n\x13node_certificate_ns\x18\n \x01(\x03H\x02\x88\x01\x01\x12\x1f\n\x12tunnel_rotation_ns\x18\x0b \x01(\x03H\x03\x88\x01\x01\x12\x16\n\x0elisten_address\x18\x0c \x01(\tB\x18\n\x16_task_history_per_slotB\x16\n\x14_heartbeat_period_msB\x16\n\x14_node_certificate_nsB\x15\n\x13_tunnel_rotation_ns\"\x91\x01\n\x0cStoreOptions\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x0f\n\x07\x63\x61_file\x18\x02 \x01(\t\x12\x18\n\x10\x63\x65rtificate_file\x18\x03 \x01(\t\x12\x10\n\x08key_file\x18\x04 \x01(\t\x12\x10\n\x08username\x18\x05 \x01(\t\x12\x15\n\rpassword_file\x18\x06 \x01(\t\x12\x0e\n\x06prefix\x18\x07 \x01(\t\"I\n\x0cInitResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\x14\n\x0cworker_token\x18\x03 \x01(\t\"\xa4\x01\n\x0bJoinRequest\x12\r\n\x05token\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x19\n\x11\x61\x64vertise_address\x18\x03 \x01(\t\x12\x14\n\x0c\x64\x61ta_address\x18\x04 \x01(\t\x12,\n\x0c\x61vailability\x18\x05 \x01(\x0e\x32\x16.covey.v1.Availability\x12\x16\n\x0elisten_address\x18\x06 \x01(\t\"g\n\x0cJoinResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12 \n\x04role\x18\x03 \x01(\x0e\x32\x12.covey.v1.NodeRole\x12\x10\n\x08rejoined\x18\x04 \x01(\x08\"\x1d\n\x0cLeaveRequest\x12\r\n\x05\x66orce\x18\x01 \x01(\x08\"\x0f\n\rLeaveResponse\"\r\n\x0bInfoRequest\"\xf4\x01\n\x0cInfoResponse\x12\x0f\n\x07version\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12\x11\n\tnode_name\x18\x04 \x01(\t\x12 \n\x04role\x18\x05 \x01(\x0e\x32\x12.covey.v1.NodeRole\x12\x10\n\x08managers\x18\x06 \x03(\t\x12\x19\n\x11\x61\x64vertise_address\x18\x07 \x01(\t\x12(\n\tprocesses\x18\x08 \x03(\x0b\x32\x15.covey.v1.ProcessInfo\x12\x11\n\tunder_way\x18\t \x01(\t\x12\x0f\n\x07problem\x18\n \x01(\t\"_\n\x0bProcessInfo\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07running\x18\x02 \x01(\x08\x12\x0b\n\x03pid\x18\x03 \x01(\x03\x12\x10\n\x08restarts\x18\x04 \x01(\x03\x12\x12\n\nlast_error\x18\x05 \x01(\t2\xa7\x04\n\nNodeDaemon\x12\x35\n\x04Init\x12\x15.covey.v1.InitRequest\x1a\x16.covey.v1.InitResponse\x12\x35\n\x04Join\x12\x15.covey.v1.JoinRequest\x1a\x16.covey.v1.JoinResponse\x12\x38\n\x05Leave\x12\x16.covey.v1.LeaveRequest\x1a\x17.covey.v1.LeaveResponse\x12\x35\n\x04Info\x12\x15.covey.v1.InfoRequest\x1a\x16.covey.v1.InfoResponse\x12V\n\x0f\x46orceNewCluster\x12 .covey.v1.ForceNewClusterRequest\x1a!.covey.v1.ForceNewClusterResponse\x12>\n\x07Restore\x12\x18.covey.v1.RestoreRequest\x1a\x19.covey.v1.RestoreResponse\x12G\n\nSetAddress\x12\x1b.covey.v1.SetAddressRequest\x1a\x1c.covey.v1.SetAddressResponse\x12Y\n\x10\x46ollowMembership\x12!.covey.v1.FollowMembershipRequest\x1a\".covey.v1.FollowMembershipResponse2\x87\x01\n\tNodeAgent\x12\x37\n\x05\x41udit\x12\x17.covey.v1.AuditQuestion\x1a\x15.covey.v1.AuditAnswer\x12\x41\n\x04\x43\x61ll\x12\x19.covey.v1.NodeCallRequest\x1a\x1a.covey.v1.NodeCallResponse(\x01\x30\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13\x63ovey/v1/node.proto\x12\x08\x63ovey.v1\x1a\x19\x63ovey/v1/dispatcher.proto\x1a\x19\x63ovey/v1/node_calls.proto\x1a\x16\x63ovey/v1/objects.proto\x1a\x14\x63ovey/v1/types.proto\"3\n\x16\x46orceNewClusterRequest\x12\x19\n\x11\x61\x64vertise_address\x18\x01 \x01(\t\">\n\x17\x46orceNewClusterResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\"c\n\x0eRestoreRequest\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x19\n\x11\x61\x64vertise_address\x18\x02 \x01(\t\x12\x14\n\x0c\x64\x61ta_address\x18\x03 \x01(\t\x12\x12\n\npassphrase\x18\x04 \x01(\t\"6\n\x0fRestoreResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\"D\n\x11SetAddressRequest\x12\x19\n\x11\x61\x64vertise_address\x18\x01 \x01(\t\x12\x14\n\x0c\x64\x61ta_address\x18\x02 \x01(\t\"\x14\n\x12SetAddressResponse\"q\n\x17\x46ollowMembershipRequest\x12 \n\x04role\x18\x01 \x01(\x0e\x32\x12.covey.v1.NodeRole\x12\x10\n\x08managers\x18\x02 \x03(\t\x12\"\n\x05trust\x18\x03 \x01(\x0b\x32\x13.covey.v1.NodeTrust\">\n\x18\x46ollowMembershipResponse\x12\"\n\x05trust\x18\x01 \x01(\x0b\x32\x13.covey.v1.NodeTrust\"\x1c\n\rUnlockRequest\x12\x0b\n\x03key\x18\x01 \x01(\t\"\x10\n\x0eUnlockResponse\"%\n\x16\x46ollowUnlockKeyRequest\x12\x0b\n\x03key\x18\x01 \x01(\t\"\x19\n\x17\x46ollowUnlockKeyResponse\"\xf0\x03\n\x0bInitRequest\x12\x19\n\x11\x61\x64vertise_address\x18\x01 \x01(\t\x12\x14\n\x0c\x64\x61ta_address\x18\x02 \x01(\t\x12\x15\n\raddress_pools\x18\x03 \x03(\t\x12\x1c\n\x14subnet_prefix_length\x18\x04 \x01(\x03\x12\x12\n\nvxlan_port\x18\x05 \x01(\x03\x12,\n\x0c\x61vailability\x18\x06 \x01(\x0e\x32\x16.covey.v1.Availability\x12%\n\x05store\x18\x07 \x01(\x0b\x32\x16.covey.v1.StoreOptions\x12\"\n\x15task_history_per_slot\x18\x08 \x01(\x03H\x00\x88\x01\x01\x12 \n\x13heartbeat_period_ms\x18\t \x01(\x03H\x01\x88\x01\x01\x12 \n\x13node_certificate_ns\x18\n \x01(\x03H\x02\x88\x01\x01\x12\x1f\n\x12tunnel_rotation_ns\x18\x0b \x01(\x03H\x03\x88\x01\x01\x12\x16\n\x0elisten_address\x18\x0c \x01(\t\x12\x10\n\x08\x61utolock\x18\r \x01(\x08\x42\x18\n\x16_task_history_per_slotB\x16\n\x14_heartbeat_period_msB\x16\n\x14_node_certificate_nsB\x15\n\x13_tunnel_rotation_ns\"\x91\x01\n\x0cStoreOptions\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x0f\n\x07\x63\x61_file\x18\x02 \x01(\t\x12\x18\n\x10\x63\x65rtificate_file\x18\x03 \x01(\t\x12\x10\n\x08key_file\x18\x04 \x01(\t\x12\x10\n\x08username\x18\x05 \x01(\t\x12\x15\n\rpassword_file\x18\x06 \x01(\t\x12\x0e\n\x06prefix\x18\x07 \x01(\t\"]\n\x0cInitResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\x14\n\x0cworker_token\x18\x03 \x01(\t\x12\x12\n\nunlock_key\x18\x04 \x01(\t\"\xa4\x01\n\x0bJoinRequest\x12\r\n\x05token\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x19\n\x11\x61\x64vertise_address\x18\x03 \x01(\t\x12\x14\n\x0c\x64\x61ta_address\x18\x04 \x01(\t\x12,\n\x0c\x61vailability\x18\x05 \x01(\x0e\x32\x16.covey.v1.Availability\x12\x16\n\x0elisten_address\x18\x06 \x01(\t\"g\n\x0cJoinResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12 \n\x04role\x18\x03 \x01(\x0e\x32\x12.covey.v1.NodeRole\x12\x10\n\x08rejoined\x18\x04 \x01(\x08\"\x1d\n\x0cLeaveRequest\x12\r\n\x05\x66orce\x18\x01 \x01(\x08\"\x0f\n\rLeaveResponse\"\r\n\x0bInfoRequest\"\x98\x02\n\x0cInfoResponse\x12\x0f\n\x07version\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12\x11\n\tnode_name\x18\x04 \x01(\t\x12 \n\x04role\x18\x05 \x01(\x0e\x32\x12.covey.v1.NodeRole\x12\x10\n\x08managers\x18\x06 \x03(\t\x12\x19\n\x11\x61\x64vertise_address\x18\x07 \x01(\t\x12(\n\tprocesses\x18\x08 \x03(\x0b\x32\x15.covey.v1.ProcessInfo\x12\x11\n\tunder_way\x18\t \x01(\t\x12\x0f\n\x07problem\x18\n \x01(\t\x12\x0e\n\x06locked\x18\r \x01(\x08\x12\x12\n\nlock_notes\x18\x0e \x03(\t\"_\n\x0bProcessInfo\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07running\x18\x02 \x01(\x08\x12\x0b\n\x03pid\x18\x03 \x01(\x03\x12\x10\n\x08restarts\x18\x04 \x01(\x03\x12\x12\n\nlast_error\x18\x05 \x01(\t2\xbc\x05\n\nNodeDaemon\x12\x35\n\x04Init\x12\x15.covey.v1.InitRequest\x1a\x16.covey.v1.InitResponse\x12\x35\n\x04Join\x12\x15.covey.v1.JoinRequest\x1a\x16.covey.v1.JoinResponse\x12\x38\n\x05Leave\x12\x16.covey.v1.LeaveRequest\x1a\x17.covey.v1.LeaveResponse\x12\x35\n\x04Info\x12\x15.covey.v1.InfoRequest\x1a\x16.covey.v1.InfoResponse\x12V\n\x0f\x46orceNewCluster\x12 .covey.v1.ForceNewClusterRequest\x1a!.covey.v1.ForceNewClusterResponse\x12>\n\x07Restore\x12\x18.covey.v1.RestoreRequest\x1a\x19.covey.v1.RestoreResponse\x12G\n\nSetAddress\x12\x1b.covey.v1.SetAddressRequest\x1a\x1c.covey.v1.SetAddressResponse\x12Y\n\x10\x46ollowMembership\x12!.covey.v1.FollowMembershipRequest\x1a\".covey.v1.FollowMembershipResponse\x12;\n\x06Unlock\x12\x17.covey.v1.UnlockRequest\x1a\x18.covey.v1.UnlockResponse\x12V\n\x0f\x46ollowUnlockKey\x12 .covey.v1.FollowUnlockKeyRequest\x1a!.covey.v1.FollowUnlockKeyResponse2\x87\x01\n\tNodeAgent\x12\x37\n\x05\x41udit\x12\x17.covey.v1.AuditQuestion\x1a\x15.covey.v1.AuditAnswer\x12\x41\n\x04\x43\x61ll\x12\x19.covey.v1.NodeCallRequest\x1a\x1a.covey.v1.NodeCallResponse(\x01\x30\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -51,28 +51,36 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_FOLLOWMEMBERSHIPREQUEST']._serialized_end=612
   _globals['_FOLLOWMEMBERSHIPRESPONSE']._serialized_start=614
   _globals['_FOLLOWMEMBERSHIPRESPONSE']._serialized_end=676
-  _globals['_INITREQUEST']._serialized_start=679
-  _globals['_INITREQUEST']._serialized_end=1157
-  _globals['_STOREOPTIONS']._serialized_start=1160
-  _globals['_STOREOPTIONS']._serialized_end=1305
-  _globals['_INITRESPONSE']._serialized_start=1307
-  _globals['_INITRESPONSE']._serialized_end=1380
-  _globals['_JOINREQUEST']._serialized_start=1383
-  _globals['_JOINREQUEST']._serialized_end=1547
-  _globals['_JOINRESPONSE']._serialized_start=1549
-  _globals['_JOINRESPONSE']._serialized_end=1652
-  _globals['_LEAVEREQUEST']._serialized_start=1654
-  _globals['_LEAVEREQUEST']._serialized_end=1683
-  _globals['_LEAVERESPONSE']._serialized_start=1685
-  _globals['_LEAVERESPONSE']._serialized_end=1700
-  _globals['_INFOREQUEST']._serialized_start=1702
-  _globals['_INFOREQUEST']._serialized_end=1715
-  _globals['_INFORESPONSE']._serialized_start=1718
-  _globals['_INFORESPONSE']._serialized_end=1962
-  _globals['_PROCESSINFO']._serialized_start=1964
-  _globals['_PROCESSINFO']._serialized_end=2059
-  _globals['_NODEDAEMON']._serialized_start=2062
-  _globals['_NODEDAEMON']._serialized_end=2613
-  _globals['_NODEAGENT']._serialized_start=2616
-  _globals['_NODEAGENT']._serialized_end=2751
+  _globals['_UNLOCKREQUEST']._serialized_start=678
+  _globals['_UNLOCKREQUEST']._serialized_end=706
+  _globals['_UNLOCKRESPONSE']._serialized_start=708
+  _globals['_UNLOCKRESPONSE']._serialized_end=724
+  _globals['_FOLLOWUNLOCKKEYREQUEST']._serialized_start=726
+  _globals['_FOLLOWUNLOCKKEYREQUEST']._serialized_end=763
+  _globals['_FOLLOWUNLOCKKEYRESPONSE']._serialized_start=765
+  _globals['_FOLLOWUNLOCKKEYRESPONSE']._serialized_end=790
+  _globals['_INITREQUEST']._serialized_start=793
+  _globals['_INITREQUEST']._serialized_end=1289
+  _globals['_STOREOPTIONS']._serialized_start=1292
+  _globals['_STOREOPTIONS']._serialized_end=1437
+  _globals['_INITRESPONSE']._serialized_start=1439
+  _globals['_INITRESPONSE']._serialized_end=1532
+  _globals['_JOINREQUEST']._serialized_start=1535
+  _globals['_JOINREQUEST']._serialized_end=1699
+  _globals['_JOINRESPONSE']._serialized_start=1701
+  _globals['_JOINRESPONSE']._serialized_end=1804
+  _globals['_LEAVEREQUEST']._serialized_start=1806
+  _globals['_LEAVEREQUEST']._serialized_end=1835
+  _globals['_LEAVERESPONSE']._serialized_start=1837
+  _globals['_LEAVERESPONSE']._serialized_end=1852
+  _globals['_INFOREQUEST']._serialized_start=1854
+  _globals['_INFOREQUEST']._serialized_end=1867
+  _globals['_INFORESPONSE']._serialized_start=1870
+  _globals['_INFORESPONSE']._serialized_end=2150
+  _globals['_PROCESSINFO']._serialized_start=2152
+  _globals['_PROCESSINFO']._serialized_end=2247
+  _globals['_NODEDAEMON']._serialized_start=2250
+  _globals['_NODEDAEMON']._serialized_end=2950
+  _globals['_NODEAGENT']._serialized_start=2953
+  _globals['_NODEAGENT']._serialized_end=3088
 # @@protoc_insertion_point(module_scope)

@@ -72,8 +72,28 @@ class FollowMembershipResponse(_message.Message):
     trust: _objects_pb2.NodeTrust
     def __init__(self, trust: _Optional[_Union[_objects_pb2.NodeTrust, _Mapping]] = ...) -> None: ...
 
+class UnlockRequest(_message.Message):
+    __slots__ = ("key",)
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    key: str
+    def __init__(self, key: _Optional[str] = ...) -> None: ...
+
+class UnlockResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class FollowUnlockKeyRequest(_message.Message):
+    __slots__ = ("key",)
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    key: str
+    def __init__(self, key: _Optional[str] = ...) -> None: ...
+
+class FollowUnlockKeyResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
 class InitRequest(_message.Message):
-    __slots__ = ("advertise_address", "data_address", "address_pools", "subnet_prefix_length", "vxlan_port", "availability", "store", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "listen_address")
+    __slots__ = ("advertise_address", "data_address", "address_pools", "subnet_prefix_length", "vxlan_port", "availability", "store", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "listen_address", "autolock")
     ADVERTISE_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     DATA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_POOLS_FIELD_NUMBER: _ClassVar[int]
@@ -86,6 +106,7 @@ class InitRequest(_message.Message):
     NODE_CERTIFICATE_NS_FIELD_NUMBER: _ClassVar[int]
     TUNNEL_ROTATION_NS_FIELD_NUMBER: _ClassVar[int]
     LISTEN_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    AUTOLOCK_FIELD_NUMBER: _ClassVar[int]
     advertise_address: str
     data_address: str
     address_pools: _containers.RepeatedScalarFieldContainer[str]
@@ -98,7 +119,8 @@ class InitRequest(_message.Message):
     node_certificate_ns: int
     tunnel_rotation_ns: int
     listen_address: str
-    def __init__(self, advertise_address: _Optional[str] = ..., data_address: _Optional[str] = ..., address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., store: _Optional[_Union[StoreOptions, _Mapping]] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., listen_address: _Optional[str] = ...) -> None: ...
+    autolock: bool
+    def __init__(self, advertise_address: _Optional[str] = ..., data_address: _Optional[str] = ..., address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., store: _Optional[_Union[StoreOptions, _Mapping]] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., listen_address: _Optional[str] = ..., autolock: _Optional[bool] = ...) -> None: ...
 
 class StoreOptions(_message.Message):
     __slots__ = ("url", "ca_file", "certificate_file", "key_file", "username", "password_file", "prefix")
@@ -119,14 +141,16 @@ class StoreOptions(_message.Message):
     def __init__(self, url: _Optional[str] = ..., ca_file: _Optional[str] = ..., certificate_file: _Optional[str] = ..., key_file: _Optional[str] = ..., username: _Optional[str] = ..., password_file: _Optional[str] = ..., prefix: _Optional[str] = ...) -> None: ...
 
 class InitResponse(_message.Message):
-    __slots__ = ("cluster_id", "node_id", "worker_token")
+    __slots__ = ("cluster_id", "node_id", "worker_token", "unlock_key")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     WORKER_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    UNLOCK_KEY_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     node_id: str
     worker_token: str
-    def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[str] = ..., worker_token: _Optional[str] = ...) -> None: ...
+    unlock_key: str
+    def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[str] = ..., worker_token: _Optional[str] = ..., unlock_key: _Optional[str] = ...) -> None: ...
 
 class JoinRequest(_message.Message):
     __slots__ = ("token", "address", "advertise_address", "data_address", "availability", "listen_address")
@@ -171,7 +195,7 @@ class InfoRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class InfoResponse(_message.Message):
-    __slots__ = ("version", "node_id", "cluster_id", "node_name", "role", "managers", "advertise_address", "processes", "under_way", "problem")
+    __slots__ = ("version", "node_id", "cluster_id", "node_name", "role", "managers", "advertise_address", "processes", "under_way", "problem", "locked", "lock_notes")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -182,6 +206,8 @@ class InfoResponse(_message.Message):
     PROCESSES_FIELD_NUMBER: _ClassVar[int]
     UNDER_WAY_FIELD_NUMBER: _ClassVar[int]
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    LOCKED_FIELD_NUMBER: _ClassVar[int]
+    LOCK_NOTES_FIELD_NUMBER: _ClassVar[int]
     version: str
     node_id: str
     cluster_id: str
@@ -192,7 +218,9 @@ class InfoResponse(_message.Message):
     processes: _containers.RepeatedCompositeFieldContainer[ProcessInfo]
     under_way: str
     problem: str
-    def __init__(self, version: _Optional[str] = ..., node_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., node_name: _Optional[str] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., managers: _Optional[_Iterable[str]] = ..., advertise_address: _Optional[str] = ..., processes: _Optional[_Iterable[_Union[ProcessInfo, _Mapping]]] = ..., under_way: _Optional[str] = ..., problem: _Optional[str] = ...) -> None: ...
+    locked: bool
+    lock_notes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, version: _Optional[str] = ..., node_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., node_name: _Optional[str] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., managers: _Optional[_Iterable[str]] = ..., advertise_address: _Optional[str] = ..., processes: _Optional[_Iterable[_Union[ProcessInfo, _Mapping]]] = ..., under_way: _Optional[str] = ..., problem: _Optional[str] = ..., locked: _Optional[bool] = ..., lock_notes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ProcessInfo(_message.Message):
     __slots__ = ("name", "running", "pid", "restarts", "last_error")

@@ -75,7 +75,7 @@ class TunnelTurn(_message.Message):
     def __init__(self, generation: _Optional[int] = ..., since_ns: _Optional[int] = ...) -> None: ...
 
 class Cluster(_message.Message):
-    __slots__ = ("id", "meta", "spec", "epoch", "feature_level", "root_ca", "join_secrets", "tunnels", "client_certificates", "registry_logins", "root_rotation")
+    __slots__ = ("id", "meta", "spec", "epoch", "feature_level", "root_ca", "join_secrets", "tunnels", "client_certificates", "registry_logins", "root_rotation", "unlock_keys")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -87,6 +87,7 @@ class Cluster(_message.Message):
     CLIENT_CERTIFICATES_FIELD_NUMBER: _ClassVar[int]
     REGISTRY_LOGINS_FIELD_NUMBER: _ClassVar[int]
     ROOT_ROTATION_FIELD_NUMBER: _ClassVar[int]
+    UNLOCK_KEYS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: _specs_pb2.ClusterSpec
@@ -98,7 +99,16 @@ class Cluster(_message.Message):
     client_certificates: _containers.RepeatedCompositeFieldContainer[ClientCertificate]
     registry_logins: _containers.RepeatedCompositeFieldContainer[RegistryLogin]
     root_rotation: RootRotation
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.ClusterSpec, _Mapping]] = ..., epoch: _Optional[int] = ..., feature_level: _Optional[int] = ..., root_ca: _Optional[_Union[RootCa, _Mapping]] = ..., join_secrets: _Optional[_Union[JoinSecrets, _Mapping]] = ..., tunnels: _Optional[_Union[TunnelTurn, _Mapping]] = ..., client_certificates: _Optional[_Iterable[_Union[ClientCertificate, _Mapping]]] = ..., registry_logins: _Optional[_Iterable[_Union[RegistryLogin, _Mapping]]] = ..., root_rotation: _Optional[_Union[RootRotation, _Mapping]] = ...) -> None: ...
+    unlock_keys: UnlockKeys
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.ClusterSpec, _Mapping]] = ..., epoch: _Optional[int] = ..., feature_level: _Optional[int] = ..., root_ca: _Optional[_Union[RootCa, _Mapping]] = ..., join_secrets: _Optional[_Union[JoinSecrets, _Mapping]] = ..., tunnels: _Optional[_Union[TunnelTurn, _Mapping]] = ..., client_certificates: _Optional[_Iterable[_Union[ClientCertificate, _Mapping]]] = ..., registry_logins: _Optional[_Iterable[_Union[RegistryLogin, _Mapping]]] = ..., root_rotation: _Optional[_Union[RootRotation, _Mapping]] = ..., unlock_keys: _Optional[_Union[UnlockKeys, _Mapping]] = ...) -> None: ...
+
+class UnlockKeys(_message.Message):
+    __slots__ = ("current", "offered")
+    CURRENT_FIELD_NUMBER: _ClassVar[int]
+    OFFERED_FIELD_NUMBER: _ClassVar[int]
+    current: str
+    offered: str
+    def __init__(self, current: _Optional[str] = ..., offered: _Optional[str] = ...) -> None: ...
 
 class RegistryLogin(_message.Message):
     __slots__ = ("registry", "auth", "created_at_ns", "created_by")

@@ -519,7 +519,7 @@ class DataWait(_message.Message):
     def __init__(self, single_ns: _Optional[int] = ..., others_ns: _Optional[int] = ...) -> None: ...
 
 class ClusterSpec(_message.Message):
-    __slots__ = ("address_pools", "subnet_prefix_length", "vxlan_port", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "address_pools_ipv6", "data_wait")
+    __slots__ = ("address_pools", "subnet_prefix_length", "vxlan_port", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "address_pools_ipv6", "data_wait", "autolock")
     ADDRESS_POOLS_FIELD_NUMBER: _ClassVar[int]
     SUBNET_PREFIX_LENGTH_FIELD_NUMBER: _ClassVar[int]
     VXLAN_PORT_FIELD_NUMBER: _ClassVar[int]
@@ -529,6 +529,7 @@ class ClusterSpec(_message.Message):
     TUNNEL_ROTATION_NS_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_POOLS_IPV6_FIELD_NUMBER: _ClassVar[int]
     DATA_WAIT_FIELD_NUMBER: _ClassVar[int]
+    AUTOLOCK_FIELD_NUMBER: _ClassVar[int]
     address_pools: _containers.RepeatedScalarFieldContainer[str]
     subnet_prefix_length: int
     vxlan_port: int
@@ -538,4 +539,5 @@ class ClusterSpec(_message.Message):
     tunnel_rotation_ns: int
     address_pools_ipv6: _containers.RepeatedScalarFieldContainer[str]
     data_wait: DataWait
-    def __init__(self, address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., address_pools_ipv6: _Optional[_Iterable[str]] = ..., data_wait: _Optional[_Union[DataWait, _Mapping]] = ...) -> None: ...
+    autolock: bool
+    def __init__(self, address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., address_pools_ipv6: _Optional[_Iterable[str]] = ..., data_wait: _Optional[_Union[DataWait, _Mapping]] = ..., autolock: _Optional[bool] = ...) -> None: ...

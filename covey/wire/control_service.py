@@ -26,6 +26,28 @@ class ControlService:
     rotate_root = Unary(
         name, "RotateRoot", control_pb2.RotateRootRequest, control_pb2.RotateRootResponse, OPERATORS
     )
+    get_unlock_key = Unary(
+        name,
+        "GetUnlockKey",
+        control_pb2.GetUnlockKeyRequest,
+        control_pb2.GetUnlockKeyResponse,
+        OPERATORS,
+        ServedBy.UP_TO_DATE,
+    )
+    rotate_unlock_key = Unary(
+        name,
+        "RotateUnlockKey",
+        control_pb2.RotateUnlockKeyRequest,
+        control_pb2.RotateUnlockKeyResponse,
+        OPERATORS,
+    )
+    confirm_unlock_key = Unary(
+        name,
+        "ConfirmUnlockKey",
+        control_pb2.ConfirmUnlockKeyRequest,
+        control_pb2.ConfirmUnlockKeyResponse,
+        OPERATORS,
+    )
     issue_client_certificate = Unary(
         name,
         "IssueClientCertificate",

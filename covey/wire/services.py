@@ -51,6 +51,15 @@ class NodeDaemonService:
     set_address = Unary(
         name, "SetAddress", node_pb2.SetAddressRequest, node_pb2.SetAddressResponse, LOCAL, ServedBy.ANY
     )
+    unlock = Unary(name, "Unlock", node_pb2.UnlockRequest, node_pb2.UnlockResponse, LOCAL, ServedBy.ANY)
+    follow_unlock_key = Unary(
+        name,
+        "FollowUnlockKey",
+        node_pb2.FollowUnlockKeyRequest,
+        node_pb2.FollowUnlockKeyResponse,
+        LOCAL,
+        ServedBy.ANY,
+    )
     follow_membership = Unary(
         name,
         "FollowMembership",

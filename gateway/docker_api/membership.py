@@ -1,4 +1,5 @@
-"""This host in a cluster, or without one: what clients are told about it, and `docker swarm init`, `join` and `leave`.
+"""This host in a cluster, or without one: what clients are told about it, and `docker swarm init`, `join`, `leave` and
+`unlock`.
 
 coveyd answers for this, so it works on every host. All other requests need a manager.
 """
@@ -29,10 +30,11 @@ from covey.model.objects import Cluster, Node
 from covey.model.specs import ClusterSpec
 from covey.model.states import NodeRole
 
+from . import autolock
 from .changes import DockerAnswer
 from .docker_request import TRUE, HostFacts
 
-PATHS = ("/swarm/init", "/swarm/join", "/swarm/leave")
+PATHS = ("/swarm/init", "/swarm/join", "/swarm/leave", "/swarm/unlock")
 """The paths of the POST requests that `change` serves."""
 
 
@@ -83,6 +85,8 @@ async def why_no_manager(host: Host) -> str:
 
 def explain_no_manager(found: DaemonInfo) -> str:
     """Say why a host has no manager; empty if it has one. Scripts look for the first words, which are Docker's."""
+    if found.locked:
+        return autolock.LOCKED
     if found.node_id:
         if found.role is NodeRole.MANAGER:
             return ""
@@ -109,6 +113,8 @@ async def _ask(host: Host) -> DaemonInfo:
 
 async def change(host: Host, path: str, query: Mapping[str, str], body: bytes) -> DockerAnswer:
     """Serve one of `PATHS`. As with Docker, what the state of this host does not allow is `Unavailable`."""
+    if path == "/swarm/unlock":
+        return await autolock.unlock(host, await _ask(host), body)
     async with _daemon(host) as (daemon, found):
         if path == "/swarm/leave":
             if not (found.node_id or found.problem or found.under_way):
@@ -116,7 +122,7 @@ async def change(host: Host, path: str, query: Mapping[str, str], body: bytes) -
             await daemon.leave(force=query.get("force", "") in TRUE)
             return DockerAnswer()
         if path == "/swarm/join":
-            if not found.problem:  # else it may be a node that needs a new certificate
+            if found.locked or not found.problem:  # else it may be a node that needs a new certificate
                 _require_no_cluster(found)
             await _join(daemon, decode(body, DockerSwarmJoin), found.node_id)
             return DockerAnswer()
@@ -140,6 +146,8 @@ async def _daemon(host: Host) -> AsyncIterator[tuple[DaemonClient, DaemonInfo]]:
 
 
 def _require_no_cluster(found: DaemonInfo) -> None:
+    if found.locked:
+        raise Unavailable(autolock.LOCKED)
     if found.node_id:
         raise Unavailable("This node is already part of a swarm; leave it first, with `docker swarm leave`")
 
@@ -157,6 +165,7 @@ async def _init(daemon: DaemonClient, wanted: DockerSwarmInit) -> str:
         task_history_per_slot=spec.task_history_per_slot,
         heartbeat_period_ms=spec.heartbeat_period_ms,
         node_certificate_ns=spec.node_certificate_ns,
+        autolock=bool(spec.autolock),
     )
     return made.node_id
 

@@ -42,10 +42,6 @@ def _info(request: DockerRequest, _: str) -> object:
     )
 
 
-def _unlock_key(_request: DockerRequest, _: str) -> object:
-    return {"UnlockKey": ""}  # clients then say that none is set
-
-
 # --- services --------------------------------------------------------------------------------------
 
 
@@ -266,7 +262,6 @@ def _none_called(words: str) -> Callable[[DockerRequest, str], object]:
 
 _ANSWERS: tuple[tuple[str, Callable[[DockerRequest, str], object]], ...] = (
     ("/info", _info),
-    ("/swarm/unlockkey", _unlock_key),
     ("/services", _services),
     ("/services/([^/]+)", _service),
     ("/tasks", _tasks),

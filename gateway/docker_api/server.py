@@ -27,7 +27,7 @@ from covey.wire.method import Role
 from ..callers import admit, find_caller
 from ..follower import Follower
 from ..http_server import HttpServer
-from . import local, membership
+from . import autolock, local, membership
 from .changes import ChangeRequest, find_handler
 from .connection import DockerConnection
 from .docker_request import DockerRequest, HostFacts
@@ -119,6 +119,8 @@ class DockerServer:
             return await self._without_manager(request, path, problem)
         if request.method not in ("GET", "HEAD"):
             return await self._change(request, path, host)
+        if (request.method, path) == ("GET", "/swarm/unlockkey"):
+            return await autolock.send_unlock_key(request, host)
         asked = await self._read(request)
         if path.endswith("/logs"):
             return await self._logs(request, host, *find_logs(path, asked))

@@ -164,10 +164,11 @@ class AuthorityServer:
     async def get_store_access(
         self, request: ca_pb2.GetStoreAccessRequest, caller: Caller
     ) -> ca_pb2.GetStoreAccessResponse:
-        """Send a manager what it needs to reach the state in etcd."""
+        """Send a manager what it needs to reach the state in etcd, and to encrypt its files."""
         if self._store_access:
             log.info("node %s gets the credentials for etcd", caller.node_id)
-        return ca_pb2.GetStoreAccessResponse(access=self._store_access)
+        unlock_key = get_cluster(self._store).unlock_keys.current
+        return ca_pb2.GetStoreAccessResponse(access=self._store_access, unlock_key=unlock_key)
 
     async def _record(self, certificate: str) -> None:
         """Store when a certificate expires. The node gets it even if that fails, as on a full disk."""

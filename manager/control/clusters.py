@@ -2,9 +2,11 @@
 
 from msgspec.structs import replace
 
-from covey.errors import Conflict, Unavailable
-from covey.model.objects import Cluster
+from covey.errors import Conflict, FailedPrecondition, Unavailable
+from covey.identity.unlock_keys import new_unlock_key
+from covey.model.objects import Cluster, UnlockKeys
 from covey.model.specs import ClusterSpec
+from manager.ca.admission import get_cluster
 from manager.store.draft import Draft
 
 from .validation_errors import check_bounds, invalid
@@ -33,9 +35,37 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
     check_cluster(spec)
     if spec.data_wait is None:  # an older client, which does not know the setting
         spec = replace(spec, data_wait=present.spec.data_wait)
-    changed = replace(present, spec=spec)
+    autolock = present.spec.autolock if spec.autolock is None else spec.autolock
+    keys = present.unlock_keys if autolock else UnlockKeys()
+    if autolock and not present.spec.autolock:
+        keys = UnlockKeys(offered=new_unlock_key())
+    changed = replace(present, spec=replace(spec, autolock=autolock or None), unlock_keys=keys)
     draft.put(changed)
     return changed
+
+
+def offer_unlock_key(draft: Draft) -> UnlockKeys:
+    """Make a new unlock key. Managers keep the one they have until `confirm_unlock_key`."""
+    cluster = get_cluster(draft)
+    if not cluster.spec.autolock:
+        raise FailedPrecondition(
+            "cannot rotate the unlock key, because autolock is off; turn it on with `covey cluster update --autolock`"
+        )
+    keys = replace(cluster.unlock_keys, offered=new_unlock_key())
+    draft.put(replace(cluster, unlock_keys=keys))
+    return keys
+
+
+def confirm_unlock_key(draft: Draft, key: str) -> None:
+    """Have the managers use the offered key, which somebody has been shown."""
+    cluster = get_cluster(draft)
+    if key and key == cluster.unlock_keys.offered:
+        draft.put(replace(cluster, unlock_keys=UnlockKeys(current=key)))
+    elif key != cluster.unlock_keys.current:
+        raise FailedPrecondition(
+            "somebody has rotated the key or turned autolock off meanwhile, so this key is not in use; "
+            "run `covey unlock-key` again"
+        )
 
 
 def _text(value: int | tuple[str, ...]) -> int | str:

@@ -16,6 +16,7 @@ from covey.model.objects import (
     Service,
     StoredFile,
     Task,
+    UnlockKeys,
     VolumeLocation,
 )
 from covey.model.specs import RegistryAuth
@@ -47,7 +48,7 @@ def _visible_fields(item: Object) -> dict[str, Any]:
                 replace(each, auth=RegistryAuth(each.auth.username)) for each in item.registry_logins
             )
             shown = replace(_without_root_keys(item), join_secrets=JoinSecrets(), registry_logins=logins)
-            return {"cluster": message_fields(shown)}
+            return {"cluster": message_fields(replace(shown, unlock_keys=UnlockKeys()))}
         case Node():
             return {"node": message_fields(item)}
         case Service():

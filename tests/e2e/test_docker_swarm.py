@@ -73,7 +73,7 @@ def test_docker_creates_changes_and_leaves_a_cluster(hosts: DevCluster) -> None:
     own = address_of("m1")
     addresses = ("--advertise-addr", "eth0:2377", "--listen-addr", f"{own}:2377", "--data-path-addr", "eth0")
     pool = ("--default-addr-pool", "10.20.0.0/16", "--default-addr-pool-mask-length", "26")
-    assert "--autolock" in refused(m1, "swarm", "init", "--autolock", *addresses)
+    assert "choose --max-snapshots" in refused(m1, "swarm", "init", "--max-snapshots", "77", *addresses)
     made = docker(m1, "swarm", "init", *addresses, *pool, "--dispatcher-heartbeat", "2s")
     assert made.returncode == 0, made.stderr
     assert f"{own}:2377" in made.stdout

@@ -16,6 +16,7 @@ from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric
 from devcluster.paths import OUTSIDE, REGISTRY, ClusterPaths, address_of
 from tests.support.expiry import boot, off_for_100_days, root_of
+from tests.support.locked_managers import files_with, key_in, restart, unlock
 from tests.support.managers import SeveralManagers
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
@@ -152,3 +153,17 @@ def test_without_etcd_nothing_changes_and_with_it_all_goes_on(dev: ManagersOnEtc
     assert dev.processes("web") == running
     dev.covey("service", "scale", "--detach", "web=1")
     dev.until_ready("web")
+
+
+@pytest.mark.campaign
+def test_autolock_encrypts_the_access_to_etcd(dev: ManagersOnEtcd) -> None:
+    assert files_with(dev, "m1", ENDPOINT) == ["manager/store.msgpack"]
+    key = key_in(dev.covey("cluster", "update", "--autolock", node="m1"))
+    dev.covey("node", "promote", "w1", timeout_s=120)
+    for node in ("m1", "w1"):
+        assert restart(dev, node)
+        assert files_with(dev, node, ENDPOINT, "PRIVATE KEY") == []
+        assert not unlock(dev, node, key)
+        dev.until("a change", lambda node=node: dev.writes(node))
+    dev.covey("cluster", "update", "--autolock=false", node="m1")
+    assert files_with(dev, "m1", ENDPOINT) == ["manager/store.msgpack"]

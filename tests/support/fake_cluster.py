@@ -37,6 +37,8 @@ from covey.wire import server as wire
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService, NodeDaemonService
 from manager.api.audit.cluster_audit_server import ClusterAuditServer
+from manager.api.autolock.key_reporter import KeyReporter
+from manager.api.autolock.unlock_key_server import UnlockKeyServer
 from manager.api.backup import open_archive
 from manager.api.backup.backup_server import BackupServer
 from manager.api.feed.feed_server import FeedServer
@@ -136,6 +138,7 @@ class FakeCluster:
             *feed.bindings(),
             *FileServer(store, Random(5), lambda _level, _what: None, "m1".ljust(25, "0")).bindings(),
             *BackupServer(store).bindings(),
+            *UnlockKeyServer(store, KeyReporter(store, self.root / "covey.sock")).bindings(),
             *RemoteAccessServer(store, lambda _level, _what: None, "m1".ljust(25, "0")).bindings(),
             *RotationServer(store, lambda _level, _what: None, Random(1)).bindings(),
             *LoginServer(store, _check_login, lambda _level, _what: None, "m1".ljust(25, "0")).bindings(),
@@ -203,6 +206,8 @@ def _daemon() -> list[Binding]:
         bind(NodeDaemonService.restore, _restore),
         bind(NodeDaemonService.set_address, _set_address),
         bind(NodeDaemonService.follow_membership, _follow_membership),
+        bind(NodeDaemonService.unlock, _unlock),
+        bind(NodeDaemonService.follow_unlock_key, _follow_unlock_key),
     ]
 
 
@@ -229,6 +234,16 @@ async def _force_new_cluster(
 async def _restore(request: node_pb2.RestoreRequest, caller: Caller) -> node_pb2.RestoreResponse:
     open_archive(Path(request.path), request.passphrase)
     return node_pb2.RestoreResponse(cluster_id="c" * 25, node_id="m1".ljust(25, "0"))
+
+
+async def _unlock(request: node_pb2.UnlockRequest, caller: Caller) -> node_pb2.UnlockResponse:
+    return node_pb2.UnlockResponse()
+
+
+async def _follow_unlock_key(
+    request: node_pb2.FollowUnlockKeyRequest, caller: Caller
+) -> node_pb2.FollowUnlockKeyResponse:
+    return node_pb2.FollowUnlockKeyResponse()
 
 
 async def _set_address(request: node_pb2.SetAddressRequest, caller: Caller) -> node_pb2.SetAddressResponse:

@@ -76,6 +76,7 @@ def check_output(page: Path, output: str) -> None:
 # What each page must print, besides ending with exit code 0.
 EXPECTED = {
     "first-cluster.md": (r"version=1 task=web\.", r"client\.1\..* \| version=1 ", r"web\.6 .*Running"),
+    "lock-managers.md": (r"Problem: this manager is locked", r"m1 +Ready", r"Autolock: off"),
     "try-on-one-machine.md": (r"version=1 task=web\.",),
     "publish-a-port.md": (
         r"version=1 task=web\.",

@@ -26,9 +26,11 @@ def entries(first: int, last: int, term: int = 1, data: bytes = b"x") -> list[Ra
     return [RaftEntry(index, term, data=data + b"%d" % index) for index in range(first, last + 1)]
 
 
-async def fill(directory: Path, *, snapshots: bool = True, size: int = 10) -> PersistentState:
+async def fill(
+    directory: Path, *, snapshots: bool = True, size: int = 10, cluster_id: str = "c1"
+) -> PersistentState:
     """Write 40 entries, and two snapshots."""
-    disk = await SqliteDisk.open(directory, "c1")
+    disk = await SqliteDisk.open(directory, cluster_id)
     try:
         await disk.write(HardState(1, 7, 0), entries(1, 20, data=b"y" * size))
         await disk.write(HardState(2, 7, 20), entries(21, 40, term=2, data=b"z" * size))

@@ -26,6 +26,7 @@ from ..options import ParsedType, enum_text, example, given_options, output_form
 from ..show import text
 from ..show.jsonable import formatted
 from ..show.templates import ListTemplate
+from .autolock import hand_over_key
 
 _LAZY = {
     "backup": LazyCommand("cluster_backup", "Back up the whole cluster to FILE."),
@@ -85,11 +86,19 @@ def update(host: Host, /, **options: Any) -> None:
             async def act() -> ClusterSpec:
                 found = await manager.cluster()
                 spec = replace(found.spec, **chosen)
+                if not spec.autolock and not found.spec.autolock:
+                    spec = replace(spec, autolock=None)  # older managers do not know it
                 if chosen:
                     await manager.update_cluster(found.meta.version, spec)
                 if "data_wait" in chosen and (await manager.cluster()).spec.data_wait is None:
                     raise FailedPrecondition(
                         "this manager's release has no --data-wait; upgrade all managers first"
+                    )
+                if spec.autolock is False:
+                    await manager.wait_autolock_applied()
+                if spec.autolock and not (await manager.cluster()).spec.autolock:
+                    raise FailedPrecondition(
+                        "this manager's release has no --autolock; upgrade all managers first"
                     )
                 return spec
 
@@ -102,6 +111,15 @@ def update(host: Host, /, **options: Any) -> None:
     echo(f"Node certificates: valid for {duration_text(spec.node_certificate_ns)}")
     echo(f"Encryption keys: replaced every {duration_text(spec.tunnel_rotation_ns)}")
     echo(f"Data wait: {_data_wait_text(spec.data_wait)}")
+    echo(f"Autolock: {'on' if spec.autolock else 'off'}")
+
+    async def show_key() -> None:
+        async with connect(host) as manager:
+            await hand_over_key(manager)
+
+    if chosen.get("autolock"):
+        echo()
+        run(show_key)
 
 
 def _data_wait_text(wait: DataWait | None) -> str:

@@ -133,5 +133,9 @@ async def _say_what_next(host: Host) -> None:
         async with connect(host) as manager:
             for sentence in (await manager.status()).advice:
                 echo(f"- {sentence}")
+            if (await manager.cluster()).spec.autolock:
+                echo(
+                    "- autolock is on, with the unlock key from the time of the backup; `covey unlock-key` shows it"
+                )
     except CoveyError:  # the cluster has been restored in any case
         return

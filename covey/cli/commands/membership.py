@@ -24,6 +24,7 @@ from ..cluster_options import settings_in_fields, settings_options
 from ..options import EnumChoice, ParsedType, enum_text, example, given_options, output_format_of_host, stale
 from ..show.jsonable import json_array
 from ..store_options import etcd_options, store_options
+from .autolock import key_text
 
 availability = click.option(
     "--availability",
@@ -92,6 +93,13 @@ def init(host: Host, /, force_new_cluster: bool, **options: Any) -> None:
         echo("To add a worker, run this on it:\n")
         echo(f"    covey join --token {made.worker_token} {join_address(info)}\n")
         echo("To add a manager, run `covey join-token manager` and follow the instructions.")
+        if made.unlock_key:
+            echo(f"\n{key_text(made.unlock_key)}")
+        elif options["autolock"]:
+            raise FailedPrecondition(
+                "autolock is off, because the running coveyd is of an older release; restart it, then run "
+                "`covey cluster update --autolock`"
+            )
 
     run(work)
 
@@ -203,6 +211,7 @@ def info(host: Host, form: str | Template) -> None:
 
 def _info_lines(info: DaemonInfo, cluster: Cluster | None, nodes: list[Node], services: int) -> list[str]:
     lines = [f"Version: {info.version}"]
+    notes = [f"Warning: {note}" for note in info.lock_notes]
     if info.problem:
         lines.append(f"Problem: {info.problem}")
         if not info.cluster_id:
@@ -224,13 +233,14 @@ def _info_lines(info: DaemonInfo, cluster: Cluster | None, nodes: list[Node], se
             f"Services: {services}",
             f"Address pools: {', '.join(cluster.spec.address_pools)} in /{cluster.spec.subnet_prefix_length}",
             f"IPv6 address pools: {', '.join(ipv6_pools(cluster))}",
+            f"Autolock: {'on' if cluster.spec.autolock else 'off'}",
         ]
     for process in info.processes:
         state = f"running, pid {process.pid}" if process.running else "not running"
         again = f", restarted {process.restarts} times" if process.restarts else ""
         error = f", last error: {process.last_error}" if process.last_error else ""
         lines.append(f"Process {process.name}: {state}{again}{error}")
-    return lines
+    return [*lines, *notes]
 
 
 @click.command(epilog=example("covey version"))

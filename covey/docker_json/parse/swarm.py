@@ -53,6 +53,12 @@ class DockerSwarmJoin(DockerPart, frozen=True):
     Availability: str = ""
 
 
+class DockerSwarmUnlock(DockerPart, frozen=True):
+    """The body of `POST /swarm/unlock`."""
+
+    UnlockKey: str = ""
+
+
 def availability(text: str) -> Availability:
     """Return whether tasks may run on a node. By default, they may."""
     try:
@@ -71,8 +77,10 @@ def cluster_spec(wanted: DockerSwarmSpec, present: ClusterSpec) -> ClusterSpec:
             raise InvalidArgument(problem)
     history = wanted.Orchestration.TaskHistoryRetentionLimit
     period_ms = -(-wanted.Dispatcher.HeartbeatPeriod // 1_000_000)  # rounded up, as 0 means no value
+    autolock = wanted.EncryptionConfig.AutoLockManagers
     return replace(
         present,
+        autolock=present.autolock if autolock in (None, bool(present.autolock)) else autolock,
         task_history_per_slot=present.task_history_per_slot if history is None else max(history, -1),
         heartbeat_period_ms=period_ms or present.heartbeat_period_ms,
         node_certificate_ns=wanted.CAConfig.NodeCertExpiry or present.node_certificate_ns,
@@ -81,10 +89,6 @@ def cluster_spec(wanted: DockerSwarmSpec, present: ClusterSpec) -> ClusterSpec:
 
 def _not_offered(wanted: DockerSwarmSpec) -> Iterator[tuple[object, str]]:
     """Yield each setting that Covey does not have, and how it is refused."""
-    yield (
-        wanted.EncryptionConfig.AutoLockManagers,
-        "Covey does not lock its managers, whose data is encrypted with a key on their disk; leave out --autolock",
-    )
     ca = wanted.CAConfig
     yield ca.ExternalCAs, "Covey's managers sign all certificates themselves; leave out --external-ca"
     yield not 0 <= ca.ForceRotate < 2**63, f"ForceRotate {ca.ForceRotate} is out of range; count up from 1"

@@ -1,10 +1,10 @@
-"""Changes the settings of the cluster, and replaces its join tokens."""
+"""Changes the settings of the cluster, and replaces its join tokens and its unlock key."""
 
 # shell: asks the manager for changes of the cluster
 
 from covey.docker_json import DockerSwarmSpec
 from covey.docker_json.parse.swarm import cluster_spec
-from covey.errors import Conflict, InvalidArgument
+from covey.errors import Conflict
 from covey.model.states import NodeRole
 
 from .request import ChangeRequest, DockerAnswer, Routes
@@ -16,8 +16,6 @@ async def _update(request: ChangeRequest, _: str) -> DockerAnswer:
     present, version = request.read.cluster, request.version("swarm")
     if version != present.meta.version:
         raise Conflict("the cluster's settings changed since they were read; repeat the command")
-    if request.read.wants("rotateManagerUnlockKey"):
-        raise InvalidArgument("Covey does not lock its managers, so there is no unlock key to rotate")
     wanted = request.decode(DockerSwarmSpec)
     spec, ca = cluster_spec(wanted, present.spec), wanted.CAConfig
     if ca.SigningCACert or ca.SigningCAKey or ca.ForceRotate not in (0, present.root_rotation.force_rotate):
@@ -29,11 +27,9 @@ async def _update(request: ChangeRequest, _: str) -> DockerAnswer:
     for option, role in _TOKENS.items():
         if request.read.wants(option):
             await request.cluster.join_token(role, rotate=True)
+    if request.read.wants("rotateManagerUnlockKey") and spec.autolock:
+        await request.cluster.unlock_key(rotate=True)
     return DockerAnswer()
 
 
-async def _unlock(_request: ChangeRequest, _: str) -> DockerAnswer:
-    return DockerAnswer(409, {"message": "swarm is not locked: Covey's managers start without a key"})
-
-
-ROUTES: Routes = (("POST", "/swarm/update", _update), ("POST", "/swarm/unlock", _unlock))
+ROUTES: Routes = (("POST", "/swarm/update", _update),)

@@ -52,6 +52,19 @@ def notes_on(cluster: Cluster | None) -> tuple[str, ...]:
     )
 
 
+def notes_on_autolock(cluster: Cluster | None, facts: ClusterFacts) -> Iterator[str]:
+    """Say which managers may be locked, and if a key waits to be shown. A locked manager cannot say so to others."""
+    if cluster is None:
+        return
+    missing = [manager for manager in facts.managers if manager.reachability is Reachability.UNREACHABLE]
+    if cluster.unlock_keys.current and missing:
+        names = ", ".join(map(str, missing))
+        yield f"autolock is on, so a manager that has restarted is locked; if {names} did, run `covey unlock` there"
+    if cluster.unlock_keys.offered:
+        until = "keep the previous one" if cluster.unlock_keys.current else "are not protected"
+        yield f"nobody has been shown the new unlock key yet, and until then managers {until}; run `covey unlock-key`"
+
+
 def _on_quorum(facts: ClusterFacts) -> Iterator[str]:
     voters, needed = facts.voters, len(facts.voters) // 2 + 1
     missing = [manager for manager in voters if manager.reachability is not Reachability.REACHABLE]

@@ -20,7 +20,7 @@ from covey.wire.services import ControlService
 from manager.group.roles.raft_group import RaftGroup, group_state
 from manager.store.store import Store
 
-from .advice import advise, notes_on, on_silent_nodes
+from .advice import advise, notes_on, notes_on_autolock, on_silent_nodes
 from .cluster_facts import ClusterFacts, ManagerInfo, describe_managers, with_answers
 from .root_notes import notes_on_root
 
@@ -83,8 +83,12 @@ class StatusServer:
             leader_silent_ms=0 if leader.leads else self._leader_silent_ms(),
             epoch=cluster.epoch if cluster is not None else 0,
             store=facts.store,
-            notes=(*notes_on(cluster), *notes_on_root(self._store, time.time_ns())),
             advice=(*advise(facts, self._join_error()), *on_silent_nodes(self._store.all(Node))),
+            notes=(
+                *notes_on(cluster),
+                *notes_on_root(self._store, time.time_ns()),
+                *notes_on_autolock(cluster, facts),
+            ),
             audit=audit,
             feature_level=FEATURE_LEVEL,
         )

@@ -5,7 +5,7 @@
 * `sqlite_log`: the log and the hard state, in a sqlite file. `database` opens the file, and checks it for damage.
 * `snapshots`: snapshots as files. `keys`: the key that log and snapshots are encrypted with.
 * `member_files`: opens all of that, and checks that it fits together. `files`: durable directories and files.
-* `recovery`: makes a member the only one, after the majority was lost.
+* `recovery`: makes a member the only one, after the majority was lost. `rekey`: gives it a new key, for autolock.
 
 What makes it durable, and why each setting is there:
 

@@ -2,8 +2,8 @@
 
 The file has a magic word, a format byte, the key, and a CRC. The key is drawn at random once, made durable before
 anything is encrypted with it, and never leaves the host. It is beside the files that it protects. So it protects
-copies of them that were made without the key: of the log, of single files, of parts of a disk. Format 2 is reserved
-for a key that is wrapped by a passphrase.
+copies of them that were made without the key: of the log, of single files, of parts of a disk. With autolock the
+file has format 2: the key in it is wrapped by the host key (`covey.io.host_key`).
 
 Other keys are derived from it, and never used twice with the same nonce: see `CounterCipher` and `snapshots`.
 """
@@ -20,6 +20,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from covey import errors
+from covey.io import host_key
 
 from .files import refusal, rejoin, write_file
 
@@ -61,25 +62,37 @@ class KeyFile:
         """Whether there is a key."""
         return self._path.exists()
 
+    @property
+    def is_wrapped(self) -> bool:
+        """Whether the key can be read only with the host key."""
+        return self._read()[0] == WRAPPED
+
     def create(self) -> DataKey:
         """Draw a key at random, and make it durable."""
         secret = secrets.token_bytes(KEY_BYTES)
-        data = MAGIC + bytes((PLAIN,)) + secret
+        self._write(secret)
+        return DataKey(secret)
+
+    def rewrite(self) -> None:
+        """Write the same key again: wrapped if autolock is on now, else plain."""
+        self._write(self._secret())
+
+    def _write(self, secret: bytes) -> None:
+        data = MAGIC + bytes((WRAPPED if host_key.is_on() else PLAIN,)) + host_key.encrypt(secret, self._path)
         try:
             write_file(self._path, data + _CRC.pack(zlib.crc32(data)))
         except OSError as error:
             raise refusal(self._path, error) from error
-        return DataKey(secret)
 
     def key(self) -> DataKey:
         """Read the key; raises `FailedPrecondition` if it is locked, has another format, or is missing."""
+        return DataKey(self._secret())
+
+    def _secret(self) -> bytes:
         format, secret = self._read()
-        if format == WRAPPED:
-            raise errors.FailedPrecondition(
-                f"the key {self._path} is locked by a passphrase, and this version cannot unlock it; run the "
-                "version that locked it"
-            )
-        return DataKey(secret)
+        if format == WRAPPED and not host_key.current():
+            raise errors.FailedPrecondition(f"the key {self._path} is encrypted: {host_key.LOCKED}")
+        return host_key.decrypt(secret, self._path) if format == WRAPPED else secret
 
     def _read(self) -> tuple[int, bytes]:
         try:
@@ -99,8 +112,8 @@ class KeyFile:
         format, secret = body[len(MAGIC)], body[len(MAGIC) + 1 :]
         if format not in {PLAIN, WRAPPED} or (format == PLAIN and len(secret) != KEY_BYTES):
             raise errors.FailedPrecondition(
-                f"the key {self._path} has format {format}, and this version reads {PLAIN}; run the version that "
-                "wrote it"
+                f"the key {self._path} has format {format}, and this version reads {PLAIN} and {WRAPPED}; run the "
+                "version that wrote it"
             )
         return format, secret
 

@@ -58,8 +58,11 @@ class LogWrite(Struct, frozen=True, gc=False):
 class SqliteLog:
     """A member's log in one sqlite database; the package explains the settings."""
 
-    def __init__(self, path: Path, cluster_id: str, key: DataKey) -> None:
-        """Open or create the log of a cluster; raises `FailedPrecondition` or `Corrupt` if the file is not ours."""
+    def __init__(self, path: Path, cluster_id: str, key: DataKey, copy_of: int = 0) -> None:
+        """Open or create the log of a cluster; raises `FailedPrecondition` or `Corrupt` if the file is not ours.
+
+        A new log gets a new Raft id, unless it is to be the copy of the log with the id `copy_of`.
+        """
         self.path = path
         self._key = key
         self._unchecked_bytes = 0
@@ -67,7 +70,7 @@ class SqliteLog:
         self._session = 0  # whose cipher encrypts; 0 until the first write
         self.database = connect(path)
         try:
-            self._open(cluster_id)
+            self._open(cluster_id, copy_of)
         except SQLITE_ERRORS as error:
             self.database.close()
             raise unopened(path, error) from error
@@ -75,7 +78,7 @@ class SqliteLog:
             self.database.close()
             raise
 
-    def _open(self, cluster_id: str) -> None:
+    def _open(self, cluster_id: str, copy_of: int) -> None:
         found = format_of(self.database, self.path, cluster_id)
         self._pragma("journal_mode = WAL", "wal")
         self.database.execute("PRAGMA synchronous = FULL")
@@ -83,7 +86,7 @@ class SqliteLog:
         self._pragma("wal_autocheckpoint = 0", 0)
         self.database.execute("PRAGMA secure_delete = OFF")  # everything in the file is encrypted
         # At random, so that a member that lost its disk is not taken for the one that voted.
-        id = secrets.randbelow(2**63 - 1) + 1 if found is None else self._meta("id")
+        id = (copy_of or secrets.randbelow(2**63 - 1) + 1) if found is None else self._meta("id")
         self.id: int = id
         self._about_entry = f"entry\0{cluster_id}\0{id}\0".encode()
         self._about_state = f"state\0{cluster_id}\0{id}\0".encode()

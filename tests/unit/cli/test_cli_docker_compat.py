@@ -61,8 +61,6 @@ def test_boolean_flags_after_a_name_can_have_values() -> None:
         ("service create -v data:/data img", "-v: use --mount type=volume,source=data"),
         ("service create --restart=always img", "--restart: use --restart-condition any"),
         ("swarm", "There is no `covey swarm`: use covey init, join"),
-        ("swarm unlock", "There is no `covey swarm unlock`: managers start without a passphrase"),
-        ("swarm init --autolock", "--autolock: managers start without a passphrase"),
         ("compose up", "use covey stack deploy"),
         ("exec --privileged web sh", "--privileged: commands have the capabilities of their container"),
         (

@@ -11,6 +11,7 @@ from covey.client.daemon import DaemonInfo
 from covey.docker_json import DockerSwarmSpec
 from covey.docker_json.parse import decode
 from covey.docker_json.parse.swarm import DockerSwarmInit, DockerSwarmJoin, availability, cluster_spec
+from covey.docker_json.swarm import DockerEncryption
 from covey.errors import InvalidArgument
 from covey.model.objects import Cluster
 from covey.model.specs import ClusterSpec
@@ -54,7 +55,6 @@ def test_dockers_defaults_for_raft_are_accepted() -> None:
 @pytest.mark.parametrize(
     ("wanted", "says"),
     [
-        ({"EncryptionConfig": {"AutoLockManagers": True}}, "leave out --autolock"),
         ({"CAConfig": {"ExternalCAs": [{"Protocol": "cfssl", "URL": "https://ca"}]}}, "--external-ca"),
         ({"CAConfig": {"ForceRotate": -1}}, "ForceRotate -1 is out of range"),
         ({"Raft": {"SnapshotInterval": 5}}, "choose --snapshot-interval themselves, and not 5"),
@@ -82,8 +82,13 @@ def test_what_docker_sends_to_create_and_join() -> None:
     wanted = decode(json.dumps(body).encode(), DockerSwarmInit)
     assert (wanted.AdvertiseAddr, wanted.DefaultAddrPool, wanted.SubnetSize) == ("eth0", (), 24)
     assert cluster_spec(wanted.settings, ClusterSpec()) == ClusterSpec()
-    with pytest.raises(InvalidArgument, match="--autolock"):
-        cluster_spec(replace(wanted, AutoLockManagers=True).settings, ClusterSpec())
+    assert cluster_spec(replace(wanted, AutoLockManagers=True).settings, ClusterSpec()).autolock
+
+
+@pytest.mark.parametrize(("sent", "autolock"), [(None, True), (True, True), (False, False)])
+def test_only_an_update_that_says_so_turns_autolock_off(sent: bool | None, autolock: bool) -> None:
+    wanted = DockerSwarmSpec(EncryptionConfig=DockerEncryption(sent))
+    assert cluster_spec(wanted, ClusterSpec(autolock=True)).autolock is autolock
     join = decode(b'{"remoteAddrs": ["m1:2377"], "joinToken": "t"}', DockerSwarmJoin)
     assert (join.RemoteAddrs, join.JoinToken) == (("m1:2377",), "t")
     assert (availability(""), availability("drain")) == (Availability.ACTIVE, Availability.DRAIN)

@@ -59,7 +59,7 @@ def test_a_key_of_another_format_is_told_from_a_damaged_one(tmp_path: Path) -> N
     with pytest.raises(errors.FailedPrecondition, match="has format 9, and this version reads 1"):
         KeyFile(path).key()
     write(path, 2, b"wrapped")
-    with pytest.raises(errors.FailedPrecondition, match="locked by a passphrase"):
+    with pytest.raises(errors.FailedPrecondition, match="this manager is locked"):
         KeyFile(path).key()
 
 

@@ -1,0 +1,56 @@
+"""Tells coveyd on this host the unlock key that is in force, whenever it changes."""
+
+# shell: looks at the store now and then, and calls coveyd
+
+import asyncio
+import logging
+from pathlib import Path
+
+from covey import limits
+from covey.errors import CoveyError
+from covey.io import host_key
+from covey.io.logs import RepeatFilter
+from covey.model.objects import Cluster
+from covey.v1 import node_pb2
+from covey.wire.channel import connect_unix
+from covey.wire.services import NodeDaemonService
+from manager.store.store import Store
+
+UNLOCK_KEY_CHECK_S = 0.25
+UNLOCK_KEY_RETRY_S = 1.0
+
+log = logging.getLogger(__name__)
+
+
+class KeyReporter:
+    """`reported` is the key that coveyd has applied. With autolock it is unknown at the start: it may have changed."""
+
+    def __init__(self, store: Store, daemon_socket: Path) -> None:
+        self._store = store
+        self._daemon_socket = daemon_socket
+        self.reported = None if host_key.current() else ""
+
+    async def run(self) -> None:
+        """Report until cancelled."""
+        errors = RepeatFilter()
+        while True:
+            try:
+                if self._key() not in (None, self.reported):
+                    await self._report()
+            except CoveyError as error:
+                if errors.is_new(str(error)):
+                    log.warning("cannot apply the cluster's unlock key yet, trying again: %s", error)
+                await asyncio.sleep(UNLOCK_KEY_RETRY_S)
+            await asyncio.sleep(UNLOCK_KEY_CHECK_S)
+
+    async def _report(self) -> None:
+        # A store that is catching up has earlier keys, or none, which would decrypt the files.
+        await self._store.barrier()
+        key, self.reported = self._key(), None
+        request = node_pb2.FollowUnlockKeyRequest(key=key)
+        async with connect_unix(self._daemon_socket) as channel:
+            await channel.call(NodeDaemonService.follow_unlock_key, request, limits.membership_timeout_s)
+        self.reported = key
+
+    def _key(self) -> str | None:
+        return next((cluster.unlock_keys.current for cluster in self._store.all(Cluster)), None)
