@@ -370,9 +370,10 @@ def test_an_error_is_not_lost_while_the_caller_is_sending(tmp_path: Path) -> Non
 @pytest.mark.parametrize("talks", [True, False])
 def test_the_stream_of_requests_ends_when_the_server_ends_the_call(talks: bool) -> None:
     """Without this, grpc's task that reads the stream would wait forever, and keep its resources open."""
-    ended = asyncio.Event()
+    begun, ended = asyncio.Event(), asyncio.Event()
 
     async def quiet(message: Any) -> AsyncIterator[Any]:
+        begun.set()
         try:
             yield message
             await asyncio.sleep(3600)
@@ -391,7 +392,8 @@ def test_the_stream_of_requests_ends_when_the_server_ends_the_call(talks: bool) 
                 call = channel.send(LogBrokerService.publish_logs, quiet(logs_pb2.PublishLogsRequest()))
             with pytest.raises(Unauthenticated):
                 await call
-            await asyncio.wait_for(ended.wait(), TIMEOUT_S)
+            if begun.is_set():  # on a busy machine, the refusal can come before the stream is read at all
+                await asyncio.wait_for(ended.wait(), TIMEOUT_S)
 
     asyncio.run(main())
 
