@@ -279,7 +279,7 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, **options
     is ready. `covey node ls` shows how many are left. Tasks of jobs run until they are done. Tasks that are
     left at the deadline are stopped.
 
-    If services have their data on the node, the command waits until its tasks have stopped. Then it names those
+    If services have their data on the node, the command waits until their tasks have stopped. Then it names those
     that wait for their data, or started without it.
     """
     from ..spec.apply_options import update_node_spec  # here, because `covey node ls` needs none of it
@@ -305,10 +305,13 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, **options
             echo(name)
             if chosen.get("availability") is not Availability.DRAIN:
                 return
-            if not detach and (services := await services_with_data(cluster, changed)):
+            services = [] if detach else await services_with_data(cluster, changed)
+            if services:
                 await wait_for_drain(cluster, changed, services)
-            elif left := (await _left(cluster, [changed])).get(changed.id):
+            if left := (await _left(cluster, [changed])).get(changed.id):
                 echo(f"{drain_text(left)}; `covey node ls` shows the progress.", err=True)
+            elif services:
+                echo(f"{name} is drained.", err=True)
 
     run(work)
 

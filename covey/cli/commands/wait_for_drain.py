@@ -32,12 +32,13 @@ async def services_with_data(cluster: ClusterClient, node: Node) -> list[Service
 
 
 async def wait_for_drain(cluster: ClusterClient, node: Node, services: Sequence[ServiceDetail]) -> None:
-    """Wait until the tasks of a node have stopped. Then name those of `services` that wait for it, or started empty."""
+    """Wait until the tasks of `services` on a node have stopped. Then name those that wait for it, or started empty."""
     name, names = node_name(node), listed(sorted(each.service.name for each in services))
     echo(
-        f"{name} has the data of {names}; waiting for its tasks to stop (--detach returns at once)", err=True
+        f"{name} has the data of {names}; waiting for their tasks to stop (--detach returns at once)",
+        err=True,
     )
-    stop_s = max(stop_target(each).timeout_s for each in await cluster.services() or services)
+    stop_s = max(stop_target(each).timeout_s for each in services)
     timeout_s = node.spec.drain_deadline_ns / 1e9 + stop_s
     try:
         async with asyncio.timeout(timeout_s):
@@ -50,22 +51,19 @@ async def wait_for_drain(cluster: ClusterClient, node: Node, services: Sequence[
         ) from None
     finally:
         await _print_missing_data(cluster, node, services)
-    echo(f"{name} is drained.", err=True)
 
 
 async def _is_drained(cluster: ClusterClient, node_id: str, services: Sequence[ServiceDetail]) -> bool:
-    """Tell whether the tasks of a node have stopped, and the scheduler has looked at their replacements."""
+    """Tell whether their tasks on a node have stopped, and the scheduler has looked at the replacements."""
     node = await cluster.get_node(node_id)
     if node.spec.availability is not Availability.DRAIN:
         raise FailedPrecondition(f"node {node_name(node)} is no longer drained: its availability was changed")
     silent = node.status.state is NodeState.DOWN  # it will not report that they have stopped
-    left = (task for task in await cluster.tasks(node_id=node_id) if not task.status.state.terminal)
+    tasks = await _tasks_of(cluster, services)
+    left = (task for task in tasks if task.node_id == node_id and not task.status.state.terminal)
     if any(task.desired_state.wants_up or not silent for task in left):
         return False
-    return not any(
-        task.desired_state.wants_up and not task.node_id and not task.status.err
-        for task in await _tasks_of(cluster, services)
-    )
+    return not any(task.desired_state.wants_up and not task.node_id and not task.status.err for task in tasks)
 
 
 async def _print_missing_data(cluster: ClusterClient, node: Node, services: Sequence[ServiceDetail]) -> None:
