@@ -57,7 +57,7 @@ def test_a_bug_in_the_channel_of_a_log_stream(tmp_path: Path) -> None:
 
 def test_a_bug_in_reading_logs_ends_their_stream(tmp_path: Path) -> None:
     async def story(node: Node, manager: FakeManager) -> None:
-        async with surviving(node, manager, log_publisher, "read_logs"):
+        async with surviving(node, manager, log_publisher, "read_files"):
             manager.say(LogSubscription("l1", ("t1",)))
             await manager.until(lambda: "l1" in manager.finished_logs)
 
