@@ -32,6 +32,7 @@ from agent.network.io.sysctl import has_ipv6
 from agent.network.netlink_networks import NetlinkNetworks
 from agent.network.networks import Networks
 from agent.network.settings import NetworkSettings
+from agent.paths.path_prober import PathProber
 from agent.runtime.oci.docker_socket import GatewaySockets
 from agent.runtime.oci.garbage import mounted_images
 from agent.runtime.oci.oci_runtime import OciRuntime
@@ -118,8 +119,8 @@ def _raise_file_limit() -> None:
 @asynccontextmanager
 async def _open_parts(
     config: NodeConfig, networking: NodeNetworking, tunnels: Tunnels
-) -> AsyncIterator[tuple[OciRuntime, Networks]]:
-    """Open the container runtime and the networks, and close them after the block."""
+) -> AsyncIterator[tuple[OciRuntime, Networks, PathProber]]:
+    """Open the container runtime and the networks, and close them after the block. The prober is not running yet."""
     settings = NetworkSettings(
         config.netns_dir,
         config.node_id,
@@ -129,12 +130,16 @@ async def _open_parts(
         tunnels.address,
         config.gateway_subnet,
     )
-    networks = TunnelledNetworks(NetlinkNetworks(settings), tunnels)
+    overlays = NetlinkNetworks(settings)
+    networks = TunnelledNetworks(overlays, tunnels)
+    prober = PathProber(
+        overlays.facts, config.netns_dir.parent / "trial" / "paths", config.vxlan_port, SystemRandom()
+    )
     try:
         runtime = OciRuntime(config.state, config.run, config.cgroup_parent, gateway=_gateway_sockets(config))
         try:
             await runtime.open()
-            yield runtime, networks
+            yield runtime, networks, prober
         finally:
             await runtime.close()
     finally:
@@ -167,7 +172,7 @@ async def _serve(config: NodeConfig) -> None:
         async with (
             # First: it sets the umask while it makes its socket, and files made in that moment would be root's alone.
             local.serving(config.agent_socket),
-            _open_parts(config, networking, tunnels) as (runtime, networks),
+            _open_parts(config, networking, tunnels) as (runtime, networks, prober),
             DnsFeed(config.dns_socket, rng) as names,
         ):
             images = SkopeoImages(config.state / "images", config.run, config.registries)
@@ -186,6 +191,7 @@ async def _serve(config: NodeConfig) -> None:
                 Path(config.resolv_conf),
                 partial(describe_host, config.run),
                 _collector_settings(config),
+                condition_sources=(prober,),
             )
             session = _session(config, networking, stored, rng)
             agent = Agent(parts, session, NodeTasks(_node_facts(config)), stored)
@@ -227,7 +233,7 @@ async def _run_until_signal(agent: Agent) -> None:
 async def _stop(config: NodeConfig) -> None:
     database = Database(config.state / "agent" / "tasks.db", config.cluster_id)
     try:
-        async with _open_parts(config, NOT_TRIED, _tunnels(config, None, "")) as (runtime, networks):
+        async with _open_parts(config, NOT_TRIED, _tunnels(config, None, "")) as (runtime, networks, _):
             await stop_everything(runtime, networks, database)
     finally:
         await database.close()
@@ -244,6 +250,7 @@ def _probe_networking(config: NodeConfig) -> tuple[NodeNetworking, Tunnels]:
         encryption=wireguard.kind if wireguard is not None else "",
         remarks=(remark,) if remark else (),
         without_ipv6=not has_ipv6(),
+        answers_probes=True,
     )
     return networking, _tunnels(config, wireguard, why_not)
 

@@ -23,6 +23,7 @@ from agent.calls.node_events import NodeEvents
 from agent.calls.node_parts import NodeParts
 from agent.calls.operations import all_operations
 from agent.calls.received_call import Operations
+from agent.condition_reporter import ConditionSource, report_conditions
 from agent.dns.names import Names
 from agent.health.health_checks import Probe
 from agent.health_ports.active_tasks import ActiveTasks
@@ -72,6 +73,7 @@ class Parts:
     managers want it, and raises the error that coveyd answers. `local` serves the socket by which root on this host
     reaches the agent. `resolv_conf` names the servers that tasks ask for names outside the cluster. `describe_host`
     returns files for a report of a problem, with at most so many bytes. `collection` says which images are removed.
+    `condition_sources` find out what is wrong with the node.
     """
 
     runtime: Runtime
@@ -86,6 +88,7 @@ class Parts:
     resolv_conf: Path = Path("/dev/null")
     describe_host: Callable[[int], tuple[HostFile, ...]] = lambda _bytes_max: ()
     collection: CollectorSettings = field(default_factory=CollectorSettings)
+    condition_sources: Sequence[ConditionSource] = ()
 
 
 _CANCELLABLE: dict[type[task_events.Effect], ActionKind] = {
@@ -159,6 +162,9 @@ class Agent:
             self._spawn(self.auditor.run_periodically(self.session.rng, self._report_audit), "audits")
             self._spawn(self.collector.run(self.session.rng), "collection of images")
             self._spawn(self._report_remarks(), "remarks")
+            for source in (sources := self._parts.condition_sources):
+                self._spawn(source.run(self._is_connected), type(source).__name__)
+            self._spawn(report_conditions(sources, self._inbox.put_nowait), "conditions")
             self._spawn(self._report_tunnel_keys(), "keys of tunnels")
             self._spawn(report_volumes(self._parts.runtime.volumes, self._inbox.put_nowait), "volumes")
             self._spawn(self._health_ports.run(), "health ports")
@@ -191,9 +197,12 @@ class Agent:
 
     def read_metrics(self) -> Callable[[], Iterable[MetricFamily]]:
         """Copy what the agent's metrics are computed from."""
-        connected = self.session.phase is SessionPhase.OPEN
+        connected = self._is_connected()
         records, revisions = self.tasks.records.values(), self.tasks.assignments.revisions
         return partial(agent_families, read_agent(connected, records, revisions, self._action_runner.stats))
+
+    def _is_connected(self) -> bool:
+        return self.session.phase is SessionPhase.OPEN
 
     async def _take_over(self) -> None:
         observed = tuple(await self._parts.runtime.list())

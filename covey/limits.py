@@ -85,7 +85,10 @@ manager_answer_ms = 2_000  # how long an agent waits for a manager before it tri
 search_pause_ms_max = 4_000  # agents must find a new leader before it declares their nodes down
 status_reports_in_flight_max = 16
 status_report_tasks_max = 1_000
-node_description_bytes_max = 8 * 1024
+node_description_bytes_max = 8 * 1024  # without its conditions
+node_conditions_max = 16  # that a node reports
+node_condition_chars_max = 250  # of a cause, and of a remedy
+conditions_shown_max = 6  # by `covey cluster status` and `covey service why`
 
 # --- membership of managers --------------------------------------------------------------------------
 member_silent_ms_max = 1_500  # without a message for longer, a member counts as unreachable
@@ -201,6 +204,11 @@ health_request_timeout_s = 5.0
 node_interfaces_max = 64  # that a node reports
 node_remarks_max = 10  # that a node reports about its networks
 node_remark_chars_max = 300
+node_broken_paths_max = 8  # that a node keeps probing and reports
+path_probe_period_s = 1.0  # of a round of probes
+path_probe_paths_per_round = 8  # besides the broken ones
+path_probe_repeats = 3  # further rounds with the same result, before a path counts as broken
+path_probe_vni = 4089  # below those of networks
 restored_setting_shown_s = 3600.0  # how long a node reports that another program had changed a kernel setting
 firewall_rules_max = 500  # read of a host's own firewall to see what it drops; one with more is not checked
 network_check_s = 30.0  # how often a host is checked for anything that would break its networks
@@ -279,6 +287,7 @@ metrics_process_bytes_max = 64 * 1024 * 1024  # of the metrics of one process
 metrics_request_bytes_max = 16 * 1024  # sent by a scraper
 metrics_send_s = 10.0  # how long a scraper may take, from its request until it has read the page
 metrics_scrapes_max = 16  # connections at the same time; further ones are closed
+metrics_conditions_max = 500  # conditions of nodes that have a series of their own
 metrics_services_max = 1_000  # that have metrics of their own; the oldest ones
 
 # --- containers --------------------------------------------------------------------------------------

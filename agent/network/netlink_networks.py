@@ -22,7 +22,7 @@ from covey.model.tables import NetworkTable
 
 from .blocked_networks import BlockedNetworks
 from .desired.cache import DesiredStateCache
-from .desired.facts import check_on_host, check_sandbox, ipv6_warnings, split_valid
+from .desired.facts import NetworkFacts, check_on_host, check_sandbox, ipv6_warnings, split_valid
 from .desired.macvlan import check_parents, macvlan_attachments
 from .desired.node import forwarded_port_keys, host_port_keys
 from .firewall import Family
@@ -172,6 +172,10 @@ class NetlinkNetworks:
         if facts is None or sandbox is None or task_id not in facts.gateway.task_addresses:
             return ()
         return tuple(facts.gateway.task_address_in(each, task_id) for each in facts.families(sandbox))
+
+    def facts(self) -> NetworkFacts | None:
+        """What the networks were last built from; the same object until something changes."""
+        return self._state.facts
 
     def interfaces(self) -> tuple[str, ...]:
         """See `Networks.interfaces`."""

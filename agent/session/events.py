@@ -6,7 +6,7 @@ Every stream has a number. Events of a stream that is not the current one any mo
 from msgspec import Struct
 
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, TaskReport, VolumeReport
-from covey.model.objects import AuditSummary, ClusterVersion, NodeDescription, TunnelKey
+from covey.model.objects import AuditSummary, ClusterVersion, NodeCondition, NodeDescription, TunnelKey
 from covey.model.tables import NetworkTable, NetworkTableDelta
 
 from .messages import (
@@ -72,6 +72,12 @@ class RemarksChanged(Struct, frozen=True):
     interfaces: tuple[str, ...] = ()
 
 
+class ConditionsChanged(Struct, frozen=True):
+    """The node's conditions are these now."""
+
+    conditions: tuple[NodeCondition, ...]
+
+
 class KeysChanged(Struct, frozen=True):
     """The public keys of the node's tunnels are these now, the newest last."""
 
@@ -111,6 +117,7 @@ Event = (
     | TableInForce
     | DescriptionChanged
     | RemarksChanged
+    | ConditionsChanged
     | KeysChanged
     | VolumesListed
     | MembershipApplied

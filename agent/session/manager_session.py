@@ -24,6 +24,7 @@ from .events import (
     ApplyTable,
     AuditFinished,
     CloseStream,
+    ConditionsChanged,
     DescriptionChanged,
     DropTable,
     Effect,
@@ -164,6 +165,8 @@ class ManagerSession:
                 return self._update_description(description)
             case RemarksChanged(remarks, interfaces):
                 return self._update_remarks(remarks, interfaces)
+            case ConditionsChanged(conditions):
+                return self._update_description(replace(self.description, conditions=conditions))
             case KeysChanged(keys):
                 networking = replace(self.description.networking, tunnel_keys=keys)
                 return self._update_description(replace(self.description, networking=networking))

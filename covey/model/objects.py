@@ -172,7 +172,7 @@ class NodeNetworking(Part, frozen=True):
     `encryption` is what encrypts (`kernel` or `wireguard-go`), empty if nothing can. `tunnel_keys` are the
     node's public keys, the newest last. `remarks` say why something is not possible. `interfaces` can be used
     for macvlan networks; an empty list means that they are not known yet. `without_ipv6`: the host has only
-    IPv4.
+    IPv4. `answers_probes`: other nodes may probe their paths to it.
     """
 
     keeps_client_address: bool = False
@@ -181,6 +181,19 @@ class NodeNetworking(Part, frozen=True):
     remarks: tuple[str, ...] = ()
     interfaces: tuple[str, ...] = ()
     without_ipv6: bool = False
+    answers_probes: Annotated[bool, Option(since=3)] = False
+
+
+class NodeCondition(Part, frozen=True):
+    """Something that is wrong with a node; `covey.model.conditions` has the kinds, and says which conditions count.
+
+    `peer_id` is the other node, if the condition is about the path to one.
+    """
+
+    kind: str = ""
+    cause: str = ""
+    remedy: str = ""
+    peer_id: str = ""
 
 
 class AuditCount(Part, frozen=True):
@@ -219,6 +232,7 @@ class NodeDescription(Part, frozen=True):
     feature_level: Annotated[int, Option(since=2)] = 1
     boot_id: Annotated[str, Option(since=2)] = ""
     trust: Annotated[NodeTrust, Option(since=3)] = NodeTrust()
+    conditions: Annotated[tuple[NodeCondition, ...], Option(since=3)] = ()
 
 
 class NodeStatus(Part, frozen=True):

@@ -14,7 +14,8 @@ class EndpointRow(Part, frozen=True):
 
     `task_name` is `service.slot.taskid` (or `service.nodeid.taskid`), `hostname` that of the container. A row
     without a `task_id` is the endpoint of a node. `keeps_client_address`: traffic from outside can be sent to
-    the tasks of the node with the client's address, because replies find their way back.
+    the tasks of the node with the client's address, because replies find their way back. `probed`: its node
+    answers probes, and is not down.
     """
 
     endpoint_id: str = ""
@@ -28,6 +29,7 @@ class EndpointRow(Part, frozen=True):
     hostname: str = ""
     service_id: str = ""
     keeps_client_address: bool = False
+    probed: bool = False
 
 
 class ServiceRow(Part, frozen=True):

@@ -149,20 +149,34 @@ class TunnelKey(_message.Message):
     def __init__(self, generation: _Optional[int] = ..., public_key: _Optional[str] = ..., port: _Optional[int] = ...) -> None: ...
 
 class NodeNetworking(_message.Message):
-    __slots__ = ("keeps_client_address", "encryption", "tunnel_keys", "remarks", "interfaces", "without_ipv6")
+    __slots__ = ("keeps_client_address", "encryption", "tunnel_keys", "remarks", "interfaces", "without_ipv6", "answers_probes")
     KEEPS_CLIENT_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ENCRYPTION_FIELD_NUMBER: _ClassVar[int]
     TUNNEL_KEYS_FIELD_NUMBER: _ClassVar[int]
     REMARKS_FIELD_NUMBER: _ClassVar[int]
     INTERFACES_FIELD_NUMBER: _ClassVar[int]
     WITHOUT_IPV6_FIELD_NUMBER: _ClassVar[int]
+    ANSWERS_PROBES_FIELD_NUMBER: _ClassVar[int]
     keeps_client_address: bool
     encryption: str
     tunnel_keys: _containers.RepeatedCompositeFieldContainer[TunnelKey]
     remarks: _containers.RepeatedScalarFieldContainer[str]
     interfaces: _containers.RepeatedScalarFieldContainer[str]
     without_ipv6: bool
-    def __init__(self, keeps_client_address: _Optional[bool] = ..., encryption: _Optional[str] = ..., tunnel_keys: _Optional[_Iterable[_Union[TunnelKey, _Mapping]]] = ..., remarks: _Optional[_Iterable[str]] = ..., interfaces: _Optional[_Iterable[str]] = ..., without_ipv6: _Optional[bool] = ...) -> None: ...
+    answers_probes: bool
+    def __init__(self, keeps_client_address: _Optional[bool] = ..., encryption: _Optional[str] = ..., tunnel_keys: _Optional[_Iterable[_Union[TunnelKey, _Mapping]]] = ..., remarks: _Optional[_Iterable[str]] = ..., interfaces: _Optional[_Iterable[str]] = ..., without_ipv6: _Optional[bool] = ..., answers_probes: _Optional[bool] = ...) -> None: ...
+
+class NodeCondition(_message.Message):
+    __slots__ = ("kind", "cause", "remedy", "peer_id")
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    REMEDY_FIELD_NUMBER: _ClassVar[int]
+    PEER_ID_FIELD_NUMBER: _ClassVar[int]
+    kind: str
+    cause: str
+    remedy: str
+    peer_id: str
+    def __init__(self, kind: _Optional[str] = ..., cause: _Optional[str] = ..., remedy: _Optional[str] = ..., peer_id: _Optional[str] = ...) -> None: ...
 
 class AuditCount(_message.Message):
     __slots__ = ("kind", "number")
@@ -187,7 +201,7 @@ class AuditSummary(_message.Message):
     def __init__(self, at_ns: _Optional[int] = ..., compared: _Optional[int] = ..., counts: _Optional[_Iterable[_Union[AuditCount, _Mapping]]] = ..., unused_images: _Optional[int] = ..., unused_image_bytes: _Optional[int] = ...) -> None: ...
 
 class NodeDescription(_message.Message):
-    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "data_address", "networking", "audit", "feature_level", "boot_id", "trust")
+    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "data_address", "networking", "audit", "feature_level", "boot_id", "trust", "conditions")
     class EngineLabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -206,6 +220,7 @@ class NodeDescription(_message.Message):
     FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     BOOT_ID_FIELD_NUMBER: _ClassVar[int]
     TRUST_FIELD_NUMBER: _ClassVar[int]
+    CONDITIONS_FIELD_NUMBER: _ClassVar[int]
     hostname: str
     platform: _specs_pb2.Platform
     resources: _specs_pb2.Resources
@@ -217,7 +232,8 @@ class NodeDescription(_message.Message):
     feature_level: int
     boot_id: str
     trust: NodeTrust
-    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[_specs_pb2.Platform, _Mapping]] = ..., resources: _Optional[_Union[_specs_pb2.Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., data_address: _Optional[str] = ..., networking: _Optional[_Union[NodeNetworking, _Mapping]] = ..., audit: _Optional[_Union[AuditSummary, _Mapping]] = ..., feature_level: _Optional[int] = ..., boot_id: _Optional[str] = ..., trust: _Optional[_Union[NodeTrust, _Mapping]] = ...) -> None: ...
+    conditions: _containers.RepeatedCompositeFieldContainer[NodeCondition]
+    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[_specs_pb2.Platform, _Mapping]] = ..., resources: _Optional[_Union[_specs_pb2.Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., data_address: _Optional[str] = ..., networking: _Optional[_Union[NodeNetworking, _Mapping]] = ..., audit: _Optional[_Union[AuditSummary, _Mapping]] = ..., feature_level: _Optional[int] = ..., boot_id: _Optional[str] = ..., trust: _Optional[_Union[NodeTrust, _Mapping]] = ..., conditions: _Optional[_Iterable[_Union[NodeCondition, _Mapping]]] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
     __slots__ = ("state", "message", "address", "keeps_tasks")

@@ -108,6 +108,15 @@ groups:
           summary: "Nodes that are {{ $labels.state }}: {{ $value }}"
           runbook: docs/how-to/answer-alerts.md#coveynodedown
 
+      - alert: CoveyNodeCondition
+        expr: max by (node, kind, peer, cause, remedy) (covey_node_condition) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.node }}{{ if $labels.peer }} to {{ $labels.peer }}{{ end }}: {{ $labels.cause }}"
+          description: "To do: {{ $labels.remedy }}"
+          runbook: docs/how-to/answer-alerts.md#coveynodecondition
+
       # Certificates are renewed when a fifth of their lifetime is left, or earlier.
       - alert: CoveyCertificateExpiring
         expr: >-

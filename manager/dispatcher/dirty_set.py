@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from covey.model import network_options
 from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Service, Task
 from covey.model.states import TaskState
+from manager.dispatcher.network_table import is_probed
 from manager.store.transaction import Change, Commit
 from manager.store.view import BY_NETWORK, BY_NODE, View
 
@@ -67,7 +68,12 @@ def _visible_to_others(item: object) -> object:
     if not isinstance(item, Node):
         return None
     description, networking = item.description, item.description.networking
-    supports = networking.keeps_client_address, networking.tunnel_keys, networking.without_ipv6
+    supports = (
+        networking.keeps_client_address,
+        networking.tunnel_keys,
+        networking.without_ipv6,
+        is_probed(item),
+    )
     return description.data_address, supports, description.hostname, description.platform, item.spec.labels
 
 

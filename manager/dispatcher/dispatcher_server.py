@@ -9,10 +9,13 @@ import logging
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable
 from random import Random
 
+from msgspec.structs import replace
+
 from covey import limits
 from covey.errors import FailedPrecondition, NotLeader, PeerFault
 from covey.ids import new_id
 from covey.model.assignments import TaskReport, VolumeReport
+from covey.model.conditions import bounded
 from covey.model.objects import ClusterVersion, NodeDescription
 from covey.model.tunnels import wrong_with
 from covey.model.volumes import is_volume_name
@@ -185,8 +188,9 @@ def _volumes(message: assignments_pb2.VolumeReport, caller: Caller) -> VolumeRep
 def _described(message: objects_pb2.NodeDescription, caller: Caller) -> NodeDescription:
     """Read and check an agent's description of its node, which is passed on to all other nodes."""
     wrong = ""
-    if message.ByteSize() > limits.node_description_bytes_max:
-        size, most = message.ByteSize(), limits.node_description_bytes_max
+    size = message.ByteSize() - objects_pb2.NodeDescription(conditions=message.conditions).ByteSize()
+    if size > limits.node_description_bytes_max:
+        most = limits.node_description_bytes_max
         wrong = f"it has {size} bytes, and the maximum is {most}"
     elif not message.hostname.isprintable() or len(message.hostname) > limits.hostname_length_chars_max:
         most = limits.hostname_length_chars_max
@@ -197,7 +201,7 @@ def _described(message: objects_pb2.NodeDescription, caller: Caller) -> NodeDesc
     wrong = wrong or wrong_with(description.networking.tunnel_keys)
     if wrong:
         raise PeerFault(f"the description of node {caller.node_id} is invalid: {wrong}")
-    return description
+    return replace(description, conditions=bounded(description.conditions))
 
 
 def _is_address(text: str) -> bool:

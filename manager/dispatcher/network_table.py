@@ -14,7 +14,7 @@ from covey.model.expansion import hostname_of
 from covey.model.names import task_name
 from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node, Revision, Service, Task
 from covey.model.specs import PortConfig, ServiceSpec
-from covey.model.states import EndpointMode, PublishMode
+from covey.model.states import EndpointMode, NodeState, PublishMode
 from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, PeerRow, ServiceRow
 from covey.model.tunnels import tunnel_address
 from manager.store.view import BY_NETWORK, View
@@ -89,7 +89,13 @@ def _endpoint_row(view: View, endpoint: Endpoint, tunnels_of: str) -> EndpointRo
         hostname=hostname,
         service_id=endpoint.service_id,
         keeps_client_address=node.description.networking.keeps_client_address,
+        probed=is_probed(node),
     )
+
+
+def is_probed(node: Node) -> bool:
+    """Tell whether other nodes probe their paths to a node. Each of them would report one that is down."""
+    return node.description.networking.answers_probes and node.status.state is not NodeState.DOWN
 
 
 def _reached(endpoint: Endpoint, node: Node) -> tuple[str, ...]:

@@ -7,6 +7,7 @@ from typing import Any, cast
 
 from covey import limits
 from covey.metrics.family import MetricFamily, gauge
+from covey.model.conditions import in_effect
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import node_name
 from covey.model.objects import (
@@ -65,6 +66,7 @@ def cluster_families(objects: ObjectsByKind, node_id: str) -> Iterator[MetricFam
         ("state",),
     )
     yield _findings(nodes)
+    yield _conditions(nodes)
     yield from _service_families(objects, tasks)
 
 
@@ -78,6 +80,19 @@ def _findings(nodes: Iterable[Node]) -> MetricFamily:
         "Problems that the last audits of all nodes found, by kind; see `covey system audit`.",
         found,
         ("kind",),
+    )
+
+
+def _conditions(nodes: Iterable[Node]) -> MetricFamily:
+    most = limits.metrics_conditions_max
+    return gauge(
+        "covey_node_condition",
+        f"1 for each condition of a node, for {most} at most. `peer` is the other node of a broken path.",
+        {
+            (node_name(node), each.kind, node_name(peer) if peer else "", each.cause, each.remedy): 1
+            for node, each, peer in in_effect(nodes)[:most]
+        },
+        ("node", "kind", "peer", "cause", "remedy"),
     )
 
 

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.feature_level import SILENT_TASKS
+from covey.model.conditions import without_conditions
 from covey.model.objects import Cluster, Network, Node, Object, Revision, Service, Task, VolumeLocation
 from covey.model.states import NodeState, TaskState
 from manager.allocator.allocator import differ_in_addresses
@@ -418,8 +419,8 @@ def _changes_data_rules(before: Object | None, after: Object | None) -> bool:
 def _is_same_for_tasks(before: Node, after: Node) -> bool:
     """Tell whether a node's change means nothing to tasks."""
     same_status = replace(before.status, message=after.status.message) == after.status
-    return same_status and (before.spec, before.description, before.role) == (
+    return same_status and (before.spec, without_conditions(before.description), before.role) == (
         after.spec,
-        after.description,
+        without_conditions(after.description),
         after.role,
     )

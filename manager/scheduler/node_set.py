@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterable
 
 import numpy as np
 
+from covey.model.conditions import without_conditions
 from covey.model.names import node_name
 from covey.model.objects import Node
 from covey.model.specs import GenericResource
@@ -184,9 +185,14 @@ class NodeSet:
             self._sorted = None
             self.version += 1
         else:
-            if (info.node.spec, info.node.description, info.node.status, info.node.role) != (
+            if (
+                info.node.spec,
+                without_conditions(info.node.description),
+                info.node.status,
+                info.node.role,
+            ) != (
                 node.spec,
-                node.description,
+                without_conditions(node.description),
                 node.status,
                 node.role,
             ):

@@ -1,8 +1,8 @@
 """The firewall table that accepts VXLAN packets only from the nodes of the cluster. Pure.
 
-VXLAN itself accepts packets from any sender. This table counts and drops those that have the VNI of a network here and
-come from an address that no node has. Packets with other VNIs are not touched, since another program may have VXLAN
-devices on the same port.
+VXLAN itself accepts packets from any sender. This table counts and drops those that have the VNI of a network here, or
+that of probes (`agent.paths`), and come from an address that no node has. Packets with other VNIs are not touched, since
+another program may have VXLAN devices on the same port.
 
 What arrives by the bridges that tasks are on is dropped whatever its sender address is: no node is there, and a task can
 forge addresses (CAP_NET_RAW, which containers have by default).
@@ -15,6 +15,8 @@ entry of the host in each direction that nobody uses.
 """
 
 from collections.abc import Iterable
+
+from covey import limits
 
 from .. import names
 from ..firewall import (
@@ -65,7 +67,12 @@ def underlay_table(facts: NetworkFacts) -> NftTable | None:
         ),
         (
             VerdictMap(NODES, KeyKind.ADDRESS, _set(sorted(nodes)), verdicts=False),
-            VerdictMap(VNIS, KeyKind.VNI, _set(str(vni) for vni in sorted(vnis)), verdicts=False),
+            VerdictMap(
+                VNIS,
+                KeyKind.VNI,
+                _set(str(vni) for vni in sorted({*vnis, limits.path_probe_vni})),
+                verdicts=False,
+            ),
         ),
         dynamic_sets=(UNKNOWN_SENDERS,),
     )

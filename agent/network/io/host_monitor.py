@@ -217,8 +217,9 @@ class HostMonitor:
         problems, now_s = [], time.monotonic()
         self._from_unknown.add(dropped.from_unknown, now_s)
         self._from_tasks.add(dropped.from_tasks, now_s)
-        if dropped.senders:
-            problems.append(vxlan_from_unknown(rounded(self._from_unknown.total), dropped.senders))
+        nodes = self._requirements().peers  # one that has just joined may probe before the tables name it
+        if senders := [each for each in dropped.senders if each not in nodes]:
+            problems.append(vxlan_from_unknown(rounded(self._from_unknown.total), senders))
         if self._from_tasks.grew_recently(now_s):
             problems.append(vxlan_from_tasks(rounded(self._from_tasks.total)))
         return problems

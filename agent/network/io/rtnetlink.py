@@ -67,6 +67,7 @@ IFLA_VXLAN_ID = 1
 IFLA_VXLAN_LOCAL = 4
 IFLA_VXLAN_LOCAL6 = 17
 IFLA_VXLAN_LEARNING = 7
+IFLA_VXLAN_LIMIT = 9
 IFLA_VXLAN_PROXY = 11
 IFLA_VXLAN_PORT = 15
 VETH_INFO_PEER = 1
@@ -126,11 +127,12 @@ def bridge(link: Link) -> NetlinkMessage:
     return _new_link(link, nested(IFLA_LINKINFO, *kind))
 
 
-def vxlan(link: Link, namespace_fd: int | None) -> NetlinkMessage:
+def vxlan(link: Link, namespace_fd: int | None, *, learned_max: int = 0) -> NetlinkMessage:
     """Create a VXLAN device in the namespace `namespace_fd`, with its UDP socket in the channel's own.
 
     The socket has the family of the device's local address, and receives only that. The device does not learn, has no
-    default destination, and answers ARP from its neighbour entries.
+    default destination, and answers ARP from its neighbour entries. With `learned_max` it learns that many FDB entries
+    instead, and passes ARP on.
     """
     assert link.vxlan is not None
     data = nested(
@@ -140,8 +142,9 @@ def vxlan(link: Link, namespace_fd: int | None) -> NetlinkMessage:
             IFLA_VXLAN_LOCAL6 if ":" in link.vxlan.local else IFLA_VXLAN_LOCAL,
             packed_address(link.vxlan.local),
         ),
-        u8(IFLA_VXLAN_LEARNING, 0),
-        u8(IFLA_VXLAN_PROXY, 1),
+        u8(IFLA_VXLAN_LEARNING, bool(learned_max)),
+        u32(IFLA_VXLAN_LIMIT, learned_max),
+        u8(IFLA_VXLAN_PROXY, not learned_max),
         u16_big(IFLA_VXLAN_PORT, link.vxlan.port),
     )
     where = u32(IFLA_NET_NS_FD, namespace_fd) if namespace_fd is not None else b""
@@ -184,6 +187,11 @@ def set_port(index: int, port: BridgePort) -> NetlinkMessage:
     )
     info = nested(IFLA_LINKINFO, text(IFLA_INFO_SLAVE_KIND, "bridge"), data)
     return NetlinkMessage(RTM_NEWLINK, _DO, IFINFO.pack(0, 0, index, 0, 0) + info)
+
+
+def bring_up(name: str) -> NetlinkMessage:
+    """Bring a link up by its name."""
+    return NetlinkMessage(RTM_NEWLINK, _DO, IFINFO.pack(0, 0, 0, IFF_UP, IFF_UP) + text(IFLA_IFNAME, name))
 
 
 def remove_link(name: str) -> NetlinkMessage:

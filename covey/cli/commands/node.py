@@ -6,6 +6,7 @@ from typing import Any
 
 import click
 from click import echo
+from msgspec.structs import replace
 
 from covey.client.cluster import ClusterClient, connect
 from covey.client.daemon import connect_daemon
@@ -14,6 +15,7 @@ from covey.client.node_info import node_info
 from covey.client.retry import retry_on_conflict
 from covey.errors import Unavailable
 from covey.gotemplate import Template
+from covey.model.conditions import ConditionInEffect, in_effect
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, Task
 from covey.model.root_rotation import is_awaited
@@ -84,7 +86,8 @@ def ls(host: Host, filters: Filters, form: str | ListTemplate, quiet: bool) -> N
             left = await _left(cluster, nodes)
             found = await cluster.cluster() if isinstance(form, ListTemplate) else Cluster()
         answer = await node_info(host)
-        shown = [each_node for each_node in nodes if _wanted(each_node, filters)]
+        conditions = in_effect(nodes)
+        shown = [_with_conditions(item, conditions) for item in nodes if _wanted(item, filters)]
         if isinstance(form, ListTemplate):
             own = answer.node_id
             fields = [
@@ -108,6 +111,14 @@ def ls(host: Host, filters: Filters, form: str | ListTemplate, quiet: bool) -> N
 def _entry(item: Node, managers: Mapping[str, str]) -> dict[str, Any]:
     """Return a node for JSON. `manager_status` says which one leads; it is empty for workers."""
     return {**jsonable(item), "manager_status": _manager_status(item, managers).lower()}
+
+
+def _with_conditions(item: Node, conditions: Iterable[ConditionInEffect]) -> Node:
+    """Return a node with those of its conditions that count."""
+    if not item.description.conditions:
+        return item
+    own = tuple(each.condition for each in conditions if each.node.id == item.id)
+    return replace(item, description=replace(item.description, conditions=own))
 
 
 def _manager_status(item: Node, managers: Mapping[str, str]) -> str:
@@ -154,8 +165,10 @@ def _availability(item: Node, left: Mapping[str, int]) -> str:
 
 def _table(nodes: list[Node], own_id: str, managers: Mapping[str, str], left: Mapping[str, int]) -> str:
     headers = ("ID", "HOSTNAME", "STATUS", "AVAILABILITY", "MANAGER STATUS", "ADDRESS", "ENGINE VERSION")
+    kinds = {item.id: sorted({each.kind for each in item.description.conditions}) for item in nodes}
+    troubled = any(kinds.values())
     return text.table(
-        headers,
+        (*headers, "CONDITIONS") if troubled else headers,
         [
             (
                 item.id + (" *" if item.id == own_id else ""),
@@ -165,6 +178,7 @@ def _table(nodes: list[Node], own_id: str, managers: Mapping[str, str], left: Ma
                 _manager_status(item, managers),
                 item.status.address,
                 item.description.engine_version,
+                *([", ".join(kinds[item.id])] if troubled else []),
             )
             for item in nodes
         ],
@@ -180,10 +194,16 @@ async def _managers(cluster: ClusterClient) -> dict[str, str]:
     return {manager.node_id: manager_word(manager) for manager in answer.managers}
 
 
-def _readable(item: Node, left: Mapping[str, int]) -> str:
-    """Describe a node as text. For a drained node, the progress of the drain comes first."""
+def _readable(item: Node, left: Mapping[str, int], conditions: Iterable[ConditionInEffect]) -> str:
+    """Describe a node as text. The progress of a drain comes first, and conditions, also those of paths to it."""
     count = left.get(item.id, 0)
-    return "\n".join([*([f"{drain_text(count).capitalize()}."] if count else []), pretty(item)])
+    lines = [f"{drain_text(count).capitalize()}."] if count else []
+    lines += [
+        f"Condition {each.condition.kind}: {each.text}"
+        for each in conditions
+        if item.id in (each.node.id, each.condition.peer_id)
+    ]
+    return "\n".join([*lines, pretty(_with_conditions(item, ()))])
 
 
 @node.command(epilog=example("covey node inspect self --pretty", "covey node inspect w1 w2"))
@@ -204,11 +224,13 @@ def inspect(host: Host, nodes: tuple[str, ...], readable: bool, form: str | Temp
                 return
             left = await _left(cluster, found) if readable else {}
             managers = {} if readable else await _managers(cluster)
+            needs_peers = readable or any(item.description.conditions for item in found)
+            conditions = in_effect(await cluster.nodes()) if needs_peers else []
         print_warnings(expired_warnings(found, time.time_ns()))
         if readable:
-            echo("\n\n".join(_readable(item, left) for item in found))
+            echo("\n\n".join(_readable(item, left, conditions) for item in found))
         else:
-            echo(json_array([_entry(item, managers) for item in found]))
+            echo(json_array([_entry(_with_conditions(item, conditions), managers) for item in found]))
 
     run(work)
 

@@ -14,6 +14,7 @@ from covey import limits
 from covey.errors import CoveyError, NotLeader, ResourceExhausted
 from covey.ids import new_id
 from covey.model.audit import AuditReport, Finding, counts, summary
+from covey.model.conditions import ConditionInEffect, in_effect
 from covey.model.objects import AuditSummary, Node
 from covey.model.states import NodeState
 from covey.v1 import audit_pb2
@@ -116,9 +117,11 @@ class ClusterAuditServer:
             unreachable = self._ask(dispatcher, running, question, nodes)
             if unreachable:
                 yield pb.AuditClusterResponse(nodes=unreachable)
+            conditions = in_effect(self._store.all(Node))
             async for audited in self._answers(dispatcher, running):
                 for node in audited:
                     if not node.unanswered:
+                        _add_conditions(node, conditions)
                         reports[node.node_id] = from_message(node.report, AuditReport)
                 yield pb.AuditClusterResponse(nodes=audited)
             await asyncio.sleep(max(0.0, began_s + self.settle_ms / 1000 - time.monotonic()))
@@ -260,6 +263,17 @@ class ClusterAuditServer:
         node = self._store.get(Node, node_id)
         name = node.description.hostname if node is not None else ""
         return pb.AuditedNode(node_id=node_id, hostname=name, unanswered=unanswered)
+
+
+def _add_conditions(node: pb.AuditedNode, conditions: Sequence[ConditionInEffect]) -> None:
+    """Add a node's conditions to its report. Its agent cannot: which of them count depends on other nodes."""
+    found = [
+        Finding(each.condition.kind, each.place, each.words)
+        for each in conditions
+        if each.node.id == node.node_id
+    ]
+    added = AuditReport(findings=tuple(found), counts=counts(found))
+    node.report.MergeFrom(to_message(added, audit_pb2.AuditReport))
 
 
 def _report(findings: Sequence[Finding], audit: StoreAudit) -> AuditReport:

@@ -10,6 +10,7 @@ from covey.client.views import Reachability
 from covey.errors import CoveyError, Unavailable
 from covey.feature_level import FEATURE_LEVEL
 from covey.identity import NodeIdentity
+from covey.model.conditions import first_texts, in_effect
 from covey.model.objects import AuditSummary, Cluster, Node
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
@@ -83,7 +84,11 @@ class StatusServer:
             leader_silent_ms=0 if leader.leads else self._leader_silent_ms(),
             epoch=cluster.epoch if cluster is not None else 0,
             store=facts.store,
-            advice=(*advise(facts, self._join_error()), *on_silent_nodes(self._store.all(Node))),
+            advice=(
+                *advise(facts, self._join_error()),
+                *on_silent_nodes(self._store.all(Node)),
+                *first_texts(in_effect(self._store.all(Node))),
+            ),
             notes=(
                 *notes_on(cluster),
                 *notes_on_root(self._store, time.time_ns()),

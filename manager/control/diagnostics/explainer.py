@@ -5,8 +5,9 @@
 from collections.abc import Sequence
 
 from covey import limits
+from covey.model.conditions import first_texts, in_effect
 from covey.model.missing_data import awaited_data, counted_state
-from covey.model.objects import Revision, Service, Task
+from covey.model.objects import Node, Revision, Service, Task
 from covey.model.states import TaskState
 from covey.v1 import objects_pb2
 from covey.v1.control_pb2 import ExplainServiceResponse, RuledOut, TaskExplanation
@@ -59,6 +60,7 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         advice=[
             *advice(service, shown if isinstance(target, Task) else tasks, feasibility),
             *left_notes(view, service, tasks),
+            *_conditions(view, [target] if isinstance(target, Task) else tasks),
         ],
         tasks=explained,
         ruled_out=[
@@ -74,6 +76,13 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         nodes=len(feasibility.feasible) + sum(map(len, feasibility.ruled_out.values())),
         nodes_for="" if waiting is None else task_name(view, service, waiting),
     )
+
+
+def _conditions(view: View, tasks: Sequence[Task]) -> list[str]:
+    """Describe the conditions of the nodes that these tasks are on, and those of the paths to them."""
+    used = {task.node_id for task in tasks if task.node_id and not task.status.state.terminal}
+    found = in_effect(view.all(Node))
+    return first_texts([each for each in found if each.node.id in used or each.condition.peer_id in used])
 
 
 TasksBySlot = dict[SlotKey, list[Task]]

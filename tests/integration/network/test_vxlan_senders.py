@@ -103,6 +103,17 @@ def test_vxlan_from_unknown_senders_is_dropped_counted_and_reported(bed: Bed) ->
     assert first.ask("audit") == ""
 
 
+def test_probes_of_a_node_that_is_not_known_yet_are_dropped_and_not_held_against_it(bed: Bed) -> None:
+    first, second, _ = bed.hosts
+    with netns.socket_inside(second.path, socket.AF_INET, socket.SOCK_DGRAM) as sender:
+        sender.sendto(vxlan(limits.path_probe_vni, bytes(64)), (first.address, limits.vxlan_port))
+    wait_until("the probe to be dropped", lambda: "counter packets 1 " in rules(first))
+    assert second.address in remarked(first)
+    bed.push()
+    first.reconcile()
+    assert second.address not in first.ask("remarks")
+
+
 def test_vxlan_uses_no_conntrack_entries_of_the_host(bed: Bed) -> None:
     first, second, _ = bed.hosts
     bed.attach(first, "t1", EndpointState.ACTIVE, published=False)

@@ -140,3 +140,13 @@ tests:
       - {expr: *firing, eval_time: 10m}
       - {expr: *firing, eval_time: 16m, exp_samples: [{labels: '{alertname="CoveyAuditFinding"}', value: 1}]}
       - {expr: *firing, eval_time: 30m}
+
+  - name: A path is broken for ten minutes.
+    interval: 1m
+    input_series:
+      - {series: 'covey_manager_has_leader{instance="m1"}', values: 1x30}
+      - {series: 'covey_node_condition{node="w1", kind="path-mtu", peer="w2", cause="c", remedy="r", instance="m1"}', values: 1x10 _x20}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 0m}
+      - {expr: *firing, eval_time: 2m, exp_samples: [{labels: '{alertname="CoveyNodeCondition"}', value: 1}]}
+      - {expr: *firing, eval_time: 20m}

@@ -1,0 +1,95 @@
+"""Conditions: what is wrong with nodes, as their agents report it. Whatever shows them reads them with `in_effect`.
+
+A new kind of trouble needs a name here, and a part of the agent that reports it. Kinds are strings, so that managers and
+commands show those of newer agents as well.
+"""
+
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from covey import limits
+from covey.model.names import node_name
+from covey.model.objects import Node, NodeCondition, NodeDescription
+from covey.model.states import NodeState
+
+PATH_BLOCKED = "path-blocked"
+PATH_MTU = "path-mtu"
+TUNNEL_BLOCKED = "tunnel-blocked"
+TUNNEL_MTU = "tunnel-mtu"
+
+_SEEN_FROM_BOTH_ENDS = frozenset({PATH_BLOCKED, TUNNEL_BLOCKED})
+
+
+class ConditionInEffect(NamedTuple):
+    """A condition with its node, and with its peer if it has one."""
+
+    node: Node
+    condition: NodeCondition
+    peer: Node | None
+
+    @property
+    def place(self) -> str:
+        """The name of the node, or the path: `w1 to w2`."""
+        return node_name(self.node) + (f" to {node_name(self.peer)}" if self.peer is not None else "")
+
+    @property
+    def words(self) -> str:
+        """Cause and remedy."""
+        return f"{self.condition.cause}; {self.condition.remedy}"
+
+    @property
+    def text(self) -> str:
+        """Place, cause and remedy."""
+        return f"{self.place}: {self.words}"
+
+
+def in_effect(nodes: Iterable[Node]) -> list[ConditionInEffect]:
+    """List the conditions that count, ordered by place. `nodes` are all nodes of the cluster.
+
+    What a node reported counts only while it is ready, and its peer too. That nothing gets through counts once the peer
+    says so as well: a host that has just died does not answer either.
+    """
+    ready = {node.id: node for node in nodes if node.status.state is NodeState.READY}
+    found = [
+        ConditionInEffect(node, each, ready.get(each.peer_id))
+        for node in ready.values()
+        for each in node.description.conditions
+        if not each.peer_id or (each.peer_id in ready and _is_confirmed(each, node, ready[each.peer_id]))
+    ]
+    return sorted(found, key=lambda each: (each.place, each.condition.kind))
+
+
+def _is_confirmed(condition: NodeCondition, node: Node, peer: Node) -> bool:
+    if condition.kind not in _SEEN_FROM_BOTH_ENDS:
+        return True
+    paths = [(each.kind, each.peer_id) for each in peer.description.conditions if each.peer_id]
+    return (condition.kind, node.id) in paths or len(
+        paths
+    ) >= limits.node_broken_paths_max  # it lists no more
+
+
+def first_texts(conditions: Sequence[ConditionInEffect]) -> list[str]:
+    """Describe the first few conditions, and say where the others are."""
+    most = limits.conditions_shown_max
+    more = f"nodes have {len(conditions) - most} more conditions; `covey system audit` lists them"
+    return [*(each.text for each in conditions[:most]), *([more] if conditions[most:] else [])]
+
+
+def bounded(conditions: Iterable[NodeCondition]) -> tuple[NodeCondition, ...]:
+    """Cut a node's conditions to what managers accept."""
+    most = limits.node_condition_chars_max
+
+    def cut(text: str) -> str:
+        return "".join(each if each.isprintable() else " " for each in text[:most])
+
+    listed = list(conditions)[: limits.node_conditions_max]
+    return tuple(
+        NodeCondition(*map(cut, (each.kind, each.cause, each.remedy, each.peer_id))) for each in listed
+    )
+
+
+def without_conditions(description: NodeDescription) -> NodeDescription:
+    """Return the part of a description that planners use: no condition decides where tasks run."""
+    return replace(description, conditions=()) if description.conditions else description
