@@ -62,6 +62,7 @@ from covey.io.syscalls import forbid_core_dumps
 from covey.metrics.page_server import serving_metrics
 from covey.model.node_config import NodeConfig
 from covey.model.objects import NodeNetworking
+from covey.model.refused_nodes import CLONE_FILE
 from covey.wire.channel import Channel, connect_control
 
 log = logging.getLogger("agent")
@@ -192,6 +193,7 @@ async def _serve(config: NodeConfig) -> None:
                 partial(describe_host, config.run),
                 _collector_settings(config),
                 condition_sources=(prober,),
+                note_clone=partial(_note_clone, config.run / CLONE_FILE),
             )
             session = _session(config, networking, stored, rng)
             agent = Agent(parts, session, NodeTasks(_node_facts(config)), stored)
@@ -202,6 +204,16 @@ async def _serve(config: NodeConfig) -> None:
                 await images.close()
     finally:
         await database.close()
+
+
+def _note_clone(file: Path, reason: str) -> None:
+    try:
+        if reason:
+            write_atomic(file, reason.encode())
+        else:
+            file.unlink(missing_ok=True)
+    except OSError as error:
+        log.error("cannot write %s: %s", file, error)
 
 
 def _collector_settings(config: NodeConfig) -> CollectorSettings:

@@ -74,6 +74,7 @@ class Parts:
     reaches the agent. `resolv_conf` names the servers that tasks ask for names outside the cluster. `describe_host`
     returns files for a report of a problem, with at most so many bytes. `collection` says which images are removed.
     `condition_sources` find out what is wrong with the node.
+    `note_clone` tells coveyd why the managers refuse this host as a clone, or with "" that they accept it.
     """
 
     runtime: Runtime
@@ -89,6 +90,7 @@ class Parts:
     describe_host: Callable[[int], tuple[HostFile, ...]] = lambda _bytes_max: ()
     collection: CollectorSettings = field(default_factory=CollectorSettings)
     condition_sources: Sequence[ConditionSource] = ()
+    note_clone: Callable[[str], None] = lambda _reason: None
 
 
 _CANCELLABLE: dict[type[task_events.Effect], ActionKind] = {
@@ -251,6 +253,7 @@ class Agent:
         number = self.session.number if self.session.phase is SessionPhase.OPEN else 0
         if number and number != self._logged_session:
             self._logged_session = number
+            self._parts.note_clone("")
             log.info("session %d: connected to the manager at %s", number, self.session.address)
 
     def _timeout_s(self) -> float | None:
@@ -279,6 +282,8 @@ class Agent:
                 self._spawn(self._apply_membership(membership), "apply membership")
             case session_events.RunAudit(question):
                 self._spawn(self._audit_for_manager(question), f"audit {question.audit_id}")
+            case session_events.NoteClone(reason):
+                self._parts.note_clone(reason)
             case session_events.AnswerCall(call):
                 self._calls.answer(call)
             case (

@@ -55,7 +55,7 @@ def choose_listen_address(wanted: str, interfaces: dict[str, str]) -> str:
     if host in (ALL_ADDRESSES, "::"):
         return ALL_ADDRESSES
     address = _resolve(host, interfaces, flag)
-    if not _is_local(address):
+    if not is_local(address):
         raise InvalidArgument(f"{flag} {address} is not an address of this host; `ip -br address` lists them")
     return address
 
@@ -94,13 +94,13 @@ def require_local(address: str, flag: str) -> None:
             f"{address} is an IPv6 address, but nodes exchange overlay traffic over IPv4; choose an IPv4 address or "
             f"interface of this host with {flag}"
         )
-    if not _is_local(address):
+    if not is_local(address):
         raise InvalidArgument(
             f"{address} is not an address of this host; choose the address for overlay traffic with {flag}"
         )
 
 
-def _is_local(address: str) -> bool:
+def is_local(address: str) -> bool:
     """Return whether this host has an address."""
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     with socket.socket(family, socket.SOCK_DGRAM) as probe:

@@ -346,6 +346,8 @@ class Daemon:
         """
         if self.member is None or self.member[1].identity.role is NodeRole.MANAGER:
             return
+        if membership.clone_problem(self.run):
+            return  # the node is another host, and stays
         known, identity = self.member
         try:
             await manager_client.sign_off(identity, known.managers)

@@ -14,6 +14,7 @@ from covey.wire.services import NodeDaemonService
 
 from . import lock_operations, manager_operations, rejoin
 from .daemon import Daemon
+from .membership import clone_problem
 from .new_cluster import cluster_spec
 from .store_options import store_access_from
 from .supervisor import Child, ChildState
@@ -109,7 +110,9 @@ class DaemonServer:
             advertise_address=known.advertise_address if known else "",
             processes=[_process(child) for child in self._daemon.processes.children()],
             under_way=self._daemon.under_way,
-            problem=self._daemon.problem or self._daemon.certificate_problem(),
+            problem=self._daemon.problem
+            or self._daemon.certificate_problem()
+            or clone_problem(self._daemon.run),
             locked=self._daemon.locked is not None and bool(self._daemon.problem),
             lock_notes=self._daemon.lock_notes,
         )

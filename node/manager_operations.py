@@ -59,7 +59,10 @@ async def leave(daemon: Daemon, force: bool) -> None:
     Raises `FailedPrecondition` for the only manager, and if the other managers cannot be reached.
     """
     member = daemon.member
-    if member is not None and member[1].identity.role is NodeRole.MANAGER:
+    # A clone would demote the original. One that lacks the original's address has no agent that could be refused.
+    is_elsewhere = force and member is not None and not addresses.is_local(member[0].data_address)
+    is_clone = is_elsewhere or bool(membership.clone_problem(daemon.run))
+    if member is not None and member[1].identity.role is NodeRole.MANAGER and not is_clone:
         try:
             await _leave_group(daemon, *member)
         except CoveyError as error:

@@ -15,6 +15,7 @@ from covey.identity import NodeIdentity, node_identity
 from covey.io import files
 from covey.model import bootstrap
 from covey.model.node_config import NodeConfig
+from covey.model.refused_nodes import CLONE_FILE
 
 from .addresses import ALL_ADDRESSES
 from .settings import DaemonSettings
@@ -89,9 +90,17 @@ def forget(state: Path, run: Path) -> None:
         shutil.rmtree(state / folder, ignore_errors=True)
     files.remove(bootstrap.path_in(state))
     files.remove(state / _RECORD)
-    for name in ("node.json", "manager.sock", "dns.sock"):
+    for name in ("node.json", "manager.sock", "dns.sock", CLONE_FILE):
         files.remove(run / name)
     files.remove(state / _LEAVING)
+
+
+def clone_problem(run: Path) -> str:
+    """Return why the managers refuse this host as a clone of its node; "" if they do not."""
+    try:
+        return (run / CLONE_FILE).read_text()
+    except FileNotFoundError:
+        return ""
 
 
 def forget_manager(state: Path) -> None:

@@ -203,6 +203,12 @@ class NotifyWithdrawn(Struct, frozen=True):
     task_ids: tuple[str, ...]
 
 
+class NoteClone(Struct, frozen=True):
+    """Let coveyd know that the managers refuse this host as a clone, for this reason."""
+
+    reason: str
+
+
 class RunAudit(Struct, frozen=True):
     """Audit the node; answered by AuditFinished."""
 
@@ -227,6 +233,7 @@ Effect = (
     | UpdateLogSubscription
     | ApplyMembership
     | NotifyWithdrawn
+    | NoteClone
     | RunAudit
     | AnswerCall
 )

@@ -33,6 +33,7 @@ from .events import (
     KeysChanged,
     MembershipApplied,
     MessageReceived,
+    NoteClone,
     NotifyWithdrawn,
     OpenStream,
     RemarksChanged,
@@ -53,6 +54,7 @@ from .membership_sync import MembershipSync, start_sync
 from .messages import (
     Alive,
     AuditQuestion,
+    CloneRefused,
     Heartbeat,
     IncomingCall,
     IncomingMessage,
@@ -282,6 +284,8 @@ class ManagerSession:
             return self._started(message)
         if isinstance(message, Redirect):
             return self._redirected(message)
+        if isinstance(message, CloneRefused):
+            return (NoteClone(message.reason), *self._fail(message.reason))
         if self.phase is not SessionPhase.OPEN:
             return self._fail(f"{self.address} sent {type(message).__name__} before SessionStarted")
         match message:

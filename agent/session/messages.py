@@ -69,6 +69,12 @@ class Redirect(Part, frozen=True):
     managers: tuple[str, ...] = ()
 
 
+class CloneRefused(Part, frozen=True):
+    """Another host is this node. The manager ends the stream."""
+
+    reason: str = ""
+
+
 class Alive(Part, frozen=True):
     """The manager's answer to a heartbeat."""
 
@@ -142,6 +148,7 @@ IncomingMessage = (
     | NetworkTableDelta
     | LogSubscription
     | Redirect
+    | CloneRefused
     | Alive
     | NodeMembership
     | Withdrawn

@@ -91,6 +91,10 @@ class ClusterClient:
         request = pb.UpdateClusterRequest(version=version, spec=to_message(spec, specs_pb2.ClusterSpec))
         await self._change(ControlService.update_cluster, request)
 
+    async def accept_loss(self) -> tuple[str, ...]:
+        """Have the nodes that have seen lost changes follow the managers again; returns their names."""
+        return tuple((await self._change(ControlService.accept_loss, pb.AcceptLossRequest())).nodes)
+
     async def status(self, local: bool = False) -> ClusterStatus:
         """Return the status of the managers. With `local`, this manager does not ask the others."""
         request = pb.GetClusterStatusRequest(local=local)

@@ -316,6 +316,7 @@ class ClusterStatus(Part, frozen=True):
     """The status of the managers, as seen by the one that was called. `advice` says what is wrong and what to do.
 
     `audit` is the result of the leader's last audit of the store. `notes` are worth knowing, but no problems.
+    `warnings` are the part of `advice` that makes other answers of the managers misleading.
     """
 
     managers: tuple[ManagerStatus, ...] = ()
@@ -329,3 +330,4 @@ class ClusterStatus(Part, frozen=True):
     advice: tuple[str, ...] = ()
     audit: AuditSummary = AuditSummary()
     notes: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()

@@ -235,16 +235,27 @@ class NodeDescription(Part, frozen=True):
     conditions: Annotated[tuple[NodeCondition, ...], Option(since=3)] = ()
 
 
+class NodeHost(Part, frozen=True):
+    """A host that claims to be a node: the source address of its session, and the boot id of its description."""
+
+    address: str = ""
+    boot_id: str = ""
+
+
 class NodeStatus(Part, frozen=True):
     """Whether a node is alive, according to the managers. `address` is the source address of its session.
 
-    `keeps_tasks`: it is down, but so are most others, and its tasks are not replaced for now.
+    `keeps_tasks`: it is down, but so are most others, and its tasks are not replaced for now. `lost_after`: its agent
+    has seen entries after this version that the log has lost. `clones` are other hosts with its identity, which are
+    refused.
     """
 
     state: NodeState = NodeState.UNKNOWN
     message: str = ""
     address: str = ""
     keeps_tasks: Annotated[bool, Option(since=3)] = False
+    lost_after: Annotated[ClusterVersion | None, Option(since=3)] = None
+    clones: Annotated[tuple[NodeHost, ...], Option(since=3)] = ()
 
 
 class Node(Part, frozen=True):

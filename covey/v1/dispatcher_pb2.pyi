@@ -108,7 +108,7 @@ class TableVersion(_message.Message):
     def __init__(self, network_id: _Optional[str] = ..., version: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ...) -> None: ...
 
 class ManagerMessage(_message.Message):
-    __slots__ = ("session_started", "status_acknowledged", "assignments", "table", "table_delta", "log_subscription", "redirect", "alive", "membership", "withdrawn", "audit_question", "incoming_call", "named_volumes", "kept_volumes")
+    __slots__ = ("session_started", "status_acknowledged", "assignments", "table", "table_delta", "log_subscription", "redirect", "alive", "membership", "withdrawn", "audit_question", "incoming_call", "named_volumes", "kept_volumes", "clone_refused")
     SESSION_STARTED_FIELD_NUMBER: _ClassVar[int]
     STATUS_ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
     ASSIGNMENTS_FIELD_NUMBER: _ClassVar[int]
@@ -123,6 +123,7 @@ class ManagerMessage(_message.Message):
     INCOMING_CALL_FIELD_NUMBER: _ClassVar[int]
     NAMED_VOLUMES_FIELD_NUMBER: _ClassVar[int]
     KEPT_VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    CLONE_REFUSED_FIELD_NUMBER: _ClassVar[int]
     session_started: SessionStarted
     status_acknowledged: StatusAcknowledged
     assignments: _assignments_pb2.Assignments
@@ -137,7 +138,14 @@ class ManagerMessage(_message.Message):
     incoming_call: _incoming_call_pb2.IncomingCall
     named_volumes: _assignments_pb2.NamedVolumes
     kept_volumes: _assignments_pb2.KeptVolumes
-    def __init__(self, session_started: _Optional[_Union[SessionStarted, _Mapping]] = ..., status_acknowledged: _Optional[_Union[StatusAcknowledged, _Mapping]] = ..., assignments: _Optional[_Union[_assignments_pb2.Assignments, _Mapping]] = ..., table: _Optional[_Union[_tables_pb2.NetworkTable, _Mapping]] = ..., table_delta: _Optional[_Union[_tables_pb2.NetworkTableDelta, _Mapping]] = ..., log_subscription: _Optional[_Union[LogSubscription, _Mapping]] = ..., redirect: _Optional[_Union[Redirect, _Mapping]] = ..., alive: _Optional[_Union[Alive, _Mapping]] = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., withdrawn: _Optional[_Union[Withdrawn, _Mapping]] = ..., audit_question: _Optional[_Union[AuditQuestion, _Mapping]] = ..., incoming_call: _Optional[_Union[_incoming_call_pb2.IncomingCall, _Mapping]] = ..., named_volumes: _Optional[_Union[_assignments_pb2.NamedVolumes, _Mapping]] = ..., kept_volumes: _Optional[_Union[_assignments_pb2.KeptVolumes, _Mapping]] = ...) -> None: ...
+    clone_refused: CloneRefused
+    def __init__(self, session_started: _Optional[_Union[SessionStarted, _Mapping]] = ..., status_acknowledged: _Optional[_Union[StatusAcknowledged, _Mapping]] = ..., assignments: _Optional[_Union[_assignments_pb2.Assignments, _Mapping]] = ..., table: _Optional[_Union[_tables_pb2.NetworkTable, _Mapping]] = ..., table_delta: _Optional[_Union[_tables_pb2.NetworkTableDelta, _Mapping]] = ..., log_subscription: _Optional[_Union[LogSubscription, _Mapping]] = ..., redirect: _Optional[_Union[Redirect, _Mapping]] = ..., alive: _Optional[_Union[Alive, _Mapping]] = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., withdrawn: _Optional[_Union[Withdrawn, _Mapping]] = ..., audit_question: _Optional[_Union[AuditQuestion, _Mapping]] = ..., incoming_call: _Optional[_Union[_incoming_call_pb2.IncomingCall, _Mapping]] = ..., named_volumes: _Optional[_Union[_assignments_pb2.NamedVolumes, _Mapping]] = ..., kept_volumes: _Optional[_Union[_assignments_pb2.KeptVolumes, _Mapping]] = ..., clone_refused: _Optional[_Union[CloneRefused, _Mapping]] = ...) -> None: ...
+
+class CloneRefused(_message.Message):
+    __slots__ = ("reason",)
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    reason: str
+    def __init__(self, reason: _Optional[str] = ...) -> None: ...
 
 class Redirect(_message.Message):
     __slots__ = ("leader", "managers")

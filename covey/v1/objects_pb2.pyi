@@ -236,16 +236,28 @@ class NodeDescription(_message.Message):
     def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[_specs_pb2.Platform, _Mapping]] = ..., resources: _Optional[_Union[_specs_pb2.Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., data_address: _Optional[str] = ..., networking: _Optional[_Union[NodeNetworking, _Mapping]] = ..., audit: _Optional[_Union[AuditSummary, _Mapping]] = ..., feature_level: _Optional[int] = ..., boot_id: _Optional[str] = ..., trust: _Optional[_Union[NodeTrust, _Mapping]] = ..., conditions: _Optional[_Iterable[_Union[NodeCondition, _Mapping]]] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
-    __slots__ = ("state", "message", "address", "keeps_tasks")
+    __slots__ = ("state", "message", "address", "keeps_tasks", "lost_after", "clones")
     STATE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     KEEPS_TASKS_FIELD_NUMBER: _ClassVar[int]
+    LOST_AFTER_FIELD_NUMBER: _ClassVar[int]
+    CLONES_FIELD_NUMBER: _ClassVar[int]
     state: _types_pb2.NodeState
     message: str
     address: str
     keeps_tasks: bool
-    def __init__(self, state: _Optional[_Union[_types_pb2.NodeState, str]] = ..., message: _Optional[str] = ..., address: _Optional[str] = ..., keeps_tasks: _Optional[bool] = ...) -> None: ...
+    lost_after: ClusterVersion
+    clones: _containers.RepeatedCompositeFieldContainer[NodeHost]
+    def __init__(self, state: _Optional[_Union[_types_pb2.NodeState, str]] = ..., message: _Optional[str] = ..., address: _Optional[str] = ..., keeps_tasks: _Optional[bool] = ..., lost_after: _Optional[_Union[ClusterVersion, _Mapping]] = ..., clones: _Optional[_Iterable[_Union[NodeHost, _Mapping]]] = ...) -> None: ...
+
+class NodeHost(_message.Message):
+    __slots__ = ("address", "boot_id")
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    BOOT_ID_FIELD_NUMBER: _ClassVar[int]
+    address: str
+    boot_id: str
+    def __init__(self, address: _Optional[str] = ..., boot_id: _Optional[str] = ...) -> None: ...
 
 class Node(_message.Message):
     __slots__ = ("id", "meta", "spec", "description", "status", "role", "certificate_expires_at_ns")

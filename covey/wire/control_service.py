@@ -20,6 +20,9 @@ class ControlService:
     update_cluster = Unary(
         name, "UpdateCluster", control_pb2.UpdateClusterRequest, control_pb2.UpdateClusterResponse, OPERATORS
     )
+    accept_loss = Unary(
+        name, "AcceptLoss", control_pb2.AcceptLossRequest, control_pb2.AcceptLossResponse, OPERATORS
+    )
     get_join_token = Unary(
         name, "GetJoinToken", control_pb2.GetJoinTokenRequest, control_pb2.GetJoinTokenResponse, OPERATORS
     )

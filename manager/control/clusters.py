@@ -4,9 +4,12 @@ from msgspec.structs import replace
 
 from covey.errors import Conflict, FailedPrecondition, Unavailable
 from covey.identity.unlock_keys import new_unlock_key
-from covey.model.objects import Cluster, UnlockKeys
+from covey.model.names import node_name
+from covey.model.objects import Cluster, Node, UnlockKeys
+from covey.model.refused_nodes import nodes_ahead
 from covey.model.specs import ClusterSpec
 from manager.ca.admission import get_cluster
+from manager.group.bootstrap.epoch import next_epoch
 from manager.store.draft import Draft
 
 from .validation_errors import check_bounds, invalid
@@ -17,6 +20,18 @@ _FIXED = {
     "default-addr-pool (IPv6)": "address_pools_ipv6",
     "data-path-port": "vxlan_port",
 }
+
+
+def accept_loss(draft: Draft, now_ns: int) -> list[str]:
+    """Begin a new epoch, which the nodes that are ahead of the log follow. Returns their names."""
+    cluster = next(iter(draft.all(Cluster)), None)
+    ahead = nodes_ahead(draft.all(Node), cluster.epoch) if cluster is not None else []
+    if cluster is None or not ahead:
+        raise FailedPrecondition(
+            "no node has seen changes that the managers lack, so there is no loss to accept"
+        )
+    draft.put(replace(cluster, epoch=next_epoch(cluster.epoch, now_ns)))
+    return sorted(node_name(node) for node in ahead)
 
 
 def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:

@@ -4,6 +4,7 @@
 
 import asyncio
 import logging
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from random import Random
 
@@ -79,6 +80,7 @@ class ControlServer:
             *self._volumes.bindings(),
             bind(ControlService.get_cluster, self._get_cluster),
             bind(ControlService.update_cluster, self._update_cluster),
+            bind(ControlService.accept_loss, self._accept_loss),
             bind(ControlService.get_join_token, self._get_join_token),
             bind(ControlService.list_nodes, self._list_nodes),
             bind(ControlService.get_node, self._get_node),
@@ -101,6 +103,11 @@ class ControlServer:
         await self._store.update(lambda draft: clusters.update_cluster(draft, request.version, spec))
         log.info("%s changed the settings of the cluster", caller)
         return pb.UpdateClusterResponse()
+
+    async def _accept_loss(self, request: pb.AcceptLossRequest, caller: Caller) -> pb.AcceptLossResponse:
+        names = await self._store.update(lambda draft: clusters.accept_loss(draft, time.time_ns()))
+        log.warning("%s accepted the loss of the changes that %d nodes had seen", caller, len(names))
+        return pb.AcceptLossResponse(nodes=names)
 
     async def _get_join_token(
         self, request: pb.GetJoinTokenRequest, caller: Caller

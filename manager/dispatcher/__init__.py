@@ -10,6 +10,8 @@ tables: whole ones first, then numbered deltas.
 * `agent_session`: what one agent was sent, and what it has applied.
 * `liveness`: a state machine that finds nodes whose heartbeats have stopped.
 * `mass_silence`: which of those keep their tasks, because most nodes have stopped at once.
+* `lost_log`: refuses agents that have seen entries which the log has lost.
+* `clones`: refuses a second host with the identity of a node.
 * `assignments`: what a node needs to run its tasks, and the delta between two such sets.
 * `network_table`: the table of a network, and its last deltas for agents that reconnect.
 * `kept_volumes`: which volumes no prune on a node may remove.
@@ -25,9 +27,8 @@ The leader answers every heartbeat (`Alive`). It also tells agents their node's 
 
 Four rules hold:
 
-* A session gets nothing until this manager has applied the newest version that the agent has seen. So a manager that
-  lags never stops newer tasks.
+* An agent that has seen a version which this log lacks gets no session. So an outdated manager never stops newer tasks.
 * A status is acknowledged only once it is committed.
-* A node has one session: a new one ends the one before it.
+* A node has one session: a new one ends the one before it, unless another host still uses that.
 * Everything sent to agents carries a version (epoch, index), and each delta names the version it applies to.
 """

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from covey.model.assignments import AssignmentSet, KeptVolumes, VolumeReport
-from covey.model.objects import ClusterVersion, NodeDescription
+from covey.model.objects import ClusterVersion, NodeDescription, NodeHost
 from covey.v1.dispatcher_pb2 import ManagerMessage
 
 _NEVER = ClusterVersion()
@@ -21,18 +21,16 @@ SendToNode = Callable[[str, ManagerMessage], bool]
 class AgentSession:
     """One agent's stream.
 
-    It is `started` once this manager has applied the newest version that the agent has seen (`last_seen`); before that it
-    is sent nothing. `description` and `volumes` are its latest. `version` is that of the assignments it was sent last.
+    `description` and `volumes` are its latest. `version` is that of the assignments it was sent last.
     Table versions are kept by network: `reported_tables` are those the agent had when it registered (dropped once the
     session has started), `sent_tables` those it was sent, and `applied_tables` those its kernel and DNS server follow.
     """
 
     id: str
     node_id: str
-    last_seen: ClusterVersion
+    host: NodeHost
     description: NodeDescription
     volumes: VolumeReport | None = None
-    started: bool = False
     updated_at_ms: int = 0
     version: ClusterVersion = _NEVER
     assigned: AssignmentSet = _NOTHING

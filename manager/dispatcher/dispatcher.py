@@ -19,6 +19,7 @@ from covey.statemachine import Tick
 from covey.v1 import objects_pb2, types_pb2
 from covey.v1.dispatcher_pb2 import (
     Alive,
+    CloneRefused,
     ManagerMessage,
     Membership,
     Redirect,
@@ -37,17 +38,25 @@ from manager.dispatcher.events import (
     EndSession,
     Event,
     ManagersChanged,
+    RefuseClone,
     SendKeptVolumes,
     SendMembership,
     SendUpdate,
     SendWithdrawn,
     StartSession,
     StatusesWritten,
+    WriteClones,
     WriteNode,
     WriteStatuses,
     WriteVolumes,
 )
-from manager.dispatcher.node_writes import split_writes, write_node, write_statuses, write_volumes
+from manager.dispatcher.node_writes import (
+    split_writes,
+    write_clones,
+    write_node,
+    write_statuses,
+    write_volumes,
+)
 from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
 from manager.store.store import Store
@@ -102,14 +111,17 @@ class PendingWrites:
 
     def __init__(self) -> None:
         self._nodes: dict[str, WriteNode] = {}
+        self._clones: dict[str, WriteClones] = {}
         self._statuses: list[WriteStatuses] = []
         self._volumes: dict[str, WriteVolumes] = {}
         self._not_empty = asyncio.Event()
 
-    def put(self, write: WriteNode | WriteStatuses | WriteVolumes) -> None:
+    def put(self, write: WriteNode | WriteClones | WriteStatuses | WriteVolumes) -> None:
         """Add a write."""
         if isinstance(write, WriteStatuses):
             self._statuses.append(write)
+        elif isinstance(write, WriteClones):
+            self._clones[write.node_id] = write
         elif isinstance(write, WriteVolumes):
             self._volumes[write.node_id] = write
         elif (before := self._nodes.get(write.node_id)) is None:
@@ -122,15 +134,20 @@ class PendingWrites:
                 write.address or before.address,
                 before.description if write.description is None else write.description,
                 write.keeps_tasks,
+                write.lost_after or before.lost_after,
             )
         self._not_empty.set()
 
-    async def take(self) -> list[WriteNode | WriteStatuses]:
+    async def take(self) -> list[WriteNode | WriteClones | WriteStatuses]:
         """Wait for writes, and take all but those of volumes."""
         await self._not_empty.wait()
         self._not_empty.clear()
-        batch: list[WriteNode | WriteStatuses] = [*self._nodes.values(), *self._statuses]
-        self._nodes, self._statuses = {}, []
+        batch: list[WriteNode | WriteClones | WriteStatuses] = [
+            *self._nodes.values(),
+            *self._clones.values(),
+            *self._statuses,
+        ]
+        self._nodes, self._clones, self._statuses = {}, {}, []
         return batch
 
     def take_volumes(self) -> list[WriteVolumes]:
@@ -157,6 +174,7 @@ class Dispatcher:
 
     def __init__(self, store: Store, managers: Callable[[], tuple[str, ...]], vxlan_port: int) -> None:
         self._store = store
+        self._term = store.leader_status.term
         self._managers = managers
         self._vxlan_port = vxlan_port
         self._events: asyncio.Queue[Event] = asyncio.Queue()
@@ -270,12 +288,14 @@ class Dispatcher:
         return max(0.0, wait_ms / 1000)
 
     def _step(self, event: Event | Tick) -> None:
+        if self._store.leader_status.term != self._term:
+            return  # its end is on the way. The next leader would take agents that got its entries here for ahead
         for effect in self.core.step(event):
             self._perform(effect)
 
     def _perform(self, effect: Effect) -> None:
         match effect:
-            case WriteNode() | WriteStatuses() | WriteVolumes():
+            case WriteNode() | WriteClones() | WriteStatuses() | WriteVolumes():
                 self._writes.put(effect)
             case EndSession(session_id, reason):
                 log.info("session %s ends: %s", session_id, reason)
@@ -288,6 +308,7 @@ class Dispatcher:
         self,
         effect: StartSession
         | AnswerHeartbeat
+        | RefuseClone
         | SendMembership
         | SendWithdrawn
         | AcknowledgeStatuses
@@ -305,6 +326,8 @@ class Dispatcher:
                     takes_volumes=True,
                 )
                 return ManagerMessage(session_started=started)
+            case RefuseClone(_, reason):
+                return ManagerMessage(clone_refused=CloneRefused(reason=reason))
             case AnswerHeartbeat():
                 return ManagerMessage(alive=Alive())
             case SendMembership(_, role, managers, trust):
@@ -336,10 +359,14 @@ class Dispatcher:
             if done:
                 self.post(StatusesWritten(tuple(done)))
 
-    def _write_part(self, part: Sequence[WriteNode | WriteStatuses], now_ns: int, draft: Draft) -> None:
+    def _write_part(
+        self, part: Sequence[WriteNode | WriteClones | WriteStatuses], now_ns: int, draft: Draft
+    ) -> None:
         for item in part:
             if isinstance(item, WriteNode):
                 write_node(draft, item)
+            elif isinstance(item, WriteClones):
+                write_clones(draft, item)
             else:
                 write_statuses(draft, item.reports, self._times, now_ns)
 

@@ -83,7 +83,7 @@ class DispatcherServer:
         if dispatcher is None:
             raise NotLeader("this manager does not lead any more; ask again")
         log.info("node %s leaves the cluster", caller.node_id)
-        dispatcher.post(SignedOff(caller.node_id))
+        dispatcher.post(SignedOff(caller.node_id, caller.host))
         return SignOffResponse()
 
     async def _session(

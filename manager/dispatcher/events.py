@@ -6,7 +6,7 @@ Events say what has happened; effects say what the dispatcher has to do.
 from dataclasses import dataclass, field
 
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, TaskReport, VolumeReport
-from covey.model.objects import ClusterVersion, NodeDescription, NodeTrust
+from covey.model.objects import ClusterVersion, NodeDescription, NodeHost, NodeTrust
 from covey.model.states import NodeRole, NodeState
 from covey.model.tables import NetworkTable, NetworkTableDelta
 from manager.store.transaction import Commit
@@ -80,9 +80,10 @@ class VolumesReported:
 
 @dataclass(frozen=True, slots=True)
 class SignedOff:
-    """A node says that it is leaving the cluster."""
+    """A node says that it is leaving the cluster. `address` is where that came from."""
 
     node_id: str
+    address: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,6 +175,14 @@ class AcknowledgeStatuses:
 
 
 @dataclass(frozen=True, slots=True)
+class RefuseClone:
+    """Tell an agent that another host is its node. `EndSession` follows."""
+
+    session_id: str
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
 class EndSession:
     """End a session's stream."""
 
@@ -191,6 +200,15 @@ class WriteNode:
     address: str = ""
     description: NodeDescription | None = None
     keeps_tasks: bool = False
+    lost_after: ClusterVersion | None = None  # stays until the node is ready
+
+
+@dataclass(frozen=True, slots=True)
+class WriteClones:
+    """Commit which other hosts have a node's identity."""
+
+    node_id: str
+    clones: tuple[NodeHost, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -217,8 +235,10 @@ Effect = (
     | SendKeptVolumes
     | SendWithdrawn
     | AcknowledgeStatuses
+    | RefuseClone
     | EndSession
     | WriteNode
+    | WriteClones
     | WriteStatuses
     | WriteVolumes
 )

@@ -75,7 +75,7 @@ class VolumeKeeping:
 
 
 def _is_told(session: AgentSession) -> bool:
-    return session.started and session.description.feature_level >= VOLUME_LOCATIONS.level
+    return session.description.feature_level >= VOLUME_LOCATIONS.level
 
 
 def _sources(view: View, service_id: str) -> VolumeSources:

@@ -10,7 +10,7 @@ from covey.model.assignments import TaskReport
 from covey.model.objects import Cluster, Node, NodeStatus, Task, TaskStatus
 from covey.model.reasons import with_reason
 from covey.model.states import NodeState
-from manager.dispatcher.events import WriteNode, WriteStatuses, WriteVolumes
+from manager.dispatcher.events import WriteClones, WriteNode, WriteStatuses, WriteVolumes
 from manager.store.draft import Draft
 from manager.timeline import AssignmentTimes, with_report
 from manager.volumes.inventory import may_have_run, note_start, write_inventory
@@ -25,14 +25,28 @@ def write_node(draft: Draft, write: WriteNode) -> None:
     if node is None:
         return
     address = write.address or node.status.address
+    lost_after = None if write.state is NodeState.READY else write.lost_after or node.status.lost_after
     status = NodeStatus(
-        state=write.state, message=write.message, address=address, keeps_tasks=write.keeps_tasks
+        state=write.state,
+        message=write.message,
+        address=address,
+        keeps_tasks=write.keeps_tasks,
+        lost_after=lost_after,
+        clones=node.status.clones,
     )
     if write.state is NodeState.DOWN and node.status.state is NodeState.DOWN and not node.status.keeps_tasks:
         status = node.status
     description = node.description if write.description is None else write.description
-    description = without_newer_fields(description, cluster_level(draft.all(Cluster)))
+    level = cluster_level(draft.all(Cluster))
+    status, description = without_newer_fields(status, level), without_newer_fields(description, level)
     draft.put(replace(node, status=status, description=description))
+
+
+def write_clones(draft: Draft, write: WriteClones) -> None:
+    """Write which other hosts have a node's identity, if all managers can read that."""
+    if (node := draft.get(Node, write.node_id)) is not None:
+        status = replace(node.status, clones=write.clones)
+        draft.put(replace(node, status=without_newer_fields(status, cluster_level(draft.all(Cluster)))))
 
 
 def write_volumes(draft: Draft, writes: Sequence[WriteVolumes]) -> Sequence[WriteVolumes]:
@@ -72,13 +86,15 @@ def _with_short_texts(status: TaskStatus) -> TaskStatus:
     return replace(status, err=status.err[:most], message=status.message[:most])
 
 
-def split_writes(batch: Sequence[WriteNode | WriteStatuses]) -> Iterator[list[WriteNode | WriteStatuses]]:
+def split_writes(
+    batch: Sequence[WriteNode | WriteClones | WriteStatuses],
+) -> Iterator[list[WriteNode | WriteClones | WriteStatuses]]:
     """Split writes into parts that each fit into one log entry, in order."""
     most = REPORTS_PER_COMMIT_MAX
-    part: list[WriteNode | WriteStatuses] = []
+    part: list[WriteNode | WriteClones | WriteStatuses] = []
     size = 0
     for item in batch:
-        pieces: list[WriteNode | WriteStatuses] = [item]
+        pieces: list[WriteNode | WriteClones | WriteStatuses] = [item]
         if isinstance(item, WriteStatuses):
             cuts = range(0, len(item.reports), most)
             pieces = [WriteStatuses(item.reports[at : at + most], ()) for at in cuts]

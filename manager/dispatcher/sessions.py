@@ -13,12 +13,14 @@ from covey.model.addressing import is_ipv6
 from covey.model.assignments import TaskReport
 from covey.model.changes import table_delta
 from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node, NodeTrust
+from covey.model.refused_nodes import AHEAD
 from covey.model.root_rotation import wanted_trust
 from covey.model.states import NodeState
 from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.statemachine import StateMachine, Tick
 from manager.dispatcher.agent_session import AgentSession
 from manager.dispatcher.assignments import assignment_set, assignments_delta, full_assignments
+from manager.dispatcher.clones import Clones, host_of
 from manager.dispatcher.dirty_set import DirtySet
 from manager.dispatcher.events import (
     AcknowledgeStatuses,
@@ -54,6 +56,7 @@ from manager.dispatcher.liveness import (
     NodeHeard,
     heartbeat_period_ms,
 )
+from manager.dispatcher.lost_log import LostLog
 from manager.dispatcher.mass_silence import MassSilence
 from manager.dispatcher.network_table import DeltaHistory, network_table
 from manager.dispatcher.withdrawals import DrainPoint, Withdrawals
@@ -68,8 +71,7 @@ FLUSH_TASKS_MAX = 1_000  # tasks that the dispatcher handles in one pass when it
 class Sessions:
     """All sessions of this manager. `view` is the store's; it is only read.
 
-    `by_node` has the id of each node's session. `waiting` are the sessions that have not started: their agents have seen
-    something that this manager has not applied yet. `tables` are the network tables that agents were sent.
+    `by_node` has the id of each node's session. `tables` are the network tables that agents were sent.
     `reports` and `acknowledgements` (by session) wait to be written, `dirty_set` to be sent.
     """
 
@@ -81,7 +83,8 @@ class Sessions:
     tables: dict[str, NetworkTable] = field(default_factory=dict[str, NetworkTable])
     delta_history: DeltaHistory = field(default_factory=DeltaHistory)
     dirty_set: DirtySet = field(default_factory=DirtySet)
-    waiting: dict[str, AgentSession] = field(default_factory=dict[str, AgentSession])
+    clones: Clones = field(init=False)
+    lost_log: LostLog = field(init=False)
     withdrawals: Withdrawals = field(init=False)
     silence: MassSilence = field(init=False)
     volume_keeping: VolumeKeeping = field(init=False)
@@ -95,11 +98,13 @@ class Sessions:
         """Give every node that is up a first grace period."""
         self.withdrawals = Withdrawals(self.view)
         self.silence = MassSilence(self.view)
+        self.clones = Clones(self.view, self.liveness)
+        self.lost_log = LostLog(self._version())
         self.volume_keeping = VolumeKeeping(self.view)
         # Before the first tick: it takes a time without ticks that is longer than this period for a stall.
         self.liveness.period_ms = max(self.liveness.period_ms, self._configured_period_ms())
         for node in self.view.all(Node):
-            if node.status.state is NodeState.READY:
+            if node.status.state is NodeState.READY or node.status.message == AHEAD:
                 self.liveness.step(NodeExpected(node.id))
 
     def _configured_period_ms(self) -> int:
@@ -123,15 +128,15 @@ class Sessions:
     def lagging_tables(self) -> Iterator[tuple[tuple[str, str], tuple[ClusterVersion, ClusterVersion]]]:
         """List nodes that have not applied the table they were sent: ((node id, network id), (sent, applied))."""
         for session in self.sessions.values():
-            for network_id, sent in session.sent_tables.items() if session.started else ():
+            for network_id, sent in session.sent_tables.items():
                 applied = session.applied_version(network_id)
                 if applied < sent:
                     yield (session.node_id, network_id), (sent, applied)
 
     def session_id_of(self, node_id: str) -> str | None:
-        """Return the id of a node's session if it has started. Before that, its agent accepts no messages."""
+        """Return the id of a node's session, if it has one."""
         session = self._session_of(node_id)
-        return session.id if session is not None and session.started else None
+        return session.id if session is not None else None
 
     def boot_id_of(self, node_id: str) -> str | None:
         """Return the boot id with which a node's agent registered here; None if it has no session."""
@@ -151,16 +156,30 @@ class Sessions:
                 return self._committed(commit)
             case Registered():
                 return self._register(event)
-            case SignedOff(node_id):
-                return self._sign_off(node_id)
+            case SignedOff(node_id, address):
+                is_clone = self.clones.is_other_host(node_id, address, self._session_of(node_id))
+                return () if is_clone else self._sign_off(node_id)
             case ManagersChanged(managers):
                 self.managers = managers
                 return self._send_membership(self.by_node)
             case StatusesWritten(acknowledged):
                 return [self._acknowledge(id, to) for id, to in acknowledged if id in self.sessions]
+            case SessionClosed(session_id) if session_id not in self.sessions:
+                self.clones.stream_closed(session_id)
+                return ()
             case _:
                 session = self.sessions.get(event.session_id)
-                return self._receive(session, event) if session is not None else ()
+                if session is None:
+                    return ()
+                effects = self._receive(session, event)
+                return [*effects, *self._judge_challengers(session)] if self.clones.challenges else effects
+
+    def _judge_challengers(self, session: AgentSession) -> list[Effect]:
+        """Refuse whichever is the clone, now that a session has proved to be alive."""
+        effects, is_clone = self.clones.heard(session)
+        if is_clone:
+            self._close(session)
+        return effects
 
     def _receive(
         self,
@@ -233,7 +252,8 @@ class Sessions:
 
     def _close(self, session: AgentSession) -> None:
         del self.sessions[session.id]
-        self.waiting.pop(session.id, None)
+        self.lost_log.sent[session.node_id] = self._version()
+        self.clones.session_ended(session.node_id)
         self.acknowledgements.pop(session.id, None)
         if self.by_node.get(session.node_id) == session.id:
             del self.by_node[session.node_id]
@@ -243,49 +263,45 @@ class Sessions:
         return ClusterVersion(epoch, self.view.index)
 
     def _register(self, event: Registered) -> Sequence[Effect]:
-        if self.view.get(Node, event.node_id) is None:
+        node = self.view.get(Node, event.node_id)
+        if node is None:
             return [EndSession(event.session_id, f"node {event.node_id} is not a member of this cluster")]
-        effects = self._end_session(event.node_id, "the node opened another session")
-        epoch = self._version().epoch
-        if event.last_seen.epoch > epoch:
-            reason = f"the node has seen epoch {event.last_seen.epoch}, but this manager is at epoch {epoch}"
-            return [*effects, EndSession(event.session_id, reason)]
-        if why := _address_family_mismatch(self.view, event.node_id, event.description.data_address):
-            down = WriteNode(event.node_id, NodeState.DOWN, why)
-            return [*effects, down, EndSession(event.session_id, why)]
+        if (held := self.clones.hold_back(event, node, self._session_of(node.id))) is not None:
+            return held
+        effects = self._end_session(node.id, "the node opened another session")
+        if why := _address_family_mismatch(self.view, node.id, event.description.data_address):
+            return [*effects, WriteNode(node.id, NodeState.DOWN, why), EndSession(event.session_id, why)]
+        self.silence.returned(node.id, self.now_ms)
+        self.liveness.step(NodeHeard(node.id))
+        if refusal := self.lost_log.refusal(event, node, self._version().epoch):
+            self.liveness.step(ConnectionClosed(node.id))  # its agent asks again, with backoff
+            return [*effects, *refusal]
         session = AgentSession(
-            event.session_id,
-            event.node_id,
-            event.last_seen,
-            event.description,
-            reported_tables=dict(event.tables),
+            event.session_id, node.id, host_of(event), event.description, reported_tables=dict(event.tables)
         )
         self.sessions[session.id] = session
-        self.by_node[session.node_id] = session.id
-        self.silence.returned(session.node_id, self.now_ms)
-        self.liveness.step(NodeHeard(session.node_id))
-        effects.append(WriteNode(session.node_id, NodeState.READY, "", event.address, event.description))
-        self.waiting[session.id] = session
-        return [*effects, *self._start_waiting()]
+        self.by_node[node.id] = session.id
+        self.clones.admitted(node, session.host)
+        effects.append(WriteNode(node.id, NodeState.READY, "", event.address, event.description))
+        return [*effects, *self._start(session)]
 
-    def _start_waiting(self) -> list[Effect]:
-        """Start the sessions whose agents have seen nothing that this manager has not applied."""
-        effects: list[Effect] = []
-        version = self._version()
-        for session in [s for s in self.waiting.values() if s.last_seen <= version]:
-            del self.waiting[session.id]
-            session.started = True
-            session.version = version
-            session.assign(assignment_set(self.view, session.node_id))
-            period_ms = heartbeat_period_ms(len(self.sessions), self._configured_period_ms())
-            self.liveness.period_ms = max(self.liveness.period_ms, period_ms)
-            effects.append(StartSession(session.id, period_ms, version, self.managers))
-            effects.extend(self._send_membership((session.node_id,)))
-            effects.extend(self.volume_keeping.session_started(session))
-            effects.append(SendUpdate(session.id, full_assignments(session.assigned, version)))
-            effects.extend(self._send_tables(session))
-            session.reported_tables = {}  # the agent drops the tables of networks that its node is not on
-            self.withdrawals.session_started(session.node_id, session.sent_tables)
+    def _register_challengers(self) -> list[Effect]:
+        due, self.clones.due = self.clones.due, []
+        return [effect for event in due for effect in self._register(event)]
+
+    def _start(self, session: AgentSession) -> list[Effect]:
+        """Send a new session everything."""
+        session.version = version = self._version()
+        session.assign(assignment_set(self.view, session.node_id))
+        period_ms = heartbeat_period_ms(len(self.sessions), self._configured_period_ms())
+        self.liveness.period_ms = max(self.liveness.period_ms, period_ms)
+        effects: list[Effect] = [StartSession(session.id, period_ms, version, self.managers)]
+        effects.extend(self._send_membership((session.node_id,)))
+        effects.extend(self.volume_keeping.session_started(session))
+        effects.append(SendUpdate(session.id, full_assignments(session.assigned, version)))
+        effects.extend(self._send_tables(session))
+        session.reported_tables = {}  # the agent drops the tables of networks that its node is not on
+        self.withdrawals.session_started(session.node_id, session.sent_tables)
         return effects
 
     def _committed(self, commit: Commit) -> Sequence[Effect]:
@@ -293,7 +309,6 @@ class Sessions:
         self.dirty_set.networks &= self.tables.keys()  # no agent has the others' tables
         self.withdrawals.committed(commit)
         effects: list[Effect] = list(self.volume_keeping.committed(commit, self.sessions))
-        effects += self._start_waiting() if self.waiting else []
         for change in commit.changes:
             if isinstance(change.before, Node) and isinstance(change.after, Node):
                 if change.before.role is not change.after.role:
@@ -302,6 +317,11 @@ class Sessions:
                 self.liveness.step(NodeForgotten(change.before.id))
                 self.silence.forget(change.before.id)
                 effects.extend(self._end_session(change.before.id, "the node was removed from the cluster"))
+                self.lost_log.sent.pop(change.before.id, None)
+            elif _raises_epoch(change):
+                # A lost history may have had other tables with the same versions.
+                self.tables, self.delta_history = {}, DeltaHistory()
+                effects.extend(self._begin_anew("the cluster has begun a new epoch"))
             elif _changes_heartbeat(change):
                 effects.extend(self._begin_anew("the heartbeat period has changed"))
             elif _raises_feature_level(change):
@@ -323,7 +343,7 @@ class Sessions:
                 yield WriteVolumes(session.node_id, session.volumes)
 
     def _send_membership(self, node_ids: Iterable[str]) -> list[Effect]:
-        """Tell the agents of these nodes their role and the managers, if their sessions have started."""
+        """Tell the agents of these nodes their role and the managers, if they have sessions."""
         effects: list[Effect] = []
         trust = next(map(wanted_trust, self.view.all(Cluster)), NodeTrust())
         for node_id in node_ids:
@@ -339,6 +359,8 @@ class Sessions:
         for node_id in down:
             # Its connection may outlast a link that was down for a while: the node must register again to be ready.
             effects.extend(self._end_session(node_id, "no heartbeat came within the grace period"))
+        effects.extend(self.clones.tick())
+        effects.extend(self._register_challengers())
         due = self.flush_at_ms
         if due is not None and now_ms >= due:
             self.flushed_at_ms = now_ms
@@ -359,7 +381,7 @@ class Sessions:
         """
         network_id, index = point
         session = self._session_of(node_id)
-        if session is not None and session.started:
+        if session is not None:
             behind = session.applied_version(network_id) < ClusterVersion(epoch, index)
             return network_id in session.sent_tables and behind
         node = self.view.get(Node, node_id)
@@ -374,7 +396,7 @@ class Sessions:
         """
         changed, self.dirty_set = self.dirty_set, DirtySet()
         version, effects = self._version(), list[Effect]()
-        started = [self.sessions[id] for id in self.by_node.values() if self.sessions[id].started]
+        started = [self.sessions[id] for id in self.by_node.values()]
         compared_tasks = 0
         outdated = [session for session in started if session.node_id in changed.nodes]
         for session in sorted(outdated, key=lambda session: session.updated_at_ms):
@@ -463,6 +485,11 @@ def _changes_trust(change: Change) -> bool:
             return before.step != after.step
         case _:
             return False
+
+
+def _raises_epoch(change: Change) -> bool:
+    before, after = change.before, change.after
+    return isinstance(before, Cluster) and isinstance(after, Cluster) and before.epoch < after.epoch
 
 
 def _raises_feature_level(change: Change) -> bool:

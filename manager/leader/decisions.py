@@ -10,6 +10,7 @@ from typing import NamedTuple
 from covey.model.missing_data import awaited_data, left_data, left_text
 from covey.model.names import listed
 from covey.model.objects import Node, Object, Service, Task
+from covey.model.refused_nodes import clone_text
 from covey.model.states import NodeState, TaskState, UpdateState
 from manager.store.lookup import name_of_node, name_of_service
 from manager.store.transaction import Commit
@@ -54,6 +55,9 @@ def describe_decisions(view: View, commit: Commit) -> Iterator[tuple[bool, str]]
                 state_name = after.status.state.name.lower()
                 text = f"node {name_of_node(view, after.id)} ({after.id}) is {state_name}{reason}"
                 yield after.status.state is not NodeState.READY, text
+            case Node() as before, Node() as after:
+                for clone in set(after.status.clones) - set(before.status.clones):
+                    yield True, clone_text(name_of_node(view, after.id), after.status.address, clone.address)
             case Service() as before, Service() as after:
                 state = after.update_status.state
                 if state is not before.update_status.state and state is not UpdateState.NONE:

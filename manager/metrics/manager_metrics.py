@@ -61,9 +61,8 @@ def read_raft(replica: Replica) -> RaftFacts:
 def read_sessions(core: Sessions, now_ms: int) -> SessionFacts:
     """Copy what metrics need of the leader's sessions."""
     heard_ms = min(core.liveness.deadline_ms.values(), default=now_ms) - core.liveness.grace_ms
-    started = (session for session in core.sessions.values() if session.started)
     return SessionFacts(
-        [(dict(session.sent_tables), dict(session.applied_tables)) for session in started],
+        [(dict(session.sent_tables), dict(session.applied_tables)) for session in core.sessions.values()],
         max(now_ms - heard_ms, 0) / 1000 if core.liveness.deadline_ms else 0.0,
     )
 

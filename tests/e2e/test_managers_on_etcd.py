@@ -1,6 +1,7 @@
 """Managers whose state is kept in etcd: the cluster survives the death of a manager, and that of etcd."""
 
 import os
+import shutil
 import signal
 import stat
 import subprocess
@@ -15,6 +16,7 @@ from devcluster import cgroups, cluster, cluster_config, members, namespaces, no
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric
 from devcluster.paths import OUTSIDE, REGISTRY, ClusterPaths, address_of
+from tests.support import traces
 from tests.support.expiry import boot, off_for_100_days, root_of
 from tests.support.locked_managers import files_with, key_in, restart, unlock
 from tests.support.managers import SeveralManagers
@@ -153,6 +155,30 @@ def test_without_etcd_nothing_changes_and_with_it_all_goes_on(dev: ManagersOnEtc
     assert dev.processes("web") == running
     dev.covey("service", "scale", "--detach", "web=1")
     dev.until_ready("web")
+
+
+@pytest.mark.campaign
+def test_nodes_keep_their_tasks_after_a_restore_of_etcd(dev: ManagersOnEtcd, tmp_path: Path) -> None:
+    data = dev.paths.home(REGISTRY) / "etcd"
+    dev.kill_etcd()
+    shutil.copytree(data, tmp_path / "old")
+    dev.start_etcd()
+    dev.until("a write", dev.writes)
+    dev.until_agents_answer()
+    dev.create("lost", "--mode", "global", f"{dev.web}:1")
+    lost = dev.processes("lost").keys()
+    dev.kill_etcd()
+    shutil.rmtree(data)
+    shutil.copytree(tmp_path / "old", data)
+    for node in dev.config.nodes:
+        dev.kill_manager(node)
+    dev.start_etcd()
+    dev.until_managers_answer()
+    dev.until("all to be ahead", lambda: "m1, m2 and w1 have seen" in str(dev.status("m1")["warnings"]))
+    assert lost <= traces.all_containers(dev.paths, dev.config.nodes).keys()
+    dev.covey("cluster", "accept-loss")
+    dev.until_none("lost tasks", lambda: lost & traces.all_containers(dev.paths, dev.config.nodes).keys())
+    dev.until_agents_answer()
 
 
 @pytest.mark.campaign

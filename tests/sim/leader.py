@@ -10,7 +10,7 @@ from covey import errors
 from covey.model.objects import Node
 from covey.statemachine import Tick
 from manager.dispatcher import events
-from manager.dispatcher.node_writes import write_node, write_statuses, write_volumes
+from manager.dispatcher.node_writes import write_clones, write_node, write_statuses, write_volumes
 from manager.dispatcher.sessions import Sessions
 from manager.group.roles import quorum
 from manager.group.roles.planner import PromoteLearner, RemoveMember, TransferLeadership, plan
@@ -41,7 +41,9 @@ class SimulatedLeader:
         boot_id_of = self.sessions.boot_id_of
         self.planners = Leader(manager.tables, rng, self._now(), manager.wall_ns, boot_id_of=boot_id_of)
         self.streams: dict[str, AgentStream] = {}
-        self._writes: list[events.WriteNode | events.WriteStatuses | events.WriteVolumes] = []
+        self._writes: list[
+            events.WriteNode | events.WriteClones | events.WriteStatuses | events.WriteVolumes
+        ] = []
         self._writing = False
         self._wake_ms: float | None = None
 
@@ -128,7 +130,9 @@ class SimulatedLeader:
         """Carry out the dispatcher's effects, in order."""
         for effect in effects:  # type: ignore[attr-defined]
             match effect:
-                case events.WriteNode() | events.WriteStatuses() | events.WriteVolumes():
+                case (
+                    events.WriteNode() | events.WriteClones() | events.WriteStatuses() | events.WriteVolumes()
+                ):
                     self._writes.append(effect)
                     self._write()
                 case events.StartSession(id, period_ms, version, _):
@@ -165,6 +169,8 @@ class SimulatedLeader:
             for item in batch:
                 if isinstance(item, events.WriteNode):
                     write_node(draft, item)
+                elif isinstance(item, events.WriteClones):
+                    write_clones(draft, item)
                 elif isinstance(item, events.WriteVolumes):
                     assert not write_volumes(draft, [item]), "a few volumes fit into one commit"
                 else:

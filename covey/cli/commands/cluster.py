@@ -122,6 +122,24 @@ def update(host: Host, /, **options: Any) -> None:
         run(show_key)
 
 
+@cluster.command("accept-loss", epilog=example("covey cluster accept-loss"))
+@click.pass_obj
+def accept_loss(host: Host) -> None:
+    """Go on without changes that the managers have lost.
+
+    After a start from an old disk or a restored etcd, nodes that have seen newer changes keep their tasks and follow no
+    manager. With this command they follow the state that is left, and stop the tasks that it does not have.
+    """
+
+    async def work() -> tuple[str, ...]:
+        async with connect(host) as manager:
+            return await manager.accept_loss()
+
+    echo(
+        f"The loss is accepted. These nodes follow the managers again within seconds: {', '.join(run(work))}"
+    )
+
+
 def _data_wait_text(wait: DataWait | None) -> str:
     if wait is None:
         return "not set (tasks fail over to empty volumes; see `covey cluster status`)"

@@ -53,6 +53,7 @@ from ..show.templates import ListTemplate
 from ..show.volumes import forgotten_lines
 from .change_roles import change_roles
 from .cluster import manager_word
+from .cluster_warnings import warn_of_cluster
 from .find_node import find_node
 from .print_tasks import print_tasks_of
 
@@ -81,6 +82,7 @@ def ls(host: Host, filters: Filters, form: str | ListTemplate, quiet: bool) -> N
 
     async def work() -> None:
         async with connect(host) as cluster:
+            await warn_of_cluster(cluster)
             nodes = await cluster.nodes()
             managers = await _managers(cluster)
             left = await _left(cluster, nodes)

@@ -28,6 +28,7 @@ from ..options import (
 )
 from ..show.jsonable import json_array
 from ..show.templates import ListTemplate
+from .cluster_warnings import warn_of_cluster
 from .print_service_list import print_service_list
 
 _LAZY = {
@@ -63,6 +64,7 @@ def ls(host: Host, filters: Filters, form: str | ListTemplate, quiet: bool) -> N
 
     async def work() -> None:
         async with connect(host) as cluster:
+            await warn_of_cluster(cluster)
             found = await cluster.services()
         print_service_list(found, filters, form, quiet=quiet)
 

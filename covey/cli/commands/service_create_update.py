@@ -27,6 +27,7 @@ from ..options import EnumChoice, ParsedType, detach, example, given_options
 from ..service_options import create_options, flattened, update_options
 from ..show.service_convergence import ConvergeGoal
 from ..spec.apply_options import create_spec, missing_removals, update_spec
+from .cluster_warnings import warn_of_cluster
 from .find_registry_login import registry_login_option
 from .plan_option import plan_option, request_and_print_plan
 from .service_history import roll_back
@@ -100,6 +101,7 @@ def create(host: Host, /, **options: Any) -> None:
 
     async def work() -> WaitTarget | None:
         async with connect(host) as cluster:
+            await warn_of_cluster(cluster)
 
             async def act(spec: ServiceSpec) -> WaitTarget | None:
                 if options["planned"]:

@@ -33,6 +33,7 @@ from ..show import text
 from ..show.docker_fields import STACK_HEADERS
 from ..show.jsonable import json_array
 from ..show.templates import ListTemplate
+from .cluster_warnings import warn_of_cluster
 from .print_service_list import print_service_list
 from .print_tasks import print_tasks
 
@@ -62,6 +63,7 @@ def ls(host: Host, form: str | ListTemplate) -> None:
 
     async def work() -> None:
         async with connect(host) as cluster:
+            await warn_of_cluster(cluster)
             found = await cluster.services()
         counts = Counter(stack_of(item.revision.spec.labels) for item in found)
         shown = [(name, str(count)) for name, count in sorted(counts.items()) if name]

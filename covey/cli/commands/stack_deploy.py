@@ -18,6 +18,7 @@ from covey.model.stacks import StackSpecs, stack_of
 from ..app import SomeFailedError, print_notes, print_warnings, run
 from ..options import EnumChoice, detach, example
 from ..show.stacks import done_lines, left_over, stack_plan_text
+from .cluster_warnings import warn_of_cluster
 from .external_parts import check_external, warn_of_external_volumes
 from .find_registry_login import find_registry_login
 from .plan_option import plan_option
@@ -121,6 +122,7 @@ def _deploy(
 ) -> StackDeployment:
     async def work() -> StackDeployment:
         async with connect(host) as cluster:
+            await warn_of_cluster(cluster)
             # A stack of this name may just have been removed. Its networks stay until its last tasks have ended.
             await wait_for_networks(cluster, {network.name for network in specs.networks})
             await check_external(cluster, specs)

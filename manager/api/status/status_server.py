@@ -23,6 +23,7 @@ from manager.store.store import Store
 
 from .advice import advise, notes_on, notes_on_autolock, on_silent_nodes
 from .cluster_facts import ClusterFacts, ManagerInfo, describe_managers, with_answers
+from .refusal_advice import on_clones, on_lost_log
 from .root_notes import notes_on_root
 
 STATUS_ASK_TIMEOUT_S = 1.0  # how long a manager waits for the leader when asked for the cluster status
@@ -75,6 +76,8 @@ class StatusServer:
             managers, audit = await self._with_others(managers, leader.address)
         facts = ClusterFacts(managers, self._node_id, "raft" if self._group is not None else "etcd")
         cluster = next(iter(self._store.all(Cluster)), None)
+        lost = on_lost_log(self._store)
+        on_nodes = (*lost, *on_clones(self._store), *on_silent_nodes(self._store.all(Node)))
         return pb.GetClusterStatusResponse(
             managers=[_message(manager) for manager in managers],
             answered_by=self._node_id,
@@ -86,9 +89,10 @@ class StatusServer:
             store=facts.store,
             advice=(
                 *advise(facts, self._join_error()),
-                *on_silent_nodes(self._store.all(Node)),
+                *on_nodes,
                 *first_texts(in_effect(self._store.all(Node))),
             ),
+            warnings=lost,
             notes=(
                 *notes_on(cluster),
                 *notes_on_root(self._store, time.time_ns()),

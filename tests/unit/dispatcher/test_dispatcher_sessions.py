@@ -145,20 +145,6 @@ def test_a_status_is_acknowledged_only_once_it_is_written() -> None:
     assert sessions.step(StatusesWritten((("s", 7),))) == [AcknowledgeStatuses("s", 7)]
 
 
-def test_a_manager_that_lags_sends_nothing_until_it_has_caught_up() -> None:
-    tables = two_nodes_one_service()
-    sessions = Sessions(tables)
-    ahead = ClusterVersion(1, tables.index + 1)
-    assert [type(e) for e in register(sessions, "s", "n1", ahead)] == [WriteNode]
-    effects = commit(sessions, tables, Node(id="n3"), now_ms=1000)
-    assert [type(e) for e in effects] == [StartSession, SendMembership, SendUpdate, SendUpdate]
-
-
-def test_a_newer_epoch_is_refused() -> None:
-    effects = register(Sessions(two_nodes_one_service()), "s", "n1", ClusterVersion(2, 0))
-    assert effects == [EndSession("s", "the node has seen epoch 2, but this manager is at epoch 1")]
-
-
 def test_a_second_session_ends_the_first() -> None:
     sessions = Sessions(two_nodes_one_service())
     register(sessions, "s1", "n1")

@@ -1,0 +1,214 @@
+"""Agents that are ahead of the log, and hosts that have the identity of another."""
+
+import pytest
+from msgspec.structs import replace
+
+from covey.errors import FailedPrecondition
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.objects import Cluster, ClusterVersion, Node, NodeDescription, NodeHost, NodeStatus
+from covey.model.states import NodeState
+from covey.model.tables import NetworkTable
+from covey.statemachine import Tick
+from manager.api.status.refusal_advice import on_clones, on_lost_log
+from manager.control.clusters import accept_loss
+from manager.dispatcher import events
+from manager.dispatcher.node_writes import write_clones, write_node
+from manager.dispatcher.sessions import Sessions
+from manager.store.draft import Draft
+from tests.support.cluster_objects import change, two_nodes_one_service
+
+ORIGINAL, CLONE = NodeHost("192.0.2.1", "boot 1"), NodeHost("192.0.2.7", "boot 7")
+NEVER = ClusterVersion()
+
+
+class Leader:
+    """A dispatcher whose writes are committed at once. The sessions in `beating` send heartbeats."""
+
+    def __init__(self, level: int = FEATURE_LEVEL) -> None:
+        self.tables = two_nodes_one_service()
+        change(self.tables, replace(next(iter(self.tables.all(Cluster))), feature_level=level))
+        self.now_ms = 1_000_000
+        self.effects: list[events.Effect] = []
+        self.elect()
+
+    def elect(self) -> None:
+        self.sessions = Sessions(self.tables)
+        self.beating = set[str]()
+
+    def step(self, event: events.Event | Tick) -> None:
+        for effect in self.sessions.step(event):
+            self.effects.append(effect)
+            draft = Draft(self.tables)
+            if isinstance(effect, events.WriteNode):
+                write_node(draft, effect)
+            elif isinstance(effect, events.WriteClones):
+                write_clones(draft, effect)
+            self.commit(draft)
+
+    def commit(self, draft: Draft) -> None:
+        if objects := draft.transaction().put:
+            self.step(events.CommitApplied(change(self.tables, *objects)))
+
+    def register(
+        self, id: str, host: NodeHost = ORIGINAL, seen: ClusterVersion = NEVER, node: str = "n1"
+    ) -> bool:
+        """Tell whether the session has started at once."""
+        description = NodeDescription(hostname=node, data_address="192.0.2.1", boot_id=host.boot_id)
+        self.step(events.Registered(id, node, host.address, description, seen))
+        self.beating.add(id)
+        return self.sessions.session_id_of(node) == id
+
+    def wait(self, seconds: int) -> None:
+        for _ in range(seconds):
+            for id in sorted(self.beating):
+                self.step(events.HeartbeatReceived(id))
+            self.now_ms += 1000
+            self.step(Tick(self.now_ms))
+
+    def grow(self, entries: int) -> None:
+        for _ in range(entries):
+            self.step(events.CommitApplied(change(self.tables, Node(id=f"more{self.tables.index}"))))
+
+    @property
+    def status(self) -> NodeStatus:
+        node = self.tables.get(Node, "n1")
+        assert node is not None
+        return node.status
+
+    def refusals(self) -> dict[str, str]:
+        return {each.session_id: each.reason for each in self.effects if isinstance(each, events.RefuseClone)}
+
+
+def test_an_agent_that_is_ahead_is_refused_also_when_the_log_has_grown_past_it() -> None:
+    leader = Leader()
+    seen = ClusterVersion(1, leader.tables.index + 3)
+    leader.grow(10)
+    for attempt in range(6):
+        assert not leader.register(f"s{attempt}", seen=seen)
+        leader.wait(8)
+        assert leader.status.state is NodeState.UNKNOWN, "its tasks are not replaced"
+        if attempt == 2:
+            leader.elect()
+    assert not any(isinstance(each, events.SendUpdate) for each in leader.effects)
+    assert "host1 has seen newer" in on_lost_log(leader.tables)[0]
+    assert leader.register("other", node="n2"), "one node shuts out only itself"
+
+
+def test_a_node_that_is_ahead_and_dies_is_down_and_still_ahead() -> None:
+    leader = Leader()
+    seen = ClusterVersion(1, leader.tables.index + 1)
+    leader.register("s", seen=seen)
+    leader.elect()
+    leader.wait(20)
+    assert leader.status.state is NodeState.DOWN
+    leader.elect()
+    assert not leader.register("again", seen=seen)
+
+
+@pytest.mark.parametrize("level", [2, FEATURE_LEVEL])
+@pytest.mark.parametrize("seen", [ClusterVersion(1, 500), ClusterVersion(2, 0)])
+def test_agents_follow_once_the_loss_is_accepted(level: int, seen: ClusterVersion) -> None:
+    leader = Leader(level)
+    with pytest.raises(FailedPrecondition, match="no loss to accept"):
+        accept_loss(Draft(leader.tables), 0)
+    assert leader.register("before")
+    assert not leader.register("s", seen=seen)
+    assert (leader.status.lost_after is None) == (level == 2)
+    draft = Draft(leader.tables)
+    assert len(accept_loss(draft, 77 * 10**9)) == 1
+    leader.commit(draft)
+    assert leader.register("after", seen=seen)
+    table = leader.effects[-1]
+    assert isinstance(table, events.SendUpdate)
+    assert isinstance(table.message, NetworkTable)
+    assert table.message.version.epoch == 77
+    assert on_lost_log(leader.tables) == ()
+
+
+def test_what_this_or_an_earlier_leader_has_sent_is_not_ahead() -> None:
+    leader = Leader()
+    leader.register("s1")
+    leader.grow(5)
+    assert leader.register("s2", seen=ClusterVersion(1, leader.tables.index))
+    leader.grow(5)
+    leader.elect()
+    assert leader.register("s3", seen=ClusterVersion(1, leader.tables.index))
+
+
+def with_clone(original: NodeHost = ORIGINAL, clone: NodeHost = CLONE) -> Leader:
+    leader = Leader()
+    leader.register("first", original)
+    leader.wait(1)
+    assert not leader.register("second", clone)
+    leader.wait(3)
+    return leader
+
+
+@pytest.mark.parametrize(
+    "hosts", [(ORIGINAL, CLONE), (NodeHost("192.0.2.1"), NodeHost("192.0.2.7"))], ids=["boot ids", "0.1.0"]
+)
+def test_the_second_host_is_refused_and_both_are_named(hosts: tuple[NodeHost, NodeHost]) -> None:
+    leader = with_clone(*hosts)
+    assert leader.sessions.session_id_of("n1") == "first"
+    assert "192.0.2.1 is the node, and the one at 192.0.2.7 is refused" in leader.refusals()["second"]
+    assert on_clones(leader.tables) == (leader.refusals()["second"],)
+    leader.step(events.SignedOff("n1", "192.0.2.7"))
+    leader.wait(31)
+    assert leader.status == NodeStatus(NodeState.READY, address="192.0.2.1")
+
+
+def test_a_known_clone_stays_refused_under_a_new_leader_and_while_the_node_is_down() -> None:
+    leader = with_clone()
+    leader.elect()
+    for attempt in range(6):
+        assert not leader.register(f"clone{attempt}", CLONE)
+        leader.wait(8)
+    assert leader.status.state is NodeState.DOWN
+    assert leader.register("rebooted", replace(CLONE, boot_id="boot 8"))
+
+
+@pytest.mark.parametrize("clone", [CLONE, replace(CLONE, boot_id=ORIGINAL.boot_id)], ids=["disk", "memory"])
+def test_the_original_wins_if_the_clone_finds_a_new_leader_first(clone: NodeHost) -> None:
+    leader = Leader()
+    leader.register("first")
+    leader.elect()
+    assert leader.register("clone", clone)
+    leader.register("original")
+    leader.wait(3)
+    assert leader.sessions.session_id_of("n1") == "original"
+    assert leader.status.clones == (clone,)
+    assert not leader.register("again", clone)
+
+
+@pytest.mark.parametrize(
+    ("host", "silent_s", "waits_s"),
+    [
+        (ORIGINAL, 0, 0),
+        (replace(ORIGINAL, address="192.0.2.2"), 0, 0),
+        (replace(ORIGINAL, boot_id="boot 2"), 1, 0),
+        (replace(ORIGINAL, boot_id="boot 2"), 0, 1),
+    ],
+    ids=["agent restart", "new address", "reboot", "reboot within a second"],
+)
+def test_the_node_itself_is_no_clone(host: NodeHost, silent_s: int, waits_s: int) -> None:
+    leader = Leader()
+    leader.register("first")
+    leader.wait(2)
+    leader.beating.clear()
+    leader.wait(silent_s)
+    leader.register("second", host)
+    leader.wait(waits_s)
+    assert leader.sessions.session_id_of("n1") == "second"
+    assert not leader.refusals()
+
+
+def test_heartbeats_that_were_under_way_prove_no_clone() -> None:
+    leader = Leader()
+    leader.register("first")
+    leader.wait(1)
+    leader.register("second", replace(ORIGINAL, boot_id="boot 2"))
+    leader.step(events.HeartbeatReceived("first"))
+    leader.step(events.HeartbeatReceived("first"))
+    leader.step(events.SessionClosed("first"))
+    leader.step(Tick(leader.now_ms))
+    assert leader.sessions.session_id_of("n1") == "second"
