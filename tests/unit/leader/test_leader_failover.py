@@ -144,4 +144,4 @@ def test_an_agent_that_saw_more_in_an_older_epoch_is_served_at_once() -> None:
     waits = machine.step(Registered("t", "n2", "192.0.2.9", described, ClusterVersion(epoch, 10**9)))
     assert not any(isinstance(effect, StartSession) for effect in waits)
     newer = machine.step(Registered("u", "n2", "192.0.2.9", described, ClusterVersion(epoch + 1, 1)))
-    assert any(isinstance(e, EndSession) and "has seen epoch" in e.reason for e in newer)
+    assert any(isinstance(e, EndSession) and "has seen version" in e.reason for e in newer)
