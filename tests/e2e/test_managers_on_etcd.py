@@ -17,6 +17,7 @@ from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric
 from devcluster.paths import OUTSIDE, REGISTRY, ClusterPaths, address_of
 from tests.support import traces
+from tests.support.docker_command import docker
 from tests.support.expiry import boot, off_for_100_days, root_of
 from tests.support.locked_managers import files_with, key_in, restart, unlock
 from tests.support.managers import SeveralManagers
@@ -174,11 +175,12 @@ def test_nodes_keep_their_tasks_after_a_restore_of_etcd(dev: ManagersOnEtcd, tmp
         dev.kill_manager(node)
     dev.start_etcd()
     dev.until_managers_answer()
-    dev.until("all to be ahead", lambda: "m1, m2 and w1 have seen" in str(dev.status("m1")["warnings"]))
+    dev.until("all to be ahead", lambda: "m1, m2, w1 have seen" in str(dev.status("m1")["warnings"]))
     assert lost <= traces.all_containers(dev.paths, dev.config.nodes).keys()
     dev.covey("cluster", "accept-loss")
     dev.until_none("lost tasks", lambda: lost & traces.all_containers(dev.paths, dev.config.nodes).keys())
     dev.until_agents_answer()
+    assert "lost" not in docker(dev.paths.docker_socket("m1"), "service", "ls").stdout
 
 
 @pytest.mark.campaign

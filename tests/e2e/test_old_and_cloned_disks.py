@@ -3,6 +3,8 @@
 import json
 import shlex
 import shutil
+import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -10,7 +12,7 @@ import msgspec
 import pytest
 
 from covey.model.objects import Node
-from covey.model.states import NodeState
+from covey.model.states import NodeRole, NodeState
 from devcluster import nodes, queries
 from devcluster.paths import address_of
 from tests.support import traces
@@ -39,7 +41,9 @@ def test_a_manager_with_an_old_disk_stops_nothing(dev: SeveralManagers, tmp_path
         return traces.all_containers(dev.paths, ["w1", "w2"])
 
     def until_refused() -> None:
-        dev.until("the status to say so", lambda: "w2 have seen newer" in dev.covey("cluster", "status"))
+        dev.until(
+            "the status to say so", lambda: "m1, w1, w2 have seen newer" in dev.covey("cluster", "status")
+        )
 
     on_workers = ("--mode", "global", "--constraint", "node.role==worker", f"{dev.web}:1")
     dev.create("old", *on_workers)
@@ -68,6 +72,14 @@ def test_a_manager_with_an_old_disk_stops_nothing(dev: SeveralManagers, tmp_path
     dev.until("more attempts", lambda: dev.paths.log("m1").read_text().count("have lost changes") >= said + 6)
     until_refused()
     assert containers() == before
+    listing = subprocess.run(
+        [Path(sys.executable).with_name("covey"), "-H", f"unix://{dev.paths.socket('m1')}", "service", "ls"],
+        capture_output=True,
+        text=True,
+        timeout=60,
+        check=True,
+    )
+    assert "Warning: the managers have lost their latest changes" in listing.stderr
 
     assert "w1, w2" in dev.covey(*ACCEPT)
     dev.until("only the known tasks to run", lambda: containers() == kept)
@@ -76,21 +88,37 @@ def test_a_manager_with_an_old_disk_stops_nothing(dev: SeveralManagers, tmp_path
     assert "no loss to accept" in dev.refused(*ACCEPT)
 
 
+def copy_disk(dev: SeveralManagers, original: str, host: str) -> None:
+    """Boot a host with the state of another, but with its own data address: the agent needs that."""
+    source, target = dev.paths.state(original), dev.paths.state(host)
+    nodes.power_loss(dev.paths, host)
+    for part in ("identity", "agent"):
+        dev.wipe(host, part)
+    for part in ("identity", "agent", "manager"):
+        if (source / part).exists():
+            shutil.copytree(source / part, target / part)
+    record = json.loads((source / "node.json").read_text())
+    (target / "node.json").write_text(json.dumps(record | {"data_address": address_of(host)}))
+    boot(dev, host)
+
+
+def test_the_clone_of_one_of_three_managers_leaves_without_demoting_it() -> None:
+    with several_managers("dk") as dev:
+        copy_disk(dev, dev.followers()[0], "w1")
+        dev.until("the clone to say so", lambda: "is refused" in dev.covey("info", node="w1"))
+        dev.covey(*LEAVE, node="w1")
+        dev.until("a write", dev.writes)
+        assert (
+            sum(node.spec.role is NodeRole.MANAGER for node in dev.call(lambda client: client.nodes())) == 3
+        )
+        dev.until_managers_answer()
+
+
 @pytest.mark.parametrize("original", ["w1", "m1"])
 def test_a_clone_is_refused_and_leaves_without_harm(dev: SeveralManagers, original: str) -> None:
     dev.create("web", "--constraint", f"node.hostname=={original}", f"{dev.web}:1")
-    before, clone = dev.processes("web"), dev.paths.state("w2")
-    nodes.power_loss(dev.paths, "w2")
-    for part in ("identity", "agent"):
-        dev.wipe("w2", part)
-    for part in ("identity", "agent", "manager"):
-        if (dev.paths.state(original) / part).exists():
-            shutil.copytree(dev.paths.state(original) / part, clone / part)
-    record = json.loads((dev.paths.state(original) / "node.json").read_text())
-    (clone / "node.json").write_text(
-        json.dumps(record | {"data_address": address_of("w2")})
-    )  # as by `set-address`
-    boot(dev, "w2")
+    before = dev.processes("web")
+    copy_disk(dev, original, "w2")
     both = f"the one at {address_of(original)} is the node, and the one at {address_of('w2')} is refused"
     dev.until("the clone to say so", lambda: both in dev.covey("info", node="w2"))
     dev.until("the managers to say so", lambda: both in dev.covey("cluster", "status"))

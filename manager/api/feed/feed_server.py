@@ -84,12 +84,15 @@ class FeedServer:
     async def _watch(
         self, request: pb.WatchChangesRequest, caller: Caller
     ) -> AsyncIterator[pb.WatchChangesResponse]:
+        epoch = self._version(0).epoch
         position = await self._first_position(request)
         missed = request.HasField("after")
         told_all = False  # that it has everything up to now
         while not self._ended:
             grown = self._grown
             commits = self._history.after(position)
+            if request.objects and epoch != (epoch := self._version(0).epoch):
+                commits = None  # a loss was accepted, and the reader's copy may have what was lost
             if commits is None:
                 if request.objects:
                     position = self._store.index

@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import aclosing
 
 import pytest
+from msgspec.structs import replace
 
 from covey.client.views import StateChange
 from covey.errors import Conflict
@@ -172,6 +173,18 @@ def test_a_version_of_another_epoch_is_worth_nothing() -> None:
     async def story(store: Store, feed: Feed) -> None:
         (first,) = await take(feed(after={"epoch": 2, "index": 1}, objects=True), 1)
         assert (first.missed, first.complete) == (True, True)
+
+    play(story)
+
+
+def test_a_copy_is_replaced_when_a_new_epoch_begins() -> None:
+    async def story(store: Store, feed: Feed) -> None:
+        reader = feed(after={"epoch": 3, "index": store.index}, objects=True)
+        await node(store, "a")
+        await take(reader, 1)
+        await store.update(lambda draft: draft.put(replace(next(iter(draft.all(Cluster))), epoch=4)))
+        (again,) = await take(reader, 1)
+        assert (again.missed, again.complete, names(again)) == (True, True, ["a"])
 
     play(story)
 
