@@ -13,6 +13,9 @@ import msgspec
 from covey.errors import Corrupt
 from covey.model.objects import Part
 
+FORMER_MANAGER = "a manager until the cluster was recovered without it"
+"""The status message of such a node, until it connects or is marked down. Its silence is no surprise."""
+
 
 class RecoveryOrder(Part, frozen=True):
     """Continue as the only manager, at `address`. `epoch` is the new epoch of the cluster, 0 until it is chosen."""

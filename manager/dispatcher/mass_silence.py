@@ -8,7 +8,8 @@ A *mass silence* is when at least two workers, and more than half of them, are s
 * A node that has kept its tasks for five minutes gets its turn in any case, also if a link keeps flapping.
 
 Heartbeats are not in step, so the first node is down while the others are only late. That keeps its tasks for 15 s.
-Workers that were given up long ago do not count. A new leader begins the minute anew.
+Workers that were given up long ago do not count, nor do the managers without which a cluster was recovered. A new leader
+begins the minute anew.
 """
 
 from collections.abc import Collection, Sequence
@@ -17,6 +18,7 @@ from dataclasses import dataclass, field
 from covey import limits
 from covey.feature_level import SILENT_TASKS, cluster_level
 from covey.model.objects import Cluster, Node
+from covey.model.recovery import FORMER_MANAGER
 from covey.model.states import NodeRole, NodeState
 from manager.dispatcher.events import WriteNode
 from manager.dispatcher.liveness import Liveness
@@ -53,9 +55,18 @@ class MassSilence:
             self.until_ms = now_ms + limits.mass_silence_hold_ms
             self.inherited.clear()
         can_store = bool(down) and cluster_level(self.view.all(Cluster)) >= SILENT_TASKS.level
-        if can_store and self._went_down(down, up, liveness.late(), now_ms):
-            return [WriteNode(id, NodeState.DOWN, KEEPS_TASKS, keeps_tasks=True) for id in down]
-        return [WriteNode(id, NodeState.DOWN, NO_HEARTBEAT) for id in (*down, *self._release(up, now_ms))]
+        kept = [id for id in down if can_store and not self._was_given_up(id)]
+        if not (kept and self._went_down(kept, up, liveness.late(), now_ms)):
+            kept = []
+        lost = [*sorted({*down} - {*kept}), *self._release(up, now_ms)]
+        return [
+            *(WriteNode(id, NodeState.DOWN, KEEPS_TASKS, keeps_tasks=True) for id in kept),
+            *(WriteNode(id, NodeState.DOWN, NO_HEARTBEAT) for id in lost),
+        ]
+
+    def _was_given_up(self, node_id: str) -> bool:
+        node = self.view.get(Node, node_id)
+        return node is not None and node.status.message == FORMER_MANAGER
 
     def _went_down(
         self, node_ids: Sequence[str], up: Collection[str], late: Collection[str], now_ms: int

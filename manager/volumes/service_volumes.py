@@ -56,8 +56,7 @@ class SlotData(NamedTuple):
     def left_behind(self, node_id: str) -> list[VolumeLocation]:
         """List the copies that a task on this node does without."""
         elsewhere = (copies for copies in self.copies if all(copy.node_id != node_id for copy in copies))
-        here = {copy.name for copy in self.excluded if copy.node_id == node_id}
-        excluded = (copy for copy in self.excluded if copy.name not in here)
+        excluded = (copy for copy in self.excluded if copy.node_id != node_id)
         return [*(copy for copies in elsewhere for copy in copies), *excluded]
 
 
@@ -137,6 +136,9 @@ class ServiceVolumes:
                 for each in self._view.find(VolumeLocation, BY_VOLUME, name)
                 if each.used and each.superseded and not each.leftover
             ]
+            old.sort(
+                key=lambda each: each.meta.version, reverse=True
+            )  # the one that was left last comes first
             self._unclaimed[name, writes] = () if spreads else best or old
         return self._unclaimed[name, writes]
 

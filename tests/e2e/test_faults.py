@@ -71,8 +71,10 @@ def test_a_worker_whose_link_is_cut_and_healed(dev: DevCluster) -> None:
     dev.until("the names of the running tasks", lambda: all_tasks_answer_by_name(dev, "m1"))
     assert all(process.lives for process in cut_off.values()), "what is cut off goes on"
     Fabric(dev.paths).heal("w1")
-    dev.until("the end of what was replaced", lambda: not any(p.lives for p in cut_off.values()))
+    replaced = [cut_off.pop(task.id) for task in dev.tasks("web") if task.id in cut_off]
+    dev.until("the end of what was replaced", lambda: not any(p.lives for p in replaced))
     until_recovered(dev)
+    assert [process.lives for process in cut_off.values()] == [True], "the task of the global service goes on"
 
 
 @pytest.mark.campaign

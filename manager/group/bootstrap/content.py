@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.model.bootstrap import ClusterContent, content_of
 from covey.model.objects import Cluster, Meta, Node, NodeDescription, NodeStatus, Object
+from covey.model.recovery import FORMER_MANAGER
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeRole
 from manager.store.draft import Draft
@@ -23,7 +24,9 @@ from .epoch import next_epoch
 def sole_manager(node: Node, node_id: str) -> Node:
     """Give a node as it is once `node_id` is the only manager."""
     role = NodeRole.MANAGER if node.id == node_id else NodeRole.WORKER
-    return replace(node, role=role, spec=replace(node.spec, role=role))
+    given_up = node.role is NodeRole.MANAGER and role is NodeRole.WORKER
+    status = replace(node.status, message=FORMER_MANAGER) if given_up else node.status
+    return replace(node, role=role, status=status, spec=replace(node.spec, role=role))
 
 
 def make_sole_manager(draft: Draft, node_id: str, epoch: int) -> bool:

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 
 import pytest
+from msgspec.structs import replace
 
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, ClusterVersion, Node, NodeDescription
@@ -12,6 +13,7 @@ from manager.api.status.advice import on_silent_nodes
 from manager.dispatcher.events import Effect, HeartbeatReceived, Registered, WriteNode
 from manager.dispatcher.node_writes import write_node
 from manager.dispatcher.sessions import Sessions
+from manager.group.bootstrap.content import sole_manager
 from manager.orchestrator.plan_context import loses_tasks
 from manager.store.draft import Draft
 from manager.store.tables import Tables
@@ -153,3 +155,13 @@ def test_nothing_is_held_while_older_managers_could_not_read_it() -> None:
     cluster.cut(cluster.names)
     cluster.run(3.1)
     assert len(cluster.evicted_s) == 3
+
+
+def test_the_managers_without_which_a_cluster_was_recovered_are_not_waited_for() -> None:
+    cluster = Workers(3)
+    lost = (replace(cluster.tables.get(Node, name), role=NodeRole.MANAGER) for name in ("w0", "w1"))
+    change(cluster.tables, *(sole_manager(node, "m") for node in lost))
+    cluster.cut(["w0", "w1"])
+    cluster.new_leader()
+    cluster.run(20)
+    assert list(cluster.evicted_s) == ["w0", "w1"]

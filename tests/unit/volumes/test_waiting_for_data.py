@@ -302,3 +302,13 @@ def test_starting_empty_is_said_again_if_the_first_attempt_never_started() -> No
     cluster.holds = lambda _task, _state: False
     (task,) = cluster.running(cluster.deploy())
     assert left_data(task) == LEFT_ON_C
+
+
+def test_a_slot_that_lands_on_an_even_older_copy_says_so() -> None:
+    cluster = DataCluster()
+    for name in "ac":
+        cluster.volume(name, "data", used=True)
+        cluster.write(lambda draft, name=name: draft.put(replace(cluster.location(name), superseded=True)))
+    cluster.only("a")
+    (task,) = cluster.running(cluster.deploy())
+    assert left_data(task) == replace(LEFT_ON_C, state=DataState.OTHER_COPY)
