@@ -155,6 +155,28 @@ def test_a_rotation_of_the_root_and_registry_passwords_leave_nothing_readable(
         dev.until_agents_answer()
 
 
+def test_a_new_cluster_and_a_key_file_that_comes_late(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    paths, config = ClusterPaths(f"af{os.getpid()}"), DevClusterConfig(managers=1, workers=0)
+    dev, file, settings = DevCluster(paths, config), tmp_path / "keys", nodes.settings
+    monkeypatch.setattr(nodes, "settings", lambda *given: settings(*given) | {"unlock-key-file": str(file)})
+    try:
+        boot_hosts(paths, config)
+        key = key_in(dev.covey("init", "--autolock", "--advertise-addr", address_of("m1")))
+        dev.until("a warning", lambda: "cannot unlock itself: cannot read" in dev.covey("info"))
+        assert restart(dev, "m1")
+        assert files_with(dev, "m1", *KEYS) == []
+        file.write_text(f"{key}\r\n")
+        dev.until("it to unlock itself", lambda: "Autolock: on" in dev.covey("info"))
+        nodes.power_loss(paths, "m1")
+        assert not boot(dev, "m1")
+        dev.until("a rotation", lambda: dev.covey("unlock-key", "--rotate"))
+        dev.until("a warning", lambda: f"no key in {file} opens this manager" in dev.covey("info"))
+    finally:
+        cluster.down(paths)
+
+
 def test_dockers_client() -> None:
     paths, config = ClusterPaths(f"ad{os.getpid()}"), DevClusterConfig(managers=1, workers=1)
     dev, api, other = DevCluster(paths, config), paths.docker_socket("m1"), paths.docker_socket("w1")

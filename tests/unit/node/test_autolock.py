@@ -10,7 +10,14 @@ from typing import Any
 
 import pytest
 
-from covey.errors import AlreadyExists, Corrupt, FailedPrecondition, InvalidArgument, Unauthenticated
+from covey.errors import (
+    AlreadyExists,
+    Corrupt,
+    FailedPrecondition,
+    InvalidArgument,
+    ResourceExhausted,
+    Unauthenticated,
+)
 from covey.identity import (
     Identity,
     NodeIdentity,
@@ -28,6 +35,7 @@ from covey.model.states import Availability, NodeRole
 from covey.model.store_access import Credential, StoreAccess
 from manager.raft.entry import PersistentState
 from manager.raft.io.member_files import open_files, read_state
+from manager.raft.io.sqlite_log import SqliteLog
 from node import autolock, lock_operations, membership
 from node.daemon import Daemon
 from node.membership import HostMembership
@@ -66,6 +74,9 @@ class WantedProcesses(Processes):
 
     def set_wanted(self, names: Any) -> None:
         self.names = frozenset(names)
+
+    async def stop_all(self, leave: Any = ()) -> None:
+        self.set_wanted(leave)
 
 
 def restart(state: Path, key_file: str = "") -> Daemon:
@@ -185,6 +196,26 @@ def test_a_known_key_opens_a_host_that_was_killed_at_any_step(state: Path, old: 
             assert [each for each in secrets if each in all_bytes(copy)] == [], copy
     assert opened == [old] * opened.count(old) + [new] * opened.count(new)
     assert (opened[0], opened[-1]) == (old, new)
+
+
+def test_a_full_disk_leaves_the_manager_usable_and_is_not_tried_again_at_once(
+    state: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def full(*_: object) -> None:
+        raise ResourceExhausted("no space left")
+
+    before, daemon = content(state), restart(state)
+    follower = lock_operations.KeyFollower(daemon)
+    with monkeypatch.context() as patch:
+        patch.setattr(SqliteLog, "write", full)
+        with pytest.raises(FailedPrecondition, match=r"cannot encrypt .*no space left"):
+            asyncio.run(follower.follow(KEY))
+    with pytest.raises(FailedPrecondition, match="no space left"):
+        asyncio.run(follower.follow(KEY))
+    assert ("manager" in running(daemon), content(state)) == (True, before)
+    assert not autolock.is_protected(state)
+    assert opened_by(state, [KEY]) == KEY
+    assert autolock.is_protected(state)
 
 
 def test_a_manager_that_was_demoted_needs_its_key_at_most_once(state: Path) -> None:
