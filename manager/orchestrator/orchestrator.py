@@ -361,7 +361,7 @@ class Orchestrator:
         ctx.tracker.seen_before = True
         ctx.tracker.prune(lambda task_id: plan.draft.get(Task, task_id) is None, ctx.slots)
         (self._global.add if ctx.is_global else self._global.discard)(id)
-        watched = draining or silent or ctx.service.update_status.state.in_progress
+        watched = draining or silent or ctx.awaits_placement or ctx.service.update_status.state.in_progress
         (self._watched.add if watched else self._watched.discard)(id)
 
     def _tracker_of(self, service_id: str) -> ServiceTracker:

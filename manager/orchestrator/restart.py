@@ -182,6 +182,10 @@ def start_ready_task(ctx: ServiceContext, slot: Slot) -> None:
     ctx.set_desired(slot, [other for other in ready if other.id != task.id], TaskState.SHUTDOWN)
     if ctx.must_wait(ctx.plan.revision(task.revision_id)):
         return  # see `start_order` and `holds`
+    if ctx.plan.is_down(task.node_id) and ctx.has_silent_writer(slot):  # also if it has no node
+        ctx.tracker.waiting_since_ms.pop(task.id, None)
+        ctx.awaits_placement = True
+        return
     start_ms = _earliest_start_ms(ctx, slot, task)
     if before := _stopping_before(ctx, slot, task):
         since_ms = ctx.tracker.waiting_since_ms.setdefault(task.id, ctx.plan.now_ms)

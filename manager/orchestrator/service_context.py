@@ -42,6 +42,10 @@ class ServiceContext:
     """How many slots are to be opened once everything else is done: see `wanted_slots.SlotsToOpen`."""
     predecessors: dict[SlotKey, list[Task]] = field(default_factory=dict[SlotKey, list[Task]])
     """Tasks that were removed with their slot or their service, and may still write files. New ones wait for them."""
+    silent_predecessors: set[SlotKey] = field(default_factory=set[SlotKey])
+    """The slots that have such a task on a node that is down."""
+    awaits_placement: bool = False
+    """Whether a task is only started once it has a node: see `has_silent_writer`."""
     volumes: dict[str, ServiceVolumes] = field(default_factory=dict[str, ServiceVolumes])
     """The local volumes of those revisions that have any."""
 
@@ -124,6 +128,21 @@ class ServiceContext:
         state = task.status.state
         return state >= TaskState.ASSIGNED and not state.terminal and not self.plan.is_down(task.node_id)
 
+    def has_silent_writer(self, slot: Slot) -> bool:
+        """Tell whether a stopped task of a slot may still write files on a node that is down.
+
+        The next task may get that very node when it returns. So it is only started once it has a node that is up.
+        """
+        return slot.key in self.silent_predecessors or any(
+            not task.desired_state.wants_up and self._may_write(task) and self.plan.is_down(task.node_id)
+            for task in slot.tasks
+        )
+
+    def _may_write(self, task: Task) -> bool:
+        state = task.status.state
+        unfinished = state >= TaskState.ASSIGNED and not state.terminal
+        return unfinished and writes_files(self.plan.revision(task.revision_id).spec)
+
     def stop_timeout_ms(self, task: Task) -> int:
         """How long others wait for a task to stop: never less than it may take to withdraw, drain and stop it."""
         own, current = self.plan.revision(task.revision_id).spec, self.revision.spec
@@ -166,7 +185,7 @@ class ServiceContext:
         released = missing if missing is not None and missing.state is DataState.RELEASED else None
         if self.is_held(revision):
             revision = self.serving_revision() or revision
-        if self.must_wait(revision) or slot.key in self.predecessors:
+        if self.must_wait(revision) or slot.key in self.predecessors or self.has_silent_writer(slot):
             desired = min(desired, TaskState.READY)
         number, node_id = slot.key
         task = self.plan.create(revision, number, node_id, desired, message, quick_ends, released)
@@ -186,9 +205,12 @@ class ServiceContext:
 
     def note_predecessors(self, tasks: Iterable[Task]) -> None:
         """Have new tasks wait for those of these removed tasks that may still write files."""
-        for task in tasks:
-            if self.may_still_run(task) and writes_files(self.plan.revision(task.revision_id).spec):
-                self.predecessors.setdefault(slot_key(self.revision.spec.mode.kind, task), []).append(task)
+        for task in filter(self._may_write, tasks):
+            key = slot_key(self.revision.spec.mode.kind, task)
+            if self.plan.is_down(task.node_id):
+                self.silent_predecessors.add(key)
+            else:
+                self.predecessors.setdefault(key, []).append(task)
 
 
 def meets_constraints(revision: Revision, node: Node) -> bool:

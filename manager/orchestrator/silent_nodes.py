@@ -5,7 +5,7 @@ endpoints on silent nodes unless it has others.
 
 *Is it replaced?* Not in a mass silence, and not while it waits for its data (`data_wait`). Otherwise its slot gets a new
 task at once. But the old one is only told to stop once that has a node. So if its own node returns first, it goes on
-untouched, and the new task is stopped; unless the node has booted meanwhile.
+untouched, and the new task is deleted; unless the node has booted meanwhile.
 
 `Task.silence` stores both answers. Tasks that have not started, and all tasks below feature level 3, are stopped at once
 (`eviction`).
@@ -19,6 +19,7 @@ from covey.model.states import Availability, SilenceState, TaskState
 
 from . import drain, jobs
 from .service_context import ServiceContext
+from .slots import Slot
 
 
 def mark_tasks(ctx: ServiceContext) -> bool:
@@ -42,11 +43,21 @@ def mark_tasks(ctx: ServiceContext) -> bool:
             ctx.set_desired(slot, [task], TaskState.SHUTDOWN)
             continue
         state = _state_of(ctx, task, served=served)
+        if task.silence is SilenceState.REPLACEABLE and not plan.is_lost(task.node_id):
+            _drop_replacement(ctx, slot, task)
         if state is not task.silence:
             slot.put(plan.put(replace(task, silence=state)))
         replaced = state is SilenceState.REPLACEABLE and not ctx.is_global
         depends = depends or replaced or (task.node_id in down and not plan.is_lost(task.node_id))
     return depends
+
+
+def _drop_replacement(ctx: ServiceContext, slot: Slot, task: Task) -> None:
+    """Remove the replacement of a task that goes on. As the newest task of the slot, it would decide what follows."""
+    for other in slot.live:
+        if not other.node_id and other.revision_id == task.revision_id:
+            ctx.removing.append(ctx.plan.set_desired(other, TaskState.REMOVE))
+            slot.drop(other)
 
 
 def _state_of(ctx: ServiceContext, task: Task, *, served: bool) -> SilenceState:

@@ -6,10 +6,15 @@ The scheduler makes a claim when it places a task. That is not the whole truth i
 * A new task got another node, but never took over: the update was rolled back, or the drain was called off. The claim
   returns to the task that runs.
 * A slot's first task never started. There is no data then, so the slot is free again.
+
+A backup that was restored while a node was silent stands in for its volume no longer once a task goes on there.
 """
+
+from msgspec.structs import replace
 
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.objects import Node, Task
+from covey.model.states import NodeState
 from manager.volumes import claims
 from manager.volumes.inventory import may_have_run
 from manager.volumes.service_volumes import ServiceVolumes
@@ -29,6 +34,7 @@ def update_claims(ctx: ServiceContext) -> None:
         placed = [task for task in slot.live if task.node_id]
         if len(placed) == 1:
             _claim(ctx, placed[0])
+            _outdate_backups(ctx, placed[0])
         elif not placed:
             _drop_unused(ctx, slot)
             _claim_last_run(ctx, slot)
@@ -41,6 +47,17 @@ def _claim(ctx: ServiceContext, task: Task) -> None:
     before = volumes.claimed(task)
     claims.claim(ctx.plan.draft, volumes, task, node)
     ctx.plan.objects_left -= sum(each not in before for each in volumes.claimed(task))
+
+
+def _outdate_backups(ctx: ServiceContext, task: Task) -> None:
+    volumes, node = ctx.volumes.get(task.revision_id), ctx.plan.node(task.node_id)
+    if volumes is None or node is None or node.status.state is not NodeState.READY:
+        return
+    for location in volumes.locations(task, node):
+        if location.restored_on:
+            ctx.plan.draft.put(replace(location, restored_on=""))
+            ctx.plan.objects_left -= 1
+            volumes.forget()
 
 
 def _drop_unused(ctx: ServiceContext, slot: Slot) -> None:

@@ -103,3 +103,16 @@ def test_waits_for_data_pause_in_a_mass_silence() -> None:
     assert cluster.waiting(id)
     cluster.run(3)
     assert cluster.where(id)
+
+
+def test_a_task_that_went_on_is_not_restarted_against_its_policy() -> None:
+    cluster = DataCluster()
+    id = cluster.create(spec_with(FRESH, ["restart=none", "constraint=node.hostname==c"]))
+    for state in (NodeState.READY, NodeState.DOWN, NodeState.READY):
+        cluster.set_node("c", state)
+        cluster.run(1)
+    cluster.crash(id)
+    cluster.run(1)
+    cluster.new_leader()
+    cluster.run(1)
+    assert not cluster.live(id)
