@@ -79,6 +79,11 @@ class PlanContext:
         node = self.node(node_id)
         return node is None or node.status.state is NodeState.DOWN
 
+    def keeps_tasks(self, node_id: str) -> bool:
+        """Tell whether a node is down, but its tasks are not replaced for now."""
+        node = self.node(node_id)
+        return node is not None and node.status.keeps_tasks
+
     def is_orphaned(self, task: Task) -> bool:
         """Tell whether a task is on a node that is gone for good, and will never say how the task ended."""
         state = task.status.state

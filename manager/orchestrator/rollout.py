@@ -239,14 +239,14 @@ def _in_turn(ctx: ServiceContext, rollout: RolloutTracker, outdated: list[Slot])
     """List the outdated slots that may have their turn now, the first one first.
 
     Slots in which new tasks failed come last. Before that, those where nothing runs come first, then those whose node is
-    drained.
+    drained. In a mass silence, slots on silent nodes wait: their new tasks would all land on the few that still answer.
     """
     ranked: list[tuple[int, bool, bool, Slot]] = []
     for slot in outdated:
         retry = rollout.retries.get(slot.key)
         if retry is not None and retry.at_ms > ctx.plan.now_ms:
             ctx.plan.wake_at(retry.at_ms)
-        elif not rollout.has_turn(slot.key):
+        elif not rollout.has_turn(slot.key) and not any(ctx.plan.keeps_tasks(t.node_id) for t in slot.live):
             drained = any(task.node_id in ctx.plan.drain_until_ms for task in slot.live)
             ranked.append((0 if retry is None else retry.attempts, slot.runs, not drained, slot))
     ranked.sort(key=lambda entry: entry[:3])

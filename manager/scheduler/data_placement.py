@@ -63,7 +63,11 @@ class DataPlacer:
             data = self._volumes.find(task)
             if data.copies:
                 self._place_bound(task, data)
-            elif not self._waits_for_move(task, self._volumes.moving(task)):
+            elif self._waits_for_move(task, self._volumes.moving(task)):
+                continue
+            elif data.excluded:
+                self._place_elsewhere(task, data, "it cannot have the node of its earlier data")
+            else:
                 unbound.append((task, data))
         self._place_unbound(unbound)
         return self._placed
@@ -91,9 +95,11 @@ class DataPlacer:
                 self._group.service.name, missing, obstacle, remedy, wait_ns, node_is_up=is_up
             )
             self._writer.explain(task, text, missing)
-        elif not self._waits_for_move(task, other_move) and not any(
-            self._try(task, data, ids, "it waits for its data no longer") for ids in self._others(task, data)
-        ):
+        elif not self._waits_for_move(task, other_move):
+            self._place_elsewhere(task, data, "it waits for its data no longer")
+
+    def _place_elsewhere(self, task: Task, data: SlotData, why: str) -> None:
+        if not any(self._try(task, data, ids, why) for ids in self._others(task, data)):
             self._explain_no_node(task)
 
     def _waits_for_move(self, task: Task, moving: VolumeLocation | None) -> bool:

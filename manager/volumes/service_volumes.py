@@ -146,7 +146,10 @@ class ServiceVolumes:
         """Find the nodes that have a task's volumes for no other slot of its service: with data, and at all."""
         names = frozenset(self.names(task))
         if names not in self._spare:
-            spare = [each for name in names for each in self._current(name) if not self._is_taken(each)]
+            found = (each for name in names for each in self._current(name))
+            spare = [
+                each for each in found if all(claim.service != self.service.name for claim in each.claims)
+            ]
             filled = (each for each in spare if (each.claims or each.used) and not each.shared)
             self._spare[names] = frozenset(e.node_id for e in filled), frozenset(e.node_id for e in spare)
         return self._spare[names]

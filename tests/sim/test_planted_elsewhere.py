@@ -7,6 +7,7 @@ import pytest
 
 from manager.allocator.addresses import AddressPools
 from manager.dispatcher.liveness import Liveness, NodeExpected
+from manager.dispatcher.mass_silence import MassSilence
 from manager.raft.log import RaftLog
 from manager.raft.membership import Memberships
 from manager.raft.outbox import RaftOutbox
@@ -46,16 +47,21 @@ def forget_assigned_addresses(patch: pytest.MonkeyPatch) -> None:
 
 
 def mark_nodes_down_early(patch: pytest.MonkeyPatch) -> None:
-    """A new leader marks nodes as down before they have had time to reconnect."""
+    """A new leader marks a node as down before it has had time to reconnect."""
     step = Liveness.step
 
     def patched(self: Liveness, event: object) -> object:
         effects = step(self, event)  # type: ignore[arg-type]
-        if isinstance(event, NodeExpected):
+        if event == NodeExpected("w0"):
             self.deadline_ms[event.node_id] = self.now_ms + 30
         return effects
 
     patch.setattr(Liveness, "step", patched)
+
+
+def evict_in_a_mass_silence(patch: pytest.MonkeyPatch) -> None:
+    """Tasks are replaced although all nodes went silent at once."""
+    patch.setattr(MassSilence, "_is_mass", lambda self, silent, up: False)
 
 
 PLANTS = [
@@ -65,6 +71,7 @@ PLANTS = [
     (apply_nondeterministically, "raft", "different tables"),
     (forget_assigned_addresses, "cluster", "is held 2 times"),
     (mark_nodes_down_early, "cluster", "stopped for no reason"),
+    (evict_in_a_mass_silence, "cluster", "stopped for no reason|filled twice"),
 ]
 
 

@@ -22,6 +22,7 @@ from manager.store.store import Store
 from . import changes, details
 from .dependency_warnings import dependency_warnings
 from .last_image import last_image
+from .volume_warnings import volume_warnings
 
 RequireFeature = Callable[[int, str], None]
 """Refuse something (named by the text) that needs a feature level which the cluster does not have yet."""
@@ -64,10 +65,10 @@ class SpecChecker:
             changes.with_credentials(self._store, service_id, spec), resolve
         )
         present = self._store.get(Service, service_id)
-        known = () if present is None else details.current_revision(self._store, present).spec.depends_on
-        if spec.depends_on != known:
+        before = None if present is None else details.current_revision(self._store, present).spec
+        if spec.depends_on != (() if before is None else before.depends_on):
             warnings += dependency_warnings(self._store, spec)
-        return spec, warnings
+        return spec, warnings + volume_warnings(spec, before)
 
     async def with_digest(
         self, spec: ServiceSpec, resolve: bool, known: ResolvedImage | None = None

@@ -27,6 +27,7 @@ from manager.control.services.changes import check_ports, create_service, remove
 from manager.control.services.dependency_warnings import dependency_warnings
 from manager.control.services.details import current_revision
 from manager.control.services.port_warnings import port_warnings
+from manager.control.services.volume_warnings import volume_warnings
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME, View, file_key
 
@@ -121,6 +122,7 @@ class _StackWriter:
             if spec.name not in present:
                 self._warnings += port_warnings(self._draft, spec)
             self._warnings += dependency_warnings(self._draft, spec)
+            self._warnings += volume_warnings(spec, None)
         return Deployment(tuple(parts), tuple(dict.fromkeys(self._warnings)))
 
     def _try(self, what: str, write: Callable[[], DeployedPart]) -> Iterator[DeployedPart]:

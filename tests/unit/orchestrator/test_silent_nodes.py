@@ -116,3 +116,19 @@ def test_a_task_that_went_on_is_not_restarted_against_its_policy() -> None:
     cluster.new_leader()
     cluster.run(1)
     assert not cluster.live(id)
+
+
+def test_an_update_in_a_mass_silence_does_not_pile_all_tasks_on_the_node_that_answers() -> None:
+    cluster = DataCluster()
+    id = cluster.create(spec_with(FRESH, ["replicas=3"]))
+    cluster.run(1)
+    for name in "bc":
+        cluster.set_node(name, NodeState.DOWN, keeps_tasks=True)
+    cluster.change(id, "image=web:2")
+    cluster.run(10)
+    assert cluster.service(id).update_status.state.in_progress
+    for name in "bc":
+        cluster.set_node(name, NodeState.READY)
+    cluster.run(10)
+    assert cluster.spread(id) == {"a": 1, "b": 1, "c": 1}
+    assert {cluster.generation(task) for task in cluster.running(id)} == {2}
