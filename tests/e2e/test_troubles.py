@@ -6,7 +6,6 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
-from itertools import count
 
 import pytest
 
@@ -212,19 +211,11 @@ def test_a_full_disk_of_a_manager(dev: DevCluster) -> None:
         dev.until("a change to be accepted", lambda: dev.covey(*last))
         assert queries.services(dev.paths) - unknown == {*made, "last"}
         dev.sweep()
-        seen = queries.status(dev.paths).applied_index
-    catch_up(dev, seen)
-
-
-def catch_up(dev: DevCluster, index: int) -> None:
-    """Write as much as was left behind on the small disk: agents wait until a manager knows all that they have seen."""
-    nodes.boot(dev.paths, "m1")
-    dev.until("the manager", lambda: queries.ready(dev.paths))
-    for number in count():
-        if queries.status(dev.paths).applied_index > index:
-            break
-        dev.covey("node", "update", "--label-add", f"again={number}", "m1")
-    dev.covey("node", "update", "--label-rm", "again", "m1")
+    nodes.boot(dev.paths, "m1")  # with the log that it had before the small disk
+    dev.until(
+        "the loss to be noticed", lambda: "w1, w2 have seen" in " ".join(queries.status(dev.paths).warnings)
+    )
+    dev.covey("cluster", "accept-loss")
 
 
 def from_m1(dev: DevCluster) -> bool:

@@ -27,8 +27,8 @@ def plant(fault: str) -> None:
     if fault in {"synchronous=OFF", "synchronous=NORMAL"}:
         original = sqlite_log.SqliteLog._open
 
-        def opened(self: sqlite_log.SqliteLog, cluster_id: str) -> None:
-            original(self, cluster_id)
+        def opened(self: sqlite_log.SqliteLog, cluster_id: str, copy_of: int) -> None:
+            original(self, cluster_id, copy_of)
             self.database.execute(f"PRAGMA {fault}")
 
         sqlite_log.SqliteLog._open = opened  # type: ignore[method-assign]
@@ -60,8 +60,8 @@ def plant(fault: str) -> None:
         opened_log: list[sqlite_log.SqliteLog] = []
         init = sqlite_log.SqliteLog._open
 
-        def remember(self: sqlite_log.SqliteLog, cluster_id: str) -> None:
-            init(self, cluster_id)
+        def remember(self: sqlite_log.SqliteLog, cluster_id: str, copy_of: int) -> None:
+            init(self, cluster_id, copy_of)
             opened_log[:] = [self]
 
         sqlite_log.SqliteLog._open = remember  # type: ignore[method-assign]
