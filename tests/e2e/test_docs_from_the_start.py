@@ -8,9 +8,14 @@ import pytest
 
 from devcluster import cluster
 from devcluster.paths import ClusterPaths
+from tests.support.campaign import in_campaign
 from tests.support.pages import WITH_THEIR_OWN, check_output, run_commands
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
+
+# `make test` does what these pages say in `test_managers.py` and `test_managers_lost.py`.
+SLOW = ("recover-from-lost-quorum.md", "run-several-managers.md")
+PAGES = [in_campaign(page) if page.name in SLOW else page for page in WITH_THEIR_OWN]
 
 
 @pytest.fixture
@@ -21,7 +26,7 @@ def paths() -> Iterator[ClusterPaths]:
         cluster.down(paths)
 
 
-@pytest.mark.parametrize("page", WITH_THEIR_OWN, ids=lambda page: page.name)
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_the_commands_of_a_page(page: Path, paths: ClusterPaths) -> None:
     check_output(page, run_commands(page, paths))
     assert not paths.root.exists(), "it ends with what removes its cluster"

@@ -93,7 +93,8 @@ def test_the_lock_file_can_be_installed_by_every_supported_python(tmp_path: Path
         run(sys.executable, *install, *locked, "--python-version", version)
 
 
-@pytest.mark.parametrize("locked", [False, pytest.param(True, marks=pytest.mark.campaign)])
+@pytest.mark.campaign
+@pytest.mark.parametrize("locked", [False, True])
 def test_a_virtual_environment_of_another_python_is_replaced(
     tmp_path: Path, borrowed: Path, locked: bool
 ) -> None:
