@@ -10,7 +10,7 @@ tests = $(wildcard $(addprefix tests/,$(1)))
 
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
-.PHONY: help setup demo test check bench campaign newest vm sim proto docs clean lock gates python
+.PHONY: help setup demo test check bench campaign clients newest vm sim proto docs clean lock gates python
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  make %-7s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -44,6 +44,9 @@ bench: setup  ## measure, and write performance.md and the README's figures (as 
 campaign: setup newest  ## kills and faults at random, for a long time (as root); COVEY_E2E_SEED=n repeats one
 	@COVEY_E2E_LONG=1 $(PYTEST) -s tests/properties tests/e2e
 	@COVEY_E2E_LONG=1 $(PYTEST) -m campaign $(call tests,unit sim integration)
+
+clients: setup  ## the real Traefik, docker, Compose and Ansible against Covey (as root); COVEY_CLIENTS=folders that have them
+	@COVEY_E2E_LONG=1 $(PYTEST) -s $(call tests,clients)
 
 newest:  ## the tests that need no root, on the newest Python; COVEY_PYTHON=path names the interpreter
 	@tests/newest_python.sh -n 2 --dist worksteal -m "not root and not programs" $(call tests,shape unit properties scenarios sim integration)
