@@ -1,13 +1,23 @@
 """Conditions: what is wrong with nodes, as their agents report it. Whatever shows them reads them with `in_effect`.
 
-A new kind of trouble needs a name here, and a part of the agent that reports it. Kinds are strings, so that managers and
-commands show those of newer agents as well.
+A new kind of trouble needs a name here, a source for `agent/condition_reporter.py`, and a row in
+docs/how-to/answer-alerts.md. The source reports `NodeCondition(KIND, cause, remedy, effect=EFFECT_...)`. Kinds are
+strings and carry their effect, so that managers and commands treat those of newer agents rightly as well.
+
+| Effect | For a node | New tasks | Its running tasks |
+|---|---|---|---|
+| none | with a broken path: it is unknown which end is at fault | as usual | stay |
+| `EFFECT_RANK_LAST` | on which tasks work, or that may not be at fault | only if no other node fits | stay |
+| `EFFECT_EXCLUDE` | on which a new task cannot work | none | stay |
+| `EFFECT_UNREACHABLE` | whose running tasks get no requests either | none | are replaced, unless they have data there |
+
+An effect of a newer agent counts as `EFFECT_RANK_LAST`. A condition with a peer has no effect.
 """
 
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from msgspec.structs import replace
+from msgspec.structs import astuple, replace
 
 from covey import limits
 from covey.model.names import node_name
@@ -18,6 +28,10 @@ PATH_BLOCKED = "path-blocked"
 PATH_MTU = "path-mtu"
 TUNNEL_BLOCKED = "tunnel-blocked"
 TUNNEL_MTU = "tunnel-mtu"
+
+EFFECT_RANK_LAST = "rank-last"
+EFFECT_EXCLUDE = "exclude"
+EFFECT_UNREACHABLE = "unreachable"
 
 _SEEN_FROM_BOTH_ENDS = frozenset({PATH_BLOCKED, TUNNEL_BLOCKED})
 
@@ -85,9 +99,7 @@ def bounded(conditions: Iterable[NodeCondition]) -> tuple[NodeCondition, ...]:
         return "".join(each if each.isprintable() else " " for each in text[:most])
 
     listed = list(conditions)[: limits.node_conditions_max]
-    return tuple(
-        NodeCondition(*map(cut, (each.kind, each.cause, each.remedy, each.peer_id))) for each in listed
-    )
+    return tuple(NodeCondition(*map(cut, astuple(each))) for each in listed)
 
 
 def without_conditions(description: NodeDescription) -> NodeDescription:

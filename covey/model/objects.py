@@ -187,13 +187,15 @@ class NodeNetworking(Part, frozen=True):
 class NodeCondition(Part, frozen=True):
     """Something that is wrong with a node; `covey.model.conditions` has the kinds, and says which conditions count.
 
-    `peer_id` is the other node, if the condition is about the path to one.
+    `peer_id` is the other node, if the condition is about the path to one. `effect` is what managers do about it:
+    one of the `EFFECT_` names there, or empty if they only show it.
     """
 
     kind: str = ""
     cause: str = ""
     remedy: str = ""
     peer_id: str = ""
+    effect: str = ""
 
 
 class AuditCount(Part, frozen=True):

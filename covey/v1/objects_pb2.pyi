@@ -167,16 +167,18 @@ class NodeNetworking(_message.Message):
     def __init__(self, keeps_client_address: _Optional[bool] = ..., encryption: _Optional[str] = ..., tunnel_keys: _Optional[_Iterable[_Union[TunnelKey, _Mapping]]] = ..., remarks: _Optional[_Iterable[str]] = ..., interfaces: _Optional[_Iterable[str]] = ..., without_ipv6: _Optional[bool] = ..., answers_probes: _Optional[bool] = ...) -> None: ...
 
 class NodeCondition(_message.Message):
-    __slots__ = ("kind", "cause", "remedy", "peer_id")
+    __slots__ = ("kind", "cause", "remedy", "peer_id", "effect")
     KIND_FIELD_NUMBER: _ClassVar[int]
     CAUSE_FIELD_NUMBER: _ClassVar[int]
     REMEDY_FIELD_NUMBER: _ClassVar[int]
     PEER_ID_FIELD_NUMBER: _ClassVar[int]
+    EFFECT_FIELD_NUMBER: _ClassVar[int]
     kind: str
     cause: str
     remedy: str
     peer_id: str
-    def __init__(self, kind: _Optional[str] = ..., cause: _Optional[str] = ..., remedy: _Optional[str] = ..., peer_id: _Optional[str] = ...) -> None: ...
+    effect: str
+    def __init__(self, kind: _Optional[str] = ..., cause: _Optional[str] = ..., remedy: _Optional[str] = ..., peer_id: _Optional[str] = ..., effect: _Optional[str] = ...) -> None: ...
 
 class AuditCount(_message.Message):
     __slots__ = ("kind", "number")
