@@ -193,6 +193,13 @@ class SourceInSet:
     negated: bool = False
 
 
+@in_digests("DestIn(set={})")
+class DestInSet:
+    """Match packets whose destination address is in the named set."""
+
+    set: str
+
+
 @in_digests("VniIn(set={})")
 class VniInSet:
     """Match packets whose VNI is in the named set; a statement before this must have matched VXLAN's port."""
@@ -297,6 +304,7 @@ PacketMatch = (
     | DestAddress
     | Iifname
     | Oifname
+    | DestInSet
     | DestPort
     | DestPortInSet
     | HasSocket

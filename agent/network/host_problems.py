@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from ipaddress import ip_network
 
+from covey import limits
 from covey.model import network_options
 from covey.model.objects import Network
 
@@ -251,6 +252,16 @@ def neighbour_limits_denied(denied: str) -> HostProblem:
         "neighbours",
         f"cannot set {denied}: with the kernel's default limits, connections hang once containers here talk to some "
         "hundreds of others; set it on the host",
+    )
+
+
+def half_closed_denied(setting: str, why: str) -> HostProblem:
+    """This node may not raise how long conntrack remembers half-closed connections."""
+    return HostProblem(
+        Severity.WARNING,
+        "conntrack",
+        f"cannot set {setting}={limits.half_closed_s} ({why}): clients of published ports that close their sending side "
+        "lose answers that come much later; set it on the host",
     )
 
 

@@ -30,6 +30,7 @@ from . import names
 from .blocked_networks import BlockedNetworks
 from .desired import NetworkFacts, desired_netns, gateway, netns_names
 from .desired.facts import NetworkHostInfo, overlay_attachments
+from .desired.gone_addresses import GoneAddresses
 from .desired.macvlan import parent_interfaces
 from .desired.task import uses_gateway
 from .firewall import Family
@@ -86,6 +87,7 @@ class ReconcileState:
     have: dict[str, Netns] = field(default_factory=dict[str, Netns])
     unbound: tuple[str, ...] = ()
     facts: NetworkFacts | None = None
+    _gone: dict[str, GoneAddresses] = field(default_factory=dict[str, GoneAddresses])  # by network
     _excluded_tasks: frozenset[str] = frozenset()  # of the last attempt that succeeded
     _remote_vteps: frozenset[str] | None = None  # that the node's firewall lets in
 
@@ -129,7 +131,12 @@ class ReconcileState:
 
     def begin(self, concerned: Collection[str] | None) -> Attempt:
         """Begin an attempt on the namespaces that a change concerns; on all if that is None."""
-        facts = self.facts = self.current_facts()
+        facts = self.current_facts()
+        self._gone = {
+            id: (self._gone.get(id) or GoneAddresses()).after(facts.own_table_index(id).endpoints)
+            for id in facts.tables
+        }
+        facts = self.facts = replace(facts, gone=self._gone)
         excluded = self.blocked.blocked_tasks(self.sandboxes)
         wanted = netns_names(facts)
         selected = (wanted | self.have.keys() | set(self.unbound)) - excluded
@@ -216,6 +223,7 @@ class ReconcileState:
             networks={id: each for id, each in self.networks.items() if id not in self.blocked.reasons},
             tables=dict(self.tables),
             sandboxes=sandboxes,
+            gone=self._gone,
         )
 
     def netns_of_network(self, network_id: str) -> set[str]:

@@ -43,6 +43,7 @@ CHAINS = {  # by the digests of the released code
     "base-ec637e5bcd1752f7": _chain(f.Accept(), base=f.BaseChain("nat", f.Hook.POSTROUTING, 100)),
     "38e53994c1cdb754": _chain(f.CtInvalid(), f.DestPortInSet("published")),
     "9614ab38fe414c62": _chain(f.CtInvalid(), f.HasSocket(), f.Accept()),
+    "5106d21159b47cfa": _chain(f.DestInSet("gone"), f.TcpReset()),
     "61ce79f0533e14cd": f.Chain("two", ((f.Accept(),), (f.Drop(),))),
 }
 

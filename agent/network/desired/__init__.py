@@ -11,7 +11,7 @@
 `forwarding_rules` has the firewall rules that these files share. `table_index` is an index of a network's table, kept up
 to date row by row; `cache` holds it and what else was computed already. `addressing` says who has which addresses.
 `gateway` assigns the addresses on the gateway bridge: the one thing that is decided here and not by managers, since no
-other node ever sees them.
+other node ever sees them. `gone_addresses` remembers the addresses of endpoints that have left.
 """
 
 from ..state import NODE, Netns

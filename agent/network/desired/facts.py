@@ -21,6 +21,7 @@ from ..networks import Attachment, Sandbox
 from .addressing import allocated_addresses, check_families, families, network_name, subnet
 from .cache import DesiredStateCache
 from .gateway import Gateway
+from .gone_addresses import GoneAddresses
 from .host import NetworkHostInfo
 from .table_index import TableIndex, index_table
 
@@ -38,6 +39,7 @@ class NetworkFacts:
     networks: Mapping[str, Network] = field(default_factory=dict[str, Network])
     tables: Mapping[str, NetworkTable] = field(default_factory=dict[str, NetworkTable])
     sandboxes: Mapping[str, Sandbox] = field(default_factory=dict[str, Sandbox])
+    gone: Mapping[str, GoneAddresses] = field(default_factory=dict[str, GoneAddresses])  # by network
     cache: DesiredStateCache = field(default_factory=DesiredStateCache, compare=False, repr=False)
 
     def with_interfaces(self, interfaces: frozenset[str]) -> "NetworkFacts":

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from covey import limits
 from covey.model.addressing import mac
 from covey.model.states import Affinity
 from covey.model.tables import NetworkTable, ServiceRow
@@ -10,6 +11,7 @@ from .. import firewall, names
 from ..firewall import (
     DSTNAT,
     FAMILIES,
+    FILTER,
     BaseChain,
     Chain,
     Family,
@@ -38,6 +40,9 @@ from .facts import (
 from .forwarding_rules import balance_rules, targets_at
 from .return_path import DEFAULT_ROUTE, ReturnPath, return_path
 from .table_index import TableIndex, virtual_ips_of
+
+HALF_CLOSED_TIMEOUT = "net/netfilter/nf_conntrack_tcp_timeout_close_wait"
+_GONE = "gone"
 
 
 def uses_gateway(sandbox: Sandbox) -> bool:
@@ -158,29 +163,43 @@ def task_sysctls(host: NetworkHostInfo, *, ipv6: bool) -> dict[str, str]:
     """Kernel settings of a task's namespace; the last two are Docker's, which images rely on.
 
     `be_liberal`: conntrack otherwise leaves the addresses of a TCP segment outside the window as they are. Then the task
-    does not know whom it is from, and resets the connection.
+    does not know whom it is from, and resets the connection. `close_wait`: it otherwise forgets a connection
+    60 s after the client has closed its sending side, and the answer finds no way back.
     """
     return {
         **overlay.netns_sysctls(host, ipv6=ipv6),
         "net/ipv4/conf/all/rp_filter": "0",  # packets may arrive by one interface and leave by another
         "net/ipv4/conf/default/rp_filter": "0",
         "net/netfilter/nf_conntrack_tcp_be_liberal": "1",
+        HALF_CLOSED_TIMEOUT: str(limits.half_closed_s),
         "net/ipv4/ip_unprivileged_port_start": "0",
         "net/ipv4/ping_group_range": "0 2147483647",
     }
 
 
 def vip_table(facts: NetworkFacts, sandbox: Sandbox, family: Family) -> NftTable:
-    """The table that sends connections to services' virtual addresses, in one family, to active endpoints."""
+    """The table that sends connections to services' virtual addresses, in one family, to active endpoints.
+
+    It also resets TCP connections to endpoints that are gone, new and open ones. UDP is left alone: a server that answers
+    a client which is gone would get an error from `sendto`, and few expect one.
+    """
     vip_chains = facts.cache.vip_chains[sandbox.task_id, family] = _vip_chains(facts, sandbox, family)
     # The first rule has no effect of its own. The kernel tracks connections only while a rule needs that, and connections
     # must go on when the last backend is removed.
     rules = ((firewall.IsDnatted(),), (firewall.VmapJump("services"),))
     output = Chain("output", rules, BaseChain("nat", Hook.OUTPUT, DSTNAT))
+    gone = dict[str, str]()
+    for attachment in overlay_attachments(sandbox):
+        if known := facts.gone.get(attachment.network.id):
+            gone |= known.elements[family]
+    reset = (firewall.DestInSet(_GONE), firewall.IsTcp(), firewall.TcpReset())
     return NftTable(
         names.table_name(names.VIP_TABLE, family),
-        (output,),
-        (VerdictMap("services", KeyKind.ADDRESS, vip_chains.elements),),
+        (output, Chain("refusing", (reset,), BaseChain("filter", Hook.OUTPUT, FILTER))),
+        (
+            VerdictMap("services", KeyKind.ADDRESS, vip_chains.elements),
+            VerdictMap(_GONE, KeyKind.ADDRESS, gone, verdicts=False),
+        ),
         family,
         bulk_chains=vip_chains.chains,
     )

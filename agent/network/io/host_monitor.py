@@ -21,6 +21,7 @@ from covey.errors import CoveyError
 from covey.model.quantity import rounded
 
 from .. import names
+from ..desired.task import HALF_CLOSED_TIMEOUT
 from ..firewall import Family
 from ..host_problems import (
     HostProblem,
@@ -28,6 +29,7 @@ from ..host_problems import (
     HostSurvey,
     Severity,
     find_problems,
+    half_closed_denied,
     interface_lost,
     mtu_too_small,
     neighbour_limits_denied,
@@ -152,6 +154,7 @@ class HostMonitor:
 
     def check_settings(self) -> None:
         """Restore the kernel settings that networks need, if another program has changed them."""
+        _half_closed_timeout()  # it exists only once a table needs conntrack; `check` reports a refusal
         wanted = {
             path: value
             for path, value in self._have().get(NODE, Netns()).sysctls.items()
@@ -177,7 +180,7 @@ class HostMonitor:
             interfaces = macvlan_parents(self._channels)
             self.interfaces = tuple(sorted(interfaces))
             problems = [*self._find_problems(survey), *self._changed_settings(), *self._dropped_vxlan()]
-            problems += [*self._wrong_checksums(), *_neighbour_limits()]
+            problems += [*self._wrong_checksums(), *_neighbour_limits(), *_half_closed_timeout()]
         except (OSError, SubprocessError) as error:
             if str(error) != self._error:
                 _log.warning("cannot check this host for problems with networks: %s", error)
@@ -246,6 +249,17 @@ def _is_of_foreign_link(path: str) -> bool:
     """Tell whether a setting belongs to a link of the host, which another program may manage."""
     parts = path.split("/")
     return len(parts) == 5 and parts[3] != "all" and not names.link_is_ours(NODE, parts[3])
+
+
+def _half_closed_timeout() -> list[HostProblem]:
+    """Raise how long conntrack remembers half-closed connections, and never lower it; a problem if that is refused."""
+    try:
+        now = sysctl.read(None, [HALF_CLOSED_TIMEOUT]).get(HALF_CLOSED_TIMEOUT)
+        if now is not None and int(now) < limits.half_closed_s:
+            sysctl.write(None, {HALF_CLOSED_TIMEOUT: str(limits.half_closed_s)})
+    except OSError as error:
+        return [half_closed_denied(HALF_CLOSED_TIMEOUT.replace("/", "."), str(error.strerror))]
+    return []
 
 
 def _neighbour_limits() -> list[HostProblem]:

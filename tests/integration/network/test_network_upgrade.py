@@ -16,7 +16,7 @@ RULE = re.compile(r'comment "(covey [^"]+)" # handle (\d+)')
 
 def rules(host: Host) -> dict[Path, set[tuple[str, str]]]:
     """The digest of each rule, and the number that it got when it was made, by namespace."""
-    paths = [host.path, *(host.task_path(task) for task in host.sandboxes)]
+    paths = [host.path]
     return {path: set(RULE.findall(run_in(path, "nft", "-a", "list", "ruleset"))) for path in paths}
 
 

@@ -22,6 +22,7 @@ from ...firewall import (
     CtInvalid,
     CtMarkUnset,
     DestAddress,
+    DestInSet,
     DestIsLocal,
     DestPort,
     DestPortInSet,
@@ -117,6 +118,8 @@ def encode(statement: Statement, map_id: int, family: Family = Family.IPV4) -> b
             return _address(_LAYOUT[family_of(cidr)].source, cidr, negated)
         case DestAddress(cidr, negated):
             return _address(_LAYOUT[family_of(cidr)].destination, cidr, negated)
+        case DestInSet(name):
+            return _destination(family) + expression("lookup", text(1, name), u32_big(2, REGISTER))
         case Iifname(name, negated):
             return _meta(_META_IIFNAME, REGISTER) + _compare(_link_name(name), negated)
         case Oifname(name, negated):
@@ -182,8 +185,12 @@ def _l4proto(protocol: str) -> bytes:
 
 def vmap_by_address(name: str, family: Family = Family.IPV4) -> bytes:
     """Jump to the chain that the map has for the destination address."""
+    return _destination(family) + _verdict_of(name)
+
+
+def _destination(family: Family) -> bytes:
     layout = _LAYOUT[family]
-    return _payload(_NETWORK_HEADER, layout.destination, layout.bytes, REGISTER) + _verdict_of(name)
+    return _payload(_NETWORK_HEADER, layout.destination, layout.bytes, REGISTER)
 
 
 def vmap_by_port(name: str) -> bytes:
