@@ -33,6 +33,7 @@ EFFECT_RANK_LAST = "rank-last"
 EFFECT_EXCLUDE = "exclude"
 EFFECT_UNREACHABLE = "unreachable"
 
+_EXCLUDING = frozenset({EFFECT_EXCLUDE, EFFECT_UNREACHABLE})
 _SEEN_FROM_BOTH_ENDS = frozenset({PATH_BLOCKED, TUNNEL_BLOCKED})
 
 
@@ -102,6 +103,35 @@ def bounded(conditions: Iterable[NodeCondition]) -> tuple[NodeCondition, ...]:
     return tuple(NodeCondition(*map(cut, astuple(each))) for each in listed)
 
 
-def without_conditions(description: NodeDescription) -> NodeDescription:
-    """Return the part of a description that planners use: no condition decides where tasks run."""
-    return replace(description, conditions=()) if description.conditions else description
+def for_planners(description: NodeDescription) -> NodeDescription:
+    """Return a description without the conditions that have no effect."""
+    if not description.conditions:
+        return description
+    return replace(description, conditions=tuple(filter(_has_effect, description.conditions)))
+
+
+def excluding(node: Node) -> NodeCondition | None:
+    """Find a condition because of which a node gets no new tasks."""
+    return next((each for each in _effective(node) if each.effect in _EXCLUDING), None)
+
+
+def is_ranked_last(node: Node) -> bool:
+    """Tell whether other nodes are filled first."""
+    return bool(_effective(node))
+
+
+def is_unreachable(node: Node) -> bool:
+    """Tell whether the running tasks of a node get no requests."""
+    return any(each.effect == EFFECT_UNREACHABLE for each in _effective(node))
+
+
+def _effective(node: Node) -> Sequence[NodeCondition]:
+    """List the conditions that planners act on. They last through an election, in which no node is ready."""
+    conditions = node.description.conditions
+    if not conditions or node.status.state is NodeState.DOWN:
+        return ()
+    return [each for each in conditions if _has_effect(each)]
+
+
+def _has_effect(condition: NodeCondition) -> bool:
+    return bool(condition.effect) and not condition.peer_id

@@ -2,6 +2,7 @@
 
 from covey import limits
 
+from .conditions import excluding
 from .jobs import extent
 from .objects import MissingData, Node, Task
 from .quantity import duration_text
@@ -35,8 +36,17 @@ def left_data(task: Task) -> MissingData | None:
     return missing if missing is not None and missing.state >= DataState.EMPTY else None
 
 
+def waits_out_condition(node: Node | None) -> bool:
+    """Tell whether a node has a condition that keeps tasks from their data. Only people end that wait, as by a drain."""
+    return (
+        node is not None and node.spec.availability is not Availability.DRAIN and excluding(node) is not None
+    )
+
+
 def data_wait_ns(cluster: ClusterSpec, spec: ServiceSpec, node: Node | None = None) -> int:
     """Return how long a task of a service waits for the node that has its data."""
+    if waits_out_condition(node):
+        return FOREVER_NS
     if spec.task.placement.data_wait_ns is not None:
         return spec.task.placement.data_wait_ns
     if cluster.data_wait is None:

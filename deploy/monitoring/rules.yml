@@ -100,6 +100,14 @@ groups:
           summary: The loss of one more manager would leave the cluster without a majority
           runbook: docs/how-to/answer-alerts.md#coveyquorumatrisk
 
+      - alert: CoveyManagerLocked
+        expr: (covey_node_locked > 0) * on (instance) group_left (node) covey_node_info
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The manager {{ $labels.node }} waits for `covey unlock`"
+          runbook: docs/how-to/answer-alerts.md#coveymanagerlocked
+
       - alert: CoveyNodeDown
         expr: max by (state) (swarm_manager_nodes{state!="ready"}) > 0
         for: 1m

@@ -6,14 +6,15 @@
 
 In both cases the task says so in `missing_data`. Once the slot has waited for as long as its service allows, or when
 people ask for it, the task is *released*: it, or its replacement, takes another node unless that of the data can take it
-after all. A new leader counts the wait anew, and it pauses while most nodes are silent.
+after all. A new leader counts the wait anew, and it pauses while most nodes are silent. The time for which
+the node has a condition does not count either: it begins anew afterwards.
 
 While a volume is moved, the tasks that have it are stopped. Their replacements wait for the move to end.
 """
 
 from msgspec.structs import replace
 
-from covey.model.missing_data import awaited_data, left_data, waiting_text
+from covey.model.missing_data import awaited_data, left_data, waiting_text, waits_out_condition
 from covey.model.objects import MissingData, Node, Task
 from covey.model.specs import FOREVER_NS
 from covey.model.states import Availability, DataState, NodeState, TaskState
@@ -94,7 +95,7 @@ def _on_silent_node(ctx: ServiceContext, task: Task) -> MissingData | None:
 
 def _release_when_due(ctx: ServiceContext, slot: Slot) -> None:
     waiting = [(task, missing) for task in slot.live if (missing := awaited_data(task)) is not None]
-    if not waiting:
+    if not waiting or waits_out_condition(ctx.plan.node(waiting[0][1].node_id)):
         ctx.tracker.data_awaited_since_ms.pop(slot.key, None)
         return
     clock = ctx.plan.data_clock

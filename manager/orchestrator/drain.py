@@ -12,6 +12,9 @@ down. The deadline counts from when this leader first saw the node drained. So c
 a new leader counts anew.
 
 If the node is set to active before that, it keeps the tasks that still run there, and surplus replacements are stopped.
+
+A condition that makes the tasks of a node unreachable has them replaced in the same way, but without a deadline. Tasks
+with local volumes stay, and so do those of jobs and global services.
 """
 
 from collections.abc import Mapping
@@ -70,7 +73,7 @@ def may_stay(ctx: ServiceContext, task: Task) -> bool:
 def replace_tasks(ctx: ServiceContext) -> bool:
     """Replace the tasks that are to leave drained nodes; tells whether there are any."""
     known = ctx.tracker.drain_replacements
-    if not ctx.plan.drain_until_ms or ctx.is_job or ctx.is_global:
+    if not (ctx.plan.drain_until_ms or ctx.plan.unreachable_nodes) or ctx.is_job or ctx.is_global:
         known.clear()
         return False
     draining = False
@@ -86,7 +89,10 @@ def replace_tasks(ctx: ServiceContext) -> bool:
 
 
 def is_leaving(ctx: ServiceContext, task: Task) -> bool:
-    """Tell whether a task is on a drained node, and may still run there."""
+    """Tell whether a task runs only until another one takes over: its node is drained, or cannot be reached."""
+    if task.node_id in ctx.plan.unreachable_nodes:
+        stays = ctx.is_job or ctx.is_global or task.revision_id in ctx.volumes
+        return task.status.state is TaskState.RUNNING and not stays
     return task.node_id in ctx.plan.drain_until_ms and may_stay(ctx, task)
 
 

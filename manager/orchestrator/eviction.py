@@ -6,14 +6,16 @@ There are two reasons. The task says in its status which one it was.
   and so may what runs on one that is down (`silent_nodes`).
 * Its node has changed so that the task does not fit there any more. Somebody took a label off a node. Or a host came back
   with less memory, another processor, without its GPU or without what encrypts. Where there is not enough for all, the
-  newest tasks go until the rest fits.
+  newest tasks go until the rest fits. Or a condition excludes the node: tasks that have not started go.
 
 A paused node keeps what it has.
 """
 
 from collections import Counter
+from collections.abc import Iterable
 
 from covey.model import network_options
+from covey.model.conditions import excluding
 from covey.model.constraint import parse_all
 from covey.model.names import node_name
 from covey.model.objects import Endpoint, Network, Node, Revision, Task
@@ -167,6 +169,15 @@ def lost_encryption(view: View, node: Node) -> dict[str, str]:
         if name:
             why[task.id] = f"network {name} is encrypted, and node {node_name(node)} can no longer encrypt"
     return why
+
+
+def cannot_start(node: Node, tasks: Iterable[Task]) -> dict[str, str]:
+    """Say which tasks of a node got there just before a condition excluded it: their ids, with the reason."""
+    condition = excluding(node)
+    if condition is None or not is_evictable(node):
+        return {}
+    waiting = (task for task in tasks if _occupies_node(task) and task.status.state < TaskState.STARTING)
+    return {task.id: f"node {node_name(node)}: {condition.cause}" for task in waiting}
 
 
 def _encrypted_network(view: View, task: Task) -> str:

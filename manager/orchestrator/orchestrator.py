@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.feature_level import SILENT_TASKS
-from covey.model.conditions import without_conditions
+from covey.model.conditions import for_planners, is_unreachable
 from covey.model.objects import Cluster, Network, Node, Object, Revision, Service, Task, VolumeLocation
 from covey.model.states import NodeState, TaskState
 from manager.allocator.allocator import differ_in_addresses
@@ -66,6 +66,7 @@ class Orchestrator:
         self._keeping_nodes: set[str] = set()  # those that keep their tasks in a mass silence
         self._data_clock = PausingClock()
         self._usable_nodes: set[str] = set()  # those that do not lose their tasks
+        self._unreachable_nodes: set[str] = set()  # by a condition: their tasks are replaced
         self._changed_nodes: set[str] = set()  # their tasks may have to leave
         # Tasks that must leave, with the reason, by node; until all services have been looked at.
         self._evictions: dict[str, dict[str, str]] = {}
@@ -161,6 +162,8 @@ class Orchestrator:
         (self._keeping_nodes.add if keeps else self._keeping_nodes.discard)(id)
         usable = isinstance(after, Node) and not loses_tasks(after) and not keeps
         (self._usable_nodes.add if usable else self._usable_nodes.discard)(id)
+        unreachable = isinstance(after, Node) and eviction.is_evictable(after) and is_unreachable(after)
+        (self._unreachable_nodes.add if unreachable else self._unreachable_nodes.discard)(id)
         self._drains.observe(id, after if isinstance(after, Node) else None)
         if isinstance(after, Node) and after.status.state is NodeState.DOWN:
             self._down_since_ms.setdefault(id, None)
@@ -264,6 +267,7 @@ class Orchestrator:
             objects_max,
             history,
             frozenset(self._given_up),
+            unreachable_nodes=frozenset(self._unreachable_nodes),
             outages=self._outages,
             marks_silence=cluster is not None and cluster.feature_level >= SILENT_TASKS.level,
             data_clock=self._data_clock,
@@ -286,10 +290,19 @@ class Orchestrator:
         for node_id in sorted(self._changed_nodes):
             tasks = draft.find(Task, BY_NODE, node_id)
             self._dirty |= dict.fromkeys(task.service_id for task in tasks)
+            for location in draft.find(
+                VolumeLocation, BY_NODE, node_id
+            ):  # how long tasks wait for it may differ
+                for name in sorted({claim.service for claim in location.claims}):
+                    self._mark_named(name)
             self._evictions.pop(node_id, None)
             node = draft.get(Node, node_id)
             if node is not None and tasks:
-                found = {**eviction.over_capacity(draft, node), **eviction.lost_encryption(draft, node)}
+                found = {
+                    **eviction.over_capacity(draft, node),
+                    **eviction.lost_encryption(draft, node),
+                    **eviction.cannot_start(node, tasks),
+                }
                 if found:
                     self._evictions[node_id] = found
         self._changed_nodes.clear()
@@ -419,8 +432,8 @@ def _changes_data_rules(before: Object | None, after: Object | None) -> bool:
 def _is_same_for_tasks(before: Node, after: Node) -> bool:
     """Tell whether a node's change means nothing to tasks."""
     same_status = replace(before.status, message=after.status.message) == after.status
-    return same_status and (before.spec, without_conditions(before.description), before.role) == (
+    return same_status and (before.spec, for_planners(before.description), before.role) == (
         after.spec,
-        without_conditions(after.description),
+        for_planners(after.description),
         after.role,
     )

@@ -41,6 +41,8 @@ class PlanContext:
     """The tasks that must leave their node because it lacks something now: their ids, with the reason."""
     drain_until_ms: Mapping[str, int] = field(default_factory=dict[str, int])
     """The deadlines of the drained nodes that may keep their tasks for now."""
+    unreachable_nodes: frozenset[str] = frozenset()
+    """Nodes whose running tasks get no requests, because of a condition."""
     outages: OutageDetector = field(default_factory=OutageDetector)
     marks_silence: bool = False
     """Whether all managers can read `Task.silence`."""

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import chain, count, islice
 
+from covey.model.conditions import excluding
 from covey.model.objects import Node, Revision, Service
 from covey.model.states import Availability, NodeState, ServiceModeKind, TaskState
 from covey.model.volumes import writes_files
@@ -26,8 +27,8 @@ def adjust_slots(ctx: ServiceContext) -> list[Slot]:
 def _adjust_global(ctx: ServiceContext) -> list[Slot]:
     """Remove the slots of nodes that are gone, and have one on every node that can run a task now.
 
-    A paused node, and one whose state is unknown for the moment, keeps its task and gets no new one. A task that must
-    leave its node has been told to stop already: see `eviction`.
+    A node that is paused, excluded by a condition, or in an unknown state for the moment keeps its task and gets no new
+    one. So no rollout waits for it. A task that must leave its node has been told to stop already: see `eviction`.
     """
     plan = ctx.plan
     filled: list[Slot] = []
@@ -48,7 +49,7 @@ def _adjust_global(ctx: ServiceContext) -> list[Slot]:
 
 def _can_run(node: Node, ctx: ServiceContext) -> bool:
     ready = node.status.state is NodeState.READY and node.spec.availability is Availability.ACTIVE
-    return ready and ctx.fits(node)
+    return ready and excluding(node) is None and ctx.fits(node)
 
 
 # --- replicated services ---

@@ -9,6 +9,7 @@ from collections.abc import Hashable, Sequence
 from typing import NamedTuple, Protocol
 
 from covey.feature_level import needed_by_agents, newest
+from covey.model.conditions import excluding
 from covey.model.constraint import Constraint
 from covey.model.names import listed
 from covey.model.network_options import MACVLAN, encrypted, parent
@@ -113,6 +114,27 @@ class ReadyFilter:
         if state is not NodeState.READY:
             return state.name.lower()
         return {Availability.DRAIN: "drained", Availability.PAUSE: "paused"}.get(availability, "busy")
+
+
+class ConditionFilter:
+    """The node reports no condition under which a new task cannot work."""
+
+    name = "condition"
+
+    def prepare(self, group: TaskGroup) -> bool:
+        """It applies to every task."""
+        return True
+
+    def capacity(self, info: NodeInfo) -> int:
+        """All or nothing."""
+        return UNLIMITED if excluding(info.node) is None else 0
+
+    def explain(self, nodes: Sequence[NodeInfo]) -> Reason:
+        """Give cause and remedy of the first node, in its own words."""
+        condition = excluding(nodes[0].node)
+        assert condition is not None, "the node was ruled out by this filter"
+        others = "; `covey system audit` has the others" if nodes[1:] else ""
+        return Reason(f"{nodes[0].name}: {condition.cause}{others}", condition.remedy)
 
 
 class ResourceFilter:
@@ -433,6 +455,7 @@ FILTERS: tuple[type[Filter], ...] = (
     IPv6Filter,
     ParentInterfaceFilter,
     ReadyFilter,
+    ConditionFilter,
     ResourceFilter,
     GenericResourceFilter,
     HostPortFilter,

@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable
 
 import numpy as np
 
-from covey.model.conditions import without_conditions
+from covey.model.conditions import for_planners, is_ranked_last
 from covey.model.names import node_name
 from covey.model.objects import Node
 from covey.model.specs import GenericResource
@@ -139,6 +139,8 @@ class NodeSet:
         """Nodes that have changed, or what they run."""
         self.active_tasks: IntArray = np.zeros(0, np.int64)
         """The number of active tasks of each node of `sorted`."""
+        self.ranked_last: set[str] = set()
+        """The nodes with a condition that has an effect."""
         self._reservations: dict[str, Reservation] = {}
         self._slots: dict[str, dict[int, tuple[str, ...]]] = {}  # tasks by service and slot
         self._nodes_of_service: dict[str, set[NodeInfo]] = {}
@@ -168,6 +170,7 @@ class NodeSet:
     def observe_node(self, id: str, node: Node | None) -> None:
         """Take note of a node as it is now; None if it was removed."""
         info = self.nodes.get(id)
+        (self.ranked_last.add if node is not None and is_ranked_last(node) else self.ranked_last.discard)(id)
         if node is None:
             if info is not None:
                 del self.nodes[id]
@@ -187,12 +190,12 @@ class NodeSet:
         else:
             if (
                 info.node.spec,
-                without_conditions(info.node.description),
+                for_planners(info.node.description),
                 info.node.status,
                 info.node.role,
             ) != (
                 node.spec,
-                without_conditions(node.description),
+                for_planners(node.description),
                 node.status,
                 node.role,
             ):

@@ -52,6 +52,7 @@ class Placer:
         """
         infos = self._nodes.sorted()
         capacities = self._capacities.get(group)
+        group.ranked_last = self._nodes.ranked_last
         feasible = self._by_last_failure(np.flatnonzero(capacities), group.last_failure_ms)
         of_service, total = np.zeros(len(infos), np.int64), self._nodes.active_tasks.copy()
         for info in self._nodes.nodes_of_service(group.service.id):
@@ -100,4 +101,6 @@ def describe_choice(group: TaskGroup, feasible: int, nodes: int) -> str:
     labels = ", ".join(each.spread for each in group.placement.preferences)
     where = f"all {nodes} nodes" if feasible == nodes else f"the {feasible} of {nodes} nodes that fit"
     text = f"tasks are spread {f'by {labels}' if labels else 'evenly'} over {where}"
-    return f"{text}; those where they keep failing come last" if group.failing_nodes else text
+    last = {"with a condition": group.ranked_last, "where they keep failing": group.failing_nodes}
+    which = " or ".join(words for words, ids in last.items() if ids)
+    return f"{text}; those {which} come last" if which else text

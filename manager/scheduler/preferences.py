@@ -4,6 +4,7 @@ Each puts nodes into tiers. A tier is used only once those before it are full; w
 a rule that packs tasks tightly, or keeps good nodes for those who need them, is one more class here.
 """
 
+from collections.abc import Collection
 from typing import Protocol
 
 from .node_set import NodeInfo
@@ -38,7 +39,23 @@ class AvoidFailingNodes:
         return int(info.node.id in self._failing)
 
 
-PREFERENCES: tuple[type[Preference], ...] = (AvoidFailingNodes,)
+class AvoidNodesWithConditions:
+    """Prefers nodes that report nothing wrong (`covey.model.conditions`)."""
+
+    def __init__(self) -> None:
+        self._last: Collection[str] = ()
+
+    def prepare(self, group: TaskGroup) -> bool:
+        """It applies while some node has a condition with an effect."""
+        self._last = group.ranked_last
+        return bool(self._last)
+
+    def tier(self, info: NodeInfo) -> int:
+        """Those nodes come last."""
+        return int(info.node.id in self._last)
+
+
+PREFERENCES: tuple[type[Preference], ...] = (AvoidFailingNodes, AvoidNodesWithConditions)
 """The first one that puts two nodes into different tiers decides."""
 
 

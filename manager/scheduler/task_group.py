@@ -1,6 +1,6 @@
 """A task group: pending tasks of one service and revision. They are alike, so a node can take any of them or none."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -38,6 +38,8 @@ class TaskGroup:
     view: View
     failing_nodes: frozenset[str] = frozenset()
     """Nodes on which many tasks of the group failed recently."""
+    ranked_last: Collection[str] = ()
+    """Nodes with a condition."""
     last_failure_ms: Mapping[str, int] = field(default_factory=dict[str, int])
     """When a task of the group last failed, by node."""
     volumes: ServiceVolumes | None = None

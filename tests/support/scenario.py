@@ -11,11 +11,13 @@ in commit order. `tests/scenarios/rewrite.py` regenerates the output.
     describe a cpus=2 gpu=x,y   keep job:1                      rollback web [2] | resume web
     hold web:2 preparing        release web:2               ask-network back [ingress]
     drop-network back           cut a b           deploy db image=db:2; web depends=db
+    condition a exclude         condition a
 
 A network may be `ipv6` or `ipv6-only`. `ask-network` and `drop-network` go through the control API, which may refuse
 them. Tasks of an image fail at their start after `break`, and are rejected after `lose`. `cut` is `down` in a mass
 silence. `silence` turns an agent's reports off or on. A job's task completes after one second, unless its image was given
-to `keep`. `deploy` changes the named services in a stack's file, and deploys all of it.
+to `keep`. `deploy` changes the named services in a stack's file, and deploys all of it. `condition` has a node report one
+with that effect, or none.
 """
 
 from collections.abc import Callable, Iterator
@@ -25,7 +27,7 @@ from msgspec.structs import replace
 
 from covey.errors import Refused
 from covey.model.names import place_name
-from covey.model.objects import Endpoint, Network, Node, Object, Revision, Service, Task
+from covey.model.objects import Endpoint, Network, Node, NodeCondition, Object, Revision, Service, Task
 from covey.model.specs import (
     FOREVER_NS,
     ContainerSpec,
@@ -159,6 +161,11 @@ class World(PlannerCluster):
                 self.set_node(name, **dict(word.split("=", 1) for word in words))
             case "describe", [name, *words]:
                 self.describe(name, **resources_of(words))
+            case "condition", [name, *effects]:
+                found = tuple(
+                    NodeCondition("trouble", "it is broken", "mend it", effect=each) for each in effects
+                )
+                self.describe(name, conditions=found)
             case "silence", [name]:
                 self.silent ^= {name}
             case "fail", [name, *how]:
