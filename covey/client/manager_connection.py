@@ -2,7 +2,8 @@
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
 from covey import limits
@@ -12,7 +13,7 @@ from covey.model.states import NodeRole
 from covey.wire.channel import connect_control
 
 from .connection import open_socket
-from .daemon import connect_daemon
+from .daemon import DaemonInfo, connect_daemon
 from .host import Host
 from .retry import retry_unavailable
 
@@ -46,6 +47,19 @@ async def wait_for_manager(host: Host) -> None:
 
 async def _manager_returns(host: Host, refusal: FailedPrecondition) -> None:
     """Wait for a manager that coveyd is starting, on a busy host for longer. Raise `refusal` if coveyd runs none."""
+    info = await _daemon_info(host, refusal)
+    if not _is_starting(info):
+        with suppress(Unavailable):
+            return await retry_unavailable(
+                partial(_check_manager, host, info), timeout_s=limits.failover_timeout_s
+            )
+        # The last manager may have been stopping, or have just died.
+        info = await _daemon_info(host, refusal)
+    timeout_s = limits.manager_ready_ms / 1000 if _is_starting(info) else 0
+    return await retry_unavailable(partial(_check_manager, host, info), timeout_s=timeout_s)
+
+
+async def _daemon_info(host: Host, refusal: FailedPrecondition) -> DaemonInfo:
     try:
         async with asyncio.timeout(limits.status_timeout_s), connect_daemon(host) as daemon:
             info = await daemon.info()
@@ -53,22 +67,22 @@ async def _manager_returns(host: Host, refusal: FailedPrecondition) -> None:
         raise refusal from None
     if info.locked:
         raise FailedPrecondition(info.problem)
+    return info
 
-    async def check() -> None:
-        try:
-            host.check_manager()
-        except FailedPrecondition as error:
-            if info.role is not NodeRole.MANAGER:
-                raise
-            died = [process.last_error for process in info.processes if process.name == "manager"]
-            why = f" (it {died[0]})" if any(died) else ""
-            raise Unavailable(
-                f"the manager on this node does not answer{why}; coveyd keeps restarting it: see the log of coveyd, "
-                "and `covey info` for the state of its processes"
-            ) from error
 
-    starting = bool(info.under_way) or any(
-        process.name == "manager" and process.running for process in info.processes
-    )
-    timeout_s = limits.manager_ready_ms / 1000 if starting else limits.failover_timeout_s
-    await retry_unavailable(check, timeout_s=timeout_s)
+def _is_starting(info: DaemonInfo) -> bool:
+    return bool(info.under_way) or any(each.name == "manager" and each.running for each in info.processes)
+
+
+async def _check_manager(host: Host, info: DaemonInfo) -> None:
+    try:
+        host.check_manager()
+    except FailedPrecondition as error:
+        if info.role is not NodeRole.MANAGER:
+            raise
+        died = [process.last_error for process in info.processes if process.name == "manager"]
+        why = f" (it {died[0]})" if any(died) else ""
+        raise Unavailable(
+            f"the manager on this node does not answer{why}; coveyd keeps restarting it: see the log of coveyd, "
+            "and `covey info` for the state of its processes"
+        ) from error

@@ -1,7 +1,6 @@
 """Clients of Docker's API read a cluster: the real `docker` command, and the requests of Traefik and Prometheus."""
 
 import json
-import signal
 from contextlib import suppress
 from pathlib import Path
 
@@ -157,18 +156,15 @@ def test_a_reload_of_the_settings_closes_and_opens_the_socket(dev: DevCluster) -
     path, settings = dev.paths.docker_socket("m1"), dev.paths.home("m1") / "coveyd.toml"
     before = settings.read_text()
 
-    def reload(text: str) -> None:
-        settings.write_text(text)
-        dev.kill("m1", "node", signal.SIGHUP)
-
     def answers() -> bool:
         with suppress(ConnectionRefusedError, FileNotFoundError):
             return ask(path, "/_ping")[0].status == 200
         return False
 
     dev.until("the gateway", answers)
-    reload("".join(line for line in before.splitlines(True) if not line.startswith("docker-socket")))
+    without = "".join(line for line in before.splitlines(True) if not line.startswith("docker-socket"))
     try:
+        dev.restart_with("m1", without)
         dev.until("the socket to close", lambda: not answers())
         mount = "type=bind,source=/var/run/docker.sock,target=/var/run/docker.sock"
         where = "--constraint=node.role==manager"
@@ -177,8 +173,7 @@ def test_a_reload_of_the_settings_closes_and_opens_the_socket(dev: DevCluster) -
         dev.until("the remedy", lambda: remedy in dev.covey("service", "ps", "--no-trunc", "panel"))
         dev.covey("service", "rm", "panel")
     finally:
-        reload(before)
+        dev.restart_with("m1", before)
 
     dev.until("the gateway to come back", answers)
-    dev.power_on()
     assert {each["Description"]["Hostname"] for each in get(path, "/nodes")} == set(dev.config.nodes)

@@ -1,14 +1,11 @@
 """People operate a cluster from another machine: `covey` by TCP and ssh, and the real `docker` command by TCP."""
 
-import os
 import shutil
-import signal
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from devcluster import members
 from devcluster.paths import address_of
 from tests.support.dev_cluster import DevCluster
 from tests.support.elsewhere import BIN, Elsewhere
@@ -27,23 +24,11 @@ COVEY_HOST=unix://SOCKET exec COVEY "$@"
 @pytest.fixture
 def elsewhere(dev: DevCluster, tmp_path: Path) -> Iterator[Elsewhere]:
     """With a port for Docker's clients on m1."""
-    file = dev.paths.home("m1") / "coveyd.toml"
-    settings = file.read_text()
-    (coveyd,) = members.processes_of_module(dev.paths, "m1", "node")
-    file.write_text(f'{settings}docker-address = "0.0.0.0"\n')
-    before = members.processes_of_module(dev.paths, "m1", "manager")
-    os.kill(coveyd, signal.SIGHUP)
-    dev.until("the new manager", lambda: _is_replaced(dev, before))
+    settings = (dev.paths.home("m1") / "coveyd.toml").read_text()
+    dev.restart_with("m1", f'{settings}docker-address = "0.0.0.0"\n')
+    dev.until_gateways_answer()
     yield Elsewhere(dev, tmp_path)
-    before = members.processes_of_module(dev.paths, "m1", "manager")
-    file.write_text(settings)
-    os.kill(coveyd, signal.SIGHUP)
-    dev.until("the next manager", lambda: _is_replaced(dev, before))
-
-
-def _is_replaced(dev: DevCluster, before: list[int]) -> bool:
-    now = members.processes_of_module(dev.paths, "m1", "manager")
-    return not set(before) & set(now) and bool(dev.covey("node", "ls", "-q", node="m1"))
+    dev.restart_with("m1", settings)
 
 
 def test_people_operate_the_cluster_from_another_machine(elsewhere: Elsewhere, dev: DevCluster) -> None:

@@ -1,7 +1,6 @@
 """Templates, generic resources and refusals, as people meet them on a cluster."""
 
 import json
-import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import takewhile
@@ -97,16 +96,13 @@ def test_impossible_services_are_refused_and_not_stored(dev: DevCluster) -> None
 @contextmanager
 def offering(dev: DevCluster, node: str, *resources: str) -> Iterator[None]:
     """Have a node offer other resources: its settings are changed and read again."""
-    settings = dev.paths.home(node) / "coveyd.toml"
-    before = settings.read_text()
+    before = (dev.paths.home(node) / "coveyd.toml").read_text()
     lines = [line for line in before.splitlines() if not line.startswith("generic-resource")]
-    settings.write_text("\n".join([*lines, f"generic-resource = {json.dumps(resources)}"]) + "\n")
-    dev.kill(node, "node", signal.SIGHUP)
+    dev.restart_with(node, "\n".join([*lines, f"generic-resource = {json.dumps(resources)}"]) + "\n")
     try:
         yield
     finally:
-        settings.write_text(before)
-        dev.kill(node, "node", signal.SIGHUP)
+        dev.restart_with(node, before)
         dev.until("the node to offer nothing again", lambda: not offered(dev, node))
 
 

@@ -106,6 +106,19 @@ class DevCluster:
             with suppress(ProcessLookupError):
                 os.kill(pid, number)
 
+    def restart_with(self, node: str, settings: str) -> None:
+        """Give a node another `coveyd.toml`, which restarts its processes; wait until the new ones answer."""
+
+        def processes() -> set[int]:
+            modules = ("manager", "agent", "gateway")
+            return {pid for each in modules for pid in members.processes_of_module(self.paths, node, each)}
+
+        before = processes()
+        (self.paths.home(node) / "coveyd.toml").write_text(settings)
+        self.kill(node, "node", signal.SIGHUP)
+        self.until_none(f"processes of {node} with the old settings", lambda: before & processes())
+        self.until_agents_answer()
+
     def refused(self, *arguments: str, node: str = "") -> str:
         """The error message of a command that must fail."""
         with pytest.raises(CoveyError) as refused:

@@ -147,7 +147,7 @@ class FakeCluster:
         ]
         servers = [
             await wire.serve_unix(self.root / "manager.sock", people),
-            await wire.serve_unix(self.root / "covey.sock", _daemon()),
+            await wire.serve_unix(self.root / "covey.sock", daemon_bindings()),
         ]
         running = [
             asyncio.create_task(feed.run()),
@@ -196,7 +196,7 @@ async def _token(role: NodeRole, rotate: bool) -> str:
     return TOKEN
 
 
-def _daemon() -> list[Binding]:
+def daemon_bindings() -> list[Binding]:
     return [
         bind(NodeDaemonService.info, _info),
         bind(NodeDaemonService.init, _init),
