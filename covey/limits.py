@@ -224,6 +224,7 @@ report_node_bytes_max = 1024 * 1024  # of those of one node; it must fit into th
 audit_period_s = 600.0  # roughly how often a node audits itself, which takes a fraction of a second
 audits_at_once = 4  # requested audits on a leader or a node, including waiting ones
 audit_settle_ms = 1_500  # a problem counts only if it still exists after this time
+audit_table_wait_s = 10.0  # a node that has not applied a table after this time is reported
 audit_node_s = 40.0  # for the whole audit of a node, including repairs
 audit_wait_s = 45.0  # for a node to respond with its audit
 audit_answer_bytes_max = 2 * 1024 * 1024

@@ -15,7 +15,7 @@ from covey.errors import CoveyError, NotLeader, ResourceExhausted
 from covey.ids import new_id
 from covey.model.audit import AuditReport, Finding, counts, summary
 from covey.model.conditions import ConditionInEffect, in_effect
-from covey.model.objects import AuditSummary, Node
+from covey.model.objects import AuditSummary, Node, Task
 from covey.model.states import NodeState
 from covey.v1 import audit_pb2
 from covey.v1 import control_pb2 as pb
@@ -27,7 +27,7 @@ from manager.allocator.allocator import Allocator
 from manager.dispatcher.sessions import Sessions
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.lookup import find_node
-from manager.store.store import Store
+from manager.store.store import Store, Watch
 
 from . import store_audit
 from .store_audit import StoreAudit
@@ -35,6 +35,7 @@ from .store_audit import StoreAudit
 log = logging.getLogger(__name__)
 
 _CHECK_PERIOD_S = 1.0  # how often it is checked whether the nodes that were asked are still connected
+_TABLE_CHECK_PERIOD_S = 0.2
 
 
 class AuditedDispatcher(Protocol):
@@ -103,12 +104,14 @@ class ClusterAuditServer:
             raise ResourceExhausted(
                 f"{len(self._running)} audits are already running; try again when one of them has finished"
             )
-        began_s = time.monotonic()
         audit_id, running = new_id(self._rng), _RunningAudit()
         self._running[audit_id] = running
         reports: dict[str, AuditReport] = {}
+        watch = self._store.watch()
+        changed = asyncio.create_task(_changed_tasks(watch))
         try:
             first = await self._audit_store(dispatcher)
+            first_at_s = time.monotonic()
             question = AuditQuestion(audit_id=audit_id, repair=request.repair)
             if request.describe:
                 question.file_bytes = min(
@@ -124,13 +127,13 @@ class ClusterAuditServer:
                         _add_conditions(node, conditions)
                         reports[node.node_id] = from_message(node.report, AuditReport)
                 yield pb.AuditClusterResponse(nodes=audited)
-            await asyncio.sleep(max(0.0, began_s + self.settle_ms / 1000 - time.monotonic()))
-            second = await self._audit_store(self._leader_dispatcher())
+            second = await self._audit_store_again(first, first_at_s)
         finally:
             del self._running[audit_id]
+            watch.close()
         findings = [
             *store_audit.persistent_findings(self._store, first, second),
-            *store_audit.task_findings(self._store, first, second, reports),
+            *store_audit.task_findings(self._store, first, second, reports, await changed),
         ]
         report = _report(findings, second)
         self.last_summary = summary(report)
@@ -154,6 +157,18 @@ class ClusterAuditServer:
         return replace(
             found, findings=(*found.findings, *cached), lagging_tables=dict(dispatcher.core.lagging_tables())
         )
+
+    async def _audit_store_again(self, first: StoreAudit, first_at_s: float) -> StoreAudit:
+        """Audit once what was being changed at the first audit has had time to settle.
+
+        A node applies a table only between other changes of its networks, which takes seconds while many tasks start.
+        """
+        await asyncio.sleep(max(0.0, first_at_s + self.settle_ms / 1000 - time.monotonic()))
+        while time.monotonic() < first_at_s + limits.audit_table_wait_s:
+            if not store_audit.still_lagging(first, dict(self._leader_dispatcher().core.lagging_tables())):
+                break
+            await asyncio.sleep(_TABLE_CHECK_PERIOD_S)
+        return await self._audit_store(self._leader_dispatcher())
 
     async def run_periodically(self) -> None:
         """Audit what the managers keep at intervals, for as long as this manager leads. `last_summary` has the result."""
@@ -179,8 +194,7 @@ class ClusterAuditServer:
 
     async def _audit_managers(self) -> AuditReport:
         first = await self._audit_store(self._leader_dispatcher())
-        await asyncio.sleep(self.settle_ms / 1000)
-        second = await self._audit_store(self._leader_dispatcher())
+        second = await self._audit_store_again(first, time.monotonic())
         return _report(list(store_audit.persistent_findings(self._store, first, second)), second)
 
     # --- asking ---
@@ -263,6 +277,11 @@ class ClusterAuditServer:
         node = self._store.get(Node, node_id)
         name = node.description.hostname if node is not None else ""
         return pb.AuditedNode(node_id=node_id, hostname=name, unanswered=unanswered)
+
+
+async def _changed_tasks(watch: Watch) -> set[str]:
+    """Return the ids of the tasks that change until the watch is closed."""
+    return {change.id async for commit in watch for change in commit.changes if change.kind is Task}
 
 
 def _add_conditions(node: pb.AuditedNode, conditions: Sequence[ConditionInEffect]) -> None:

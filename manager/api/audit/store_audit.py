@@ -1,6 +1,6 @@
 """Finds errors in what the managers keep: the store, the allocator's cache and the network tables."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from random import Random
 
@@ -106,23 +106,36 @@ def persistent_findings(view: View, first: StoreAudit, second: StoreAudit) -> It
     """Return what both audits found, and the nodes that have not applied a table since the first of them."""
     before = set(first.findings)
     yield from dict.fromkeys(each for each in second.findings if each in before)
-    for key, (sent, _) in first.lagging_tables.items():
-        now = second.lagging_tables.get(key)
-        if now is None or now[1] >= sent:
-            continue
-        node_id, network_id = key
+    for (node_id, network_id), (sent, applied) in still_lagging(first, second.lagging_tables).items():
         network = view.get(Network, network_id)
         place = network.spec.name if network is not None else network_id
         words = (
-            f"node {name_of_node(view, node_id)} still follows {_text(now[1])}, but was sent {_text(sent)}"
+            f"node {name_of_node(view, node_id)} still follows {_text(applied)}, but was sent {_text(sent)}"
         )
         yield Finding("table", place, words)
 
 
+def still_lagging(first: StoreAudit, now: SentAndApplied) -> SentAndApplied:
+    """Return the tables that nodes had been sent at the first audit, and have not applied yet."""
+    return {
+        key: (sent, now[key][1])
+        for key, (sent, _) in first.lagging_tables.items()
+        if key in now and now[key][1] < sent
+    }
+
+
 def task_findings(
-    view: View, first: StoreAudit, second: StoreAudit, reports: Mapping[str, AuditReport]
+    view: View,
+    first: StoreAudit,
+    second: StoreAudit,
+    reports: Mapping[str, AuditReport],
+    changed: Iterable[str] = (),
 ) -> Iterator[Finding]:
-    """Compare the tasks that nodes say they have with those they were given."""
+    """Compare the tasks that nodes say they have with those they were given.
+
+    `changed` are the ids of the tasks that changed between the two audits: some came and went, so that neither saw them.
+    """
+    known = first.all_tasks.union(second.all_tasks, changed)
     for node_id, report in reports.items():
         node, has = name_of_node(view, node_id), set(report.task_ids)
         expected = first.accepted_tasks.get(node_id, frozenset()) & second.accepted_tasks.get(
@@ -130,7 +143,7 @@ def task_findings(
         )
         for task_id in sorted(expected - has) if not report.omitted_tasks else ():
             yield Finding("task", task_id, f"node {node} accepted it, but does not have it any more")
-        for task_id in sorted(has - first.all_tasks - second.all_tasks):
+        for task_id in sorted(has - known):
             yield Finding("task", task_id, f"node {node} has it, but the managers do not know it")
 
 

@@ -3,7 +3,9 @@
 import asyncio
 import sys
 from collections.abc import Callable, Coroutine
+from itertools import chain, repeat
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -22,6 +24,7 @@ from covey.model.objects import (
     Node,
     NodeDescription,
     NodeStatus,
+    Task,
 )
 from covey.model.specs import NetworkSpec
 from covey.model.states import EndpointState, NodeState, TaskState
@@ -233,6 +236,43 @@ def test_a_report_has_files_of_each_node_and_the_size_of_the_store() -> None:
         assert sizes["node"][0] == 2
         assert sizes["node"][1] > 0
         assert sizes["task"] == (0, 0)
+
+    run(work)
+
+
+@pytest.mark.parametrize(("is_stuck", "wait_s"), [(False, 60.0), (True, 0.01)])
+def test_a_node_that_is_slow_with_a_table_is_waited_for(
+    monkeypatch: pytest.MonkeyPatch, is_stuck: bool, wait_s: float
+) -> None:
+    monkeypatch.setattr(limits, "audit_table_wait_s", wait_s)
+    lag = [(("n1", "net"), (ClusterVersion(1, 9), ClusterVersion(1, 5)))]
+    looks = repeat(lag) if is_stuck else chain(repeat(lag, 2), repeat([]))
+
+    async def work(harness: AuditHarness) -> None:
+        harness.core = SimpleNamespace(tables={}, lagging_tables=lambda: next(looks))
+        report = from_message((await harness.audit())[-1].managers, AuditReport)
+        assert [each.kind for each in report.findings] == (["table"] if is_stuck else [])
+
+    run(work)
+
+
+def test_a_task_that_comes_and_goes_during_an_audit_is_known() -> None:
+    async def work(harness: AuditHarness) -> None:
+        asked: asyncio.Queue[AuditAnswer] = asyncio.Queue()
+
+        def answers_later(answer: AuditAnswer) -> None:
+            asked.put_nowait(AuditAnswer(audit_id=answer.audit_id))
+            answer.audit_id = "another"
+
+        harness.agents["n1"] = answers_later
+        audit = asyncio.create_task(harness.audit())
+        answer = await asked.get()
+        await harness.store.update(lambda draft: draft.put(task("brief", "n1", TaskState.ASSIGNED)))
+        await harness.store.update(lambda draft: draft.delete(Task, "brief"))
+        answer.report.task_ids.extend(["brief", "ghost"])
+        harness.server.on_answer("n1", answer)
+        report = from_message((await audit)[-1].managers, AuditReport)
+        assert [each.place for each in report.findings] == ["ghost"]
 
     run(work)
 
