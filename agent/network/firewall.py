@@ -1,8 +1,11 @@
 """nftables rules as data: tables of chains of rules of statements.
 
-The kernel keeps bytecode, from which the statements cannot be read back. So each rule has a comment, `covey <digest>
-<place>/<count>`, with a digest of its whole chain. A chain is right if all its rules are there with the right digest.
-Elements of named maps are read back as they are.
+The kernel keeps bytecode, from which the statements cannot be read back. So each rule has a comment with a digest of its
+whole chain, and its place there. A chain is right if all its rules are there with the right digest. Elements of named
+maps are read back as they are.
+
+People save what `nft list ruleset` prints, and load it at boot. nft refuses the whole file for one rule that it cannot
+read, so every table of a host's own namespace must load from that text.
 
 A statement can be as large as "balance over these targets"; `io/nftables` encodes it as several expressions.
 """
@@ -173,7 +176,7 @@ class CtInvalid:
     """
 
 
-@in_digests("HasSocket()")
+@in_digests("HasSocket(compared)")
 class HasSocket:
     """Match packets that a socket of this host waits for, in chains that see received packets."""
 
@@ -200,7 +203,7 @@ class DestInSet:
     set: str
 
 
-@in_digests("VniIn(set={})")
+@in_digests("VniIn(set={}, typed)")
 class VniInSet:
     """Match packets whose VNI is in the named set; a statement before this must have matched VXLAN's port."""
 
@@ -246,7 +249,7 @@ class Balance:
 
     The counter belongs to the rule and starts with it; different namespaces begin at different places, or
     a hundred clients with one connection each would all meet the same backend. With `by_client` it is the
-    client's address that chooses, everywhere alike.
+    client's address that chooses, everywhere alike. If targets have ports, nft needs a `DestPort` before it.
     """
 
     targets: tuple[DnatTarget, ...]

@@ -378,12 +378,13 @@ class NetlinkNetworks:
             }
             attempt = replace(attempt, have=have)
         try:
-            apply_plan(self._channels, attempt.plan())
+            apply_plan(self._channels, steps := attempt.plan())
         except BaseException:
             self._state.forget_kernel()
             self._channels.close()
             raise
         self._state.succeed(attempt)
+        self._monitor.note_applied(steps)
         self._clean_all = self._clean_all or attempt.covers_all
         return attempt
 

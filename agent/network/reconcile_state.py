@@ -189,8 +189,8 @@ class ReconcileState:
     ) -> bool:
         """Record the host's current state; tell whether the networks must follow.
 
-        They must if our firewall tables are gone, if the host began or ceased to filter bridged frames (None: not
-        looked at), or if interfaces changed while a task is on a macvlan network.
+        They must if our firewall tables are gone or changed, if the host began or ceased to filter bridged frames
+        (None: not looked at), or if interfaces changed while a task is on a macvlan network.
         """
         if self.facts is None:
             return False

@@ -174,16 +174,19 @@ class NodeTunnels:
         """Repair what changes by itself: processes that ended, peers that have answered, keys that have grown old."""
         while True:
             await asyncio.sleep(self._pause_s())
-            if self._settled and not self._asked:
-                continue
             problem = self._problem
             try:
-                await self._run(self._converge)
+                await self._run(self._maintain_once)
             except CoveyError as error:
                 if str(error) != problem:
                     _log.error("cannot bring the tunnels up, trying again: %s", error)
             except Exception:  # noqa: BLE001  logged, and tried again
                 _log.exception("an internal error interrupted the maintenance of tunnels; trying again")
+
+    def _maintain_once(self) -> None:
+        """Make a pass if there is anything to look after. A reload of the host's firewall may bring back an old guard."""
+        if self._asked or not self._settled or guard_table.read()[0]:
+            self._converge()
 
     def _pause_s(self) -> float:
         if self._failures:

@@ -109,14 +109,14 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
 
 def _upgrade(dev: SeveralManagers, release: Release, node: str) -> None:
     rules, containers = _rules(dev, node), traces.containers(dev.paths, node)
-    assert any(rules.values())
+    assert rules
     _restart(dev, node)
     dev.until(f"{node} to run the new code", lambda: _is_new(dev, release, node))
     dev.until(f"{node} to apply its network tables", lambda: _follows(dev, node))
     assert traces.containers(dev.paths, node) == containers, dev.covey("service", "ps", "web", "client")
-    now = _rules(dev, node)
-    replaced = {path: gone for path, each in rules.items() if (gone := set(each) - set(now[path]))}
-    assert not replaced, "firewall rules were replaced"
+    assert _rules(dev, node) == rules, "firewall rules were replaced"
+    saved = "flush ruleset\n" + namespaces.run(dev.paths.netns(node), ["nft", "list", "ruleset"])
+    namespaces.run(dev.paths.netns(node), ["nft", "--check", "-f", "-"], given=saved)
 
 
 def _restart(dev: SeveralManagers, node: str) -> None:
@@ -160,10 +160,13 @@ def _is_new(dev: SeveralManagers, release: Release, node: str) -> bool:
     return all(found.values()) and not any(release.runs(pid) for pids in found.values() for pid in pids)
 
 
-def _rules(dev: SeveralManagers, node: str) -> dict[str, list[tuple[str, str]]]:
-    """The firewall rules of a node and of its tasks: each chain's digest, and the number it got when it was made."""
-    found = [dev.paths.netns(node), *sorted((dev.paths.run(node) / "netns").iterdir())]
-    return {str(path): RULE.findall(namespaces.run(path, ["nft", "-a", "list", "ruleset"])) for path in found}
+def _rules(dev: SeveralManagers, node: str) -> list[tuple[str, str]]:
+    """The rules that lead to the chains of published ports: each one's digest, and the number it got when it was made.
+
+    A packet that passes while such a rule is replaced would not be translated.
+    """
+    listing = ["nft", "-a", "list", "chain", "ip", "covey_mesh", "prerouting"]
+    return RULE.findall(namespaces.run(dev.paths.netns(node), listing))
 
 
 def _use(dev: SeveralManagers) -> None:

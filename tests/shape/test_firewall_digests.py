@@ -11,14 +11,14 @@ def _chain(*rule: f.Statement, base: f.BaseChain | None = None) -> f.Chain:
     return f.Chain("any", (rule,), base)
 
 
-CHAINS = {  # by the digests of the released code
+CHAINS = {  # by the digests of the released code, unless a statement is new or is encoded otherwise now
     "ae6b641658e379f9": _chain(f.Nfproto(f.Family.IPV4), f.Drop()),
     "8a170680eac9c10f": _chain(f.Nfproto(f.Family.IPV6), f.Count(), f.Drop()),
     "14f0b1e7dc7d7010": _chain(f.Nfproto(f.Family.INET), f.Nfproto(f.Family.LINK)),
     "cac8e9b5b21f5560": _chain(f.SourceAddress("10.0.0.0/24"), f.DestAddress("fd00::/64", True)),
     "938c2d2723ed96c2": _chain(f.SourceAddress("10.0.0.0/24", negated=True), f.DestAddress("fd00::/64")),
     "2836d8c4781d41b5": _chain(f.Iifname("eth0"), f.Oifname("eth1", negated=True)),
-    "ef9369068d804f74": _chain(f.DestPort("udp", 4789), f.VniInSet("encrypted")),
+    "33d4e04f45088429": _chain(f.DestPort("udp", 4789), f.VniInSet("encrypted")),
     "616d3f7ba550d554": _chain(f.IsTcp(), f.TcpReset()),
     "56a8dfafefecf25f": _chain(f.IsUdp(), f.Reject(f.RejectCode.PORT_UNREACHABLE)),
     "98acb20cb813ab79": _chain(f.DestIsLocal(), f.VmapJump("ports")),
@@ -42,7 +42,7 @@ CHAINS = {  # by the digests of the released code
     "base-2c9343096db699fa": _chain(f.Accept(), base=f.BaseChain("filter", f.Hook.FORWARD, 0)),
     "base-ec637e5bcd1752f7": _chain(f.Accept(), base=f.BaseChain("nat", f.Hook.POSTROUTING, 100)),
     "38e53994c1cdb754": _chain(f.CtInvalid(), f.DestPortInSet("published")),
-    "9614ab38fe414c62": _chain(f.CtInvalid(), f.HasSocket(), f.Accept()),
+    "c5f73bc4a9fc9be4": _chain(f.CtInvalid(), f.HasSocket(), f.Accept()),
     "5106d21159b47cfa": _chain(f.DestInSet("gone"), f.TcpReset()),
     "61ce79f0533e14cd": f.Chain("two", ((f.Accept(),), (f.Drop(),))),
 }

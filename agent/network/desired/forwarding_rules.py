@@ -20,6 +20,7 @@ from ..firewall import (
     Chain,
     DestAddress,
     DestIsLocal,
+    DestPort,
     DnatTarget,
     Drop,
     Family,
@@ -83,11 +84,16 @@ def host_cidr(address: str) -> str:
     return f"{address}/{128 if family_of(address) is Family.IPV6 else 32}"
 
 
-def only_at_address(port: PortConfig, rules: tuple[NftRule, ...]) -> list[NftRule]:
-    """The same rules, limited to the port's published address if it has one."""
-    if not port.published_address:
-        return list(rules)
-    return [(DestAddress(host_cidr(port.published_address)), *rule) for rule in rules]
+def only_at_port(port: PortConfig, rules: tuple[NftRule, ...]) -> list[NftRule]:
+    """The same rules for a port's chain, limited to its published address if it has one.
+
+    Only packets to the port come there. A rule that translates them says so again, or nft could not load it.
+    """
+    address = (DestAddress(host_cidr(port.published_address)),) if port.published_address else ()
+    number = DestPort(PROTOCOLS[port.protocol], port.published_port)
+    return [
+        (*address, number, *rule) if isinstance(rule[-1], Balance) else (*address, *rule) for rule in rules
+    ]
 
 
 def jump_to(chains: tuple[Chain, ...]) -> tuple[NftRule, ...]:

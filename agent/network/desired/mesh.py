@@ -49,7 +49,7 @@ from .forwarding_rules import (
     is_published_in,
     jump_to,
     loopback_guard,
-    only_at_address,
+    only_at_port,
     port_key,
     refuse_ipv6_loopback,
     targets_at,
@@ -160,7 +160,7 @@ def _chain(
             balance = balance_rules(
                 targets, RejectCode.PORT_UNREACHABLE, facts.host.node_id, by_client=by_client
             )
-            rules += only_at_address(port, (*jump_to(refuse_ipv6_loopback(facts, family)), *balance))
+            rules += only_at_port(port, (*jump_to(refuse_ipv6_loopback(facts, family)), *balance))
     return Chain(_name(key), tuple(rules))
 
 

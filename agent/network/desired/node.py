@@ -54,7 +54,7 @@ from .forwarding_rules import (
     jump_to,
     loopback_guard,
     loopback_route,
-    only_at_address,
+    only_at_port,
     port_key,
     refuse_ipv6_loopback,
     reject_rules,
@@ -203,7 +203,7 @@ def _gateway_table(facts: NetworkFacts, tasks: Mapping[str, Sandbox], family: Fa
                 target = DnatTarget(facts.gateway.task_address_in(family, task), port.target_port)
                 balance = balance_rules((target,), RejectCode.PORT_UNREACHABLE, task)
                 balance = (*_refuse_lost(facts, family), *balance)
-                rules.setdefault(port_key(port), []).extend(only_at_address(port, balance))
+                rules.setdefault(port_key(port), []).extend(only_at_port(port, balance))
     chains = {key: Chain(f"host-{key.replace(' ', '-')}", tuple(balance)) for key, balance in rules.items()}
     return NftTable(
         names.table_name(names.GATEWAY_TABLE, family),

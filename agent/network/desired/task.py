@@ -239,4 +239,4 @@ def _vip_chain(service: ServiceRow, virtual_ip: str, active: tuple[str, ...], se
 
 
 def _name(virtual_ip: str) -> str:
-    return f"vip-{virtual_ip}"
+    return f"vip-{virtual_ip.replace(':', '_')}"  # nft reads no colon in a name

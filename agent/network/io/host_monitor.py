@@ -3,14 +3,14 @@
 Once is not enough: other programs start later (a container engine whose firewall drops forwarded packets, a VPN with its
 routes), and networks are added. What the kernel supports does not change, so it is tried out only once.
 
-When a firewall is reloaded, it commonly deletes all tables first, ours as well. And tools that harden a host switch
-forwarding off. So it is checked more often whether our tables are there, and the kernel settings as they should be.
+When a firewall is reloaded, it commonly deletes all tables first, ours as well, and may load old copies of them. Tools
+that harden a host switch forwarding off. So our tables and the kernel settings are checked more often.
 """
 
 import asyncio
 import logging
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -39,16 +39,17 @@ from ..host_problems import (
     vxlan_from_unknown,
     wrong_checksums,
 )
+from ..ops import EditTable, NetworkOperation, RemoveTable, ReplaceTable
 from ..state import NODE, Netns
 from . import dump, neighbour_limits, sysctl
 from .conntrack_cleaner import RunOnThread
 from .netns_channels import NetnsChannels
 from .nftables import counters, readback
-from .observe import bridge_filtered_families, macvlan_parents
+from .observe import bridge_filtered_families, macvlan_parents, observe_tables
 from .survey import survey_host
 from .underlay import ChecksumErrors, narrowest_path
 
-FIREWALL_CHECK_S = 2.0  # how often a node checks that its firewall tables exist, and that forwarding is on
+FIREWALL_CHECK_S = 2.0  # how often a node checks its firewall tables, and that forwarding is on
 CHECKSUM_ERRORS_MIN = 10  # packets with wrong checksums that tasks of a node receive before it reports them
 
 _log = logging.getLogger(__name__)
@@ -79,7 +80,7 @@ class HostMonitor:
 
     `requirements` gives what the networks need of the host now, and `have` what was built, by namespace. `host_changed`
     is called with the interfaces that there are, the families of which bridged frames are filtered, and whether our
-    tables are gone.
+    tables are gone or changed.
     """
 
     def __init__(
@@ -100,6 +101,9 @@ class HostMonitor:
         self._from_unknown, self._from_tasks = MonotonicCounter(), MonotonicCounter()  # dropped VXLAN packets
         self._bad_checksums, self._checksum_errors = MonotonicCounter(), ChecksumErrors()
         self._restored_s: dict[str, float] = {}  # kernel settings that another program changed, and when
+        self._generation = (
+            0  # of the host's firewall, if no other program has changed it since the last check
+        )
         self._soon = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         self._logged: set[HostProblem] = set()
@@ -134,22 +138,30 @@ class HostMonitor:
                 self._soon.clear()
                 await run(self.check)
                 due_s = loop.time() + limits.network_check_s
-            elif self._our_tables():
+            else:
                 await run(self.check_tables)
                 await run(self.check_settings)
 
-    def _our_tables(self) -> set[str]:
-        return set(self._have().get(NODE, Netns()).nft_states)
+    def note_applied(self, steps: Iterable[NetworkOperation]) -> None:
+        """Count our own transactions on the host's firewall: after those alone, nothing needs to be read back."""
+        on_tables = (each for each in steps if isinstance(each, ReplaceTable | EditTable | RemoveTable))
+        self._generation += sum(each.netns == NODE for each in on_tables)
 
     def check_tables(self) -> None:
-        """Restore our firewall tables if another program has removed them. Blocks for a moment."""
+        """Restore our firewall tables if another program has removed, changed or loaded any. Blocks for a moment."""
+        if (have := self._have().get(NODE)) is None:
+            return
         try:
-            there = {name for _, name in readback.list_tables(self._channels.netfilter(NODE))}
+            generation = readback.generation(self._channels.netfilter(NODE))
+            if generation == self._generation:
+                return
+            there = observe_tables(self._channels, NODE)
         except OSError as error:
             _log.warning("cannot list this host's firewall tables: %s", error)
             return
-        if gone := sorted(self._our_tables() - there):
-            _log.warning("another program removed %s from this host's firewall; restoring", ", ".join(gone))
+        self._generation, ours = generation, have.nft_states
+        if wrong := sorted(name for name in {*there, *ours} if there.get(name) != ours.get(name)):
+            _log.warning("another program changed %s in this host's firewall; restoring", ", ".join(wrong))
             self._report(frozenset(self.interfaces), tables_gone=True)
 
     def check_settings(self) -> None:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from .. import names
-from ..firewall import RAW, Accept, BaseChain, Chain, Family, HasSocket, Hook, NftTable
+from ..firewall import RAW, Accept, BaseChain, Chain, Family, HasSocket, Hook, NftTable, NftTableState
 from ..state import NODE, LinkKind, Namespaces, Netns
 from . import dump, sysctl
 from .netns_channels import NetnsChannels
@@ -58,6 +58,16 @@ def observe_node(channels: NetnsChannels) -> ObservedNode:
     routes = dump.link_routes(channels.rtnetlink(NODE))
     foreign = tuple(route for route, link in routes if not names.link_is_ours(NODE, link))
     return ObservedNode(node, tuple(unbound), foreign)
+
+
+def observe_tables(channels: NetnsChannels, name: str) -> dict[str, NftTableState]:
+    """Read our firewall tables in one namespace."""
+    netfilter = channels.netfilter(name)
+    return (
+        readback.read_tables(netfilter, names.TABLES)
+        | readback.read_tables(netfilter, names.TABLES_IPV6, Family.IPV6)
+        | (readback.read_tables(netfilter, names.LINK_TABLES, Family.LINK) if name != NODE else {})
+    )
 
 
 def with_sysctls(channels: NetnsChannels, name: str, have: Netns, want: Netns | None) -> Netns:
@@ -128,8 +138,6 @@ def _netns(channels: NetnsChannels, name: str, outside: Mapping[int, str] = _NO_
     vxlans = {each.index: link for link, each in found.items() if each.link.kind is LinkKind.VXLAN}
     ports = {each.index: link for link, each in found.items() if each.link.master}
     with_neighbours = vxlans if name == NODE else indexes
-    netfilter = channels.netfilter(name)
-    link_tables = readback.read_tables(netfilter, names.LINK_TABLES, Family.LINK) if name != NODE else {}
     return Netns(
         links={link: each.link for link, each in found.items()},
         addresses=dump.addresses(channel, indexes),
@@ -137,8 +145,6 @@ def _netns(channels: NetnsChannels, name: str, outside: Mapping[int, str] = _NO_
         bridge_fdb=dump.bridge_fdb(channel, ports) if ports else frozenset(),
         vxlan_fdb=dump.vxlan_fdb(channel, vxlans) if vxlans else {},
         neighbours=dump.neighbours(channel, with_neighbours) if with_neighbours else {},
-        nft_states=readback.read_tables(netfilter, names.TABLES)
-        | readback.read_tables(netfilter, names.TABLES_IPV6, Family.IPV6)
-        | link_tables,
+        nft_states=observe_tables(channels, name),
         routing_rules=dump.routing_rules(channel) if name != NODE else frozenset(),
     )

@@ -14,14 +14,21 @@ pytestmark = pytest.mark.root
 RULE = re.compile(r'comment "(covey [^"]+)" # handle (\d+)')
 
 
-def rules(host: Host) -> dict[Path, set[tuple[str, str]]]:
-    """The digest of each rule, and the number that it got when it was made, by namespace."""
-    paths = [host.path]
-    return {path: set(RULE.findall(run_in(path, "nft", "-a", "list", "ruleset"))) for path in paths}
+def rules(host: Host) -> list[tuple[str, str]]:
+    """The rules that lead to the chains of published ports: each one's digest, and the number it got when it was made.
+
+    A packet that passes while such a rule is replaced would not be translated.
+    """
+    listed = [
+        run_in(host.path, "nft", "-a", "list", "chain", family, f"covey_{table}{end}", "prerouting")
+        for table in ("mesh", "gateway")
+        for family, end in (("ip", ""), ("ip6", "6"))
+    ]
+    return RULE.findall("".join(listed))
 
 
 @pytest.mark.parametrize("commit", [FIRST, LATEST], ids=lambda commit: commit[:7])
-def test_an_upgrade_replaces_no_firewall_rule_and_ends_no_connection(
+def test_an_upgrade_migrates_the_firewall_and_ends_no_connection(
     scratch: Path, tmp_path: Path, commit: str
 ) -> None:
     release = Release(tmp_path / "released", commit)
@@ -33,18 +40,20 @@ def test_an_upgrade_replaces_no_firewall_rule_and_ends_no_connection(
         bed.build()
         bed.populate("t1")
         before = rules(first)
-        assert all(before.values())
+        assert len(before) == 4
         with connect(bed.outside, first.address, PUBLISHED) as opened:
             greet(opened)
             first.stop()
             first.code = ROOT
             first.start()
             first.reconcile()
-            now = rules(first)
-            assert {path for path, each in before.items() if not each <= now[path]} == set()
+            assert rules(first) == before
             opened.sendall(b"still there")
             assert opened.recv(100) == b"still there"
         assert names_of(ask_tcp(bed.outside, first.address, PUBLISHED, 4)) == {"t2": 2, "t3": 2}
         assert first.ask("audit") == ""
+        saved = tmp_path / "nftables.conf"
+        saved.write_text("flush ruleset\n" + run_in(first.path, "nft", "list", "ruleset"))
+        run_in(first.path, "nft", "--check", "-f", str(saved))
     finally:
         bed.close()

@@ -22,7 +22,7 @@ from agent.tunnels.io.wireguard_probe import find_wireguard
 from covey import limits
 from covey.io import netns
 from covey.model.tunnels import tunnel_address
-from tests.integration.tunnels.test_tunnels_bed import meets, served_by, wait_for_a_clean_audit
+from tests.integration.tunnels.test_tunnels_bed import leave, meets, served_by, wait_for_a_clean_audit
 from tests.support.leftovers import prefix
 from tests.support.network_bed import run_in
 from tests.support.tunnel_bed import TunnelBed, TunnelHost
@@ -74,6 +74,20 @@ def test_what_others_remove_is_restored(tunnels: TunnelBed) -> None:
         wait_for_a_clean_audit(first)
         wait_until(f"a route after {what}", lambda: first.leads_to(second))
     meets(tunnels)
+
+
+def test_a_saved_guard_is_removed_from_a_host_that_no_longer_needs_one(
+    tunnels: TunnelBed, tmp_path: Path
+) -> None:
+    first, _ = tunnels.members
+    saved = tmp_path / "nftables.conf"
+    saved.write_text("flush ruleset\n" + run_in(first.path, "nft", "list", "ruleset"))
+    assert names.GUARD_TABLE in saved.read_text()
+    leave(tunnels, first, "t1")
+    run_in(first.path, "nft", "-f", str(saved))
+    wait_until(
+        "the guard to go", lambda: names.GUARD_TABLE not in run_in(first.path, "nft", "list", "tables")
+    )
 
 
 def test_ipv6_may_be_switched_off_on_the_host() -> None:

@@ -17,6 +17,7 @@ from agent.network.firewall import (
     Balance,
     BaseChain,
     DestAddress,
+    DestPort,
     DnatTarget,
     Hook,
     IsDnatted,
@@ -197,7 +198,9 @@ def test_the_mesh_waits_for_the_nodes_own_address() -> None:
     assert node.links[names.INGRESS_BRIDGE].mac == "02:42:0a:ff:00:02"
     mesh = node.nft_tables[names.MESH_TABLE]
     assert mesh.maps[0].elements == {"tcp 8080": "tcp-8080", "udp 5353": "udp-5353"}
-    assert mesh.chain("tcp-8080").rules == ((Balance((DnatTarget("10.255.0.7", 80),)),),)
+    assert mesh.chain("tcp-8080").rules == (
+        (DestPort("tcp", 8080), Balance((DnatTarget("10.255.0.7", 80),))),
+    )
 
 
 KEEPING = dataclasses.replace(HOST, keeps_client_address=True)
@@ -240,7 +243,7 @@ def test_the_mesh_masquerades_for_nodes_that_cannot_and_ports_that_ask_for_it() 
 
 def test_a_local_port_knows_only_tasks_of_this_node() -> None:
     chain = meshed(replace(PORT, mesh=MeshMode.LOCAL)).chain("tcp-8080")
-    assert chain.rules == ((Balance((DnatTarget("10.255.0.9", 80),)),),)
+    assert chain.rules == ((DestPort("tcp", 8080), Balance((DnatTarget("10.255.0.9", 80),))),)
 
 
 def test_ports_of_one_number_share_a_chain_by_address() -> None:
@@ -259,7 +262,7 @@ def test_clients_are_told_apart_by_their_address_everywhere_alike() -> None:
     starts = set()
     for node in ("here", "there", "elsewhere"):
         table = meshed(PORT, host=dataclasses.replace(KEEPING, node_id=node), affinity=Affinity.CLIENT)
-        ((balance,),) = table.chain("tcp-8080").rules
+        ((_, balance),) = table.chain("tcp-8080").rules
         assert isinstance(balance, Balance)
         assert balance.by_client
         starts.add(balance.start)
@@ -281,7 +284,9 @@ def test_host_ports_lead_to_the_task_on_this_node_alone() -> None:
     node = desired_netns(facts(Sandbox("t1", (at(NET, "10.1.0.9"),), (port,))), NODE)
     gateway = node.nft_tables[names.GATEWAY_TABLE]
     assert gateway.maps[0].elements == {"tcp 8000": "host-tcp-8000"}
-    assert gateway.chain("host-tcp-8000").rules == ((Balance((DnatTarget("172.29.0.2", 80),)),),)
+    assert gateway.chain("host-tcp-8000").rules == (
+        (DestPort("tcp", 8000), Balance((DnatTarget("172.29.0.2", 80),))),
+    )
 
 
 def test_names_fit_and_differ() -> None:

@@ -149,10 +149,10 @@ def test_each_family_of_a_service_is_sent_to_addresses_of_that_family() -> None:
         ("covey_vip", "10.1.0.2", "10.1.0."),
         ("covey_vip6", "fd01::a01:2", "fd01::a01:"),
     ):
-        (balance,) = rules[name].chain(f"vip-{vip}").rules[0]
+        (balance,) = rules[name].chain(chain := f"vip-{vip.replace(':', '_')}").rules[0]
         assert isinstance(balance, Balance)
         assert set(balance.targets) == {DnatTarget(f"{start}7"), DnatTarget(f"{start}8")}
-        assert rules[name].maps[0].elements == {vip: f"vip-{vip}"}
+        assert rules[name].maps[0].elements == {vip: chain}
 
 
 def node_of(*ports: PortConfig, host: NetworkHostInfo = HOST) -> Netns:

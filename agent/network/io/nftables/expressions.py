@@ -62,12 +62,12 @@ _AFTER_IPV6 = 12  # the first one after an IPv6 address
 VERDICT_REGISTER = 0
 
 PROTOCOL_NUMBERS = {"tcp": 6, "udp": 17, "sctp": 132}
+VNI_OFFSET = 8 + 4  # after the UDP header and VXLAN's flags (RFC 7348, 5)
 
-_EQUAL, _UNEQUAL = 0, 1
+_EQUAL, _UNEQUAL, _AT_MOST = 0, 1, 3
 _LINK_HEADER, _NETWORK_HEADER, _TRANSPORT_HEADER = 0, 1, 2
 _MAC_DESTINATION, _MAC_SOURCE, _MAC_NUMBER = 0, 6, 2  # a MAC address ends in its endpoint's number
 _DESTINATION_PORT_OFFSET = 2
-_VNI_OFFSET = 8 + 4  # after the UDP header and VXLAN's flags (RFC 7348, 5)
 _LOOKUP_INVERTED = 1
 _UPDATE = 1
 _META_IIFNAME, _META_OIFNAME, _META_NFPROTO, _META_L4PROTO = 6, 7, 15, 16
@@ -166,7 +166,9 @@ def encode(statement: Statement, map_id: int, family: Family = Family.IPV4) -> b
 def _to_port(statement: DestPort | DestPortInSet | HasSocket) -> bytes:
     """Go on only with packets to this port, to those in the set, or to a port where a socket waits for them."""
     if isinstance(statement, HasSocket):  # without a socket, nothing can be loaded, and the rule ends
-        return expression("socket", u32_big(1, _SOCKET_TRANSPARENT), u32_big(2, REGISTER))
+        # The comparison is always true. nft prints nothing of a value that is only loaded.
+        always = expression("cmp", u32_big(1, REGISTER), u32_big(2, _AT_MOST), nested(3, attribute(1, b"\1")))
+        return expression("socket", u32_big(1, _SOCKET_TRANSPARENT), u32_big(2, REGISTER)) + always
     if isinstance(statement, DestPortInSet):
         return _load_port() + expression("lookup", text(1, statement.set), u32_big(2, REGISTER))
     loaded = _payload(_TRANSPORT_HEADER, _DESTINATION_PORT_OFFSET, 2, REGISTER)
@@ -219,7 +221,7 @@ def _of_sender(statement: SenderStatement, family: Family) -> bytes:
             return _sender(family) + expression("lookup", text(1, name), u32_big(2, REGISTER), inverted)
         case VniInSet(name):
             # without the reserved byte after it
-            number = _payload(_TRANSPORT_HEADER, _VNI_OFFSET, 3, REGISTER)
+            number = _payload(_TRANSPORT_HEADER, VNI_OFFSET, 3, REGISTER)
             return number + expression("lookup", text(1, name), u32_big(2, REGISTER))
         case AddSourceToSet(name):
             until = attribute(6, struct.pack(">Q", int(limits.dropped_sources_kept_s * 1000)))

@@ -19,6 +19,7 @@ GETSET = 10
 NEWSETELEM = 12
 GETSETELEM = 13
 DELSETELEM = 14
+GETGEN = 16
 
 ANY_FAMILY = 0
 FAMILY_NAMES = {1: "inet", 2: "ip", 3: "arp", 5: "netdev", 7: "bridge", 10: "ip6"}

@@ -5,8 +5,19 @@ from collections.abc import Collection, Iterator
 
 from ...firewall import Family, KeyKind, NftTableState
 from ..netlink import NetlinkChannel, attribute_list, attributes, string, text
-from .messages import ANY_FAMILY, BODY_OFFSET, GETCHAIN, GETRULE, GETSET, GETSETELEM, GETTABLE, message
-from .transactions import COMMENT, SET_ANONYMOUS, SET_EVAL, key_text
+from .messages import (
+    ANY_FAMILY,
+    BODY_OFFSET,
+    GETCHAIN,
+    GETGEN,
+    GETRULE,
+    GETSET,
+    GETSETELEM,
+    GETTABLE,
+    message,
+)
+from .transactions import SET_ANONYMOUS, SET_EVAL, key_text
+from .userdata import digest_of_rule
 
 _KINDS = {3: KeyKind.VNI, 4: KeyKind.ADDRESS, 8: KeyKind.PORT, 16: KeyKind.ADDRESS}  # by the bytes of a key
 _UNREADABLE_BASE = "base-changed"  # equals no digest, but begins like that of a base chain
@@ -22,6 +33,12 @@ def read_tables(
     return {
         name: NftTableState(_chains(channel, name, family), _maps(channel, name, family)) for name in present
     }
+
+
+def generation(channel: NetlinkChannel) -> int:
+    """A number that rises by one with each transaction in the namespace, whoever makes it."""
+    answer = channel.ask(message(GETGEN, b"", family=ANY_FAMILY))
+    return int.from_bytes(attributes(answer[BODY_OFFSET:])[1], "big")
 
 
 def list_tables(channel: NetlinkChannel) -> set[tuple[int, str]]:
@@ -47,34 +64,16 @@ def dump_entries(
 def _chains(channel: NetlinkChannel, table: str, family: Family) -> dict[str, str]:
     every = dump_entries(channel, GETCHAIN, b"", family)
     base = {string(each[3]): 4 in each for each in every if string(each[1]) == table}
-    said: dict[str, list[str]] = {name: [] for name in base}
+    said: dict[str, list[bytes]] = {name: [] for name in base}
     for rule in dump_entries(channel, GETRULE, text(1, table), family):
         if string(rule[1]) == table:
-            said.setdefault(string(rule[2]), []).append(_comment(rule.get(7, b"")))
-    return {name: _digest(comments, base.get(name, False)) for name, comments in said.items()}
+            said.setdefault(string(rule[2]), []).append(rule.get(7, b""))
+    return {name: _digest(rules, base.get(name, False)) for name, rules in said.items()}
 
 
-def _comment(userdata: bytes) -> str:
-    """The comment in a rule's user data: entries of type, length, value; a comment's type is 0."""
-    offset = 0
-    while offset + 2 <= len(userdata):
-        kind, length = userdata[offset], userdata[offset + 1]
-        if kind == 0:
-            return string(userdata[offset + 2 : offset + 2 + length])
-        offset += 2 + length
-    return ""
-
-
-def _digest(comments: list[str], base: bool) -> str:
-    """The digest in the comments of all rules of a chain, "" if a rule is missing, moved or added."""
-    total = len(comments)
-    digests = set()
-    for place, comment in enumerate(comments, 1):
-        parts = comment.split()
-        if len(parts) != 3 or parts[0] != COMMENT or parts[2] != f"{place}/{total}":
-            digests.add("")
-        else:
-            digests.add(parts[1])
+def _digest(rules: list[bytes], base: bool) -> str:
+    """The digest in the user data of all rules of a chain, "" if a rule is missing, moved or added."""
+    digests = {digest_of_rule(each, place, len(rules)) for place, each in enumerate(rules, 1)}
     agreed = digests.pop() if len(digests) == 1 else ""
     if base:
         return agreed if agreed.startswith("base-") else _UNREADABLE_BASE

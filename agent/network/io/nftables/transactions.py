@@ -33,6 +33,7 @@ from ..netlink import (
     text,
     u32_big,
 )
+from . import userdata
 from .expressions import (
     PROTOCOL_NUMBERS,
     encode,
@@ -58,7 +59,6 @@ from .messages import (
 
 SET_ANONYMOUS, SET_CONSTANT, SET_MAP, SET_TIMEOUT, SET_EVAL = 1, 2, 8, 0x10, 0x20
 JUMP = -3
-COMMENT = "covey"
 
 _DATA_VERDICT = 0xFFFFFF00
 _TYPE_ADDRESS = {Family.IPV4: 7, Family.IPV6: 8}  # only for `nft list`: the kernel does not use these numbers
@@ -164,7 +164,8 @@ def _map(table: NftTable, each: VerdictMap, number: int) -> NetlinkMessage:
         + u32_big(4, kind)
         + u32_big(5, size)
         + (u32_big(6, _DATA_VERDICT) + u32_big(7, 0) if each.verdicts else b"")
-        + u32_big(10, number),
+        + u32_big(10, number)
+        + (attribute(13, userdata.VNI_KEYS) if each.kind is KeyKind.VNI else b""),
         family=table.family,
     )
 
@@ -209,13 +210,12 @@ def _rules(table: NftTable, chain: Chain, numbers: Iterator[int]) -> Iterator[Ne
         for statement in rule:
             if isinstance(statement, Balance):
                 yield from _targets(table, statement, number)
-        comment = f"{COMMENT} {chain.digest} {place}/{len(rules)}".encode() + b"\0"
         yield create(
             NEWRULE,
             text(1, table.name)
             + text(2, chain.name)
             + nested(4, _bytecode(table, rule, number))
-            + attribute(7, bytes((0, len(comment))) + comment),
+            + attribute(7, userdata.of_rule(chain.digest, place, len(rules))),
             NLM_F_APPEND,
             table.family,
         )
@@ -258,7 +258,8 @@ def _targets(table: NftTable, balance: Balance, number: int) -> Iterator[Netlink
         + u32_big(6, kind << 6 | _TYPE_PORT if with_port else kind)
         + u32_big(7, size + 4 if with_port else size)
         + nested(9, u32_big(1, total))
-        + u32_big(10, number),
+        + u32_big(10, number)
+        + attribute(13, userdata.NUMBER_KEYS),
         family=family,
     )
     start = 0 if balance.by_client else balance.start
