@@ -33,8 +33,7 @@ from .placement import Placer, describe_choice, reject
 from .plan_writer import PlanWriter
 from .task_group import DataNodes, TaskGroup
 
-Unbound = list[tuple[Task, SlotData]]
-"""Tasks that may go to any node."""
+_NO_DATA = SlotData((), ())
 _WAITS_FOR_MOVE = "waits while volume"
 
 
@@ -56,7 +55,7 @@ class DataPlacer:
 
     def place(self, tasks: Sequence[Task]) -> list[Task]:
         """Give nodes to the tasks that can have one, and return them. The others get the reason."""
-        unbound: Unbound = []
+        unbound: list[Task] = []
         for task in sorted(tasks, key=lambda task: task.slot):
             if self._writer.left <= 0:
                 break
@@ -68,7 +67,7 @@ class DataPlacer:
             elif data.excluded:
                 self._place_elsewhere(task, data, "it cannot have the node of its earlier data")
             else:
-                unbound.append((task, data))
+                unbound.append(task)
         self._place_unbound(unbound)
         return self._placed
 
@@ -165,25 +164,25 @@ class DataPlacer:
             self._assign(task, data, info, why)
         return bool(chosen)
 
-    def _place_unbound(self, tasks: Unbound) -> None:
-        by_spare = defaultdict[tuple[frozenset[str], frozenset[str]], Unbound](list)
-        for task, data in tasks:
-            by_spare[self._volumes.spare_nodes(task)].append((task, data))
-        rest: Unbound = []
+    def _place_unbound(self, tasks: list[Task]) -> None:
+        by_spare = defaultdict[tuple[frozenset[str], frozenset[str]], list[Task]](list)
+        for task in tasks:
+            by_spare[self._volumes.spare_nodes(task)].append(task)
+        rest: list[Task] = []
         for (filled, existing), alike in by_spare.items():
             for node_ids in filter(None, (filled, existing - filled)):
                 alike = self._spread(alike, DataNodes(node_ids, one_each=True))
             rest += alike
-        for task, _ in self._spread(rest, None):
+        for task in self._spread(rest, None):
             if self._writer.left > 0:
                 self._explain_no_node(task)
 
-    def _spread(self, tasks: Unbound, nodes: DataNodes | None) -> Unbound:
+    def _spread(self, tasks: list[Task], nodes: DataNodes | None) -> list[Task]:
         """Spread tasks over some nodes, or all; return those that are left."""
         batch = tasks[: max(self._writer.left, 0)]
-        chosen, why = self._choose([task for task, _ in batch], nodes) if batch else ((), "")
-        for (task, data), info in zip(batch, chosen, strict=False):
-            self._assign(task, data, info, why if nodes is None else "its volume is there")
+        chosen, why = self._choose(batch, nodes) if batch else ((), "")
+        for task, info in zip(batch, chosen, strict=False):
+            self._assign(task, _NO_DATA, info, why if nodes is None else "its volume is there")
         return tasks[len(chosen) :]
 
     def _choose(self, tasks: Sequence[Task], nodes: DataNodes | None) -> tuple[Sequence[NodeInfo], str]:
