@@ -63,6 +63,7 @@ HOLDS = _feature(Service, "hold", "the order of a deploy's updates")
 CERTIFICATE_ENDS = _feature(Node, "certificate_expires_at_ns", "when the certificates of nodes expire")
 TIMELINES = _feature(Task, "timeline", "time lines")
 SILENT_TASKS = _feature(Task, "silence", "tasks that stay on silent nodes")
+LINGERING = _feature(Task, "lingers", "tasks that linger")
 VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volumes")
 
 

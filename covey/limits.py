@@ -145,6 +145,9 @@ missing_dependency_ms = (
     10_000  # how long tasks wait for a service that does not exist: it may be created next
 )
 drain_ns = 5_000_000_000  # how long the connections of a task that will stop may continue
+linger_traefik_ns = 20_000_000_000  # Traefik polls every 15 s, and may put a change off for 2 s
+linger_caddy_ns = 35_000_000_000  # caddy-docker-proxy polls every 30 s
+linger_ns_max = 3_600_000_000_000
 drain_deadline_ns = 60_000_000_000  # how long the tasks of a drained node may wait for replacements
 data_wait_ns = 120_000_000_000  # how long a task waits for the node of its volume, unless it waits for ever
 restart_backoff_failures = 3  # quick failures in a row before the restart delay doubles each time

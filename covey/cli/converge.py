@@ -10,6 +10,7 @@ from covey import limits
 from covey.client.cluster import ClusterClient
 from covey.client.views import Progress
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
+from covey.model.lingering import rollout_lingering_ns
 
 from .app import print_warnings
 from .show.convergence import Convergence
@@ -59,7 +60,7 @@ async def _until_steady(
     timeout_s: float,
 ) -> Progress:
     loop = asyncio.get_running_loop()
-    deadline = loop.time() + timeout_s
+    began = loop.time()
     steady_at: float | None = None
     while True:
         moment = watching.moment()
@@ -74,9 +75,17 @@ async def _until_steady(
             screen.show(state, 0 if state.final else (steady_at or now) - now)
             if steady_at is not None and (state.final or now >= steady_at):
                 return moment
+        deadline = began + allowed_s(moment, timeout_s)
         if now >= deadline:
-            raise FailedPrecondition(_too_late(moment, assess, timeout_s))
+            raise FailedPrecondition(_too_late(moment, assess, deadline - began))
         await watching.news(min(deadline, steady_at or deadline, now + 1) - now)
+
+
+def allowed_s(moment: Progress | None, timeout_s: float) -> float:
+    """Return how long to wait for a service: `timeout_s`, and what its tasks may spend lingering."""
+    if moment is None or moment.detail.service.stopped:
+        return timeout_s
+    return timeout_s + rollout_lingering_ns(moment.detail.revision.spec, moment.detail.desired) / 1e9
 
 
 def _too_late(moment: Progress | None, assess: Callable[[Progress], Convergence], timeout_s: float) -> str:

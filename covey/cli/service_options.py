@@ -24,7 +24,6 @@ from covey.parse import (
     addresses,
     amounts,
     container,
-    data_wait,
     dependencies,
     environment,
     file_references,
@@ -34,6 +33,7 @@ from covey.parse import (
     ports,
     security,
 )
+from covey.parse.labelled_options import DATA_WAIT, LINGER
 
 from .options import BoundedInt, EnumChoice, ParsedType
 from .spec.fields import bounds_of
@@ -116,12 +116,6 @@ def _rollout(noun: str, to_roll_out: str, actions: EnumChoice) -> tuple[SingleOp
     )
 
 
-def _data_wait(text: str) -> str:
-    """Check the value of `--data-wait`. It stays text: `default` is None, which would count as not given."""
-    data_wait.service_wait_ns(text)
-    return text
-
-
 SINGLE_OPTIONS = (
     SingleOption(
         "--replicas",
@@ -137,7 +131,7 @@ SINGLE_OPTIONS = (
     SingleOption("--replicas-max-per-node", COUNT, "Maximum number of tasks per node; 0: no limit."),
     SingleOption(
         "--data-wait",
-        ParsedType("duration", _data_wait),
+        ParsedType("duration", DATA_WAIT.checked),
         "How long a task waits for the node that has its volume, before it starts elsewhere without the data: a "
         "duration, forever, or default. [default: the cluster's setting]",
     ),
@@ -170,6 +164,12 @@ SINGLE_OPTIONS = (
         "--drain-time",
         DURATION,
         "How long the open connections of a task may continue before it is told to stop. [default: 5s]",
+    ),
+    SingleOption(
+        "--linger",
+        ParsedType("duration", LINGER.checked),
+        "How long a task that will stop goes on serving at its own address, for proxies that poll for tasks: a "
+        "duration, or auto to go by the service's labels. [default: auto]",
     ),
     SingleOption(
         "--health-cmd",

@@ -68,6 +68,7 @@ class Plan(Part, frozen=True):
     changes: tuple[FieldChange, ...] = ()
     warnings: tuple[str, ...] = ()
     rollout: str = ""
+    lingering: str = ""
 
 
 class ResolveImages(IntEnum):

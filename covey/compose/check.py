@@ -7,10 +7,10 @@ from covey.model.expansion import check_container
 from covey.model.names import name_fault
 from covey.model.specs import NetworkSpec, PortConfig, ServiceSpec
 from covey.model.states import Protocol, PublishMode
-from covey.parse.data_wait import DATA_WAIT_LABEL, service_wait_ns
+from covey.parse.labelled_options import LabelledOption
 
 from .problems import Path, Problems
-from .stack import DATA_WAIT_KEY, ComposeService, Stack
+from .stack import ComposeService, Stack
 
 DEFAULT_NETWORK = "default"
 
@@ -29,7 +29,8 @@ def check_stack(stack: Stack, problems: Problems) -> None:
             )
         _check_names(stack, service, path, problems)
         _check_restart(service, (*path, "restart"), problems)
-        _check_data_wait(service, path, problems)
+        for option in service.labelled_options():
+            _check_label(option, service, path, problems)
     _check_order(stack, problems)
 
 
@@ -53,23 +54,19 @@ def _check_restart(service: ComposeService, path: Path, problems: Problems) -> N
     )
 
 
-def _check_data_wait(service: ComposeService, path: Path, problems: Problems) -> None:
-    """Check the label that sets the data wait. It must agree with the key, which Docker does not read."""
-    if DATA_WAIT_LABEL in service.labels:
-        own = (*path, "labels", DATA_WAIT_LABEL)
+def _check_label(option: LabelledOption, service: ComposeService, path: Path, problems: Problems) -> None:
+    """Check the label that sets an option. It must agree with the key, which Docker does not read."""
+    if option.label in service.labels:
+        own = (*path, "labels", option.label)
         problems.warn(
             problems.place_of(own), own, "this has no effect on containers; write it into deploy.labels"
         )
-    if (text := service.deploy.labels.get(DATA_WAIT_LABEL)) is None:
+    if (text := service.deploy.labels.get(option.label)) is None:
         return
-    label = (*path, "deploy", "labels", DATA_WAIT_LABEL)
+    label, by_key = (*path, "deploy", "labels", option.label), service.labelled_options()[option]
     with problems.collect(problems.place_of(label), label):
-        if service_wait_ns(text) != service_wait_ns(service.data_wait or text):
-            _error(
-                problems,
-                label,
-                f"{DATA_WAIT_KEY} says {service.data_wait}, not {text}; leave one of them out",
-            )
+        if option.parse(text) != option.parse(by_key or text):
+            _error(problems, label, f"{option.key} says {by_key}, not {text}; leave one of them out")
 
 
 def _check_order(stack: Stack, problems: Problems) -> None:

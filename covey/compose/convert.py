@@ -28,7 +28,6 @@ from covey.model.states import (
     UpdateOrder,
 )
 from covey.parse import amounts, security
-from covey.parse.data_wait import labelled_wait_ns, service_wait_ns
 
 from .check import DEFAULT_NETWORK, check_specs
 from .container_specs import container_spec, full_name, number_or
@@ -155,7 +154,7 @@ def _service(loaded: LoadedStack, key: str, name: str, read: ReadFile) -> model.
         with loaded.problems.collect(loaded.problems.place_of(path), path):
             fields = security.security_option(option, lambda file: decode_text(read(file) or b"", file))
             container = replace(container, **fields)
-    return model.ServiceSpec(
+    spec = model.ServiceSpec(
         name=f"{name}_{key}",
         labels={**deploy.labels, NAMESPACE_LABEL: name, IMAGE_LABEL: service.image},
         task=model.TaskSpec(
@@ -168,7 +167,6 @@ def _service(loaded: LoadedStack, key: str, name: str, read: ReadFile) -> model.
                     model.SpreadPreference(each.spread) for each in deploy.placement.preferences
                 ),
                 max_replicas_per_node=deploy.placement.max_replicas_per_node,
-                data_wait_ns=_data_wait_ns(service),
             ),
             networks=_attachments(stack, service, key, name),
         ),
@@ -185,12 +183,9 @@ def _service(loaded: LoadedStack, key: str, name: str, read: ReadFile) -> model.
             if other in stack.services
         ),
     )
-
-
-def _data_wait_ns(service: ComposeService) -> int | None:
-    return (
-        service_wait_ns(service.data_wait) if service.data_wait else labelled_wait_ns(service.deploy.labels)
-    )
+    for labelled, text in service.labelled_options().items():
+        spec = labelled.put(spec, labelled.parse(text) if text else labelled.labelled(deploy.labels))
+    return spec
 
 
 def _attachments(

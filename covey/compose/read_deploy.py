@@ -5,6 +5,7 @@ from collections.abc import Callable
 from covey.errors import InvalidArgument
 from covey.model import constraint
 from covey.parse import amounts, placement
+from covey.parse.labelled_options import LABELLED_OPTIONS
 
 from .items import (
     Reader,
@@ -24,7 +25,6 @@ from .items import (
     word,
 )
 from .stack import (
-    DATA_WAIT_KEY,
     ComposeAmounts,
     ComposeDeploy,
     ComposeDiscreteResource,
@@ -63,7 +63,7 @@ def _preference(item: StackItem) -> ComposePreference:
     return found
 
 
-_MISPLACED = {DATA_WAIT_KEY: "write it beside deploy and image"}
+_MISPLACED = {option.key: "write it beside deploy and image" for option in LABELLED_OPTIONS}
 _PREFERENCE = part(ComposePreference, {"spread": text})
 _PLACEMENT = part(
     ComposePlacement,

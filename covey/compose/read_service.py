@@ -11,7 +11,7 @@ from covey.io.text_files import decode_text
 from covey.model.log_limits import log_limits
 from covey.model.specs import LogConfig
 from covey.parse import addresses, container, environment
-from covey.parse.data_wait import service_wait_ns
+from covey.parse.labelled_options import DATA_WAIT, LINGER
 
 from .items import (
     Reader,
@@ -36,7 +36,6 @@ from .items import (
 from .read_deploy import cpus, deploy, generic
 from .read_mounts import file_of_service, published, tmpfs, volume
 from .stack import (
-    DATA_WAIT_KEY,
     PASS_THROUGH,
     Bytes,
     ComposeDependency,
@@ -364,7 +363,8 @@ _ELSEWHERE: Mapping[str, Reader] = {
     "mem_reservation": size,
     "pids_limit": number,
     "gpus": _gpus,
-    DATA_WAIT_KEY: checked(service_wait_ns),
+    DATA_WAIT.key: checked(DATA_WAIT.parse),
+    LINGER.key: checked(LINGER.parse),
 }
 """Keys whose values belong to fields with other names. Most are those of plain Compose files."""
 
@@ -382,7 +382,8 @@ def service(item: StackItem) -> ComposeService:
         volumes=(*own.volumes, *found.get("tmpfs", ())),
         security_opt=(*own.security_opt, *security),
         deploy=_with_short_keys(own.deploy, found),
-        data_wait=found.get(DATA_WAIT_KEY, ""),
+        data_wait=found.get(DATA_WAIT.key, ""),
+        linger=found.get(LINGER.key, ""),
     )
 
 

@@ -10,8 +10,7 @@ from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
 from msgspec import Struct, field
 
-DATA_WAIT_KEY = "x-data-wait"
-"""Docker accepts keys of its own only if they begin with `x-`, and not within `deploy`."""
+from covey.parse.labelled_options import DATA_WAIT, LINGER, LabelledOption
 
 
 class Nanoseconds(int):
@@ -248,7 +247,12 @@ class ComposeService(ComposePart, frozen=True):
     dns_opt: tuple[str, ...] = ()
     extra_hosts: tuple[str, ...] = ()
     profiles: tuple[str, ...] = ()
-    data_wait: str = field(default="", name=DATA_WAIT_KEY)
+    data_wait: str = field(default="", name=DATA_WAIT.key)
+    linger: str = field(default="", name=LINGER.key)
+
+    def labelled_options(self) -> dict[LabelledOption, str]:
+        """Return what the keys of the options that also have labels say; empty for those that are left out."""
+        return {DATA_WAIT: self.data_wait, LINGER: self.linger}
 
 
 PASS_THROUGH: dict[str, tuple[Any, PassThrough]] = {

@@ -406,7 +406,8 @@ class Task(Part, frozen=True):
     creates a new task in the same slot. `generic` are the generic resources assigned to the task. `quick_ends`
     is the number of previous tasks in the slot that failed in a row soon after they had started.
     `missing_data` is set while it waits for the node of its volume, and if it got another node instead. `silence`
-    is set while its node is down and it is still meant to run.
+    is set while its node is down and it is still meant to run. A task that `lingers` is to stop, but its node is not
+    told yet (`covey.model.lingering`).
     """
 
     id: str = ""
@@ -422,6 +423,7 @@ class Task(Part, frozen=True):
     timeline: Annotated[Timeline, Option(since=2)] = Timeline()
     missing_data: Annotated[MissingData | None, Option(since=3)] = None
     silence: Annotated[SilenceState, Option(since=3)] = SilenceState.NONE
+    lingers: Annotated[bool, Option(since=3)] = False
 
 
 class Subnet(Part, frozen=True):

@@ -39,6 +39,7 @@ FOREVER_NS = 2**63 - 1
 _NO_PREFIX = Option(label="")
 _NO_LIMIT = not_negative("0 means no limit")
 _DATA_WAIT = Bounds(0, FOREVER_NS, "is not a time to wait; use 0s or more, or forever", shown=duration_text)
+_LINGER = Bounds(0, limits.linger_ns_max, "is out of range; use 0s to 1h, or auto", shown=duration_text)
 _FILE_MODE = Bounds(0, 0o7777, "is not a file mode; write one like 1770", shown=oct)
 _HEALTH_DURATION = Option(
     unset_at_zero=True,
@@ -422,7 +423,8 @@ class EndpointSpec(Spec, frozen=True):
     """How a service can be reached.
 
     A task that will stop gets no new connections. Its open connections may continue for up to `drain_ns`, then
-    it is told to stop; 0 means at once.
+    it is told to stop; 0 means at once. Before that it serves at its own address for `linger_ns`; with None, the
+    service's labels decide (`covey.model.lingering`).
     """
 
     mode: Annotated[EndpointMode, Option(label="endpoint-mode")] = EndpointMode.VIP
@@ -436,6 +438,7 @@ class EndpointSpec(Spec, frozen=True):
         ),
     ] = limits.drain_ns
     affinity: Annotated[Affinity, Option(in_stack_files=False)] = Affinity.NONE
+    linger_ns: Annotated[int | None, Option(since=3, managers_only=True, bounds=_LINGER)] = None
 
 
 class Dependency(Spec, frozen=True):

@@ -1,15 +1,9 @@
-"""How long tasks wait for the nodes that have their volumes: the values of `--data-wait`, and its label."""
-
-from collections.abc import Mapping
-from typing import Final
+"""How long tasks wait for the nodes that have their volumes: the values of `--data-wait`."""
 
 from covey.errors import InvalidArgument
 from covey.model.specs import FOREVER_NS, DataWait
 
 from .amounts import duration_ns
-
-DATA_WAIT_LABEL: Final = "covey.data-wait"
-"""A label of services that sets their wait, for Docker's clients, which have no field for it."""
 
 
 def service_wait_ns(text: str) -> int | None:
@@ -23,14 +17,6 @@ def cluster_wait(text: str) -> DataWait:
         return DataWait()
     wait_ns = _wait_ns(text, "auto")
     return DataWait(wait_ns, wait_ns)
-
-
-def labelled_wait_ns(labels: Mapping[str, str]) -> int | None:
-    """Return the wait that the labels of a service ask for; None without the label."""
-    try:
-        return service_wait_ns(labels.get(DATA_WAIT_LABEL, "default"))
-    except InvalidArgument as error:
-        raise InvalidArgument(f"label {DATA_WAIT_LABEL}: {error}") from None
 
 
 def _wait_ns(text: str, other_word: str) -> int:

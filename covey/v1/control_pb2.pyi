@@ -655,16 +655,18 @@ class FieldChange(_message.Message):
     def __init__(self, path: _Optional[str] = ..., before: _Optional[str] = ..., after: _Optional[str] = ...) -> None: ...
 
 class PlanServiceResponse(_message.Message):
-    __slots__ = ("steps", "changes", "warnings", "rollout")
+    __slots__ = ("steps", "changes", "warnings", "rollout", "lingering")
     STEPS_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     ROLLOUT_FIELD_NUMBER: _ClassVar[int]
+    LINGERING_FIELD_NUMBER: _ClassVar[int]
     steps: _containers.RepeatedCompositeFieldContainer[PlanStep]
     changes: _containers.RepeatedCompositeFieldContainer[FieldChange]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     rollout: str
-    def __init__(self, steps: _Optional[_Iterable[_Union[PlanStep, _Mapping]]] = ..., changes: _Optional[_Iterable[_Union[FieldChange, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., rollout: _Optional[str] = ...) -> None: ...
+    lingering: str
+    def __init__(self, steps: _Optional[_Iterable[_Union[PlanStep, _Mapping]]] = ..., changes: _Optional[_Iterable[_Union[FieldChange, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., rollout: _Optional[str] = ..., lingering: _Optional[str] = ...) -> None: ...
 
 class ExplainServiceRequest(_message.Message):
     __slots__ = ("target",)

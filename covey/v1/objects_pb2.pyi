@@ -417,7 +417,7 @@ class MissingData(_message.Message):
     def __init__(self, volume: _Optional[str] = ..., node_id: _Optional[str] = ..., node_name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.DataState, str]] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ("id", "meta", "service_id", "revision_id", "slot", "node_id", "desired_state", "status", "generic", "quick_ends", "timeline", "missing_data", "silence")
+    __slots__ = ("id", "meta", "service_id", "revision_id", "slot", "node_id", "desired_state", "status", "generic", "quick_ends", "timeline", "missing_data", "silence", "lingers")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -431,6 +431,7 @@ class Task(_message.Message):
     TIMELINE_FIELD_NUMBER: _ClassVar[int]
     MISSING_DATA_FIELD_NUMBER: _ClassVar[int]
     SILENCE_FIELD_NUMBER: _ClassVar[int]
+    LINGERS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     service_id: str
@@ -444,7 +445,8 @@ class Task(_message.Message):
     timeline: Timeline
     missing_data: MissingData
     silence: _types_pb2.SilenceState
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., revision_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., desired_state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., generic: _Optional[_Iterable[_Union[_specs_pb2.GenericResource, _Mapping]]] = ..., quick_ends: _Optional[int] = ..., timeline: _Optional[_Union[Timeline, _Mapping]] = ..., missing_data: _Optional[_Union[MissingData, _Mapping]] = ..., silence: _Optional[_Union[_types_pb2.SilenceState, str]] = ...) -> None: ...
+    lingers: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., revision_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., desired_state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., generic: _Optional[_Iterable[_Union[_specs_pb2.GenericResource, _Mapping]]] = ..., quick_ends: _Optional[int] = ..., timeline: _Optional[_Union[Timeline, _Mapping]] = ..., missing_data: _Optional[_Union[MissingData, _Mapping]] = ..., silence: _Optional[_Union[_types_pb2.SilenceState, str]] = ..., lingers: _Optional[bool] = ...) -> None: ...
 
 class Subnet(_message.Message):
     __slots__ = ("cidr", "gateway", "ip_range", "reserved")

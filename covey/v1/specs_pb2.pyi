@@ -384,16 +384,18 @@ class PortConfig(_message.Message):
     def __init__(self, name: _Optional[str] = ..., protocol: _Optional[_Union[_types_pb2.Protocol, str]] = ..., target_port: _Optional[int] = ..., published_port: _Optional[int] = ..., publish_mode: _Optional[_Union[_types_pb2.PublishMode, str]] = ..., published_address: _Optional[str] = ..., mesh: _Optional[_Union[_types_pb2.MeshMode, str]] = ..., health_port: _Optional[int] = ...) -> None: ...
 
 class EndpointSpec(_message.Message):
-    __slots__ = ("mode", "ports", "drain_ns", "affinity")
+    __slots__ = ("mode", "ports", "drain_ns", "affinity", "linger_ns")
     MODE_FIELD_NUMBER: _ClassVar[int]
     PORTS_FIELD_NUMBER: _ClassVar[int]
     DRAIN_NS_FIELD_NUMBER: _ClassVar[int]
     AFFINITY_FIELD_NUMBER: _ClassVar[int]
+    LINGER_NS_FIELD_NUMBER: _ClassVar[int]
     mode: _types_pb2.EndpointMode
     ports: _containers.RepeatedCompositeFieldContainer[PortConfig]
     drain_ns: int
     affinity: _types_pb2.Affinity
-    def __init__(self, mode: _Optional[_Union[_types_pb2.EndpointMode, str]] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., drain_ns: _Optional[int] = ..., affinity: _Optional[_Union[_types_pb2.Affinity, str]] = ...) -> None: ...
+    linger_ns: int
+    def __init__(self, mode: _Optional[_Union[_types_pb2.EndpointMode, str]] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., drain_ns: _Optional[int] = ..., affinity: _Optional[_Union[_types_pb2.Affinity, str]] = ..., linger_ns: _Optional[int] = ...) -> None: ...
 
 class Dependency(_message.Message):
     __slots__ = ("service", "condition")

@@ -2,7 +2,7 @@
 
 Tasks are sent without what only managers use, like `meta`. Of their status only the state is sent, so that an agent
 that lost its disk knows which tasks have already run. A change of the status alone makes no delta, as it comes from the
-agent itself.
+agent itself. A task that lingers is sent as one that is to run, so agents of every release let it.
 """
 
 from collections.abc import Mapping
@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from covey.model.assignments import Assignments, AssignmentSet
 from covey.model.changes import changes
+from covey.model.lingering import desired_on_node
 from covey.model.objects import (
     ClusterVersion,
     Endpoint,
@@ -58,6 +59,8 @@ def assignment_set(view: View, node_id: str) -> AssignmentSet:
             replace(
                 task,
                 meta=_NO_META,
+                desired_state=desired_on_node(task),
+                lingers=False,
                 status=status,
                 timeline=_NO_TIMELINE,
                 missing_data=None,

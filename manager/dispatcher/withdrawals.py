@@ -1,6 +1,6 @@
 """Decides when a task is withdrawn: no node opens new connections to it any more, so it may stop.
 
-A task leaves when it is told to stop, or when it is found unhealthy. It then goes through these states:
+A task leaves when it is told to stop and does not linger, or when it is found unhealthy. Its states are then:
 
     leaving ─ all its endpoints are DRAINING ─► blocked ─ no node lags ─► withdrawn ─► its agent was told
 
@@ -24,6 +24,7 @@ from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from covey.model.lingering import desired_on_node
 from covey.model.objects import Endpoint, Node, Task
 from covey.model.states import EndpointState, HealthState, TaskState
 from manager.dispatcher.agent_session import SessionIdOf
@@ -71,7 +72,7 @@ def is_leaving(task: Task | None) -> bool:
         return False
     if task.status.state < TaskState.ASSIGNED:
         return False
-    return not task.desired_state.wants_up or task.status.health is HealthState.UNHEALTHY
+    return not desired_on_node(task).wants_up or task.status.health is HealthState.UNHEALTHY
 
 
 @dataclass(slots=True)
@@ -142,7 +143,7 @@ class Withdrawals:
             self.leaving.pop(task_id, None)
             return
         leaving = self.leaving.setdefault(task_id, _LeavingTask(task.node_id))
-        must_stop = not task.desired_state.wants_up
+        must_stop = not desired_on_node(task).wants_up
         if leaving.must_stop != must_stop:  # an unhealthy task is to stop now: its agent waits for word again
             leaving.must_stop, leaving.told_in_session = must_stop, None
         endpoints = self.view.find(Endpoint, BY_TASK, task_id)

@@ -43,6 +43,7 @@ What is done for one service, in this order (`Orchestrator._reconcile`). Each st
 | 6 | which tasks on drained nodes are replaced, and when they stop | `drain` |
 | 7 | when a task that is prepared may start | `restart` |
 | 8 | which old tasks and revisions are deleted | `reaper` |
+| 9 | which of the tasks that were told to stop serve a while longer | `lingering` |
 
 A rollout, step by step: a new task is made beside the old one in as many slots as the parallelism allows; the old one is
 stopped once the new one is ready; the next slots have their turn. `rollout` begins with the details.

@@ -20,6 +20,8 @@ def remove_service(plan: PlanContext, service: Service, tasks: Iterable[Task]) -
         if plan.exhausted:
             return False
         ending = plan.set_desired(task, TaskState.REMOVE)
+        if ending.lingers:
+            ending = plan.put(replace(ending, lingers=False))
         if plan.is_orphaned(ending):
             ending = plan.orphan(ending)
         if is_deletable(ending):

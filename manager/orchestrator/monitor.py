@@ -5,7 +5,8 @@ A new task has failed if one of these is true. Each counts once.
 * It ended within the monitor period after it was first seen running, or before it ran.
 * Its health check found it unhealthy within that period.
 * It did not run within the start deadline, whatever it waited for. Where the old task was given more than a minute to
-  stop, the deadline counts from when it has stopped; where the service waited for others, from when it no longer did.
+  stop, the deadline counts from when it has stopped; where the service waited for others, from when it no longer did;
+  where the old task lingered, from the end of that.
 """
 
 from collections.abc import Mapping
@@ -15,7 +16,7 @@ from covey.model.objects import Task
 from covey.model.specs import UpdateConfig
 from covey.model.states import HealthState, RestartCondition, TaskState
 
-from . import backoff, data_wait
+from . import backoff, data_wait, lingering
 from .service_context import ServiceContext
 from .slots import LiveTasks, Slot, SlotKey, is_live
 from .trackers import Retry, RolloutTracker, SlotUpdate
@@ -102,11 +103,16 @@ def _is_awaited(
     if excluded_since:
         return False
     if task.status.state is TaskState.RUNNING:
-        return bool(live.old)  # until the old one is told to stop
+        return bool(live.old) or lingering.has_lingering(slot)  # until the old one stops
     if not config.start_deadline_ns:
         return True
     has_to_wait = ctx.service.awaited or _waits_for_slow_stop(ctx, slot, task)
-    if (task.desired_state < TaskState.RUNNING and has_to_wait) or data_wait.will_give_up(ctx, task):
+    lingers = lingering.has_lingering(slot) or lingering.serves_last(ctx, rollout, slot)
+    if (
+        (task.desired_state < TaskState.RUNNING and has_to_wait)
+        or lingers
+        or data_wait.will_give_up(ctx, task)
+    ):
         update.held_back = True
         return True
     if update.held_back:

@@ -6,7 +6,7 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
-from covey.feature_level import SILENT_TASKS
+from covey.feature_level import LINGERING, SILENT_TASKS
 from covey.model.conditions import for_planners, is_unreachable
 from covey.model.objects import Cluster, Network, Node, Object, Revision, Service, Task, VolumeLocation
 from covey.model.states import NodeState, TaskState
@@ -23,6 +23,7 @@ from . import (
     eviction,
     holds,
     jobs,
+    lingering,
     reaper,
     restart,
     rollout,
@@ -54,7 +55,9 @@ class Orchestrator:
         self._due_ms: dict[str, int] = {}  # timers: when to look at a service again
         self._trackers: dict[str, ServiceTracker] = {}
         self._to_open: dict[str, SlotsToOpen] = {}  # by service
-        self._watched: set[str] = set()  # services in a rollout or a drain: every new state of a task matters
+        self._watched: set[str] = (
+            set()
+        )  # services in a rollout, a drain or the like: every new state of a task matters
         self._global: set[str] = set()  # global services: every change of a node matters
         self._waiting = WaitingServices()  # every change of those that they wait for matters
         self._removed_services: dict[str, set[str]] = {}  # by name; their tasks are stopping
@@ -270,6 +273,7 @@ class Orchestrator:
             unreachable_nodes=frozenset(self._unreachable_nodes),
             outages=self._outages,
             marks_silence=cluster is not None and cluster.feature_level >= SILENT_TASKS.level,
+            allows_lingering=cluster is not None and cluster.feature_level >= LINGERING.level,
             data_clock=self._data_clock,
         )
 
@@ -337,6 +341,8 @@ class Orchestrator:
             for removed_id in sorted(self._removed_services.get(service.name, ())):
                 ctx.note_predecessors(plan.draft.find(Task, BY_SERVICE, removed_id))
             self._reconcile(ctx)
+            if lingering.update_lingering(ctx, tasks):
+                self._watched.add(service_id)
         if plan.exhausted:
             plan.wake_at(plan.now_ms)
         wake_ms = plan.take_wake()

@@ -46,6 +46,8 @@ class PlanContext:
     outages: OutageDetector = field(default_factory=OutageDetector)
     marks_silence: bool = False
     """Whether all managers can read `Task.silence`."""
+    allows_lingering: bool = False
+    """Whether all managers can read `Task.lingers`."""
     data_clock: PausingClock = field(default_factory=PausingClock)
     """The time for waits for data. It stands still in a mass silence."""
     wake_ms: int | None = None

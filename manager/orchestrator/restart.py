@@ -189,7 +189,9 @@ def start_ready_task(ctx: ServiceContext, slot: Slot) -> None:
     start_ms = _earliest_start_ms(ctx, slot, task)
     if before := _stopping_before(ctx, slot, task):
         since_ms = ctx.tracker.waiting_since_ms.setdefault(task.id, ctx.plan.now_ms)
-        start_ms = max(start_ms, since_ms + max(ctx.stop_timeout_ms(other) for other in before))
+        start_ms = max(
+            start_ms, since_ms + ctx.linger_ms + max(ctx.stop_timeout_ms(other) for other in before)
+        )
     if start_ms <= ctx.plan.now_ms:
         ctx.set_desired(slot, [task], ctx.target_state)
     else:

@@ -8,8 +8,8 @@ turn, as many at a time as the parallelism allows (0: all). What happens in one 
 2. The old task is told to stop once the new one is ready for that (`_may_stop_old`): with stop-first when it is
    prepared, with start-first when it runs and is healthy.
 3. With stop-first the new task starts when the old one has ended (`starting`).
-4. Once the new task runs and the old one stops, the slot is finished. After the delay between two slots the next one
-   has its turn.
+4. Once the new task runs and the old one stops, the slot is finished; not while that lingers (`lingering`). After the
+   delay between two slots the next one has its turn.
 
 `monitor` says which new tasks failed. Past the failure ratio the rollout pauses or rolls back (`rollout_outcome`). Below
 it, a slot whose new task failed has another turn after the others. When no slot is outdated, the rollout watches for one
@@ -26,7 +26,7 @@ from covey.model.specs import UpdateConfig
 from covey.model.states import TaskState, UpdateOrder
 from manager.scheduler.feasibility import fits_in_place_of
 
-from . import data_wait, drain, monitor, rollout_outcome
+from . import data_wait, drain, lingering, monitor, rollout_outcome
 from .service_context import ServiceContext
 from .slots import LiveTasks, Slot, SlotKey, age_key
 from .trackers import RolloutTracker
@@ -167,7 +167,10 @@ def _tracker_of(
     for key, (new, old) in tasks.items():
         if begun_by_another_leader or (in_progress and not rollback):
             rollout.first_running_ms.update((task.id, None) for task in new)
-        if new and (old or (in_progress and new[0].status.state < TaskState.RUNNING)):
+        unfinished = new and (
+            new[0].status.state < TaskState.RUNNING or lingering.has_lingering(ctx.slots[key])
+        )
+        if new and (old or (in_progress and unfinished)):
             rollout.start_slot(key, new[0].id, now_ms)
     changed = len(slots) if begun_by_another_leader else len(outdated) + len(rollout.updating)
     rollout.slots_total = max(changed, 1)
@@ -184,7 +187,8 @@ def _stop_replaced(ctx: ServiceContext, rollout: RolloutTracker, tasks: Mapping[
         if key in rollout.updating and new and old:
             if start_first and new[0].desired_state < TaskState.RUNNING:
                 ctx.set_desired(slot, new[:1], TaskState.RUNNING)
-            if _may_stop_old(ctx, new[0], old, start_first=start_first):
+            may_stop = _may_stop_old(ctx, new[0], old, start_first=start_first)
+            if may_stop and not lingering.serves_last(ctx, rollout, slot):
                 ctx.set_desired(slot, old, TaskState.SHUTDOWN)
         for kind in (new, old):
             _keep_one(ctx, slot, [task for task in slot.live if task in kind])

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from covey import limits
 from covey.model.constraint import parse_all
+from covey.model.lingering import linger_of
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.platforms import made_for
 from covey.model.states import DataState, TaskState
@@ -48,6 +49,8 @@ class ServiceContext:
     """Whether a task is only started once it has a node: see `has_silent_writer`."""
     volumes: dict[str, ServiceVolumes] = field(default_factory=dict[str, ServiceVolumes])
     """The local volumes of those revisions that have any."""
+    linger_ms: int = 0
+    """For how long its tasks linger: see `lingering`."""
 
     @property
     def is_global(self) -> bool:
@@ -254,6 +257,7 @@ def build_service_context(
     else:
         in_order = [(number, "") for number in sorted([key[0] for key in slots])]
     ctx = ServiceContext(plan, service, revision, tracker, {key: slots[key] for key in in_order}, removing)
+    ctx.linger_ms = linger_of(revision.spec).ns // 1_000_000 if plan.allows_lingering else 0
     ctx.note_predecessors(removing)
     for each in plan.draft.find(Revision, BY_SERVICE, service.id):
         if (volumes := volumes_of(plan.draft, service, each)) is not None:

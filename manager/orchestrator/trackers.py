@@ -119,6 +119,8 @@ class ServiceTracker:
     """Set after an outage, until the store says that its tasks wait for the services that it depends on."""
     data_awaited_since_ms: dict[SlotKey, int] = field(default_factory=dict[SlotKey, int])
     """Since when a slot waits for the node that has its data, by `PlanContext.data_clock`."""
+    lingering_since_ms: dict[str, int] = field(default_factory=dict[str, int])
+    """Since when a task lingers, by its id."""
     stable_tasks: set[str] = field(default_factory=set[str])
     """Tasks that ended after they had run for a while: their restarts are not delayed more and more."""
     was_stopped: bool = False

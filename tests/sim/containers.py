@@ -92,6 +92,7 @@ class ContainerChecker:
         """Check that a container was withdrawn before it gets its stop signal."""
         self.trace("gets its stop signal", node, id, "")
         self.signalled.add(id)
+        self.world.lingering.on_stop_signal(node, id)
         agent = self.world.agent(node)
         record = agent.tasks.records.get(id)
         container = self.running[id]

@@ -164,6 +164,7 @@ def _create(client: "Client", kind: ServiceModeKind) -> None:
         complete = replace(
             with_secrets(spec, some_secrets(client, draft)), depends_on=_dependencies(world, draft, spec)
         )
+        complete = replace(complete, endpoint=replace(spec.endpoint, linger_ns=_linger_ns(world, spec)))
         service = services.create_service(draft, complete, rng)
         expected += _expectations(service.id, spec)
 
@@ -178,6 +179,11 @@ def _dependencies(world: "World", draft: Draft, spec: ServiceSpec) -> tuple[Depe
     names = [service.name for service in draft.all(Service) if not service.pending_delete]
     condition = rng.choice(tuple(DependencyCondition))
     return tuple(Dependency(name, condition) for name in names if rng.random() < 0.5)
+
+
+def _linger_ns(world: "World", spec: ServiceSpec) -> int | None:
+    """Let the tasks of a third of the services linger."""
+    return Random(f"{world.seed} {spec.name} lingers").choice((None,) * 4 + (500 * _MS, 3 * _S))
 
 
 def _expectations(id: str, spec: ServiceSpec) -> list[Expectation]:

@@ -10,6 +10,7 @@ from agent.tasks.lifecycle import DrainPhase
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.task_record import TaskRecord
 from covey.model.jobs import extent
+from covey.model.lingering import Linger, linger_of
 from covey.model.objects import Revision, Service, Task
 from covey.model.specs import ServiceMode, UpdateConfig
 from covey.model.states import EndpointState, TaskState, UpdateOrder
@@ -50,6 +51,19 @@ def stop_first_always(patch: pytest.MonkeyPatch) -> None:
 
     known = rollout.config_of
     patch.setattr(rollout, "config_of", rules)
+
+
+def tell_agents_while_tasks_linger(patch: pytest.MonkeyPatch) -> None:
+    """Agents get the desired state of a task that lingers."""
+    patch.setattr("manager.dispatcher.assignments.desired_on_node", lambda task: task.desired_state)
+    patch.setattr("manager.dispatcher.withdrawals.desired_on_node", lambda task: task.desired_state)
+
+
+def linger_briefly(patch: pytest.MonkeyPatch) -> None:
+    """Tasks linger for half their time."""
+    patch.setattr(
+        "manager.orchestrator.service_context.linger_of", lambda spec: Linger(linger_of(spec).ns // 2)
+    )
 
 
 def drain_at_once(patch: pytest.MonkeyPatch) -> None:
@@ -205,6 +219,8 @@ PLANTS: list[tuple[Plant, str, str]] = [
     (ignore_replicas_per_node, "drain", "and at most"),
     (roll_out_to_all_at_once, "rollout", "down at once"),
     (stop_first_always, "rollout", "starts first"),
+    (tell_agents_while_tasks_linger, "rollout", "while it lingers"),
+    (linger_briefly, "rollout", "ms early"),
     (drain_at_once, "drain", "nothing is ready in its slot"),
     (drain_forever, "drain", "is drained and still runs"),
     (run_jobs_again, "jobs", "has completed"),

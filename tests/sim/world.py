@@ -39,6 +39,7 @@ from tests.sim.containers import ContainerChecker
 from tests.sim.convergence import CONVERGENCE_TIMEOUT_MS, why_not_converged
 from tests.sim.faults import Faults
 from tests.sim.history import History
+from tests.sim.lingering import LingerChecker
 from tests.sim.logs import LogChecker
 from tests.sim.manager import Manager
 from tests.sim.network import Network as Net
@@ -60,6 +61,7 @@ class World:
         self.safety, self.logs = SafetyChecker(), LogChecker()
         self.history, self.containers = History(), ContainerChecker(self)
         self.rollouts, self.acknowledged = RolloutChecker(self), AcknowledgedRequests()
+        self.lingering = LingerChecker(self)
         self.volumes = VolumeChecker(self)
         self.registers = [Register() for _ in range(REGISTERS)]
         self.faults = Faults(self)
@@ -236,4 +238,5 @@ class World:
                 self.acknowledged.record_rollback(change.after)
         if self.profile in WITH_AGENTS and self.history.committed(commit, tables, self.clock.now_ms):
             self.rollouts.committed(commit, tables)
+            self.lingering.committed(commit, tables)
             self.volumes.on_commit(commit)

@@ -15,6 +15,7 @@ from covey import errors
 from covey.feature_level import FEATURE_LEVEL, VOLUME_LOCATIONS
 from covey.ids import new_id
 from covey.model.assignments import ReportedVolume
+from covey.model.lingering import desired_on_node
 from covey.model.objects import (
     Cluster,
     Network,
@@ -301,7 +302,7 @@ class PlannerCluster:
         state = task.status.state
         if state < TaskState.ASSIGNED or state.terminal:
             return None
-        if task.desired_state >= TaskState.SHUTDOWN:
+        if desired_on_node(task) >= TaskState.SHUTDOWN:
             return TaskState.SHUTDOWN
         if (end := self.fails(task)) is not None:
             return end

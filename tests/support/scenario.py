@@ -291,6 +291,8 @@ class World(PlannerCluster):
             words.append(f"to be {after.desired_state.name.lower()}")
         if bool(after.silence) != bool(was.silence) and after.desired_state.wants_up:
             words.append("gets no traffic" if after.silence else "gets traffic again")
+        if after.lingers != was.lingers:
+            words.append("lingers" if after.lingers else "lingers no more")
         state = after.status.state
         if state != was.status.state and (state is TaskState.RUNNING or state.terminal):
             words.append(state.name.lower())
@@ -339,7 +341,7 @@ def network_spec(name: str, words: list[str]) -> NetworkSpec:
 def spec_with(spec: ServiceSpec, words: list[str]) -> ServiceSpec:
     """Apply `key=value` words to a spec."""
     task, mode, update = spec.task, spec.mode, spec.update
-    ports, depends_on = spec.endpoint.ports, spec.depends_on
+    ports, linger_ns, depends_on = spec.endpoint.ports, spec.endpoint.linger_ns, spec.depends_on
     for word in words:
         key, _, value = word.partition("=")
         match key:
@@ -405,6 +407,11 @@ def spec_with(spec: ServiceSpec, words: list[str]) -> ServiceSpec:
                 update = replace(update, max_failure_ratio=float(value))
             case "depends":
                 depends_on = tuple(map(dependency, value.split(",")))
+            case "label":
+                name, _, text = value.partition("=")
+                spec = replace(spec, labels={**spec.labels, name: text})
+            case "linger":
+                linger_ns = duration_ns(value)
             case "force":
                 pass
             case _:
@@ -415,7 +422,7 @@ def spec_with(spec: ServiceSpec, words: list[str]) -> ServiceSpec:
         mode=mode,
         update=update,
         rollback=update,
-        endpoint=EndpointSpec(ports=ports),
+        endpoint=EndpointSpec(ports=ports, linger_ns=linger_ns),
         depends_on=depends_on,
     )
 

@@ -10,6 +10,7 @@ from covey import limits
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.views import Progress, ServiceDetail
+from covey.model.lingering import linger_of
 
 from ..app import INTERRUPTED, SomeFailedError, run
 from ..show.service_convergence import ConvergeGoal
@@ -28,9 +29,9 @@ class WaitTarget:
 
 
 def stop_target(detail: ServiceDetail) -> WaitTarget:
-    """Wait for a service to stop, a little longer than its grace period and drain time."""
+    """Wait for a service to stop, a little longer than its grace period, drain time and lingering."""
     spec = detail.revision.spec
-    own_s = (spec.task.container.stop_grace_ns + spec.endpoint.drain_ns) / 1e9
+    own_s = (spec.task.container.stop_grace_ns + spec.endpoint.drain_ns + linger_of(spec).ns) / 1e9
     timeout_s = own_s + limits.converge_stop_margin_s
     return WaitTarget(detail.service.id, detail.service.name, timeout_s=timeout_s)
 

@@ -51,6 +51,8 @@ def task_lines(plan: Plan, name: str, kind: ServiceModeKind) -> Iterator[str]:
         yield "No tasks would be created or stopped."
     if plan.rollout:
         yield f"Rollout: {plan.rollout}"
+    if plan.lingering:
+        yield f"Lingering: {plan.lingering}"
 
 
 def _rest(steps: Sequence[PlanStep]) -> Iterator[str]:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from covey.errors import InvalidArgument, NotFound
 from covey.model.specs import DnsConfig, HealthCheck, LogConfig, NodeSpec, PortConfig, ServiceSpec
 from covey.model.states import PublishMode, ServiceModeKind
-from covey.parse.data_wait import DATA_WAIT_LABEL, labelled_wait_ns, service_wait_ns
+from covey.parse.labelled_options import LABELLED_OPTIONS, follow_labels
 
 from .fields import CAPABILITIES, LISTS, MAPS, PORTS, SCALARS, ListField
 from .option_conflicts import check_conflicts
@@ -54,7 +54,7 @@ def update_spec(spec: ServiceSpec, given: GivenOptions) -> ServiceSpec:
             result = _put(result, listed.path, entries)
     result = _put(result, PORTS, _ports(spec.endpoint.ports, given))
     result = _with_health(_with_capabilities(result, given), given)
-    result = _with_data_wait(result, spec.labels, given)
+    result = _with_labelled_options(result, spec.labels, given)
     return _with_log(_with_security(result, given), given)
 
 
@@ -89,14 +89,16 @@ def _with_health(spec: ServiceSpec, given: GivenOptions) -> ServiceSpec:
     return _put(spec, "task.container.health", None if health == HealthCheck() else health)
 
 
-def _with_data_wait(spec: ServiceSpec, labels_before: Mapping[str, str], given: GivenOptions) -> ServiceSpec:
-    """Set the wait by the flag or by its label. The flag removes the label, which would say something else."""
-    path = "task.placement.data_wait_ns"
-    if "data_wait" in given:
-        labels = {key: value for key, value in spec.labels.items() if key != DATA_WAIT_LABEL}
-        return _put(replace(spec, labels=labels), path, service_wait_ns(given["data_wait"]))
-    if spec.labels.get(DATA_WAIT_LABEL) != labels_before.get(DATA_WAIT_LABEL):
-        return _put(spec, path, labelled_wait_ns(spec.labels))
+def _with_labelled_options(
+    spec: ServiceSpec, labels_before: Mapping[str, str], given: GivenOptions
+) -> ServiceSpec:
+    """Set options by their flags or by their labels. A flag removes the label, which would say something else."""
+    flags = {each: given[name] for each in LABELLED_OPTIONS if (name := each.name.replace("-", "_")) in given}
+    removed = {option.label for option in flags}
+    labels = {key: value for key, value in spec.labels.items() if key not in removed}
+    spec = follow_labels(replace(spec, labels=labels), labels_before)
+    for option, text in flags.items():
+        spec = option.put(spec, option.parse(text))
     return spec
 
 

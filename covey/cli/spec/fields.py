@@ -20,7 +20,7 @@ _FIELDS = {
     not in ("mode.total_completions", "task.resources.limits.generic")  # another field has their label
 }
 _COMMANDS = ("entrypoint", "args", "health_cmd")  # lists that one option sets as a whole
-_OWN_RULES = ("force", "log_driver", "log_opt", "publish", "cap_add", "cap_drop", "data_wait")
+_OWN_RULES = ("force", "log_driver", "log_opt", "publish", "cap_add", "cap_drop", "data_wait", "linger")
 
 
 def _paths(container: type | None) -> dict[str, str]:

@@ -32,7 +32,7 @@ from covey.model.states import (
     ServiceModeKind,
     UpdateOrder,
 )
-from covey.parse.data_wait import DATA_WAIT_LABEL, labelled_wait_ns
+from covey.parse.labelled_options import follow_labels
 
 from ..common import DockerGenericResource
 from ..containers import DockerContainerSpec
@@ -63,10 +63,10 @@ def new_service(spec: DockerServiceSpec, networks: Mapping[str, str]) -> Service
     """
     endpoint = spec.EndpointSpec
     task = _task(spec.TaskTemplate, spec.TaskTemplate.Networks or spec.Networks, networks)
-    return ServiceSpec(
+    unlabelled = ServiceSpec(
         name=spec.Name,
         labels=spec.Labels,
-        task=replace(task, placement=replace(task.placement, data_wait_ns=labelled_wait_ns(spec.Labels))),
+        task=task,
         mode=_mode(spec.Mode),
         update=_update("UpdateConfig", spec.UpdateConfig),
         rollback=_update("RollbackConfig", spec.RollbackConfig),
@@ -77,6 +77,7 @@ def new_service(spec: DockerServiceSpec, networks: Mapping[str, str]) -> Service
         if endpoint
         else EndpointSpec(),
     )
+    return follow_labels(unlabelled, {})
 
 
 def updated_service(
@@ -86,12 +87,7 @@ def updated_service(
     own = {attachment.target: attachment.target for attachment in current.task.networks}
     base = new_service(service_spec(current), own)
     wanted = new_service(spec, networks)
-    result = three_way_merge(current, base, wanted)
-    if wanted.labels.get(DATA_WAIT_LABEL) != base.labels.get(
-        DATA_WAIT_LABEL
-    ):  # also if it now says `default`
-        placement = replace(result.task.placement, data_wait_ns=wanted.task.placement.data_wait_ns)
-        result = replace(result, task=replace(result.task, placement=placement))
+    result = follow_labels(three_way_merge(current, base, wanted), base.labels)
     asked, before = wanted.task.container, base.task.container
     if (asked.image, asked.image_digest) == (before.image, before.image_digest):
         return result

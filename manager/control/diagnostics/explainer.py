@@ -12,6 +12,7 @@ from covey.model.states import TaskState
 from covey.v1 import objects_pb2
 from covey.v1.control_pb2 import ExplainServiceResponse, RuledOut, TaskExplanation
 from covey.wire.codec import to_message
+from manager.control.lingering_notes import lingering_advice, lingering_text
 from manager.orchestrator.slots import SlotKey, is_live, slot_key
 from manager.scheduler.feasibility import check_feasibility
 from manager.store.io.store_copy_worker import StoreCopyWorker
@@ -54,11 +55,13 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         summary = f"{explained[0].name} {explained[0].text}"
     else:
         summary = summarize_service(service, revision, wanted, completed)
+        summary = "; ".join(filter(None, (summary, lingering_text(view, revision.spec))))
     return ExplainServiceResponse(
         service_id=service.id,
         summary=summary,
         advice=[
             *advice(service, shown if isinstance(target, Task) else tasks, feasibility),
+            *lingering_advice(view, revision.spec),
             *left_notes(view, service, tasks),
             *_conditions(view, [target] if isinstance(target, Task) else tasks),
         ],

@@ -109,6 +109,8 @@ def _stopping(view: View, task: Task, where: str) -> str:
     if node is not None and node.status.state is NodeState.DOWN:
         return f"was replaced because its node {where} is down; if the node comes back, the task is stopped there"
     because = f": {task.status.err}" if task.status.err else ""
+    if task.lingers and task.status.health is not HealthState.UNHEALTHY:
+        return f"lingers on {where}{because} (it serves at its own address until proxies have noticed, then it stops)"
     return f"is stopping on {where}{because} (first its connections may end, then it has its grace period)"
 
 

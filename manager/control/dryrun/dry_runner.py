@@ -10,6 +10,7 @@ from random import Random
 from covey.model.objects import Revision, Service
 from covey.model.specs import ServiceSpec
 from covey.v1.control_pb2 import PlanStep
+from manager.control.lingering_notes import lingering_advice, lingering_text
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import IsCancelled, StoreCopyWorker
 from manager.store.tables import Tables
@@ -35,6 +36,7 @@ class DryRunResult:
     steps: list[PlanStep]
     rollout: str
     warnings: list[str]
+    lingering: str
 
 
 class DryRunner:
@@ -88,7 +90,12 @@ def _result(
         revision.spec,
         steps,
         describe_rollout(revision.spec, steps, back=bool(revision.restores)),
-        [*report.data_warnings(service), *warnings_of(service, ended=ended)],
+        [
+            *report.data_warnings(service),
+            *warnings_of(service, ended=ended),
+            *lingering_advice(tables, revision.spec),
+        ],
+        lingering_text(tables, revision.spec),
     )
 
 

@@ -40,6 +40,7 @@ class PlanReport:
         self._waited: dict[SlotKey, str] = {}  # why a slot waited for its data
         self._had_node = {task.id for task in view.find(Task, BY_SERVICE, service.id) if task.node_id}
         self._refilled: set[SlotKey] = set()
+        self._lingered: set[str] = set()
         self._holders: dict[SlotKey, str] = {}
         for task in view.find(Task, BY_SERVICE, service.id):
             self._take(task)
@@ -61,6 +62,8 @@ class PlanReport:
             self._refilled.add(slot_key(self._kind, after))
         elif isinstance(before, Task) and _is_live(before) and not after.desired_state.wants_up:
             self._begun.setdefault(after.id)
+            if after.lingers:
+                self._lingered.add(after.id)
         self._take(after)
 
     def steps(self, service: Service) -> list[PlanStep]:
@@ -70,7 +73,8 @@ class PlanReport:
         for task_id in self._begun:
             task = self._latest[task_id]
             if task_id not in self._made:
-                steps.append(self._step(PLAN_ACTION_STOP, task, reason=self._why_stopped(task, service)))
+                reason = self._why_stopped(task, service) + "; it lingers first" * (task_id in self._lingered)
+                steps.append(self._step(PLAN_ACTION_STOP, task, reason=reason))
                 continue
             replaced = holders.pop(slot_key(self._kind, task), "")
             waits = not task.node_id or task.status.state <= TaskState.PENDING

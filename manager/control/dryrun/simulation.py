@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from covey import errors
 from covey.model.dependencies import held_for
+from covey.model.lingering import desired_on_node
 from covey.model.objects import Node, Revision, Service, Task, TaskStatus
 from covey.model.states import DependencyCondition, NodeState, TaskState
 from covey.statemachine import Tick
@@ -145,7 +146,7 @@ class Simulation:
 
 def _next_state(task: Task, *, finishes: bool) -> TaskState | None:
     """Say which state an agent brings a task to, if it is another one. Only tasks that `finishes` complete."""
-    state, wanted = task.status.state, task.desired_state
+    state, wanted = task.status.state, desired_on_node(task)
     if state < TaskState.ASSIGNED or state.terminal:
         return None
     if not wanted.wants_up:

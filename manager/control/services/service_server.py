@@ -158,6 +158,7 @@ class ServiceServer:
             changes=[to_message(change, pb.FieldChange) for change in found],
             warnings=[*warnings, *result.warnings, *_left_out(len(result.steps))],
             rollout=result.rollout,
+            lingering=result.lingering,
         )
 
     async def _change_to_plan(self, request: pb.PlanServiceRequest) -> tuple[WriteChange, list[str]]:

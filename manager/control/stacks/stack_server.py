@@ -154,7 +154,10 @@ class StackServer:
         results = await self._dry_runner.run_all(write)
         return {
             name: pb.PlanServiceResponse(
-                steps=result.steps[: limits.plan_steps_max], warnings=result.warnings, rollout=result.rollout
+                steps=result.steps[: limits.plan_steps_max],
+                warnings=result.warnings,
+                rollout=result.rollout,
+                lingering=result.lingering,
             )
             for name, result in zip(changing, results, strict=True)
         }

@@ -40,6 +40,7 @@ services:
     ulimits: {nproc: 5}
     pull_policy: always
     x-data-wait: forever
+    x-linger: 30s
     dns: [10.0.0.53]
     dns_search: [example.com]
     dns_opt: [rotate]

@@ -459,6 +459,7 @@ BAD: dict[str, object] = {
     "task.placement.preferences[].spread": "zone",
     "task.placement.max_replicas_per_node": -1,
     "task.placement.data_wait_ns": -1,
+    "endpoint.linger_ns": 3601 * 10**9,
     "task.placement.platforms[].os": "a b",
     "task.placement.platforms[].architecture": "a b",
     "task.restart.delay_ns": -1,

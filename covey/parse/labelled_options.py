@@ -1,0 +1,82 @@
+"""Options of services that a label can set as well, for Docker's clients, which have no field for them.
+
+The option NAME is the flag `--NAME`, the key `x-NAME` of stack files, and the label `covey.NAME`.
+"""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from msgspec.structs import replace
+
+from covey import limits
+from covey.errors import InvalidArgument
+from covey.model.specs import ServiceSpec
+
+from .amounts import duration_ns
+from .data_wait import service_wait_ns
+
+
+@dataclass(frozen=True, slots=True)
+class LabelledOption:
+    """One such option. Its value is a duration in nanoseconds, or None if it is not set."""
+
+    name: str
+    parse: Callable[[str], int | None]
+    put: Callable[[ServiceSpec, int | None], ServiceSpec]
+
+    @property
+    def label(self) -> str:
+        """The label of services."""
+        return f"covey.{self.name}"
+
+    @property
+    def key(self) -> str:
+        """The key of stack files. Docker accepts such keys only if they begin with `x-`, and not within `deploy`."""
+        return f"x-{self.name}"
+
+    def checked(self, text: str) -> str:
+        """Return a valid value as text. Parsed, it may be None, which for a flag would count as not given."""
+        self.parse(text)
+        return text
+
+    def labelled(self, labels: Mapping[str, str]) -> int | None:
+        """Return the value that labels ask for."""
+        try:
+            return self.parse(labels[self.label]) if self.label in labels else None
+        except InvalidArgument as error:
+            raise InvalidArgument(f"label {self.label}: {error}") from None
+
+
+def _linger_ns(text: str) -> int | None:
+    if text == "auto":
+        return None
+    remedy = "write a duration from 0s to 1h, or auto to go by the service's labels"
+    try:
+        ns = duration_ns(text)
+    except InvalidArgument:
+        raise InvalidArgument(f"{text!r} is not a time to linger: {remedy}") from None
+    if ns > limits.linger_ns_max:
+        raise InvalidArgument(f"{text!r} is too long: {remedy}")
+    return ns
+
+
+def _put_data_wait(spec: ServiceSpec, ns: int | None) -> ServiceSpec:
+    return replace(spec, task=replace(spec.task, placement=replace(spec.task.placement, data_wait_ns=ns)))
+
+
+def _put_linger(spec: ServiceSpec, ns: int | None) -> ServiceSpec:
+    return replace(spec, endpoint=replace(spec.endpoint, linger_ns=ns))
+
+
+DATA_WAIT: Final = LabelledOption("data-wait", service_wait_ns, _put_data_wait)
+LINGER: Final = LabelledOption("linger", _linger_ns, _put_linger)
+LABELLED_OPTIONS: Final = (DATA_WAIT, LINGER)
+
+
+def follow_labels(spec: ServiceSpec, labels_before: Mapping[str, str]) -> ServiceSpec:
+    """Set the options whose labels were added, changed or removed."""
+    for option in LABELLED_OPTIONS:
+        if spec.labels.get(option.label) != labels_before.get(option.label):
+            spec = option.put(spec, option.labelled(spec.labels))
+    return spec

@@ -1,0 +1,68 @@
+"""Invariants of tasks that linger, whichever leaders come and go meanwhile.
+
+* A healthy task that lingers gets no stop signal.
+* It lingers for its whole time, unless at some moment it or all other tasks of its service did not serve, or the
+  service was removed.
+"""
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from agent.tasks.lifecycle import Goal
+from covey.model.lingering import linger_of
+from covey.model.objects import Node, Service, Task
+from covey.model.states import HealthState, NodeState, TaskState
+from manager.store.tables import Tables
+from manager.store.transaction import Commit
+from manager.store.view import BY_SERVICE
+from tests.sim.checkers import InvariantViolation
+from tests.sim.rollouts import is_healthy
+
+if TYPE_CHECKING:
+    from tests.sim.world import World
+
+
+@dataclass
+class LingerChecker:
+    """Knows until when tasks must linger."""
+
+    world: "World"
+    until_ms: dict[str, float] = field(default_factory=dict)
+
+    def committed(self, commit: Commit, tables: Tables) -> None:
+        """Check a commit that the tables have applied."""
+        now_ms = self.world.clock.now_ms
+        for change in commit.changes:
+            before, after = change.before, change.after
+            if isinstance(after, Task) and after.lingers and isinstance(before, Task) and not before.lingers:
+                spec = self.world.history.revisions[after.revision_id].spec
+                self.until_ms[after.id] = now_ms + linger_of(spec).ns / 1e6
+        for id, until_ms in list(self.until_ms.items()):
+            task = tables.get(Task, id)
+            if task is None or not _must_linger(task, tables):
+                del self.until_ms[id]
+            elif not task.lingers:
+                if now_ms < until_ms - 1:
+                    raise InvariantViolation(f"task {id} stops lingering {until_ms - now_ms:.0f} ms early")
+                del self.until_ms[id]
+
+    def on_stop_signal(self, node: str, id: str) -> None:
+        """Check that an agent was not told to stop a task that lingers."""
+        record = self.world.agent(node).tasks.records.get(id)
+        if id in self.until_ms and record is not None and record.goal is Goal.STOP:
+            raise InvariantViolation(f"task {id} gets its stop signal while it lingers")
+
+
+def _must_linger(task: Task, tables: Tables) -> bool:
+    service = tables.get(Service, task.service_id)
+    if service is None or service.pending_delete or not _is_up(task, tables):
+        return False
+    if task.status.state is not TaskState.RUNNING or task.status.health is HealthState.UNHEALTHY:
+        return False
+    others = tables.find(Task, BY_SERVICE, service.id)
+    return any(is_healthy(other) and _is_up(other, tables) for other in others)
+
+
+def _is_up(task: Task, tables: Tables) -> bool:
+    node = tables.get(Node, task.node_id)
+    return node is not None and node.status.state is not NodeState.DOWN
