@@ -25,11 +25,13 @@ from covey.model.objects import (
     Cluster,
     FileContent,
     Node,
+    Revision,
     Service,
     StoredFile,
     Task,
     VolumeLocation,
 )
+from covey.model.specs import ClusterSpec
 from covey.option import DeclaredField, Option, fields_of
 
 S = TypeVar("S", bound=Struct)
@@ -64,6 +66,8 @@ CERTIFICATE_ENDS = _feature(Node, "certificate_expires_at_ns", "when the certifi
 TIMELINES = _feature(Task, "timeline", "time lines")
 SILENT_TASKS = _feature(Task, "silence", "tasks that stay on silent nodes")
 LINGERING = _feature(Task, "lingers", "tasks that linger")
+DOCKER_SETTINGS = _feature(ClusterSpec, "docker", "settings of the cluster that have no effect")
+DOCKER_WORDING = _feature(Revision, "docker_wording", "how Docker's clients wrote a spec")
 VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volumes")
 
 

@@ -281,6 +281,7 @@ stop_tasks_timeout_s = 600  # tasks choose their own grace periods
 
 # --- the gateway -------------------------------------------------------------------------------------
 gateway_read_timeout_s = 8.0  # above `failover_timeout_s`, so that Docker's clients outlive an election, too
+gateway_agent_wait_s = 15.0  # how long a request about containers waits for an agent that is starting
 gateway_query_bytes_max = 256 * 1024  # clients put the ids of all services that they ask for into one line
 gateway_body_bytes_max = 4 * 1024 * 1024  # the data of a config is a third larger in JSON
 gateway_body_timeout_s = 30.0

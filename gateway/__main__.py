@@ -67,7 +67,9 @@ async def _serve(config: NodeConfig, stop: asyncio.Event) -> None:
         if config.docker_socket:
             await server.start(listen(Path(config.docker_socket)))
             await server.start(listen(config.docker_dir / "docker.sock"))
-            await server.start(listen(config.read_only_docker_dir / "docker.sock"), read_only=True)
+            await server.start(
+                listen(config.read_only_docker_dir / "docker.sock", for_all=True), read_only=True
+            )
         if config.docker_address:
             running.append(asyncio.create_task(TlsPort(config, host, server, follower).run()))
         if config.docker_socket or config.docker_address:

@@ -12,11 +12,11 @@ from covey.io.unix_socket import is_served
 _GROUP = "docker"
 
 
-def listen(path: Path) -> socket.socket:
-    """Bind the socket. Root may open it and, as with Docker, the group `docker` if the host has one.
+def listen(path: Path, *, for_all: bool = False) -> socket.socket:
+    """Bind the socket. Root may open it and, as with Docker, a group: `docker` if the host has one, else root's.
 
-    Its directory is readable for all, so that a container can mount it. Raises `FailedPrecondition` if another program
-    listens there.
+    Its directory is readable for all, so that a container can mount it. `for_all` is for a socket below a directory of
+    root's alone: all users of such a container may open it. Raises `FailedPrecondition` if another program listens there.
     """
     path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
     if path.exists() and not path.is_socket():
@@ -34,5 +34,5 @@ def listen(path: Path) -> socket.socket:
         os.umask(before)
     with suppress(KeyError):
         os.chown(path, -1, grp.getgrnam(_GROUP).gr_gid)
-        path.chmod(0o660)
+    path.chmod(0o666 if for_all else 0o660)
     return made

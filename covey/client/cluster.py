@@ -293,11 +293,13 @@ class ClusterClient:
         return [from_message(each, VolumeLocation) for each in answer.volumes]
 
     async def create_service(
-        self, spec: ServiceSpec, resolve_image: bool = True
+        self, spec: ServiceSpec, resolve_image: bool = True, *, docker_wording: str = ""
     ) -> tuple[str, Sequence[str]]:
         """Create a service; returns its id and the manager's warnings."""
         request = pb.CreateServiceRequest(
-            spec=to_message(spec, specs_pb2.ServiceSpec), resolve_image=resolve_image
+            spec=to_message(spec, specs_pb2.ServiceSpec),
+            resolve_image=resolve_image,
+            docker_wording=docker_wording,
         )
         answer = await self._change(ControlService.create_service, request)
         return answer.service_id, list(answer.warnings)
@@ -326,6 +328,7 @@ class ClusterClient:
         resolve_image: bool = False,
         *,
         force: bool = False,
+        docker_wording: str = "",
     ) -> Sequence[str]:
         """Replace a service's spec and return warnings. Raises Conflict if the service changed since `version`.
 
@@ -337,12 +340,17 @@ class ClusterClient:
             spec=to_message(spec, specs_pb2.ServiceSpec),
             resolve_image=resolve_image,
             force=force,
+            docker_wording=docker_wording,
         )
         return list((await self._change(ControlService.update_service, request)).warnings)
 
-    async def roll_back_service(self, service_id: str, version: int, revision: int = 0) -> int:
+    async def roll_back_service(
+        self, service_id: str, version: int, revision: int = 0, *, with_replicas: bool = False
+    ) -> int:
         """Roll a service back to a revision, or to the previous one (0). Returns the number of that revision."""
-        request = pb.RollBackServiceRequest(service_id=service_id, version=version, revision=revision)
+        request = pb.RollBackServiceRequest(
+            service_id=service_id, version=version, revision=revision, with_replicas=with_replicas
+        )
         return (await self._change(ControlService.roll_back_service, request)).revision
 
     async def roll_back_together(self, services: Sequence[tuple[str, int, int]]) -> None:

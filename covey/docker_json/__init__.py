@@ -23,7 +23,16 @@ from .node_containers import (
     listed_container,
 )
 from .nodes import DockerNode, node
-from .services import DockerService, DockerServiceSpec, DockerTaskSpec, service, service_spec, task_spec
+from .services import (
+    DockerService,
+    DockerServiceSpec,
+    DockerTaskSpec,
+    revision_spec,
+    service,
+    service_spec,
+    task_spec,
+    wording_of,
+)
 from .swarm import (
     DockerJoinTokens,
     DockerSwarm,
@@ -43,6 +52,8 @@ __all__ = [
     "date",
     "service",
     "service_spec",
+    "revision_spec",
+    "wording_of",
     "task_spec",
     "task",
     "node",

@@ -11,6 +11,7 @@ from covey.model.states import MountKind
 from .common import DockerDriver, DockerPart, always
 
 UNCONFINED = "unconfined"
+EXEC = ("exec",)  # an option of a tmpfs
 
 
 class DockerBindOptions(DockerPart, frozen=True):
@@ -34,6 +35,7 @@ class DockerTmpfsOptions(DockerPart, frozen=True):
 
     SizeBytes: int = 0
     Mode: int = 0
+    Options: tuple[tuple[str, ...], ...] = ()
 
 
 class DockerMount(DockerPart, frozen=True):
@@ -229,8 +231,8 @@ def _mount(mount: Mount) -> DockerMount:
         volume = DockerVolumeOptions(mount.no_copy, mount.labels, mount.subpath, driver)
         volume = None if volume == DockerVolumeOptions() else volume
     if mount.kind is MountKind.TMPFS and mount.tmpfs and mount.tmpfs != TmpfsOptions():
-        mode = mount.tmpfs.mode
-        tmpfs = DockerTmpfsOptions(mount.tmpfs.size_bytes, 0 if mode == TmpfsOptions().mode else mode)
+        mode = 0 if mount.tmpfs.mode == TmpfsOptions().mode else mount.tmpfs.mode
+        tmpfs = DockerTmpfsOptions(mount.tmpfs.size_bytes, mode, (EXEC,) if mount.tmpfs.executable else ())
     kind = mount.kind.name.lower()
     return DockerMount(kind, mount.source, mount.target, mount.read_only, bind, volume, tmpfs)
 

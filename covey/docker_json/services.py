@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 
+import msgspec
 from msgspec import field
 from msgspec.structs import replace
 
@@ -35,6 +36,7 @@ from .common import (
 )
 from .containers import DockerContainerSpec, container_spec
 from .networks import with_prefix
+from .wording import Wording, differences, reworded
 
 
 class DockerLimits(DockerPart, frozen=True):
@@ -242,7 +244,7 @@ def service(
     (`?insertDefaults=true`).
     """
     mine, revision = detail.service, detail.revision
-    spec = service_spec(revision.spec, defaults)
+    spec = revision_spec(revision, defaults)
     job = (
         spec.Mode.ReplicatedJob
     )  # it always wants this many, as `docker service ls` shows: 0/2 (2/2 completed)
@@ -250,7 +252,7 @@ def service(
     return DockerService(
         *stored(mine.id, mine.meta),
         Spec=spec,
-        PreviousSpec=service_spec(previous.spec) if previous else None,
+        PreviousSpec=revision_spec(previous) if previous else None,
         Endpoint=DockerEndpoint(
             Spec=spec.EndpointSpec or DockerEndpointSpec(),
             Ports=tuple(port(each) for each in mine.ports),
@@ -259,10 +261,37 @@ def service(
                 for ip in mine.virtual_ips
             ),
         ),
-        UpdateStatus=_update_status(mine),
+        UpdateStatus=_update_status(mine, revision),
         ServiceStatus=DockerServiceStatus(detail.running, desired or 0, detail.completed) if status else None,
         JobStatus=_job_status(revision),
     )
+
+
+@remembered
+def revision_spec(revision: Revision, defaults: bool = False) -> DockerServiceSpec:
+    """Translate the spec of a revision, in the words of the Docker client that sent it, if one did."""
+    if not revision.docker_wording:
+        return service_spec(revision.spec, defaults)
+    wording = msgspec.json.decode(revision.docker_wording, type=Wording)
+    found = wording.differences
+    if defaults:
+        found = {path: each for path, each in found.items() if each.sent not in (None, 0)}
+    return reworded(_with_all_defaults(revision.spec, wording.unpinned_image), found)
+
+
+def wording_of(sent: DockerServiceSpec, spec: ServiceSpec) -> str:
+    """Return what `revision_spec` needs to give `sent` back, which a client sent for `spec`."""
+    image = (sent.TaskTemplate.ContainerSpec or DockerContainerSpec()).Image
+    unpinned = "" if "@" in image else image
+    found = differences(_with_all_defaults(spec, unpinned), sent)
+    return msgspec.json.encode(Wording(unpinned, dict(found))).decode()
+
+
+def _with_all_defaults(spec: ServiceSpec, unpinned_image: str) -> DockerServiceSpec:
+    container = spec.task.container
+    if container.image == unpinned_image:
+        spec = replace(spec, task=replace(spec.task, container=replace(container, image_digest="")))
+    return service_spec(spec, True)
 
 
 @remembered
@@ -366,9 +395,11 @@ def _update(config: UpdateConfig, defaults: bool) -> DockerUpdateConfig | None:
     )
 
 
-def _update_status(mine: Service) -> DockerUpdateStatus | None:
+def _update_status(mine: Service, revision: Revision) -> DockerUpdateStatus | None:
+    """Translate the last rollout, unless it was complete before the last change: clients stop waiting at `completed`."""
     status = mine.update_status
-    if status.state is UpdateState.NONE:
+    outdated = status.state is UpdateState.COMPLETED and status.completed_at_ns < revision.meta.created_at_ns
+    if status.state is UpdateState.NONE or outdated:
         return None
     return DockerUpdateStatus(
         State=status.state.name.lower(),

@@ -1,11 +1,12 @@
 """The cluster in Docker's JSON, which calls it a swarm."""
 
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from covey import limits
 from covey.client.daemon import DaemonInfo
 from covey.client.views import ClusterStatus
 from covey.model.objects import Cluster, Node
+from covey.model.specs import DockerSettings
 from covey.model.states import NodeRole
 
 from .common import DockerDriver, DockerObject, DockerPart, always, stored
@@ -19,7 +20,7 @@ class DockerOrchestration(DockerPart, frozen=True):
 
 
 class DockerRaft(DockerPart, frozen=True):
-    """The settings of Raft. They cannot be changed."""
+    """The settings of Raft. What clients set is shown, and has no effect."""
 
     SnapshotInterval: int = 0
     KeepOldSnapshots: int | None = None
@@ -173,13 +174,14 @@ def swarm_info_of_host(host: DaemonInfo, problem: str = "") -> DockerSwarmInfo:
 
 
 def _cluster(cluster: Cluster) -> DockerCluster:
-    spec = cluster.spec
+    spec, kept = cluster.spec, cluster.spec.docker or DockerSettings()
     return DockerCluster(
         *stored(cluster.id, cluster.meta),
         Spec=DockerSwarmSpec(
             Name="default",
+            Labels=kept.labels,
             Orchestration=DockerOrchestration(spec.task_history_per_slot),
-            Raft=RAFT,
+            Raft=replace(RAFT, **{name: kept.raft[name] for name in kept.raft.keys() & asdict(RAFT)}),
             Dispatcher=DockerDispatcher(spec.heartbeat_period_ms * 1_000_000),
             CAConfig=DockerCaConfig(spec.node_certificate_ns, ForceRotate=cluster.root_rotation.force_rotate),
             EncryptionConfig=DockerEncryption(bool(spec.autolock)),

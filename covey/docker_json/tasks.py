@@ -2,6 +2,8 @@
 
 from collections.abc import Iterable, Mapping
 
+from msgspec.structs import replace
+
 from covey.model.dependencies import with_wait
 from covey.model.missing_data import counted_state
 from covey.model.objects import Endpoint, Network, Revision, Service, Task, TaskStatus
@@ -17,10 +19,11 @@ from .common import (
     always,
     date,
     generic,
+    remembered,
     stored,
 )
 from .networks import DockerSwarmNetwork, swarm_network, with_prefix
-from .services import DockerPort, DockerTaskSpec, iteration, port, task_spec
+from .services import DockerPort, DockerTaskSpec, iteration, port, revision_spec
 
 
 class DockerContainerStatus(DockerPart, frozen=True):
@@ -83,7 +86,7 @@ def task(
     task = with_wait(task, service, revision.spec)
     return DockerTask(
         *stored(task.id, task.meta),
-        Spec=task_spec(revision.spec.task),
+        Spec=_spec(revision),
         ServiceID=task.service_id,
         Slot=task.slot,
         NodeID=task.node_id,
@@ -93,6 +96,11 @@ def task(
         GenericResources=generic(task.generic),
         JobIteration=iteration(revision),
     )
+
+
+@remembered
+def _spec(revision: Revision) -> DockerTaskSpec:
+    return replace(revision_spec(revision).TaskTemplate, Runtime="")
 
 
 def _status(task: Task, ports: tuple[PortConfig, ...]) -> DockerTaskStatus:

@@ -174,6 +174,7 @@ def _mount(mount: Mount) -> tuple[str, str]:
     if mount.tmpfs is not None:
         parts += [f"size {size_text(mount.tmpfs.size_bytes)}"] if mount.tmpfs.size_bytes else []
         parts.append(f"mode {mount.tmpfs.mode:o}")
+        parts += ["exec"] if mount.tmpfs.executable else []
     return mount.target, " ".join(parts)
 
 

@@ -340,7 +340,7 @@ class Service(Part, frozen=True):
 
 
 class Revision(Part, frozen=True):
-    """One version of a service's spec. It never changes.
+    """One version of a service's spec. Nothing but its wording ever changes.
 
     `number` starts at 1. If two revisions have the same `restart_generation`, they differ only in what needs no
     new tasks (the number of replicas, labels, a constraint that tasks still satisfy). Every revision of a job
@@ -348,6 +348,7 @@ class Revision(Part, frozen=True):
 
     `author` is who made the change: the caller as authenticated, with the user name from the client in
     brackets. `restores` is the number of the revision that a rollback restored, 0 if this is not a rollback.
+    `docker_wording` is how a client of Docker's API wrote the spec (`covey.docker_json.wording`).
     """
 
     id: str = ""
@@ -358,6 +359,7 @@ class Revision(Part, frozen=True):
     spec: ServiceSpec = ServiceSpec()
     author: str = ""
     restores: int = 0
+    docker_wording: Annotated[str, Option(since=3, managers_only=True)] = ""
 
 
 class TaskStatus(Part, frozen=True):

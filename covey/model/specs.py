@@ -95,10 +95,14 @@ class Spec(Struct, frozen=True, gc=False, omit_defaults=True, forbid_unknown_fie
 
 
 class TmpfsOptions(Spec, frozen=True):
-    """Options of a tmpfs mount. `size_bytes` 0 means no limit; `mode` is the permission mode."""
+    """Options of a tmpfs mount. `size_bytes` 0 means no limit; `mode` is the permission mode.
+
+    Programs in it can be run only if it is `executable`.
+    """
 
     size_bytes: Annotated[int, Option(bounds=not_negative("0 means the default"))] = 0
     mode: Annotated[int, Option(bounds=_FILE_MODE)] = 0o1777
+    executable: Annotated[bool, Option(since=3)] = False
 
 
 class Mount(Spec, frozen=True):
@@ -538,6 +542,16 @@ class DataWait(Spec, frozen=True):
     others_ns: Annotated[int, Option(label="data-wait", bounds=_DATA_WAIT)] = limits.data_wait_ns
 
 
+class DockerSettings(Spec, frozen=True):
+    """Settings of Docker's clusters that have no effect here. They are kept for the clients that read them back.
+
+    `raft` has numbers by Docker's names, such as `SnapshotInterval`.
+    """
+
+    labels: Annotated[dict[str, str], Option(label="label")] = {}
+    raft: dict[str, int] = {}
+
+
 class ClusterSpec(Spec, frozen=True):
     """Settings of the whole cluster. Address pools and the VXLAN port cannot be changed after `covey init`.
 
@@ -547,6 +561,7 @@ class ClusterSpec(Spec, frozen=True):
     `limits.data_wait_ns`, and leave a drained node at once.
 
     With `autolock`, managers need the unlock key to start. An update turns it off with False; None keeps it as it is.
+    An update without `docker` keeps that, too.
     """
 
     address_pools: tuple[str, ...] = (limits.address_pool_default,)
@@ -567,3 +582,4 @@ class ClusterSpec(Spec, frozen=True):
     address_pools_ipv6: tuple[str, ...] = ()
     data_wait: Annotated[DataWait | None, Option(since=3)] = None
     autolock: Annotated[bool | None, Option(since=3)] = None
+    docker: Annotated[DockerSettings | None, Option(since=3, label="labels of the cluster")] = None

@@ -459,12 +459,14 @@ class RemoveNodeResponse(_message.Message):
     def __init__(self, volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ...) -> None: ...
 
 class CreateServiceRequest(_message.Message):
-    __slots__ = ("spec", "resolve_image")
+    __slots__ = ("spec", "resolve_image", "docker_wording")
     SPEC_FIELD_NUMBER: _ClassVar[int]
     RESOLVE_IMAGE_FIELD_NUMBER: _ClassVar[int]
+    DOCKER_WORDING_FIELD_NUMBER: _ClassVar[int]
     spec: _specs_pb2.ServiceSpec
     resolve_image: bool
-    def __init__(self, spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ...) -> None: ...
+    docker_wording: str
+    def __init__(self, spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., docker_wording: _Optional[str] = ...) -> None: ...
 
 class CreateServiceResponse(_message.Message):
     __slots__ = ("service_id", "warnings")
@@ -515,18 +517,20 @@ class GetServiceResponse(_message.Message):
     def __init__(self, detail: _Optional[_Union[ServiceDetail, _Mapping]] = ...) -> None: ...
 
 class UpdateServiceRequest(_message.Message):
-    __slots__ = ("service_id", "version", "spec", "resolve_image", "force")
+    __slots__ = ("service_id", "version", "spec", "resolve_image", "force", "docker_wording")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
     RESOLVE_IMAGE_FIELD_NUMBER: _ClassVar[int]
     FORCE_FIELD_NUMBER: _ClassVar[int]
+    DOCKER_WORDING_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     version: int
     spec: _specs_pb2.ServiceSpec
     resolve_image: bool
     force: bool
-    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., force: _Optional[bool] = ...) -> None: ...
+    docker_wording: str
+    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., force: _Optional[bool] = ..., docker_wording: _Optional[str] = ...) -> None: ...
 
 class UpdateServiceResponse(_message.Message):
     __slots__ = ("warnings",)
@@ -545,16 +549,18 @@ class RemoveServiceResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class RollBackServiceRequest(_message.Message):
-    __slots__ = ("service_id", "version", "revision", "together")
+    __slots__ = ("service_id", "version", "revision", "together", "with_replicas")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     TOGETHER_FIELD_NUMBER: _ClassVar[int]
+    WITH_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     version: int
     revision: int
     together: _containers.RepeatedCompositeFieldContainer[ServiceRollback]
-    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., revision: _Optional[int] = ..., together: _Optional[_Iterable[_Union[ServiceRollback, _Mapping]]] = ...) -> None: ...
+    with_replicas: bool
+    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., revision: _Optional[int] = ..., together: _Optional[_Iterable[_Union[ServiceRollback, _Mapping]]] = ..., with_replicas: _Optional[bool] = ...) -> None: ...
 
 class ServiceRollback(_message.Message):
     __slots__ = ("service_id", "version", "revision")

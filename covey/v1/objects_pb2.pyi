@@ -350,7 +350,7 @@ class Service(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ...) -> None: ...
 
 class Revision(_message.Message):
-    __slots__ = ("id", "meta", "service_id", "number", "restart_generation", "spec", "author", "restores")
+    __slots__ = ("id", "meta", "service_id", "number", "restart_generation", "spec", "author", "restores", "docker_wording")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -359,6 +359,7 @@ class Revision(_message.Message):
     SPEC_FIELD_NUMBER: _ClassVar[int]
     AUTHOR_FIELD_NUMBER: _ClassVar[int]
     RESTORES_FIELD_NUMBER: _ClassVar[int]
+    DOCKER_WORDING_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     service_id: str
@@ -367,7 +368,8 @@ class Revision(_message.Message):
     spec: _specs_pb2.ServiceSpec
     author: str
     restores: int
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., number: _Optional[int] = ..., restart_generation: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., author: _Optional[str] = ..., restores: _Optional[int] = ...) -> None: ...
+    docker_wording: str
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., number: _Optional[int] = ..., restart_generation: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., author: _Optional[str] = ..., restores: _Optional[int] = ..., docker_wording: _Optional[str] = ...) -> None: ...
 
 class TaskStatus(_message.Message):
     __slots__ = ("state", "message", "err", "at_ns", "exit_code", "pid", "health")

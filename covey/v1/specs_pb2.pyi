@@ -8,12 +8,14 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class TmpfsOptions(_message.Message):
-    __slots__ = ("size_bytes", "mode")
+    __slots__ = ("size_bytes", "mode", "executable")
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
+    EXECUTABLE_FIELD_NUMBER: _ClassVar[int]
     size_bytes: int
     mode: int
-    def __init__(self, size_bytes: _Optional[int] = ..., mode: _Optional[int] = ...) -> None: ...
+    executable: bool
+    def __init__(self, size_bytes: _Optional[int] = ..., mode: _Optional[int] = ..., executable: _Optional[bool] = ...) -> None: ...
 
 class Mount(_message.Message):
     __slots__ = ("kind", "source", "target", "read_only", "propagation", "no_copy", "labels", "tmpfs", "volume_driver", "volume_options", "subpath", "not_recursive")
@@ -521,7 +523,7 @@ class DataWait(_message.Message):
     def __init__(self, single_ns: _Optional[int] = ..., others_ns: _Optional[int] = ...) -> None: ...
 
 class ClusterSpec(_message.Message):
-    __slots__ = ("address_pools", "subnet_prefix_length", "vxlan_port", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "address_pools_ipv6", "data_wait", "autolock")
+    __slots__ = ("address_pools", "subnet_prefix_length", "vxlan_port", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "address_pools_ipv6", "data_wait", "autolock", "docker")
     ADDRESS_POOLS_FIELD_NUMBER: _ClassVar[int]
     SUBNET_PREFIX_LENGTH_FIELD_NUMBER: _ClassVar[int]
     VXLAN_PORT_FIELD_NUMBER: _ClassVar[int]
@@ -532,6 +534,7 @@ class ClusterSpec(_message.Message):
     ADDRESS_POOLS_IPV6_FIELD_NUMBER: _ClassVar[int]
     DATA_WAIT_FIELD_NUMBER: _ClassVar[int]
     AUTOLOCK_FIELD_NUMBER: _ClassVar[int]
+    DOCKER_FIELD_NUMBER: _ClassVar[int]
     address_pools: _containers.RepeatedScalarFieldContainer[str]
     subnet_prefix_length: int
     vxlan_port: int
@@ -542,4 +545,27 @@ class ClusterSpec(_message.Message):
     address_pools_ipv6: _containers.RepeatedScalarFieldContainer[str]
     data_wait: DataWait
     autolock: bool
-    def __init__(self, address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., address_pools_ipv6: _Optional[_Iterable[str]] = ..., data_wait: _Optional[_Union[DataWait, _Mapping]] = ..., autolock: _Optional[bool] = ...) -> None: ...
+    docker: DockerSettings
+    def __init__(self, address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., address_pools_ipv6: _Optional[_Iterable[str]] = ..., data_wait: _Optional[_Union[DataWait, _Mapping]] = ..., autolock: _Optional[bool] = ..., docker: _Optional[_Union[DockerSettings, _Mapping]] = ...) -> None: ...
+
+class DockerSettings(_message.Message):
+    __slots__ = ("labels", "raft")
+    class LabelsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    class RaftEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
+    LABELS_FIELD_NUMBER: _ClassVar[int]
+    RAFT_FIELD_NUMBER: _ClassVar[int]
+    labels: _containers.ScalarMap[str, str]
+    raft: _containers.ScalarMap[str, int]
+    def __init__(self, labels: _Optional[_Mapping[str, str]] = ..., raft: _Optional[_Mapping[str, int]] = ...) -> None: ...

@@ -56,8 +56,13 @@ def authorize_docker(caller: Caller, method: str, path: str) -> None:
     if caller.role in (Role.LOCAL, Role.OPERATOR):
         return
     reads = method == "GET" or (method, path) == ("HEAD", "/_ping")
-    if not reads or not any(re.fullmatch(each, path) for each in _VIEWER_DOCKER_PATHS):
+    if not reads or not is_for_viewers(path):
         raise _only_reads(caller, f"{method} {path}")
+
+
+def is_for_viewers(path: str) -> bool:
+    """Return whether viewers may read this path of Docker's API. So may the gateway's read-only socket."""
+    return any(re.fullmatch(each, path) for each in _VIEWER_DOCKER_PATHS)
 
 
 def _beyond_viewers(request: Message | None) -> str:

@@ -6,6 +6,7 @@ from msgspec import Struct
 
 from covey.client.views import ClusterStatus
 from covey.model import predefined
+from covey.model.history import AUTOMATIC
 from covey.model.names import node_name, task_name
 from covey.model.objects import Cluster, Network, Node, NodeDescription, Revision, Service, StoredFile, Task
 from covey.model.states import FileKind
@@ -15,7 +16,19 @@ from .filters import DockerFilters, parse_filters
 from .lookup import find
 
 TRUE = ("1", "true", "True")
-"""How options are set in a query."""
+"""How a filter says yes."""
+
+
+def is_set(query: Mapping[str, str], option: str, default: str = "") -> bool:
+    """Return whether a query sets an option. As with Docker, every value does that is no word for no."""
+    return query.get(option, default).strip().lower() not in ("", "0", "no", "false", "none")
+
+
+def previous_revision(service: Service, current: Revision, kept: Mapping[str, Revision]) -> Revision | None:
+    """Return the revision that is `PreviousSpec`. As with Docker, there is none after an automatic rollback."""
+    if current.author == AUTOMATIC and current.restores and service.previous_revision_id != current.id:
+        return None
+    return kept.get(service.previous_revision_id)
 
 
 class HostFacts(Struct, frozen=True):
@@ -41,7 +54,7 @@ class DockerRequest(Struct, frozen=True):
 
     def wants(self, option: str) -> bool:
         """Return whether the request sets an option."""
-        return self.query.get(option, "") in TRUE
+        return is_set(self.query, option)
 
     @property
     def cluster(self) -> Cluster:

@@ -188,6 +188,7 @@ def time_ns(text: str) -> int:
     if re.match(r"\d{4}-", text):
         return max(0, since_ns(text, 0))
     seconds, _, fraction = text.removeprefix("-").partition(".")
-    if not re.fullmatch(r"\d{0,10}", seconds) or not re.fullmatch(r"\d*", fraction):
+    digits_max = 19 if text.startswith("-") else 10  # Go's time without a value is in the year 1
+    if not re.fullmatch(rf"\d{{0,{digits_max}}}", seconds) or not re.fullmatch(r"\d*", fraction):
         raise InvalidArgument(f"invalid time {text!r}; write seconds since 1970")
     return 0 if text.startswith("-") else int(seconds or 0) * 1_000_000_000 + int(f"{fraction:0<9}"[:9])

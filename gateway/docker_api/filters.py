@@ -16,13 +16,20 @@ def parse_filters(text: str, allowed: Collection[str]) -> DockerFilters:
     if not text:
         return {}
     try:
-        found = msgspec.json.decode(text, type=dict[str, dict[str, bool] | list[str]])
+        found = msgspec.json.decode(text, type=dict[str, dict[str, bool] | list[str] | None] | None) or {}
     except msgspec.DecodeError as error:
         raise InvalidArgument(f"invalid filters {text!r}: {error}") from error
     for key in found:
         if key not in allowed:
             raise InvalidArgument(f"invalid filter '{key}'; use {', '.join(sorted(allowed))}")
     return {key: list(values) for key, values in found.items() if values}
+
+
+def in_lower_case(filters: DockerFilters, *keys: str) -> DockerFilters:
+    """Return the filters with the values of some in lower case, because Docker takes those in any case."""
+    return {
+        key: [each.lower() for each in values] if key in keys else values for key, values in filters.items()
+    }
 
 
 def one_of(filters: DockerFilters, key: str, value: str) -> bool:

@@ -9,9 +9,8 @@ from msgspec import Struct
 from covey.client.views import LogLine, LogOptions
 from covey.errors import InvalidArgument
 
+from .docker_request import is_set
 from .events import time_ns
-
-_TRUE = ("1", "true", "True")
 
 
 class LogFormat(Struct, frozen=True):
@@ -28,12 +27,12 @@ class LogFormat(Struct, frozen=True):
 
 def log_options(query: Mapping[str, str]) -> LogOptions:
     """Return which lines a request asks for. Raises `InvalidArgument`."""
-    stdout, stderr = (query.get(name, "") in _TRUE for name in ("stdout", "stderr"))
+    stdout, stderr = (is_set(query, name) for name in ("stdout", "stderr"))
     if not stdout and not stderr:
         raise InvalidArgument("Bad parameters: you must choose at least one stream")
     tail = query.get("tail", "all")
     return LogOptions(
-        follow=query.get("follow", "") in _TRUE,
+        follow=is_set(query, "follow"),
         tail=int(tail) if re.fullmatch(r"\d{1,18}", tail) else -1,
         since_ns=time_ns(query.get("since", "")),
         no_stdout=not stdout,
@@ -43,9 +42,7 @@ def log_options(query: Mapping[str, str]) -> LogOptions:
 
 def log_format(query: Mapping[str, str], service_id: str, tty: bool) -> LogFormat:
     """Return how a request wants the lines. Those of a terminal are sent as they are."""
-    return LogFormat(
-        service_id, not tty, *(query.get(name, "") in _TRUE for name in ("timestamps", "details"))
-    )
+    return LogFormat(service_id, not tty, *(is_set(query, name) for name in ("timestamps", "details")))
 
 
 def encode_line(line: LogLine, form: LogFormat) -> bytes:

@@ -13,8 +13,10 @@ from contextlib import asynccontextmanager
 from msgspec.structs import replace
 
 from covey import docker_json, limits
+from covey.client.cluster import connect
 from covey.client.daemon import DaemonClient, DaemonInfo, connect_daemon
 from covey.client.host import Host
+from covey.client.retry import retry_on_conflict
 from covey.client.views import ClusterStatus
 from covey.docker_json.parse import decode
 from covey.docker_json.parse.swarm import DockerSwarmInit, DockerSwarmJoin, availability, cluster_spec
@@ -32,7 +34,7 @@ from covey.model.states import NodeRole
 
 from . import autolock
 from .changes import DockerAnswer
-from .docker_request import TRUE, HostFacts
+from .docker_request import HostFacts, is_set
 
 PATHS = ("/swarm/init", "/swarm/join", "/swarm/leave", "/swarm/unlock")
 """The paths of the POST requests that `change` serves."""
@@ -119,7 +121,7 @@ async def change(host: Host, path: str, query: Mapping[str, str], body: bytes) -
         if path == "/swarm/leave":
             if not (found.node_id or found.problem or found.under_way):
                 raise Unavailable("This node is not part of a swarm")
-            await daemon.leave(force=query.get("force", "") in TRUE)
+            await daemon.leave(force=is_set(query, "force"))
             return DockerAnswer()
         if path == "/swarm/join":
             if found.locked or not found.problem:  # else it may be a node that needs a new certificate
@@ -128,9 +130,21 @@ async def change(host: Host, path: str, query: Mapping[str, str], body: bytes) -
             return DockerAnswer()
         wanted = decode(body, DockerSwarmInit)
         if wanted.ForceNewCluster and found.node_id:
-            return DockerAnswer(body=await _force_new_cluster(daemon, found, wanted))
-        _require_no_cluster(found)
-        return DockerAnswer(body=await _init(daemon, wanted))
+            node_id = await _force_new_cluster(daemon, found, wanted)
+        else:
+            _require_no_cluster(found)
+            node_id = await _init(daemon, wanted)
+    if cluster_spec(wanted.settings, ClusterSpec()).docker:
+        await retry_on_conflict(lambda: _keep_settings(host, wanted))
+    return DockerAnswer(body=node_id)
+
+
+async def _keep_settings(host: Host, wanted: DockerSwarmInit) -> None:
+    """Store the settings that have no effect, which coveyd does not need to create a cluster."""
+    async with connect(host) as manager:
+        cluster = await manager.cluster()
+        kept = cluster_spec(wanted.settings, cluster.spec).docker
+        await manager.update_cluster(cluster.meta.version, replace(cluster.spec, docker=kept))
 
 
 @asynccontextmanager
@@ -174,7 +188,7 @@ async def _force_new_cluster(daemon: DaemonClient, found: DaemonInfo, wanted: Do
     if problem := explain_no_manager(found):
         raise Unavailable(problem)
     fixed = wanted.DefaultAddrPool or wanted.DataPathPort or wanted.DataPathAddr
-    if fixed or cluster_spec(wanted.settings, ClusterSpec()) != ClusterSpec():
+    if fixed or replace(cluster_spec(wanted.settings, ClusterSpec()), docker=None) != ClusterSpec():
         raise InvalidArgument(
             "--force-new-cluster keeps all settings; combine it only with --advertise-addr, and change others later"
         )

@@ -1,26 +1,21 @@
-"""What a socket that only reads refuses. Pure."""
+"""What a socket that only reads allows. Pure.
+
+It goes by a list, so whatever is added to the API is refused until somebody lists it. Not on it are the files and
+processes of containers, which have secrets in them, the join tokens, and what has this host connect to a registry.
+"""
 
 import re
 
 from covey.errors import PermissionDenied
+from covey.wire.authorization import is_for_viewers
 
-_FOR_CHANGES = ("/swarm", "/distribution/")
-"""Requests that change nothing, but show join tokens, or have this host connect to a registry that the client names."""
-
-
-_FILES = re.compile("/containers/[^/]+/(archive|export)")
-"""Files of containers, among them secrets."""
+_NAMES_OF_SECRETS = re.compile("/secrets(/[^/]+)?")
 
 
 def check_read_only(method: str, path: str) -> None:
-    """Raise `PermissionDenied` for a request that changes something, or is only needed for that."""
-    if _FILES.fullmatch(path):
+    """Raise `PermissionDenied` unless the request reads what viewers may read, or the names and labels of secrets."""
+    if method not in ("GET", "HEAD") or not (is_for_viewers(path) or _NAMES_OF_SECRETS.fullmatch(path)):
         raise PermissionDenied(
-            f"this socket gives no files of containers away, and {method} {path} is for them; to allow it, bind "
-            "/var/run/docker.sock instead of /var/run/docker-read-only.sock"
-        )
-    if method not in ("GET", "HEAD") or path.startswith(_FOR_CHANGES):
-        raise PermissionDenied(
-            f"this socket only reads, and {method} {path} is for changes; to allow them, bind /var/run/docker.sock "
-            "instead of /var/run/docker-read-only.sock"
+            f"this socket only reads, and gives no files of containers, processes or join tokens away; to allow "
+            f"{method} {path}, bind /var/run/docker.sock instead of /var/run/docker-read-only.sock"
         )

@@ -16,8 +16,8 @@ from covey.model.service_counts import count_tasks
 from covey.model.states import FileKind, TaskState
 
 from ..read_model import StateTables
-from .docker_request import TRUE, DockerRequest
-from .filters import DockerFilters, begins, check_values, contains, labelled, one_of
+from .docker_request import TRUE, DockerRequest, previous_revision
+from .filters import DockerFilters, begins, check_values, contains, in_lower_case, labelled, one_of
 from .log_frames import LogFormat, log_format
 from .refusals import refusal
 
@@ -71,7 +71,7 @@ def _shown_service(request: DockerRequest, service: Service, revision: Revision)
     return docker_json.service(
         ServiceDetail(service, revision, *counts),
         request.networks,
-        request.tables.revision.get(service.previous_revision_id),
+        previous_revision(service, revision, request.tables.revision),
         status=request.wants("status"),
         defaults=request.wants("insertDefaults"),
     )
@@ -84,6 +84,7 @@ def _tasks(request: DockerRequest, _: str) -> object:
     filters = request.filters(
         "name", "id", "label", "service", "node", "desired-state", "runtime", "_up-to-date"
     )
+    filters = in_lower_case(filters, "desired-state")
     check_values(filters, "desired-state", _STATES)
     tables = request.tables
     services = {request.find_service(wanted).id for wanted in filters.get("service", ())}
@@ -145,6 +146,7 @@ def _shown_task(tables: StateTables, networks: Mapping[str, Network], task: Task
 
 def _nodes(request: DockerRequest, _: str) -> object:
     filters = request.filters("name", "id", "label", "node.label", "role", "membership")
+    filters = in_lower_case(filters, "role", "membership")
     check_values(filters, "role", ("manager", "worker"))
     check_values(filters, "membership", ("accepted", "pending"))
     return [
@@ -231,7 +233,7 @@ def _wanted_files(request: DockerRequest, kind: FileKind) -> Iterable[StoredFile
         file
         for file in request.files(kind).values()
         if begins(filters, "name", file.spec.name)
-        and begins(filters, "names", file.spec.name)
+        and one_of(filters, "names", file.spec.name)
         and begins(filters, "id", file.id)
         and labelled(filters, "label", file.spec.labels)
     )

@@ -90,13 +90,15 @@ class DockerServer:
 
     async def _route(self, request: web.BaseRequest, *, read_only: bool) -> web.StreamResponse:
         path = split_version(request.path)[1]
+        if path == "/networks/":  # the only list that Docker also has with a slash
+            path = "/networks"
         if read_only:
             check_read_only(request.method, path)
         host, caller = await admit(self._host, request.transport)
         authorize_docker(caller, request.method, path)
         response = await self._answer(request, path, host)
         if (
-            caller.role is Role.VIEWER
+            (read_only or caller.role is Role.VIEWER)
             and isinstance(response, web.Response)
             and isinstance(response.body, bytes)
         ):
@@ -163,7 +165,7 @@ class DockerServer:
         """Describe this host, with its containers. If its agent does not answer, the managers' counts are used."""
         info = await self._info_of_cluster(request)
         try:
-            containers = await local.list_containers(self._host)
+            containers = await local.list_containers(self._host, waits=False)
         except Unavailable:
             return info
         return local.with_containers(info, containers)

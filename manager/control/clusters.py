@@ -12,7 +12,7 @@ from manager.ca.admission import get_cluster
 from manager.group.bootstrap.epoch import next_epoch
 from manager.store.draft import Draft
 
-from .validation_errors import check_bounds, invalid
+from .validation_errors import check_bounds, check_labels, invalid
 
 _FIXED = {
     "default-addr-pool": "address_pools",
@@ -54,8 +54,9 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
     keys = present.unlock_keys if autolock else UnlockKeys()
     if autolock and not present.spec.autolock:
         keys = UnlockKeys(offered=new_unlock_key())
-    changed = replace(present, spec=replace(spec, autolock=autolock or None), unlock_keys=keys)
-    draft.put(changed)
+    spec = replace(spec, autolock=autolock or None, docker=spec.docker or present.spec.docker)
+    changed = replace(present, spec=spec, unlock_keys=keys)
+    draft.touch(changed)  # also an update without changes raises the version, as with Docker
     return changed
 
 
@@ -90,3 +91,5 @@ def _text(value: int | tuple[str, ...]) -> int | str:
 def check_cluster(spec: ClusterSpec) -> None:
     """Check the settings that can be changed."""
     check_bounds(spec)
+    if spec.docker:
+        check_labels("label", spec.docker.labels)

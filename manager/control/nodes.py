@@ -30,7 +30,7 @@ def update_node(
             _check_promotion(draft, node)
         else:
             _check_demotion(draft, node, group)
-    draft.put(replace(node, spec=spec))
+    draft.touch(replace(node, spec=spec))  # also an update without changes raises the version, as with Docker
     return replace(node, spec=spec)
 
 

@@ -26,11 +26,12 @@ from covey.model.names import place_name
 from covey.model.objects import ChangedDependency, Revision, Service, Task, UpdateStatus
 from covey.model.specs import Dependency, ServiceSpec
 from covey.model.states import DependencyCondition, TaskState, UpdateState
+from covey.model.task_changes import needs_new_tasks
 from manager.store.view import BY_SERVICE, View
 
 from .dependency_graph import find_named, find_nearest
 from .plan_context import PlanContext
-from .revisions import needs_new_tasks, without_hold
+from .revisions import without_hold
 from .service_context import ServiceContext
 from .slots import SlotKey, age_key, is_live, slot_key
 from .start_order import EXPECTED_NODE_CHECK_MS, has_slots, is_current, is_up

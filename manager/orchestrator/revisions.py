@@ -1,4 +1,4 @@
-"""Revisions of a service: how the next one is made, when it needs new tasks, and which old ones are deleted.
+"""Revisions of a service: how the next one is made, and which old ones are deleted.
 
 Pure functions. The control API makes revisions with them; the orchestrator deletes old ones.
 """
@@ -13,31 +13,9 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.ids import new_id
 from covey.model.history import goes_back_to, other_tasks
 from covey.model.objects import Revision, Service, UpdateStatus
-from covey.model.specs import ContainerSpec, Placement, PortConfig, RestartPolicy, ServiceSpec, TaskSpec
-from covey.model.states import PublishMode, PullPolicy, UpdateState
-
-
-def needs_new_tasks(old: ServiceSpec, new: ServiceSpec) -> bool:
-    """Tell whether running tasks must be replaced when a spec changes from `old` to `new`.
-
-    They need not be for what only managers use: the number of replicas, the service's labels, the rules of updates,
-    rollbacks and restarts, the endpoint mode, the numbers of ingress ports, and registry credentials. Nor for placement:
-    only the tasks whose nodes are excluded now are replaced, by the rollout.
-    """
-    if _container_part(old.task) != _container_part(new.task):
-        return True
-    return _endpoint_part(old) != _endpoint_part(new)
-
-
-def _container_part(task: TaskSpec) -> TaskSpec:
-    container: ContainerSpec = replace(task.container, registry_auth=None, pull=PullPolicy.MISSING)
-    return replace(task, container=container, placement=Placement(), restart=RestartPolicy())
-
-
-def _endpoint_part(spec: ServiceSpec) -> tuple[bool, tuple[PortConfig, ...]]:
-    """The part of the ports that a container depends on: whether it has an ingress interface, and its host ports."""
-    host = tuple(port for port in spec.endpoint.ports if port.publish_mode is PublishMode.HOST)
-    return len(host) < len(spec.endpoint.ports), host
+from covey.model.specs import ServiceSpec
+from covey.model.states import UpdateState
+from covey.model.task_changes import needs_new_tasks
 
 
 def first_revision(service_id: str, spec: ServiceSpec, rng: Random, *, author: str = "") -> Revision:
@@ -70,6 +48,7 @@ def next_revision(
         restart_generation=number if restart else current.restart_generation,
         spec=new_spec,
         author=author,
+        docker_wording=current.docker_wording,
     )
 
 
@@ -169,6 +148,7 @@ def rollback_revision(
         spec=replace(to.spec, mode=current.spec.mode),
         author=author,
         restores=to.number,
+        docker_wording=to.docker_wording,
     )
 
 

@@ -73,9 +73,11 @@ def test_docker_creates_changes_and_leaves_a_cluster(hosts: DevCluster) -> None:
     own = address_of("m1")
     addresses = ("--advertise-addr", "eth0:2377", "--listen-addr", f"{own}:2377", "--data-path-addr", "eth0")
     pool = ("--default-addr-pool", "10.20.0.0/16", "--default-addr-pool-mask-length", "26")
-    assert "choose --max-snapshots" in refused(m1, "swarm", "init", "--max-snapshots", "77", *addresses)
-    made = docker(m1, "swarm", "init", *addresses, *pool, "--dispatcher-heartbeat", "2s")
+    tuning = ("--dispatcher-heartbeat", "2s", "--max-snapshots", "77")
+    made = docker(m1, "swarm", "init", *addresses, *pool, *tuning)
     assert made.returncode == 0, made.stderr
+    assert shown(m1, "volume", "ls", "--quiet") == [], "it waits for the agent"
+    assert swarm(m1)["Cluster"]["Spec"]["Raft"]["KeepOldSnapshots"] == 77
     assert f"{own}:2377" in made.stdout
     assert "already part of a swarm" in refused(m1, "swarm", "init")
 

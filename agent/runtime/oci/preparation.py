@@ -208,7 +208,13 @@ class Preparation:
 
 
 def _tmpfs(target: str, options: TmpfsOptions, access: str) -> BoundMount:
-    settings = ["nosuid", "nodev", "noexec", access, f"mode={options.mode:o}"]
+    settings = [
+        "nosuid",
+        "nodev",
+        "exec" if options.executable else "noexec",
+        access,
+        f"mode={options.mode:o}",
+    ]
     if options.size_bytes:
         settings.append(f"size={options.size_bytes}")
     return BoundMount(target, "tmpfs", "tmpfs", tuple(settings))

@@ -19,6 +19,7 @@ from covey.model.states import MountKind
 
 from ..common import DockerDriver
 from ..containers import (
+    EXEC,
     UNCONFINED,
     DockerBindOptions,
     DockerContainerSpec,
@@ -93,7 +94,7 @@ def _capability(name: str) -> str:
 
 def _hosts(line: str) -> tuple[str, ...]:
     """Turn `10.0.0.7 db cache`, as in /etc/hosts, into `db:10.0.0.7` and `cache:10.0.0.7`."""
-    address, *names = line.split()
+    address, *names = line.split() or [""]
     if not names:
         raise InvalidArgument(f"Hosts {line!r} is not ADDRESS NAME, such as 10.0.0.7 db")
     return tuple(f"{name}:{address}" for name in names)
@@ -127,30 +128,37 @@ _MOUNTS = {kind.name.lower(): kind for kind in MountKind}
 
 
 def _mount(mount: DockerMount) -> Mount:
-    kind = _MOUNTS.get(mount.Type)
+    kind = _MOUNTS.get(mount.Type.lower() or "bind")
     if kind is None:
         raise InvalidArgument(
             f"mount {mount.Target}: type {mount.Type!r} is not supported; use {', '.join(_MOUNTS)}"
         )
     bind, volume = mount.BindOptions or DockerBindOptions(), mount.VolumeOptions or DockerVolumeOptions()
-    tmpfs = mount.TmpfsOptions or DockerTmpfsOptions()
     driver = volume.DriverConfig or DockerDriver()
     return Mount(
         kind=kind,
         source=mount.Source,
         target=mount.Target,
         read_only=mount.ReadOnly,
-        propagation=bind.Propagation,
+        propagation=bind.Propagation.lower(),
         no_copy=volume.NoCopy,
         labels=volume.Labels,
-        tmpfs=TmpfsOptions(tmpfs.SizeBytes, tmpfs.Mode or TmpfsOptions().mode)
-        if kind is MountKind.TMPFS
-        else None,
+        tmpfs=_tmpfs(mount) if kind is MountKind.TMPFS else None,
         volume_driver=driver.Name,
         volume_options=driver.Options,
         subpath=volume.Subpath,
         not_recursive=bind.NonRecursive,
     )
+
+
+def _tmpfs(mount: DockerMount) -> TmpfsOptions:
+    asked = mount.TmpfsOptions or DockerTmpfsOptions()
+    for option in asked.Options:
+        if option not in (EXEC, ("noexec",)):
+            raise InvalidArgument(
+                f"mount {mount.Target}: the tmpfs option {'='.join(option)!r} is not supported; use exec or noexec"
+            )
+    return TmpfsOptions(asked.SizeBytes, asked.Mode or TmpfsOptions().mode, asked.Options[-1:] == (EXEC,))
 
 
 def _reference(id: str, name: str, file: DockerFileTarget | None) -> FileReference:

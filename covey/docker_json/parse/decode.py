@@ -17,7 +17,7 @@ def decode(body: bytes, kind: type[T]) -> T:
     """Decode a request's body. Raises `InvalidArgument` if it is no such object.
 
     As in Go, names of fields may be in any case, `null` is the same as no value, and unknown fields are ignored. Keys
-    of maps, such as labels, stay as they are.
+    of maps, such as labels, stay as they are, and `null` in them is the empty string.
     """
     try:
         return msgspec.convert(_with_names(msgspec.json.decode(body or b"{}"), kind), kind)
@@ -34,6 +34,8 @@ def _with_names(value: Any, kind: Any) -> Any:
         return [_with_names(each, item) for each in value]  # pyright: ignore[reportUnknownVariableType]
     if not isinstance(value, dict):
         return value
+    if kind == dict[str, str]:
+        return {key: "" if each is None else each for key, each in value.items()}  # pyright: ignore[reportUnknownVariableType]
     known = _fields(kind)
     if not known:
         return value  # pyright: ignore[reportUnknownVariableType]

@@ -52,15 +52,13 @@ class DockerAuth(Struct, frozen=True, rename="lower"):
 
 
 def registry_auth(header: str) -> RegistryAuth | None:
-    """Read `X-Registry-Auth`: a login as JSON in base64. Raises `InvalidArgument`, without the login."""
+    """Read `X-Registry-Auth`: a login as JSON in base64. As with Docker, anything else counts as no login."""
     if not header:
         return None
     try:
         return decode(_decoded(header), DockerAuth).credentials
     except InvalidArgument:
-        raise InvalidArgument(
-            "X-Registry-Auth is not a login as JSON in base64; run docker login again"
-        ) from None
+        return None  # clients without a login send `null` and the like; a registry that needs one says so
 
 
 def _decoded(text: str) -> bytes:

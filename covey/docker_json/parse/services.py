@@ -81,11 +81,17 @@ def new_service(spec: DockerServiceSpec, networks: Mapping[str, str]) -> Service
 
 
 def updated_service(
-    current: ServiceSpec, spec: DockerServiceSpec, networks: Mapping[str, str]
+    current: ServiceSpec,
+    spec: DockerServiceSpec,
+    networks: Mapping[str, str],
+    shown: DockerServiceSpec | None = None,
 ) -> ServiceSpec:
-    """Translate an update of a service. Settings that Docker's JSON cannot express are kept."""
+    """Translate an update of a service. Settings that Docker's JSON cannot express are kept.
+
+    `shown` is `current` as clients read it, if that is in their own wording.
+    """
     own = {attachment.target: attachment.target for attachment in current.task.networks}
-    base = new_service(service_spec(current), own)
+    base = new_service(shown or service_spec(current), own)
     wanted = new_service(spec, networks)
     result = follow_labels(three_way_merge(current, base, wanted), base.labels)
     asked, before = wanted.task.container, base.task.container
@@ -94,6 +100,12 @@ def updated_service(
     # An image and its digest belong together: the old digest must not stay with a new tag.
     container = replace(result.task.container, image=asked.image, image_digest=asked.image_digest)
     return replace(result, task=replace(result.task, container=container))
+
+
+def is_pinned(spec: DockerServiceSpec) -> bool:
+    """Return whether the client has named the digest of the image."""
+    container = spec.TaskTemplate.ContainerSpec
+    return container is not None and "@" in container.Image
 
 
 def without_effect(spec: DockerServiceSpec) -> tuple[str, ...]:
@@ -203,7 +215,7 @@ def _update(name: str, config: DockerUpdateConfig | None) -> UpdateConfig:
         delay_ns=config.Delay,
         failure_action=_word(f"{name}.FailureAction", FailureAction, config.FailureAction),
         monitor_ns=config.Monitor or UpdateConfig().monitor_ns,
-        max_failure_ratio=config.MaxFailureRatio,
+        max_failure_ratio=float(config.MaxFailureRatio),
         order=_word(f"{name}.Order", UpdateOrder, config.Order),
     )
 
@@ -221,6 +233,6 @@ def _port(port: DockerPort) -> PortConfig:
 def _word(field: str, kind: type[E], text: str) -> E:
     """Return the state for a word such as `on-failure`; for none, it is the first one."""
     known = {each.name.lower().replace("_", "-"): each for each in kind}
-    if text and text not in known:
+    if text and text.lower() not in known:
         raise InvalidArgument(f"{field} {text!r} is not {', '.join(known)}")
-    return known[text] if text else next(iter(kind))
+    return known[text.lower()] if text else next(iter(kind))

@@ -2,19 +2,14 @@
 
 from collections.abc import Iterator
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from covey.errors import InvalidArgument
-from covey.model.specs import ClusterSpec
+from covey.model.specs import ClusterSpec, DockerSettings
 from covey.model.states import Availability
 
 from ..common import DockerPart
-from ..swarm import RAFT, DockerEncryption, DockerRaft, DockerSwarmSpec
-
-_DOCKERS_RAFT = DockerRaft(10_000, 0, 500, 10, 1)
-"""Docker's defaults, which scripts may name."""
-
-_RAFT_FLAGS = {"SnapshotInterval": "--snapshot-interval", "KeepOldSnapshots": "--max-snapshots"}
+from ..swarm import RAFT, DockerEncryption, DockerSwarmSpec
 
 
 class DockerSwarmInit(DockerPart, frozen=True):
@@ -68,7 +63,7 @@ def availability(text: str) -> Availability:
 
 
 def cluster_spec(wanted: DockerSwarmSpec, present: ClusterSpec) -> ClusterSpec:
-    """Merge Docker's settings into those of a cluster. What `wanted` does not have stays as it is.
+    """Merge Docker's settings into those of a cluster. What `wanted` does not have stays as it is, but for labels.
 
     Raises `InvalidArgument` for settings that Covey does not have.
     """
@@ -84,7 +79,20 @@ def cluster_spec(wanted: DockerSwarmSpec, present: ClusterSpec) -> ClusterSpec:
         task_history_per_slot=present.task_history_per_slot if history is None else max(history, -1),
         heartbeat_period_ms=period_ms or present.heartbeat_period_ms,
         node_certificate_ns=wanted.CAConfig.NodeCertExpiry or present.node_certificate_ns,
+        docker=_without_effect(wanted, present.docker),
     )
+
+
+def _without_effect(wanted: DockerSwarmSpec, present: DockerSettings | None) -> DockerSettings | None:
+    """Return the labels, and the tuning of Raft where it differs from what is shown without any."""
+    sent = {name: value for name, value in asdict(wanted.Raft).items() if value}
+    if wanted.Raft.KeepOldSnapshots == 0:  # for the others, 0 means no value
+        sent["KeepOldSnapshots"] = 0
+    raft = (present.raft if present else {}) | sent
+    kept = DockerSettings(
+        wanted.Labels, {name: value for name, value in raft.items() if value != getattr(RAFT, name, None)}
+    )
+    return kept if present or kept != DockerSettings() else None
 
 
 def _not_offered(wanted: DockerSwarmSpec) -> Iterator[tuple[object, str]]:
@@ -92,14 +100,7 @@ def _not_offered(wanted: DockerSwarmSpec) -> Iterator[tuple[object, str]]:
     ca = wanted.CAConfig
     yield ca.ExternalCAs, "Covey's managers sign all certificates themselves; leave out --external-ca"
     yield not 0 <= ca.ForceRotate < 2**63, f"ForceRotate {ca.ForceRotate} is out of range; count up from 1"
-    for field in DockerRaft.__struct_fields__:
-        value = getattr(wanted.Raft, field)
-        accepted = (None, 0, getattr(RAFT, field), getattr(_DOCKERS_RAFT, field))
-        name = _RAFT_FLAGS.get(field, field)
-        yield (
-            value not in accepted,
-            f"Covey's managers choose {name} themselves, and not {value}; leave it out",
-        )
+    for name, value in asdict(wanted.Raft).items():
+        yield not 0 <= (value or 0) < 2**63, f"{name} {value} is out of range; use 0 or more"
     yield wanted.TaskDefaults.LogDriver, "Covey has no default log driver; use --log-driver for each service"
-    yield wanted.Labels, "Covey's clusters have no labels; leave them out"
     yield wanted.Name not in ("", "default"), f"the name of a cluster is always default, not {wanted.Name!r}"

@@ -8,14 +8,23 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey.client.retry import retry_on_conflict, under_free_name
-from covey.docker_json import DockerServiceSpec
+from covey.client.views import ServiceDetail
+from covey.docker_json import DockerServiceSpec, revision_spec, wording_of
 from covey.docker_json.parse.registry import registry_auth
-from covey.docker_json.parse.services import network_names, new_service, updated_service, without_effect
+from covey.docker_json.parse.services import (
+    is_pinned,
+    network_names,
+    new_service,
+    updated_service,
+    without_effect,
+)
 from covey.errors import FailedPrecondition, NotFound
 from covey.ids import abbreviates, short_id_text
 from covey.model.names import default_name
 from covey.model.specs import ServiceSpec
+from covey.model.task_changes import needs_new_tasks
 
+from ..docker_request import previous_revision
 from ..errors import Outdated
 from .request import ChangeRequest, DockerAnswer, Routes
 
@@ -38,7 +47,11 @@ async def _create(request: ChangeRequest, _: str) -> DockerAnswer:
     spec = _with_login(request, new_service(asked, _networks(request, asked)))
 
     async def create(name: str) -> tuple[str, Sequence[str]]:
-        return await request.cluster.create_service(replace(spec, name=name), resolve_image=False)
+        return await request.cluster.create_service(
+            replace(spec, name=name),
+            resolve_image=not is_pinned(asked),
+            docker_wording=wording_of(asked, spec),
+        )
 
     if spec.name:
         id, warnings = await create(spec.name)
@@ -56,17 +69,47 @@ async def _update(request: ChangeRequest, wanted: str) -> DockerAnswer:
         found = await request.cluster.get_service(id)
         if version < found.revision.meta.version:
             raise Outdated(f"service {found.service.name} has changed since version {version}")
-        if asked is None:
-            if not found.service.previous_revision_id:
-                raise FailedPrecondition(f"service {found.service.name} does not have a previous spec")
-            await request.cluster.roll_back_service(id, found.service.meta.version)
-            return ()
-        spec = _with_login(request, updated_service(found.revision.spec, asked, _networks(request, asked)))
-        warnings = await request.cluster.update_service(id, found.service.meta.version, spec)
-        return (*without_effect(asked), *warnings)
+        return await (_roll_back(request, found) if asked is None else _replace_spec(request, found, asked))
 
     # The version also changes with the state of a rollout. That must not refuse an update of what people ask for.
     return DockerAnswer(body=Updated(tuple(await retry_on_conflict(update)) or None))
+
+
+async def _replace_spec(
+    request: ChangeRequest, found: ServiceDetail, asked: DockerServiceSpec
+) -> Sequence[str]:
+    """Update a service, and return warnings.
+
+    With Docker, each new task pulls an image that has no digest. So its tag is looked up whenever tasks are replaced,
+    and only then: scaling must not start a rollout.
+    """
+    current, shown = found.revision.spec, revision_spec(found.revision)
+    spec = updated_service(current, asked, _networks(request, asked), shown)
+    new_tasks = needs_new_tasks(current, spec) or (spec.mode.kind.job and spec != current)
+    warnings = await request.cluster.update_service(
+        found.service.id,
+        found.service.meta.version,
+        _with_login(request, spec),
+        resolve_image=new_tasks and not is_pinned(asked),
+        docker_wording=wording_of(asked, spec),
+    )
+    return (*without_effect(asked), *warnings)
+
+
+async def _roll_back(request: ChangeRequest, found: ServiceDetail) -> Sequence[str]:
+    """Restore what `PreviousSpec` shows, with its number of replicas. Returns warnings."""
+    service = found.service
+    kept = {each.id: each for each in await request.cluster.revisions(service.id)}
+    previous = previous_revision(service, found.revision, kept)
+    further = f"`covey service history {service.name}` lists revisions for `covey service rollback --to`"
+    if previous is None:
+        raise FailedPrecondition(f"service {service.name} does not have a previous spec; {further}")
+    if previous.id == found.revision.id:
+        return (f"the last update changed nothing, so the previous spec is the current one; {further}",)
+    await request.cluster.roll_back_service(
+        service.id, service.meta.version, previous.number, with_replicas=True
+    )
+    return ()
 
 
 async def _remove(request: ChangeRequest, wanted: str) -> DockerAnswer:

@@ -2,9 +2,12 @@
 
 # shell: asks the manager for changes of the cluster
 
+from msgspec.structs import replace
+
 from covey.docker_json import DockerSwarmSpec
 from covey.docker_json.parse.swarm import cluster_spec
 from covey.errors import Conflict
+from covey.feature_level import DOCKER_SETTINGS
 from covey.model.states import NodeRole
 
 from .request import ChangeRequest, DockerAnswer, Routes
@@ -18,11 +21,15 @@ async def _update(request: ChangeRequest, _: str) -> DockerAnswer:
         raise Conflict("the cluster's settings changed since they were read; repeat the command")
     wanted = request.decode(DockerSwarmSpec)
     spec, ca = cluster_spec(wanted, present.spec), wanted.CAConfig
+    if present.feature_level < DOCKER_SETTINGS.level and not wanted.Labels:
+        spec = replace(
+            spec, docker=None
+        )  # older managers cannot store tuning, which is no reason to refuse the rest
     if ca.SigningCACert or ca.SigningCAKey or ca.ForceRotate not in (0, present.root_rotation.force_rotate):
         await request.cluster.rotate_root(
             ca.SigningCACert, ca.SigningCAKey, version=version, spec=spec, force_rotate=ca.ForceRotate
         )
-    elif spec != present.spec:
+    else:
         await request.cluster.update_cluster(version, spec)
     for option, role in _TOKENS.items():
         if request.read.wants(option):

@@ -17,7 +17,7 @@ from covey.errors import CoveyError, InvalidArgument
 from covey.v1.archives_pb2 import PathStatus, ReadArchive, ReadPathStatus, WriteArchive
 from covey.v1.node_calls_pb2 import NodeCallRequest
 
-from ..docker_request import TRUE
+from ..docker_request import is_set
 from ..http_answers import HEADERS
 from .local_request import LocalRequest, LocalRoute
 
@@ -56,7 +56,7 @@ async def export(request: LocalRequest) -> web.StreamResponse:
 async def write_path(request: LocalRequest) -> web.StreamResponse:
     """Answer `PUT /containers/{id}/archive`. As with Docker, files keep the owners that the archive names."""
     asked = WriteArchive(path=_path(request), keep_owners=True)
-    asked.keep_kinds = request.query.get("noOverwriteDirNonDir", "") in TRUE
+    asked.keep_kinds = is_set(request.query, "noOverwriteDirNonDir")
     container = await request.find_container()
     async with request.call(NodeCallRequest(task_id=container.id, write_archive=asked)) as call:
         await send_archive(call, _body(request.http))

@@ -4,7 +4,7 @@
 
 import re
 import time
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator
 
 import msgspec
 from aiohttp import web
@@ -28,7 +28,7 @@ from covey.v1.dispatcher_pb2 import LogOptions
 from covey.v1.logs_pb2 import LogStream
 from covey.v1.node_calls_pb2 import NodeCallRequest
 
-from ..docker_request import TRUE
+from ..docker_request import is_set
 from ..errors import NotServed, WrongState
 from ..events import time_ns
 from ..filters import DockerFilters, labelled, parse_filters
@@ -51,21 +51,17 @@ async def _list(request: LocalRequest) -> web.StreamResponse:
     limit = query.get("limit", "") or "0"
     if not re.fullmatch(r"-?\d{1,9}", limit):
         raise InvalidArgument(f"invalid limit {limit!r}; use a number")
-    found = node_containers(await request.containers(sizes=_wants(query, "size")))
-    wanted = select(found, filters, all=_wants(query, "all"), limit=int(limit))
+    found = node_containers(await request.containers(sizes=is_set(query, "size")))
+    wanted = select(found, filters, all=is_set(query, "all"), limit=int(limit))
     now_ns = time.time_ns()
     return json_answer(200, [docker_json.listed_container(each, now_ns) for each in wanted])
 
 
 async def _inspect(request: LocalRequest) -> web.StreamResponse:
     found = await request.find_container()
-    if _wants(request.query, "size"):
+    if is_set(request.query, "size"):
         (found,) = await list_containers(request.host, found.id, sizes=True)
     return json_answer(200, docker_json.inspected_container(*node_containers([found])))
-
-
-def _wants(query: Mapping[str, str], option: str) -> bool:
-    return query.get(option, "") in TRUE
 
 
 # --- the end of containers -------------------------------------------------------------------------
@@ -128,8 +124,8 @@ def _signal(text: str) -> int:
 
 
 async def _remove(request: LocalRequest) -> web.StreamResponse:
-    container, force = await request.find_container(), _wants(request.query, "force")
-    if _wants(request.query, "link"):
+    container, force = await request.find_container(), is_set(request.query, "force")
+    if is_set(request.query, "link"):
         raise InvalidArgument("containers have no links; leave out --link")
     if container.phase == ContainerPhase.CONTAINER_PHASE_RUNNING and not force:
         raise WrongState(

@@ -17,7 +17,7 @@ from covey.v1.containers_pb2 import ContainerPhase
 from covey.v1.exec_pb2 import Attach, Exec, ListProcesses, TerminalSize
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 
-from ..docker_request import TRUE
+from ..docker_request import is_set
 from ..http_answers import json_answer
 from .exec_instances import ExecInstance, ExecInstances
 from .hijack import Hijacked, HijackedStream, hijack
@@ -217,14 +217,14 @@ async def _attach(request: LocalRequest) -> web.StreamResponse:
     await request.body()
     container = await request.find_container()
     query = request.query
-    if query.get("stdin", "") in TRUE:
+    if is_set(query, "stdin"):
         raise InvalidArgument(
             "containers of services have no stdin; use docker attach --no-stdin, or docker exec -i"
         )
     if container.phase != ContainerPhase.CONTAINER_PHASE_RUNNING:
         return json_answer(409, {"message": f"container {container.id} is not running"})
     wanted = NodeCallRequest(task_id=container.id, attach=Attach())
-    stdout, stderr = (query.get(name, "") in TRUE for name in ("stdout", "stderr"))
+    stdout, stderr = (is_set(query, name) for name in ("stdout", "stderr"))
     async with request.call(wanted) as call:
         stream = hijack(request.http, frames=not container.revision.spec.task.container.tty)
         watching = asyncio.create_task(stream.watch())

@@ -20,7 +20,7 @@ from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import Removed
 from covey.wire.codec import to_message
 
-from ..docker_request import TRUE
+from ..docker_request import TRUE, is_set
 from ..errors import NotServed
 from ..filters import DockerFilters, check_values, labelled, parse_filters
 from ..http_answers import json_answer, stream_answer
@@ -69,7 +69,7 @@ async def _list(request: LocalRequest) -> web.StreamResponse:
         filters["reference"] = [pattern]
     images = await _images(request)
     wanted = [each for each in images if _is_wanted(each, filters, images, time.time_ns())]
-    shared = request.query.get("shared-size", "") in TRUE
+    shared = is_set(request.query, "shared-size")
     newest_first = sorted(wanted, key=lambda each: -each.created_ns)
     return json_answer(200, [shown.image_summary(each, shared=shared) for each in newest_first])
 
@@ -160,7 +160,7 @@ def _line(content: object) -> bytes:
 
 
 async def _remove(request: LocalRequest) -> web.StreamResponse:
-    wanted = RemoveImages(references=[request.wanted[0]], force=request.query.get("force", "") in TRUE)
+    wanted = RemoveImages(references=[request.wanted[0]], force=is_set(request.query, "force"))
     try:
         removed = await _removed(request, NodeCallRequest(remove_images=wanted))
     except FailedPrecondition as error:

@@ -3,17 +3,19 @@
 # shell: asks the agent of this node
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Container, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 
 from aiohttp import web
 
+from covey import limits
 from covey.client.connection import open_socket
 from covey.client.host import Host
 from covey.client.node_calls import NodeCall, call_agent
 from covey.errors import InvalidArgument, NotFound, Unavailable
 from covey.ids import is_id
+from covey.io.unix_socket import is_served
 from covey.model.names import task_name
 from covey.model.objects import Revision, Task
 from covey.v1.containers_pb2 import ContainerDetails, ListContainers
@@ -23,6 +25,8 @@ from covey.wire.codec import from_message
 from ...callers import find_caller
 from ..http_answers import read_body
 from ..membership import is_node
+
+_AGENT_CHECK_S = 0.05
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +51,7 @@ class LocalRequest:
     async def call(self, request: NodeCallRequest) -> AsyncIterator[NodeCall]:
         """Call this node's agent, whose log then names the client. The call ends with the block."""
         request.caller = await asyncio.to_thread(_name_caller, self.http, self.host)
+        await until_agent_listens(self.host)
         async with open_socket(self.host, "agent") as channel, call_agent(channel, request) as call:
             yield call
 
@@ -57,6 +62,7 @@ class LocalRequest:
     async def find_container(self) -> ContainerDetails:
         """Return the container that the path names: by its id, its name, or the beginning of its id.
 
+        A task also finds its own by its host name.
         Raises `NotFound`, or `InvalidArgument` if several are meant.
         """
         wanted = self.wanted[0].removeprefix("/")
@@ -69,11 +75,24 @@ class LocalRequest:
         containers = await self.containers()
         found = [each for each in containers if wanted in (each.id, name_of(each))]
         found = found or [each for each in containers if each.id.startswith(wanted)]
+        if not found:
+            caller = await asyncio.to_thread(find_caller, self.http.transport)
+            found = own_container(containers, caller.cgroups, wanted)
         if len(found) > 1:
             raise InvalidArgument(f"container {wanted} is ambiguous ({len(found)} matches found)")
         if not found:
             raise NotFound(f"No such container: {wanted}")
         return found[0]
+
+
+def own_container(
+    containers: Sequence[ContainerDetails], cgroups: Container[str], hostname: str
+) -> list[ContainerDetails]:
+    """Return the container of a caller in these cgroups, if it has this host name.
+
+    Tools look for themselves by their host name if they find no id of 64 characters, as Docker's are.
+    """
+    return [each for each in containers if each.id in cgroups and each.hostname == hostname]
 
 
 def _name_caller(http: web.BaseRequest, host: Host) -> str:
@@ -85,8 +104,12 @@ def _name_caller(http: web.BaseRequest, host: Host) -> str:
     return f"{task or caller.name or 'root'} with Docker's API"
 
 
-async def list_containers(host: Host, task_id: str = "", *, sizes: bool = False) -> list[ContainerDetails]:
+async def list_containers(
+    host: Host, task_id: str = "", *, sizes: bool = False, waits: bool = True
+) -> list[ContainerDetails]:
     """Return the containers of a node, or that of a task; none of a host that is in no cluster."""
+    if waits:
+        await until_agent_listens(host)
     request = NodeCallRequest(task_id=task_id, list_containers=ListContainers(sizes=sizes))
     try:
         async with open_socket(host, "agent") as channel, call_agent(channel, request) as call:
@@ -95,6 +118,14 @@ async def list_containers(host: Host, task_id: str = "", *, sizes: bool = False)
         if await is_node(host):
             raise
         return []
+
+
+async def until_agent_listens(host: Host) -> None:
+    """Wait for an agent that is starting, as after `init`. If it takes too long, the call that follows says so."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(limits.gateway_agent_wait_s):
+            while not is_served(host.agent_socket) and await is_node(host):  # noqa: ASYNC110  it is another process
+                await asyncio.sleep(_AGENT_CHECK_S)
 
 
 def name_of(container: ContainerDetails) -> str:

@@ -11,7 +11,7 @@ from covey import docker_json, limits
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.usage_pb2 import ContainerUsage, ReadUsage, UsageSamples
 
-from ..docker_request import TRUE
+from ..docker_request import is_set
 from ..http_answers import json_answer, stream_answer
 from .local_request import LocalRequest, LocalRoute, name_of
 
@@ -23,8 +23,8 @@ async def stats(request: LocalRequest) -> web.StreamResponse:
     unless `one-shot` does without.
     """
     container = await request.find_container()
-    name, streams = f"/{name_of(container)}", request.query.get("stream", "1") in TRUE
-    once = not streams and request.query.get("one-shot", "") in TRUE
+    name, streams = f"/{name_of(container)}", is_set(request.query, "stream", "1")
+    once = not streams and is_set(request.query, "one-shot")
     asked = ReadUsage(task_ids=[container.id], period_ms=0 if once else limits.usage_period_ms, details=True)
 
     async def answers() -> AsyncGenerator[dict[str, object], None]:

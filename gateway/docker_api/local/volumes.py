@@ -14,7 +14,7 @@ from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import CreateVolume, ListVolumes, RemoveVolumes
 
-from ..docker_request import TRUE
+from ..docker_request import TRUE, is_set
 from ..filters import DockerFilters, contains, labelled, one_of, parse_filters
 from ..http_answers import HEADERS, json_answer
 from .local_request import LocalRequest, LocalRoute
@@ -76,7 +76,7 @@ async def _create(request: LocalRequest) -> web.Response:
 
 
 async def _remove(request: LocalRequest) -> web.Response:
-    force = request.query.get("force", "") in TRUE
+    force = is_set(request.query, "force")
     removal = RemoveVolumes(names=[request.wanted[0]], force=force)
     try:
         await _ask(request, NodeCallRequest(remove_volumes=removal))

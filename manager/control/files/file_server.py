@@ -91,7 +91,7 @@ class FileServer:
         check_file(spec, data)
 
         def change(draft: Draft) -> tuple[StoredFile, list[str]]:
-            return update_file(
+            file, services = update_file(
                 draft,
                 request.file_id,
                 request.version,
@@ -103,6 +103,8 @@ class FileServer:
                 revoke=request.revoke,
                 author=author_of(draft, caller, self._node_id),
             )
+            draft.touch(file)  # also an update without changes raises the version, as with Docker
+            return file, services
 
         if request.plan:
             file, services = change(Draft(self._store))

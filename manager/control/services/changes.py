@@ -9,11 +9,13 @@ from random import Random
 
 from msgspec.structs import replace
 
+from covey import limits
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound, ResourceExhausted
+from covey.feature_level import DOCKER_WORDING, cluster_level
 from covey.ids import new_id
 from covey.model import network_options, predefined, reference
 from covey.model.addressing import is_ipv6
-from covey.model.objects import Network, Revision, Service
+from covey.model.objects import Cluster, Network, Revision, Service, UpdateStatus
 from covey.model.specs import NetworkAttachmentSpec, ServiceSpec, files_of
 from covey.model.states import PublishMode
 from manager.allocator.ports import claimed_ports
@@ -41,7 +43,13 @@ from .details import current_revision
 
 
 def create_service(
-    draft: Draft, spec: ServiceSpec, rng: Random, author: str = "", *, together: Container[str] = ()
+    draft: Draft,
+    spec: ServiceSpec,
+    rng: Random,
+    author: str = "",
+    *,
+    together: Container[str] = (),
+    docker_wording: str = "",
 ) -> Service:
     """Store a new service with its first revision. The spec has been validated."""
     check_feasible(draft, spec)
@@ -49,7 +57,7 @@ def create_service(
     service_id = new_id(rng)
     revision = first_revision(service_id, with_files(draft, _with_networks(draft, spec)), rng, author=author)
     service = adopt(Service(id=service_id, name=spec.name), None, revision)
-    draft.put(revision)
+    draft.put(_with_wording(draft, revision, docker_wording))
     draft.put(service)
     return service
 
@@ -64,23 +72,47 @@ def update_service(
     force: bool = False,
     author: str = "",
     together: Container[str] = (),
+    docker_wording: str = "",
 ) -> None:
     """Give a service a new spec, as a new revision. If nothing has changed, resume a paused update instead.
 
-    `force` replaces all tasks, even if nothing has changed.
+    `force` replaces all tasks, even if nothing has changed. `docker_wording` comes with the updates of Docker's clients.
     """
     service = _get_unchanged(draft, service_id, version)
     current = current_revision(draft, service)
     spec = requested_spec(draft, current, spec, force=force)
     if spec == current.spec:
-        if (after := resume(service)) != service:
+        if docker_wording:
+            draft.put(_with_wording(draft, current, docker_wording))
+            draft.touch(_updated_to_same(resume(service)))
+        elif (after := resume(service)) != service:
             draft.put(after)
         return
     check_feasible(draft, spec, current.spec)
     check_ports(draft, spec, current.spec, together)
     revision = next_revision(service, current, spec, rng, author=author)
-    draft.put(revision)
+    draft.put(_with_wording(draft, revision, docker_wording))
     draft.put(adopt(after_update(draft, service, current.spec, spec), current, revision))
+
+
+def _updated_to_same(service: Service) -> Service:
+    """Return a service as Docker has it after an update without changes.
+
+    There is no new revision: tools that update every few minutes would flush the history, and jobs would run again.
+    """
+    status = service.update_status if service.update_status.state.unfinished else UpdateStatus()
+    return replace(service, previous_revision_id=service.revision_id, update_status=status)
+
+
+def _with_wording(view: View, revision: Revision, wording: str) -> Revision:
+    """Add how a Docker client wrote the spec, once all managers can store that."""
+    if not wording or cluster_level(view.all(Cluster)) < DOCKER_WORDING.level:
+        return revision
+    if (size := len(wording.encode())) > limits.spec_bytes_max:
+        raise invalid(
+            "spec", size, f"bytes are more than the maximum of {limits.spec_bytes_max}; make it smaller"
+        )
+    return replace(revision, docker_wording=wording)
 
 
 def requested_spec(draft: Draft, current: Revision, spec: ServiceSpec, *, force: bool) -> ServiceSpec:
@@ -111,10 +143,11 @@ def roll_back_service(
     now_ns: int,
     author: str = "",
     together: Container[str] = (),
+    with_replicas: bool = False,
 ) -> Revision:
     """Bring back an older revision: the one with a number, or with 0 the one before. Returns it.
 
-    The number of replicas stays as it is now.
+    The number of replicas stays as it is now, unless it is restored `with_replicas`.
     """
     service = _get_unchanged(draft, service_id, version)
     current = current_revision(draft, service)
@@ -122,6 +155,8 @@ def roll_back_service(
         number = serving.number  # those in between have never run
     to = find_rollback(current, draft.find(Revision, BY_SERVICE, service.id), number)
     revision = rollback_revision(service, current, to, rng, author=author)
+    if with_replicas:
+        revision = replace(revision, spec=to.spec)
     revision = with_present_files(draft, current, revision)
     spec = _with_networks(draft, revision.spec)  # they may have been removed
     check_feasible(draft, spec, current.spec)
@@ -132,13 +167,29 @@ def roll_back_service(
 
 
 def roll_back_together(
-    draft: Draft, wanted: Sequence[tuple[str, int, int]], rng: Random, *, now_ns: int, author: str = ""
+    draft: Draft,
+    wanted: Sequence[tuple[str, int, int]],
+    rng: Random,
+    *,
+    now_ns: int,
+    author: str = "",
+    with_replicas: bool = False,
 ) -> list[Revision]:
     """Roll back services, each given by its id, its version and the number of a revision. Returns these revisions."""
     before = [current_revision(draft, get_service(draft, id)).spec for id, _, _ in wanted]
     names = {spec.name for spec in before}
     restored = [
-        roll_back_service(draft, id, version, number, rng, now_ns=now_ns, author=author, together=names)
+        roll_back_service(
+            draft,
+            id,
+            version,
+            number,
+            rng,
+            now_ns=now_ns,
+            author=author,
+            together=names,
+            with_replicas=with_replicas,
+        )
         for id, version, number in wanted
     ]
     for revision, spec in zip(restored, before, strict=True):

@@ -83,9 +83,13 @@ class ServiceServer:
     async def _create_service(
         self, request: pb.CreateServiceRequest, caller: Caller
     ) -> pb.CreateServiceResponse:
-        spec, warnings = await self._specs.checked(request.spec, request.resolve_image)
+        spec, warnings = await self._specs.checked(
+            request.spec, request.resolve_image, keep_platforms=bool(request.docker_wording)
+        )
         service = await self._store.update(
-            lambda draft: changes.create_service(draft, spec, self._rng, self._author(draft, caller))
+            lambda draft: changes.create_service(
+                draft, spec, self._rng, self._author(draft, caller), docker_wording=request.docker_wording
+            )
         )
         warnings += port_warnings(self._store, spec)
         log.info("%s created service %s (%s)", caller, spec.name, service.id)
@@ -94,7 +98,12 @@ class ServiceServer:
     async def _update_service(
         self, request: pb.UpdateServiceRequest, caller: Caller
     ) -> pb.UpdateServiceResponse:
-        spec, warnings = await self._specs.checked(request.spec, request.resolve_image, request.service_id)
+        spec, warnings = await self._specs.checked(
+            request.spec,
+            request.resolve_image,
+            request.service_id,
+            keep_platforms=bool(request.docker_wording),
+        )
         await self._store.update(
             lambda draft: changes.update_service(
                 draft,
@@ -104,6 +113,7 @@ class ServiceServer:
                 self._rng,
                 force=request.force,
                 author=self._author(draft, caller),
+                docker_wording=request.docker_wording,
             )
         )
         log.info("%s updated service %s", caller, spec.name)
@@ -119,7 +129,12 @@ class ServiceServer:
         wanted += [(each.service_id, each.version, each.revision) for each in request.together]
         restored = await self._store.update(
             lambda draft: changes.roll_back_together(
-                draft, wanted, self._rng, now_ns=time.time_ns(), author=self._author(draft, caller)
+                draft,
+                wanted,
+                self._rng,
+                now_ns=time.time_ns(),
+                author=self._author(draft, caller),
+                with_replicas=request.with_replicas,
             )
         )
         for revision in restored:

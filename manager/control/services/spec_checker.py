@@ -56,14 +56,24 @@ class SpecChecker:
         self._require_feature(*needed_by_managers(spec))
 
     async def checked(
-        self, message: specs_pb2.ServiceSpec, resolve: bool, service_id: str = ""
+        self,
+        message: specs_pb2.ServiceSpec,
+        resolve: bool,
+        service_id: str = "",
+        *,
+        keep_platforms: bool = False,
     ) -> tuple[ServiceSpec, list[str]]:
-        """Read and check a spec, and add its image's digest. Returns it with warnings."""
-        spec = from_message(message, ServiceSpec)
-        self.check(spec)
+        """Read and check a spec, and add its image's digest. Returns it with warnings.
+
+        With `keep_platforms`, those of the spec are the client's choice, and the image's do not replace them.
+        """
+        sent = from_message(message, ServiceSpec)
+        self.check(sent)
         spec, warnings = await self.with_digest(
-            changes.with_credentials(self._store, service_id, spec), resolve
+            changes.with_credentials(self._store, service_id, sent), resolve
         )
+        if keep_platforms:
+            spec = replace(spec, task=replace(spec.task, placement=sent.task.placement))
         present = self._store.get(Service, service_id)
         before = None if present is None else details.current_revision(self._store, present).spec
         if spec.depends_on != (() if before is None else before.depends_on):

@@ -47,9 +47,12 @@ def test_only_what_is_given_changes() -> None:
     assert laid_over(Dispatcher={"HeartbeatPeriod": 5}).heartbeat_period_ms == 1, "too short, not absent"
 
 
-def test_dockers_defaults_for_raft_are_accepted() -> None:
+def test_tuning_of_raft_is_kept_and_changes_nothing_else() -> None:
     raft = {"SnapshotInterval": 10_000, "KeepOldSnapshots": 0, "ElectionTick": 10, "HeartbeatTick": 1}
-    assert laid_over(Raft=raft) == PRESENT
+    changed = laid_over(Raft=raft)
+    assert replace(changed, docker=None) == PRESENT
+    shown = json.loads(docker_json.encode(docker_json.swarm(Cluster(spec=changed))))["Spec"]
+    assert raft.items() <= shown["Raft"].items()
 
 
 @pytest.mark.parametrize(
@@ -57,9 +60,8 @@ def test_dockers_defaults_for_raft_are_accepted() -> None:
     [
         ({"CAConfig": {"ExternalCAs": [{"Protocol": "cfssl", "URL": "https://ca"}]}}, "--external-ca"),
         ({"CAConfig": {"ForceRotate": -1}}, "ForceRotate -1 is out of range"),
-        ({"Raft": {"SnapshotInterval": 5}}, "choose --snapshot-interval themselves, and not 5"),
+        ({"Raft": {"SnapshotInterval": -5}}, "SnapshotInterval -5 is out of range"),
         ({"TaskDefaults": {"LogDriver": {"Name": "syslog"}}}, "--log-driver for each service"),
-        ({"Labels": {"a": "b"}}, "have no labels"),
         ({"Name": "prod"}, "'prod'"),
     ],
 )

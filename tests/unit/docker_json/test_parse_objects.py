@@ -104,10 +104,8 @@ def test_logins() -> None:
     assert registry_auth(header(username="u", password="?>~")) == RegistryAuth("u", "?>~")
     assert registry_auth(header(username="u", password="p").rstrip("=")) == RegistryAuth("u", "p")
     assert registry_auth(header(identitytoken="t")) == RegistryAuth(OAUTH_USER, "t")
-    for broken in ("secret!", base64.b64encode(b"secret").decode(), "\u00e9", "zzz"):
-        with pytest.raises(InvalidArgument, match="X-Registry-Auth") as refused:
-            registry_auth(broken)
-        assert broken not in str(refused.value)
+    for broken in ("secret!", base64.b64encode(b"secret").decode(), "\u00e9", "zzz", "bnVsbA=="):
+        assert registry_auth(broken) is None, "as with Docker, the request goes on without a login"
 
 
 @pytest.mark.parametrize(

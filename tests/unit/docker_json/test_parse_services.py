@@ -20,7 +20,7 @@ from covey.model.specs import (
     ServiceSpec,
     TaskSpec,
 )
-from covey.model.states import ServiceModeKind
+from covey.model.states import MountKind, Protocol, ServiceModeKind
 
 JOB = b'{"Mode": {"ReplicatedJob": {"MaxConcurrent": 5, "TotalCompletions": 2}}}'
 CONTAINER = '{"TaskTemplate": {"ContainerSpec": {"Image": "nginx", "OpenStdin": true, "TTY": %s}}}'
@@ -116,3 +116,29 @@ def test_an_open_input_does_nothing_and_is_only_missed_without_a_terminal() -> N
     assert new_service(with_terminal, {}).task.container.tty
     assert not without_effect(with_terminal)
     assert "services have no input; use TTY" in without_effect(without)[0]
+
+
+def test_what_docker_completes_or_takes_in_any_case() -> None:
+    body = container(Mounts=[{"Source": "/a", "Target": "/a"}, {"Type": "Volume", "Target": "/b"}])
+    spec = new_service(parsed(body | {"EndpointSpec": {"Ports": [{"Protocol": "UDP"}]}}), {})
+    assert [each.kind for each in spec.task.container.mounts] == [MountKind.BIND, MountKind.VOLUME]
+    assert spec.endpoint.ports[0].protocol is Protocol.UDP
+
+
+def test_an_empty_line_of_hosts_is_refused() -> None:
+    with pytest.raises(InvalidArgument, match="Hosts '' is not ADDRESS NAME"):
+        new_service(parsed(container(Hosts=[""])), {})
+
+
+def test_options_of_a_tmpfs() -> None:
+    def executable(*options: list[str]) -> bool:
+        mount = {"Type": "tmpfs", "Target": "/t", "TmpfsOptions": {"Options": options}}
+        tmpfs = new_service(parsed(container(Mounts=[mount])), {}).task.container.mounts[0].tmpfs
+        assert tmpfs is not None
+        return tmpfs.executable
+
+    assert executable(["exec"])
+    assert not executable()
+    assert not executable(["exec"], ["noexec"])
+    with pytest.raises(InvalidArgument, match="'uid=5' is not supported; use exec or noexec"):
+        executable(["uid", "5"])

@@ -128,6 +128,7 @@ def test_times() -> None:
     assert time_ns("1795217021") == 1_795_217_021_000_000_000
     assert time_ns("1795217021.000000005") == 1_795_217_021_000_000_005
     assert time_ns("1.5") == 1_500_000_000
+    assert time_ns("-62135596800.000000000") == 0, "Go's time without a value"
     with pytest.raises(InvalidArgument, match="invalid time '10m'"):
         time_ns("10m")
 
@@ -140,6 +141,12 @@ def test_log_lines() -> None:
     assert whole == f"1970-01-01T00:00:01.000000005Z {where} hello\n"
     begun = LogLine("t1", "n1", 0, stderr=False, data=b"a", partial=True)
     assert encode_line(begun, LogFormat("s1", frames=False)) == b"a"
+
+
+def test_every_value_sets_an_option_that_is_no_word_for_no() -> None:
+    for yes in ("1", "yes", "TRUE", "on"):
+        for no in ("", "0", "No", "false", "none"):
+            assert log_options({"stdout": yes, "stderr": no}).no_stderr
 
 
 def test_options_of_logs() -> None:
@@ -161,6 +168,9 @@ def test_options_of_logs() -> None:
         ("DELETE", "/services/web"),
         ("PUT", "/x"),
         ("GET", "/swarm"),
+        ("GET", "/containers/a/top"),
+        ("GET", "/exec/a/json"),
+        ("GET", "/what/is/added/later"),
         ("GET", "/distribution/registry.example.com/web/json"),
     ],
 )
@@ -170,5 +180,14 @@ def test_the_read_only_socket_refuses_changes_and_what_allows_them(method: str, 
 
 
 def test_the_read_only_socket_answers_what_reads() -> None:
-    check_read_only("GET", "/services")
+    for path in (
+        "/services",
+        "/tasks",
+        "/networks/a",
+        "/secrets",
+        "/configs/a",
+        "/containers/a/logs",
+        "/events",
+    ):
+        check_read_only("GET", path)
     check_read_only("HEAD", "/_ping")

@@ -18,12 +18,12 @@ from covey.model.specs import (
     UpdateConfig,
 )
 from covey.model.states import EndpointMode, PublishMode, ServiceModeKind, UpdateState
+from covey.model.task_changes import needs_new_tasks
 from manager.orchestrator.revisions import (
     adopt,
     begin_rollback,
     find_rollback,
     first_revision,
-    needs_new_tasks,
     next_revision,
     prunable,
     resume,

@@ -1,0 +1,29 @@
+"""Decides which changes of a service need new tasks."""
+
+from msgspec.structs import replace
+
+from covey.model.specs import ContainerSpec, Placement, PortConfig, RestartPolicy, ServiceSpec, TaskSpec
+from covey.model.states import PublishMode, PullPolicy
+
+
+def needs_new_tasks(old: ServiceSpec, new: ServiceSpec) -> bool:
+    """Tell whether running tasks must be replaced when a spec changes from `old` to `new`.
+
+    They need not be for what only managers use: the number of replicas, the service's labels, the rules of updates,
+    rollbacks and restarts, the endpoint mode, the numbers of ingress ports, and registry credentials. Nor for placement:
+    only the tasks whose nodes are excluded now are replaced, by the rollout.
+    """
+    if _container_part(old.task) != _container_part(new.task):
+        return True
+    return _endpoint_part(old) != _endpoint_part(new)
+
+
+def _container_part(task: TaskSpec) -> TaskSpec:
+    container: ContainerSpec = replace(task.container, registry_auth=None, pull=PullPolicy.MISSING)
+    return replace(task, container=container, placement=Placement(), restart=RestartPolicy())
+
+
+def _endpoint_part(spec: ServiceSpec) -> tuple[bool, tuple[PortConfig, ...]]:
+    """The part of the ports that a container depends on: whether it has an ingress interface, and its host ports."""
+    host = tuple(port for port in spec.endpoint.ports if port.publish_mode is PublishMode.HOST)
+    return len(host) < len(spec.endpoint.ports), host
