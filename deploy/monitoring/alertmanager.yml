@@ -2,9 +2,10 @@
 #
 #   receivers:
 #     - name: operators
-#       webhook_configs: [{url: "https://chat.example.com/hooks/alerts"}]
+#       webhook_configs: [{url_file: /run/secrets/webhook_url}]
 #
-# Keep passwords out of this file: settings such as `auth_password_file` read them from a secret of the service.
+# Keep passwords and the addresses of webhooks out of this file: it is a config, which viewers and the read-only socket
+# can read. Settings such as `url_file` and `auth_password_file` read a secret of the service.
 route:
   receiver: operators
   group_by: [alertname]

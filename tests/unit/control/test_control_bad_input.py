@@ -504,6 +504,7 @@ BAD: dict[str, object] = {
             "mounts[].volume_options": {"size": "1g"},
             "mounts[].subpath": "../up",
             "mounts[].not_recursive": None,
+            "mounts[].tmpfs.executable": None,
             "read_only": None,
             "init": None,
             "capability_add": ("FLY",),

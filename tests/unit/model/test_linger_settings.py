@@ -16,7 +16,7 @@ from covey.errors import InvalidArgument
 from covey.model.lingering import Linger, linger_of
 from covey.model.specs import ContainerSpec, EndpointSpec, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import EndpointMode, ServiceModeKind
-from manager.orchestrator.revisions import needs_new_tasks
+from covey.model.task_changes import needs_new_tasks
 from tests.support.stack_files import load, problems, reader
 
 WEB = ServiceSpec(name="web", task=TaskSpec(container=ContainerSpec(image="web:1")))
