@@ -273,6 +273,13 @@ class Runtime(Protocol):
         """Wait until the container ends, however long that takes. Any number of callers may wait."""
         ...
 
+    async def outlives_monitor(self, container_id: str) -> bool:
+        """Wait until the container or its monitor has ended; True if the container runs on.
+
+        The monitor is the process that writes its log and records its exit code. No other one can take its place.
+        """
+        ...
+
     async def exec(self, container_id: str, argv: Sequence[str], timeout_s: float) -> ExecResult:
         """Run a command in the running container, with the container's user and environment.
 

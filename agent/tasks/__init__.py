@@ -14,7 +14,8 @@ So a task has at most one action under way. States only rise:
     a failure before STARTING is REJECTED; a task that is told to stop becomes SHUTDOWN
 
 A container with a health check stays in STARTING until it is healthy. If it becomes unhealthy, the agent reports that,
-then stops the container, and the task fails. A running task that is to stop is drained first (`draining.py`).
+then stops the container, and the task fails. So it does with any container whose conmon has died. A running task that is
+to stop is drained first (`draining.py`).
 
 Also here:
 

@@ -104,6 +104,12 @@ class ContainerExited(Struct, frozen=True):
     exit: Exit
 
 
+class MonitorEnded(Struct, frozen=True):
+    """A task's container runs on without the process that writes its log and records its exit code."""
+
+    task_id: str
+
+
 class ContainerRemoved(Struct, frozen=True):
     """Somebody has removed the container of a task that has ended."""
 
@@ -139,6 +145,7 @@ Event = (
     | AssignmentsReceived
     | ActionFinished
     | ContainerExited
+    | MonitorEnded
     | ContainerRemoved
     | NetworkReady
     | TasksWithdrawn

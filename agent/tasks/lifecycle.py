@@ -200,11 +200,12 @@ TABLE: tuple[LifecycleRule, ...] = (
     # An action has failed for good.
     Rule(TO_RUN, NOT_STARTED, None, EnterState(S.REJECTED), failed=True),
     Rule(TO_RUN, STARTED, None, EnterState(S.FAILED), failed=True),
-    # The container is unhealthy, and the managers know. It is stopped as above, but its connections are not waited for.
+    # The container is unhealthy, and the managers know. It is stopped as above; a failed check ends its drain.
     Rule(TO_RUN, STARTED, UP, ActionKind.KILL, stop=OVERDUE, health=UNWELL),
     Rule(TO_RUN, STARTED, UP, Wait(), stop=STOPPING, health=UNWELL),
     Rule(TO_RUN, RUNNING, UP, ActionKind.CLOSE_PORTS, drain=DrainPhase.PORTS_OPEN, health=UNWELL),
     Rule(TO_RUN, RUNNING, UP, Wait(), drain=DrainPhase.AWAITING_WITHDRAWAL, health=UNWELL),
+    Rule(TO_RUN, RUNNING, UP, ActionKind.DRAIN, drain=DrainPhase.CONNECTIONS_OPEN, health=UNWELL),
     Rule(TO_RUN, STARTED, UP, ActionKind.SIGNAL, health=UNWELL),
     Rule(TO_RUN, STARTED, EXITED, EnterState(S.FAILED), health=UNWELL),
     # The task is prepared.

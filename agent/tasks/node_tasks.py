@@ -36,6 +36,7 @@ from .events import (
     Event,
     FailureKind,
     ForgetStatus,
+    MonitorEnded,
     NetworkAssigned,
     NetworkReady,
     NetworkUnassigned,
@@ -64,7 +65,7 @@ from .lifecycle import (
     next_step,
 )
 from .restore import grace_period_ms, recover_records
-from .task_record import TASK_TABLE_WAIT_MS, TaskRecord, printable
+from .task_record import NO_MONITOR, TASK_TABLE_WAIT_MS, TaskRecord, printable
 from .volume_exclusion import reason_to_wait
 
 TASK_PROGRESS_REPORT_MS = 1_000  # after which an agent reports a step of a task that has led to no new state
@@ -132,6 +133,8 @@ class NodeTasks:
                 self._action_finished(event)
             case ContainerExited():
                 self._container_exited(event)
+            case MonitorEnded(task_id):
+                self._monitor_ended(task_id)
             case ContainerRemoved(task_id):
                 self._container_removed(task_id)
             case NetworkReady(network_id):
@@ -460,16 +463,28 @@ class NodeTasks:
             self._report_problem(record, "", "")
 
     def _health_changed(self, record: TaskRecord, monitor: HealthMonitor) -> None:
-        """The container has become healthy or unhealthy. An unhealthy one is reported before it is stopped."""
+        """The container has become healthy or unhealthy."""
         record.health, record.reported_problem = monitor.state, ""
         if monitor.state is HealthState.UNHEALTHY:
-            record.unhealthy_reason = printable(f"unhealthy: {monitor.failure}")
-            record.drain.begin(self.now_ms, unwell=True)
-            self.checks.end(record.task.id)
-            record.status = replace(record.status, health=record.health, err=record.unhealthy_reason)
-            self._effects.append(SaveRow("local", record.task.id, record.saved_state))
-            self._report(record)
+            self._give_up(record, monitor.failure, serves=False)
         self._advance(record)
+
+    def _monitor_ended(self, task_id: str) -> None:
+        record = self.records.get(task_id)
+        if record is None or record.container is not ContainerPhase.RUNNING:
+            return
+        if record.goal < Goal.STOP and record.health is not HealthState.UNHEALTHY:
+            self._give_up(record, NO_MONITOR, serves=True)
+            self._advance(record)
+
+    def _give_up(self, record: TaskRecord, why: str, *, serves: bool) -> None:
+        """Report a task as unhealthy, before it is stopped. If it still `serves`, its open connections may finish."""
+        record.health, record.unhealthy_reason = HealthState.UNHEALTHY, printable(f"unhealthy: {why}")
+        record.drain.begin(self.now_ms, unwell=not serves)
+        self.checks.end(record.task.id)
+        record.status = replace(record.status, health=record.health, err=record.unhealthy_reason)
+        self._effects.append(SaveRow("local", record.task.id, record.saved_state))
+        self._report(record)
 
     def _report_failing_check(self, record: TaskRecord, monitor: HealthMonitor, event: ProbeFinished) -> None:
         """Report why the task is not known to be healthy: its check fails, or cannot be run."""

@@ -34,6 +34,7 @@ _MESSAGES = {
 _HAS_HEALTH = (S.STARTING, S.RUNNING, S.COMPLETE, S.SHUTDOWN, S.FAILED)
 _KILLED = 128 + 9  # by SIGKILL
 LOST = "the container is gone from this node, and nobody saw how it ended"
+NO_MONITOR = "conmon, the process that writes its log, was killed or has crashed"
 _START_ACTIONS = (
     ActionKind.PULL,
     ActionKind.ATTACH,

@@ -68,6 +68,7 @@ class FakeContainer(Struct):
     execs: list[tuple[str, ...]] = []  # the commands running in it
     paused: bool = False
     ended: asyncio.Event = field(default_factory=asyncio.Event)
+    monitor_ended: asyncio.Event = field(default_factory=asyncio.Event)
 
 
 class FakeHost:
@@ -236,6 +237,17 @@ class FakeRuntime:
         finally:
             task.cancel()
             self._waiting.discard(task)
+
+    async def outlives_monitor(self, container_id: str) -> bool:
+        """Wait for the end of the container or of its monitor."""
+        container = self._get(container_id)
+        waits = [asyncio.create_task(each.wait()) for each in (container.ended, container.monitor_ended)]
+        try:
+            await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            for each in waits:
+                each.cancel()
+        return not container.ended.is_set()
 
     async def exec(self, container_id: str, argv: Sequence[str], timeout_s: float) -> ExecResult:
         """Do what the command's `Behaviour` says, or say that there is no such command. `cat` shows a secret."""

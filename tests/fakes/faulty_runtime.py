@@ -106,6 +106,10 @@ class FaultyRuntime:
             raise error
         return end
 
+    async def outlives_monitor(self, container_id: str) -> bool:
+        """See `Runtime.outlives_monitor`."""
+        return await self.inner.outlives_monitor(container_id)
+
     async def exec(self, container_id: str, argv: Sequence[str], timeout_s: float) -> ExecResult:
         """See `Runtime.exec`."""
         error = await self._before("exec", container_id)

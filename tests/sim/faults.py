@@ -192,6 +192,12 @@ class Faults:
             agent.crash()
             self._restart_after((10, 300, 5000), agent)
 
+    def kill_conmon(self) -> None:
+        """Kill the conmon of a running container, whether its agent runs or not."""
+        host = self.rng.choice(self.world.agents).host
+        if running := sorted(host.containers.keys() & self.world.containers.running.keys()):
+            host.containers[self.rng.choice(running)].has_conmon = False
+
     def _restart_after(self, pauses_ms: tuple[int, ...], agent: "Agent") -> None:
         self.world.clock.after(
             self.rng.choice(pauses_ms), lambda: agent.boot() if not agent.running else None

@@ -76,6 +76,7 @@ class Container:
     state: ContainerState = ContainerState.CREATED
     exit: Exit | None = None
     ignores_signal: bool = False
+    has_conmon: bool = True
     healthy_from_ms: float = 0.0
     healthy_until_ms: float = 1e12
 
@@ -255,16 +256,21 @@ class Host:
         raise Unavailable("no manager answers")
 
     def watch(self, task_id: str, report: Callable[[task_events.Event], None]) -> None:
-        """Report once when the container has exited."""
+        """Report once when the container has exited, and once if it has lost its conmon before."""
+        monitored = True
 
         def poll() -> None:
+            nonlocal monitored
             container = self.containers.get(task_id)
             if container is None:
                 return
             if container.exit is not None:
                 report(task_events.ContainerExited(task_id, container.exit))
-            else:
-                self._after((1.0, 10.0), poll)
+                return
+            if monitored and not container.has_conmon:
+                monitored = False
+                report(task_events.MonitorEnded(task_id))
+            self._after((1.0, 10.0), poll)
 
         self._after((0.0, 1.0), poll)
 
@@ -301,8 +307,9 @@ class Host:
 
     def _exit(self, container: Container, code: int) -> None:
         if container.state is ContainerState.RUNNING and self.containers.get(container.id) is container:
-            container.state, container.exit = ContainerState.EXITED, Exit(code)
-            self.world.containers.on_exit(self.name, container.id, code)
+            known = code if container.has_conmon else None
+            container.state, container.exit = ContainerState.EXITED, Exit(known)
+            self.world.containers.on_exit(self.name, container.id, known)
 
     def _discard(self, id: str) -> None:
         container = self.containers.pop(id, None)

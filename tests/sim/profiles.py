@@ -104,4 +104,4 @@ def configure_orchestration(faults: "Faults") -> None:
         "secrets": [*leaders, *nodes],
         "data": [*nodes, *partitions[:5], faults.crash, faults.transfer_leadership],
     }
-    faults.kinds = mixed[profile] + [faults.heal] * 3
+    faults.kinds = mixed[profile] + [faults.heal] * 3 + [faults.kill_conmon, faults.skew_clock]

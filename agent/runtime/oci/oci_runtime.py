@@ -42,7 +42,7 @@ from .host_info import HostInfo, probe_host, process_start
 from .interpreter import require_interpreter
 from .io.bind_sources import BindSources
 from .io.conmon import conmon_argv, explain, launch
-from .io.container_exit import container_exit, open_process
+from .io.container_exit import container_exit, open_process, outlives_conmon
 from .io.container_facts import read_facts
 from .io.container_files import files_of_ended, files_of_running
 from .io.executor import Executor
@@ -259,6 +259,10 @@ class OciRuntime:
         handle = self._get(container_id)
         assert handle.exit is not None, "every known container is watched"
         return await asyncio.shield(handle.exit)
+
+    async def outlives_monitor(self, container_id: str) -> bool:
+        """See `Runtime.outlives_monitor`."""
+        return await outlives_conmon(self._get(container_id))
 
     async def exec(self, container_id: str, argv: Sequence[str], timeout_s: float) -> ExecResult:
         """See `Runtime.exec`. Takes about 30 ms more than the command."""

@@ -27,6 +27,7 @@ from agent.tasks.events import (
     DrainConnections,
     FailureKind,
     FetchFiles,
+    MonitorEnded,
     PullImage,
     RemoveContainer,
     SignalContainer,
@@ -91,7 +92,7 @@ class ActionRunner:
     database: WriteBarrier
     fetch_files: FetchFromManagers
     fetch_login: FetchLogin
-    post: Callable[[ActionFinished | ContainerExited | ProbeFinished | UpdateApplied], None]
+    post: Callable[[ActionFinished | ContainerExited | MonitorEnded | ProbeFinished | UpdateApplied], None]
     _failures: RepeatFilter = field(default_factory=RepeatFilter)
     stats: ActionStats = field(default_factory=ActionStats)
 
@@ -244,9 +245,12 @@ class ActionRunner:
         self.post(ProbeFinished(probe.task_id, result, trouble))
 
     async def watch(self, task_id: str) -> None:
-        """Wait for the container's end, however long that takes; posts ContainerExited."""
+        """Wait for the container's end, however long that takes; posts ContainerExited, perhaps after MonitorEnded."""
         while True:
             try:
+                if await self.runtime.outlives_monitor(task_id):
+                    log.warning("task %s: its conmon has ended, so its output is lost; stopping it", task_id)
+                    self.post(MonitorEnded(task_id))
                 exit = await self.runtime.wait(task_id)
             except NotFound as error:
                 exit = Exit(None, reason=str(error))

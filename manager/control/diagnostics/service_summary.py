@@ -83,7 +83,7 @@ def advice(service: Service, tasks: Sequence[Task], feasibility: Feasibility) ->
     elif S.REJECTED in states:  # they had no container, so there is no output
         found.append(f"`covey service ps --no-trunc {name}` shows why nodes rejected its tasks")
     if any(task.status.health is HealthState.UNHEALTHY for task in tasks):
-        found.append(f"its health check fails: `covey service inspect {name}` shows the check")
+        found.append(f"it has unhealthy tasks: `covey service inspect {name}` shows its health check, if any")
     return found
 
 

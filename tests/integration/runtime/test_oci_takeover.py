@@ -93,10 +93,17 @@ def test_without_conmon_a_container_keeps_running_and_its_exit_code_is_unknown(b
     async def main() -> None:
         await bed.runtime.open()
         await running(bed, "a", *HANDLES_TERM)
-        os.kill(conmon := int(bed.file("a", "conmon.pid").read_text()), signal.SIGKILL)
-        await wait_until_async("conmon to end", lambda: not Path(f"/proc/{conmon}/exe").exists())
+        await running(bed, "b", *HANDLES_TERM)
+        a, b = (asyncio.create_task(bed.runtime.outlives_monitor(each)) for each in "ab")
+        await bed.runtime.signal("b", signal.SIGKILL)
+        assert not await asyncio.wait_for(b, 30)
+        await bed.runtime.remove("b")
+        assert not a.done()
+        os.kill(int(bed.file("a", "conmon.pid").read_text()), signal.SIGKILL)
+        assert await asyncio.wait_for(a, 30)
         assert (await bed.runtime.list())[0].state is ContainerState.RUNNING
         await bed.restart()
+        assert await asyncio.wait_for(bed.runtime.outlives_monitor("a"), 30)
         assert (await bed.runtime.list())[0].state is ContainerState.RUNNING
         await bed.runtime.signal("a", signal.SIGKILL)
         end = await end_of(bed, "a")

@@ -5,6 +5,8 @@ from agent.runtime.runtime import ContainerState
 from agent.tasks.events import (
     AssignmentsReceived,
     CreateContainer,
+    DrainConnections,
+    MonitorEnded,
     ReportStatus,
     SaveRow,
     SignalContainer,
@@ -167,6 +169,27 @@ def test_an_unhealthy_task_gets_no_new_connections_and_is_not_drained() -> None:
     sicken(late, "t1")
     late.tick(limits.withdrawal_wait_ms)
     assert isinstance(late.pending["t1"], SignalContainer)
+
+
+def test_a_task_without_its_conmon_is_withdrawn_drained_and_stopped_and_says_why() -> None:
+    host = started("t1", of=revision(drain_ns=5_000_000_000))
+    host.step(MonitorEnded("t1"))
+    state, health, why = reported(host, "t1")[-1]
+    assert (state, health, "conmon" in why, host.pending) == (S.RUNNING, H.UNHEALTHY, True, {})
+    host.step(TasksWithdrawn(("t1",)))
+    assert isinstance(host.pending["t1"], DrainConnections)
+    host.finish("t1")
+    assert isinstance(host.pending["t1"], SignalContainer)
+    host.finish("t1")
+    host.end("t1", 0)
+    assert reported(host, "t1")[-1] == (S.FAILED, H.UNHEALTHY, why)
+
+
+def test_the_end_of_conmon_changes_nothing_for_a_task_that_is_being_stopped() -> None:
+    host = healthy("t1", "t2", of=DRAINS)
+    host.step(AssignmentsReceived(full(task("t1"), task("t2", S.SHUTDOWN), revisions=[DRAINS])))
+    sicken(host, "t1")
+    assert host.step(MonitorEnded("t1")) == host.step(MonitorEnded("t2")) == []
 
 
 def test_an_unhealthy_task_that_exits_by_itself_keeps_the_reason() -> None:

@@ -103,10 +103,7 @@ def test_a_task_in_use_gets_no_stop_signal() -> None:
         ):
             step = next_step(situation)
             if step in (ActionKind.SIGNAL, ActionKind.KILL):
-                unwell = situation.health is HealthState.UNHEALTHY and situation.goal <= Goal.RUN
-                assert situation.drain is DrainPhase.DRAINED or (
-                    unwell and situation.drain is DrainPhase.CONNECTIONS_OPEN
-                )
+                assert situation.drain is DrainPhase.DRAINED
 
 
 def test_only_the_healthy_run_and_the_unhealthy_fail() -> None:
@@ -171,7 +168,8 @@ UNWELL: dict[str, Any] = {**RUNS, "health": HealthState.UNHEALTHY}
         ),
         (Situation(**UNWELL, drain=DrainPhase.PORTS_OPEN), ActionKind.CLOSE_PORTS),
         (Situation(**UNWELL, drain=DrainPhase.AWAITING_WITHDRAWAL), Wait()),
-        (Situation(**UNWELL, drain=DrainPhase.CONNECTIONS_OPEN), ActionKind.SIGNAL),
+        (Situation(**UNWELL, drain=DrainPhase.CONNECTIONS_OPEN), ActionKind.DRAIN),
+        (Situation(**UNWELL, drain=DrainPhase.DRAINED), ActionKind.SIGNAL),
         (Situation(**UNWELL, stop=StopPhase.ASKED), Wait()),
         (Situation(**UNWELL, stop=StopPhase.OVERDUE), ActionKind.KILL),
         (Situation(**LEAVES, drain=DrainPhase.PORTS_OPEN), ActionKind.CLOSE_PORTS),

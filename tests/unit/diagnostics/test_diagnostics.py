@@ -282,7 +282,7 @@ def test_unhealthy_ones_are_told_with_what_their_check_said() -> None:
         cluster.write(partial(_put, replace(present, status=status)))
         explained = explain(cluster.tables, "web")
         assert explained.tasks[0].text == text
-        advice = "its health check fails: `covey service inspect web` shows the check"
+        advice = "it has unhealthy tasks: `covey service inspect web` shows its health check, if any"
         assert (advice in explained.advice) is (health is H.UNHEALTHY)
 
 

@@ -9,6 +9,7 @@ import os
 
 from agent.runtime.oci.bundle import Bundle, ContainerRecord, RecordedPhase
 from agent.runtime.oci.cgroups import location, oom_kills
+from agent.runtime.oci.container_handle import ContainerHandle
 from agent.runtime.oci.host_info import HostInfo, process_start
 from agent.runtime.runtime import Exit
 from covey.io.process import open_pidfd, wait_readable
@@ -50,6 +51,21 @@ async def container_exit(bundle: Bundle, record: ContainerRecord, pidfd: int, ho
     oom_killed = code != 0 and (bundle.oom.exists() or oom_kills(host.trees, cgroup) > 0)
     reason = "killed by the kernel: the container reached its memory limit" if oom_killed else ""
     return Exit(code, oom_killed, reason)
+
+
+async def outlives_conmon(handle: ContainerHandle) -> bool:
+    """Wait until a container or its conmon has ended; tell whether the container runs on."""
+    if handle.has_ended:
+        return False
+    conmon = open_process(handle.record.conmon_pid, handle.record.conmon_start, boot_matches=True)
+    if conmon >= 0:
+        container = os.dup(handle.pidfd)  # the handle closes its own when the container ends
+        try:
+            await wait_readable(conmon, container)
+        finally:
+            os.close(conmon)
+            os.close(container)
+    return not handle.has_ended
 
 
 async def _exit_code(bundle: Bundle, record: ContainerRecord, same_boot: bool) -> int | None:
