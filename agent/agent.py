@@ -23,7 +23,7 @@ from agent.calls.node_events import NodeEvents
 from agent.calls.node_parts import NodeParts
 from agent.calls.operations import all_operations
 from agent.calls.received_call import Operations
-from agent.condition_reporter import ConditionSource, report_conditions
+from agent.condition_reporter import ConditionSource, KnownConditions, report_conditions
 from agent.dns.names import Names
 from agent.health.health_checks import Probe
 from agent.health_ports.active_tasks import ActiveTasks
@@ -164,7 +164,8 @@ class Agent:
             self._spawn(self.auditor.run_periodically(self.session.rng, self._report_audit), "audits")
             self._spawn(self.collector.run(self.session.rng), "collection of images")
             self._spawn(self._report_remarks(), "remarks")
-            for source in (sources := self._parts.condition_sources):
+            sources = (KnownConditions(self.session.clock.conditions), *self._parts.condition_sources)
+            for source in sources:
                 self._spawn(source.run(self._is_connected), type(source).__name__)
             self._spawn(report_conditions(sources, self._inbox.put_nowait), "conditions")
             self._spawn(self._report_tunnel_keys(), "keys of tunnels")

@@ -28,12 +28,26 @@ class ConditionSource(Protocol):
         ...
 
 
+class KnownConditions:
+    """The source for conditions that a state machine finds by itself."""
+
+    def __init__(self, known: Callable[[], tuple[NodeCondition, ...]]) -> None:
+        self._known = known
+
+    async def run(self, is_connected: Callable[[], bool]) -> None:
+        """There is nothing to watch."""
+
+    def conditions(self) -> tuple[NodeCondition, ...]:
+        """What the state machine says now."""
+        return self._known()
+
+
 async def report_conditions(
     sources: Sequence[ConditionSource], post: Callable[[ConditionsChanged], None]
 ) -> None:
     """Post the conditions of all sources whenever they change. If there are too many, those of the first count."""
     reported: tuple[NodeCondition, ...] = ()
-    while sources:
+    while True:
         await asyncio.sleep(CONDITIONS_CHECK_S)
         current = bounded(each for source in sources for each in source.conditions())
         if current == reported:

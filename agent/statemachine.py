@@ -39,7 +39,8 @@ class AgentStateMachine:
     def advance_time(self, now_ms: int, clock_ns: int) -> None:
         """Set the monotonic and the wall clock. Call it before the events of a turn."""
         now = Tick(now_ms)
-        self.perform(self.tasks.step(task_events.WallClock(clock_ns)))
+        self.handle(task_events.WallClock(clock_ns))
+        self.handle(session_events.ClockRead(clock_ns))
         self.perform([*self.tasks.step(now), *self.tables.step(now), *self.session.step(now)])
 
     def handle(self, event: Event) -> None:

@@ -81,6 +81,7 @@ reconnect_backoff_ms_min = 100
 reconnect_backoff_ms_max = 8_000
 heartbeat_period_ms_min = 100
 heartbeat_period_ms_max = 60_000
+clock_offset_s_max = 10  # a node whose clock differs more from the cluster's has a condition
 manager_answer_ms = 2_000  # how long an agent waits for a manager before it tries another one; then doubled
 search_pause_ms_max = 4_000  # agents must find a new leader before it declares their nodes down
 status_reports_in_flight_max = 16
@@ -239,6 +240,9 @@ audit_tasks_max = 5_000  # per node, in its report
 # --- identity ----------------------------------------------------------------------------------------
 node_certificate_days = 90
 node_certificate_backdate_hours = 1
+root_certificate_backdate_days = (
+    10 * 365
+)  # so that a cluster that was created with a clock far ahead can go on
 root_certificate_days = 20 * 365
 root_days_left_min = 365  # of a root that people supply
 root_expiry_note_days = 180  # `covey cluster status` says so this long before the root expires

@@ -22,6 +22,7 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.errors import CoveyError, FailedPrecondition
 from covey.identity import create_request, new_key
+from covey.identity.certificates import validity_of
 from covey.io.interfaces import addresses_by_interface
 from covey.io.syscalls import memfd_create
 from covey.model.address import is_server_name, parse_listen_address
@@ -36,7 +37,6 @@ SERVER_CERTIFICATE_RETRY_S = 2.0  # while there is no manager on this host, or i
 log = logging.getLogger(__name__)
 
 _LOCAL = ("localhost", "127.0.0.1", "::1")
-_LIFETIME_S = limits.server_certificate_days * 86_400
 
 
 class TlsPort:
@@ -52,7 +52,7 @@ class TlsPort:
         self._runner: web.ServerRunner | None = None
         self._root = b""
         self._names: tuple[str, ...] = ()
-        self._signed_s = 0.0
+        self._validity_ns = 0, 0
 
     async def run(self) -> None:
         """Listen once there is a certificate, and renew it in time, and when the host's names or its cluster change."""
@@ -82,8 +82,9 @@ class TlsPort:
         names = server_names(self._config, addresses_by_interface().values())
         async with connect(self._host) as manager:
             root = (await manager.cluster()).root_ca.certificate_pem.encode()
-            # By the wall clock, as clients check it. If that was set back, the certificate may not be valid yet.
-            is_fresh = 0 <= time.time() - self._signed_s < _LIFETIME_S / 2
+            # By the wall clock, as clients check it. If this or the leader's was ahead, it may not be valid yet.
+            begin_ns, end_ns = self._validity_ns
+            is_fresh = begin_ns <= time.time_ns() < (begin_ns + end_ns) // 2
             if (root, names) == (self._root, self._names) and is_fresh:
                 return
             key = new_key()
@@ -93,7 +94,7 @@ class TlsPort:
         else:
             load_pair(self._context, key + certificate)  # for new connections
         self._root, self._names = root, names
-        self._signed_s = time.time()
+        self._validity_ns = validity_of(certificate)
 
     async def _listen(self, root: bytes, pair: bytes) -> None:
         """Listen for clients of the cluster with this root certificate."""

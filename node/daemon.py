@@ -294,21 +294,26 @@ class Daemon:
         key = node_identity.load_or_create_key(membership.identity_dir(self.state))
         joined = await manager_client.join(token, address, key, self.settings.node_name, availability)
         identity = joined.identity
-        self.save_store_access(None)
-        if identity.identity.role is NodeRole.MANAGER:
-            addresses.require_manager_ports(listen)
-            await self.fetch_store_access(identity, joined.managers)
-        self.become_node(
-            HostMembership(
-                cluster_id=identity.identity.cluster_id,
-                advertise_address=advertise or joined.local_address,
-                data_address=data or addresses.default_data_address(joined.local_address, interfaces),
-                managers=joined.managers,
-                vxlan_port=joined.vxlan_port,
-                listen_address=listen,
-            ),
-            identity,
-        )
+        try:
+            self.save_store_access(None)
+            if identity.identity.role is NodeRole.MANAGER:
+                addresses.require_manager_ports(listen)
+                await self.fetch_store_access(identity, joined.managers)
+            self.become_node(
+                HostMembership(
+                    cluster_id=identity.identity.cluster_id,
+                    advertise_address=advertise or joined.local_address,
+                    data_address=data or addresses.default_data_address(joined.local_address, interfaces),
+                    managers=joined.managers,
+                    vxlan_port=joined.vxlan_port,
+                    listen_address=listen,
+                ),
+                identity,
+            )
+        except (CoveyError, OSError):
+            if self.member is None:
+                await manager_client.cancel_join(token, address, key, identity.root_pem)
+            raise
         if identity.identity.role is NodeRole.MANAGER:
             await local_manager.wait_voting(self.run, self.processes, identity.identity.node_id)
         return identity

@@ -3,6 +3,7 @@
 # shell: asks managers
 
 import asyncio
+import logging
 import ssl
 import time
 
@@ -10,6 +11,7 @@ from msgspec import Struct
 
 from covey import limits
 from covey.errors import (
+    CoveyError,
     FailedPrecondition,
     InvalidArgument,
     Refused,
@@ -30,6 +32,8 @@ from covey.wire.services import BootstrapService, DispatcherService, NodeCaServi
 from .addresses import manager_address
 
 ASK_TIMEOUT_S = 5.0  # for a manager to show that it is there
+
+log = logging.getLogger(__name__)
 
 
 class JoinResult(Struct, frozen=True):
@@ -64,10 +68,35 @@ async def join(
         now_ns=time.time_ns(),
     )
     async with connect_bootstrap(target, root_pem) as verified:
-        issued = await verified.call(BootstrapService.issue_node_certificate, request)
-    identity = _issued(target, key_pem, issued.certificate_pem, root_pem + issued.other_roots_pem.encode())
+        try:
+            issued = await verified.call(BootstrapService.issue_node_certificate, request)
+        except Unavailable:  # only the answer may be lost
+            await cancel_join(token_text, address, key_pem, root_pem)
+            raise
+    try:
+        identity = _issued(
+            target, key_pem, issued.certificate_pem, root_pem + issued.other_roots_pem.encode()
+        )
+    except CoveyError:
+        await cancel_join(token_text, address, key_pem, root_pem)
+        raise
     managers = tuple(issued.managers) or (join_host_port(host, control_port),)
     return JoinResult(identity, managers, issued.vxlan_port, local_address)
+
+
+async def cancel_join(token_text: str, address: str, key_pem: bytes, root_pem: bytes) -> None:
+    """Have the manager remove the node that a failed `join` has made. A failure of this is only logged."""
+    host, control_port = manager_address(address, limits.control_port)
+    request = bootstrap_pb2.CancelJoinRequest(
+        signing_request_pem=create_request(key_pem).decode(), token=str(parse_token(token_text))
+    )
+    try:
+        async with connect_bootstrap(join_host_port(host, control_port + 1), root_pem) as verified:
+            await verified.call(BootstrapService.cancel_join, request, ASK_TIMEOUT_S)
+    except CoveyError as error:
+        log.warning(
+            "the join has failed, but `covey node ls` may list this host until it joins again: %s", error
+        )
 
 
 async def rejoin(token_text: str, address: str, own: NodeIdentity) -> tuple[NodeIdentity, tuple[str, ...]]:

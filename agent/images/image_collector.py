@@ -137,13 +137,14 @@ class ImageCollector:
             return removed, count_unused(contents, kept).bytes
 
     async def look(self) -> StoreContents:
-        """List all images, and note which ones are in use now."""
+        """List all images, and note which ones are in use now. A use in the future, by a wrong clock, counts as now."""
         contents = await self._images.list()
         used = await self.used(contents)
         now_ns = time.time_ns()
         known = self._last_used_ns
         self._last_used_ns = {
-            image.id: now_ns if image.id in used else known.get(image.id, now_ns) for image in contents.images
+            image.id: now_ns if image.id in used else min(now_ns, known.get(image.id, now_ns))
+            for image in contents.images
         }
         if self._last_used_ns != known and self._record is not None:
             try:

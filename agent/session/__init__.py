@@ -7,6 +7,7 @@ The agent sends heartbeats, numbered reports of task statuses, which tables are 
 * `manager_session.py`: the session as a state machine. Start reading here.
 * `manager_selector.py`: which manager to connect to next. Only the leader serves agents; the others name it.
 * `status_outbox.py`: task statuses that the managers have not acknowledged yet.
+* `clock_offset.py`: whether this host's clock is off, by the times in heartbeats.
 * `tables.py`: applies a delta to a network table.
 * `membership_sync.py`: tells coveyd the node's role and the managers' addresses.
 * `messages.py`: the messages as structs, field for field as in the proto.

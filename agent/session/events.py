@@ -40,6 +40,12 @@ class MessageReceived(Struct, frozen=True):
     message: IncomingMessage
 
 
+class ClockRead(Struct, frozen=True):
+    """The time of day, UTC. It is only compared with the leader's."""
+
+    now_ns: int
+
+
 class StatusChanged(Struct, frozen=True):
     """A task has a new status, which the managers should know."""
 
@@ -112,6 +118,7 @@ Event = (
     StreamOpened
     | StreamClosed
     | MessageReceived
+    | ClockRead
     | StatusChanged
     | TasksDropped
     | TableInForce

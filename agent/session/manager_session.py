@@ -18,11 +18,13 @@ from covey.model.objects import ClusterVersion, NodeDescription, NodeNetworking
 from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.statemachine import StateMachine, Tick
 
+from .clock_offset import ClockOffset
 from .events import (
     AnswerCall,
     ApplyAssignments,
     ApplyTable,
     AuditFinished,
+    ClockRead,
     CloseStream,
     ConditionsChanged,
     DescriptionChanged,
@@ -55,7 +57,6 @@ from .messages import (
     Alive,
     AuditQuestion,
     CloneRefused,
-    Heartbeat,
     IncomingCall,
     IncomingMessage,
     LogSubscription,
@@ -122,6 +123,7 @@ class ManagerSession:
     manager_timeout_at_ms: int | None = None  # when to give the manager up unless it sends something
     volumes: VolumeReport | None = None  # None until they have been listed
     takes_volumes: bool = False  # said by the manager of this session
+    clock: ClockOffset = field(default_factory=ClockOffset)
     selector: ManagerSelector = field(init=False)
     membership_sync: MembershipSync = field(init=False)
     registered: NodeDescription = field(init=False)  # the description in this session's Register
@@ -155,6 +157,9 @@ class ManagerSession:
         match event:
             case Tick(now_ms):
                 return self._advance_time(now_ms)
+            case ClockRead(now_ns):
+                self.clock.now_ns = now_ns
+                return ()
             case StatusChanged(report):
                 self.outbox.put(report, self.now_ms)
                 return ()
@@ -317,6 +322,7 @@ class ManagerSession:
             case NamedVolumes() | KeptVolumes():
                 return (KeepVolumes(message),)
             case Alive():
+                self.clock.answered(message)
                 return ()
 
     def _reset_manager_timeout(self) -> None:
@@ -393,7 +399,7 @@ class ManagerSession:
         effects: list[Effect] = []
         if self.now_ms >= self.heartbeat_at_ms:
             self.heartbeat_at_ms = self.now_ms + self.period_ms
-            effects.append(SendToManager(self.number, Heartbeat()))
+            effects.append(SendToManager(self.number, self.clock.heartbeat()))
         if self.unreported:
             versions = tuple(TableVersion(id, self.unreported[id]) for id in sorted(self.unreported))
             self.unreported.clear()

@@ -29,7 +29,10 @@ class Register(Part, frozen=True):
 
 
 class Heartbeat(Part, frozen=True):
-    """The node is alive."""
+    """The node is alive. `clock_offset.py` explains the times."""
+
+    sent_ns: int = 0
+    clock_offset_ns: int = 0
 
 
 class StatusReport(Part, frozen=True):
@@ -77,6 +80,10 @@ class CloneRefused(Part, frozen=True):
 
 class Alive(Part, frozen=True):
     """The manager's answer to a heartbeat."""
+
+    heartbeat_sent_ns: int = 0
+    now_ns: int = 0
+    common_offset_ns: int = 0
 
 
 class NodeMembership(Part, frozen=True):

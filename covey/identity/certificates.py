@@ -57,7 +57,10 @@ def new_key() -> bytes:
 
 
 def create_root(cluster_id: str, now_ns: int) -> RootAuthority:
-    """Make the root of a new cluster, valid for `limits.root_certificate_days`."""
+    """Make the root of a new cluster, valid for `limits.root_certificate_days`.
+
+    It begins long before `now_ns`: if the clock is ahead now, no certificate would be valid once it is corrected.
+    """
     key = ec.generate_private_key(_CURVE())
     name = x509.Name(
         [
@@ -65,15 +68,15 @@ def create_root(cluster_id: str, now_ns: int) -> RootAuthority:
             x509.NameAttribute(NameOID.ORGANIZATION_NAME, cluster_id),
         ]
     )
-    start = _time(now_ns) - timedelta(hours=limits.node_certificate_backdate_hours)
+    now = _time(now_ns)
     builder = (
         x509.CertificateBuilder()
         .subject_name(name)
         .issuer_name(name)
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
-        .not_valid_before(start)
-        .not_valid_after(start + timedelta(days=limits.root_certificate_days))
+        .not_valid_before(now - timedelta(days=limits.root_certificate_backdate_days))
+        .not_valid_after(now + timedelta(days=limits.root_certificate_days))
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         .add_extension(_key_usage(signs_certificates=True), critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)

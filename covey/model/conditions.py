@@ -28,6 +28,7 @@ PATH_BLOCKED = "path-blocked"
 PATH_MTU = "path-mtu"
 TUNNEL_BLOCKED = "tunnel-blocked"
 TUNNEL_MTU = "tunnel-mtu"
+CLOCK_OFF = "clock-off"
 
 EFFECT_RANK_LAST = "rank-last"
 EFFECT_EXCLUDE = "exclude"

@@ -263,7 +263,8 @@ class NodeStatus(Part, frozen=True):
 class Node(Part, frozen=True):
     """A node. `role` is the one in its certificate, `spec.role` the one that people want.
 
-    `certificate_expires_at_ns` is of the last certificate that the leader signed for it; 0: unknown.
+    `certificate_begins_at_ns` and `certificate_expires_at_ns` are of the last certificate that the leader signed for
+    it; 0: unknown.
     """
 
     id: str = ""
@@ -273,6 +274,7 @@ class Node(Part, frozen=True):
     status: NodeStatus = NodeStatus()
     role: NodeRole = NodeRole.WORKER
     certificate_expires_at_ns: Annotated[int, Option(since=3)] = 0
+    certificate_begins_at_ns: Annotated[int, Option(since=3)] = 0
 
 
 class VirtualIp(Part, frozen=True):

@@ -51,6 +51,18 @@ class IssueNodeCertificateResponse(_message.Message):
     other_roots_pem: str
     def __init__(self, certificate_pem: _Optional[str] = ..., node_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., managers: _Optional[_Iterable[str]] = ..., vxlan_port: _Optional[int] = ..., other_roots_pem: _Optional[str] = ...) -> None: ...
 
+class CancelJoinRequest(_message.Message):
+    __slots__ = ("signing_request_pem", "token")
+    SIGNING_REQUEST_PEM_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    signing_request_pem: str
+    token: str
+    def __init__(self, signing_request_pem: _Optional[str] = ..., token: _Optional[str] = ...) -> None: ...
+
+class CancelJoinResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
 class ReissueNodeCertificateRequest(_message.Message):
     __slots__ = ("signing_request_pem", "token", "node_id", "now_ns")
     SIGNING_REQUEST_PEM_FIELD_NUMBER: _ClassVar[int]

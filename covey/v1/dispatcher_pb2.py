@@ -31,7 +31,7 @@ from covey.v1 import tables_pb2 as covey_dot_v1_dot_tables__pb2
 from covey.v1 import types_pb2 as covey_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19\x63ovey/v1/dispatcher.proto\x12\x08\x63ovey.v1\x1a\x1a\x63ovey/v1/assignments.proto\x1a\x14\x63ovey/v1/audit.proto\x1a\x1c\x63ovey/v1/incoming_call.proto\x1a\x16\x63ovey/v1/objects.proto\x1a\x14\x63ovey/v1/specs.proto\x1a\x15\x63ovey/v1/tables.proto\x1a\x14\x63ovey/v1/types.proto\"E\n\x10\x46\x65tchFileRequest\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07\x66ile_id\x18\x02 \x01(\t\x12\x0f\n\x07version\x18\x03 \x01(\x03\"B\n\x11\x46\x65tchFileResponse\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\x12\x11\n\ttemplated\x18\x02 \x01(\x08\x12\x0c\n\x04name\x18\x03 \x01(\t\",\n\x19\x46\x65tchRegistryLoginRequest\x12\x0f\n\x07task_id\x18\x01 \x01(\t\"B\n\x1a\x46\x65tchRegistryLoginResponse\x12$\n\x04\x61uth\x18\x01 \x01(\x0b\x32\x16.covey.v1.RegistryAuth\"\x10\n\x0eSignOffRequest\"\x11\n\x0fSignOffResponse\"\xde\x02\n\x0c\x41gentMessage\x12&\n\x08register\x18\x01 \x01(\x0b\x32\x12.covey.v1.RegisterH\x00\x12(\n\theartbeat\x18\x02 \x01(\x0b\x32\x13.covey.v1.HeartbeatH\x00\x12/\n\rstatus_report\x18\x03 \x01(\x0b\x32\x16.covey.v1.StatusReportH\x00\x12\x31\n\x0etables_applied\x18\x04 \x01(\x0b\x32\x17.covey.v1.TablesAppliedH\x00\x12\x30\n\x0b\x64\x65scription\x18\x05 \x01(\x0b\x32\x19.covey.v1.NodeDescriptionH\x00\x12-\n\x0c\x61udit_answer\x18\x06 \x01(\x0b\x32\x15.covey.v1.AuditAnswerH\x00\x12/\n\rvolume_report\x18\x07 \x01(\x0b\x32\x16.covey.v1.VolumeReportH\x00\x42\x06\n\x04kind\"\x8f\x01\n\x08Register\x12.\n\x0b\x64\x65scription\x18\x01 \x01(\x0b\x32\x19.covey.v1.NodeDescription\x12+\n\tlast_seen\x18\x02 \x01(\x0b\x32\x18.covey.v1.ClusterVersion\x12&\n\x06tables\x18\x03 \x03(\x0b\x32\x16.covey.v1.TableVersion\"\x0b\n\tHeartbeat\"G\n\x0cStatusReport\x12\x10\n\x08sequence\x18\x01 \x01(\x03\x12%\n\x07reports\x18\x02 \x03(\x0b\x32\x14.covey.v1.TaskReport\"7\n\rTablesApplied\x12&\n\x06tables\x18\x01 \x03(\x0b\x32\x16.covey.v1.TableVersion\"M\n\x0cTableVersion\x12\x12\n\nnetwork_id\x18\x01 \x01(\t\x12)\n\x07version\x18\x02 \x01(\x0b\x32\x18.covey.v1.ClusterVersion\"\xe1\x05\n\x0eManagerMessage\x12\x33\n\x0fsession_started\x18\x01 \x01(\x0b\x32\x18.covey.v1.SessionStartedH\x00\x12;\n\x13status_acknowledged\x18\x02 \x01(\x0b\x32\x1c.covey.v1.StatusAcknowledgedH\x00\x12,\n\x0b\x61ssignments\x18\x03 \x01(\x0b\x32\x15.covey.v1.AssignmentsH\x00\x12\'\n\x05table\x18\x04 \x01(\x0b\x32\x16.covey.v1.NetworkTableH\x00\x12\x32\n\x0btable_delta\x18\x05 \x01(\x0b\x32\x1b.covey.v1.NetworkTableDeltaH\x00\x12\x35\n\x10log_subscription\x18\x06 \x01(\x0b\x32\x19.covey.v1.LogSubscriptionH\x00\x12&\n\x08redirect\x18\x07 \x01(\x0b\x32\x12.covey.v1.RedirectH\x00\x12 \n\x05\x61live\x18\x08 \x01(\x0b\x32\x0f.covey.v1.AliveH\x00\x12*\n\nmembership\x18\t \x01(\x0b\x32\x14.covey.v1.MembershipH\x00\x12(\n\twithdrawn\x18\n \x01(\x0b\x32\x13.covey.v1.WithdrawnH\x00\x12\x31\n\x0e\x61udit_question\x18\x0b \x01(\x0b\x32\x17.covey.v1.AuditQuestionH\x00\x12/\n\rincoming_call\x18\x0c \x01(\x0b\x32\x16.covey.v1.IncomingCallH\x00\x12/\n\rnamed_volumes\x18\r \x01(\x0b\x32\x16.covey.v1.NamedVolumesH\x00\x12-\n\x0ckept_volumes\x18\x0e \x01(\x0b\x32\x15.covey.v1.KeptVolumesH\x00\x12/\n\rclone_refused\x18\x0f \x01(\x0b\x32\x16.covey.v1.CloneRefusedH\x00\x42\x06\n\x04kind\"\x1e\n\x0c\x43loneRefused\x12\x0e\n\x06reason\x18\x01 \x01(\t\",\n\x08Redirect\x12\x0e\n\x06leader\x18\x01 \x01(\t\x12\x10\n\x08managers\x18\x02 \x03(\t\"\x07\n\x05\x41live\"d\n\nMembership\x12 \n\x04role\x18\x01 \x01(\x0e\x32\x12.covey.v1.NodeRole\x12\x10\n\x08managers\x18\x02 \x03(\t\x12\"\n\x05trust\x18\x03 \x01(\x0b\x32\x13.covey.v1.NodeTrust\"\x1d\n\tWithdrawn\x12\x10\n\x08task_ids\x18\x01 \x03(\t\"\xa9\x01\n\x0eSessionStarted\x12\x12\n\nsession_id\x18\x01 \x01(\t\x12\x1b\n\x13heartbeat_period_ms\x18\x02 \x01(\x03\x12)\n\x07version\x18\x03 \x01(\x0b\x32\x18.covey.v1.ClusterVersion\x12\x10\n\x08managers\x18\x04 \x03(\t\x12\x12\n\nvxlan_port\x18\x05 \x01(\x03\x12\x15\n\rtakes_volumes\x18\x06 \x01(\x08\"&\n\x12StatusAcknowledged\x12\x10\n\x08sequence\x18\x01 \x01(\x03\"\xdc\x01\n\x0fLogSubscription\x12\x17\n\x0fsubscription_id\x18\x01 \x01(\t\x12\x10\n\x08task_ids\x18\x02 \x03(\t\x12%\n\x07options\x18\x03 \x01(\x0b\x32\x14.covey.v1.LogOptions\x12\x0e\n\x06\x63\x61ncel\x18\x04 \x01(\x08\x12\x37\n\x07\x63ursors\x18\x05 \x03(\x0b\x32&.covey.v1.LogSubscription.CursorsEntry\x1a.\n\x0c\x43ursorsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"p\n\nLogOptions\x12\x0e\n\x06\x66ollow\x18\x01 \x01(\x08\x12\x11\n\x04tail\x18\x02 \x01(\x03H\x00\x88\x01\x01\x12\x10\n\x08since_ns\x18\x03 \x01(\x03\x12\x11\n\tno_stdout\x18\x04 \x01(\x08\x12\x11\n\tno_stderr\x18\x05 \x01(\x08\x42\x07\n\x05_tail\"E\n\rAuditQuestion\x12\x10\n\x08\x61udit_id\x18\x01 \x01(\t\x12\x0e\n\x06repair\x18\x02 \x01(\x08\x12\x12\n\nfile_bytes\x18\x03 \x01(\x03\"z\n\x0b\x41uditAnswer\x12\x10\n\x08\x61udit_id\x18\x01 \x01(\t\x12%\n\x06report\x18\x02 \x01(\x0b\x32\x15.covey.v1.AuditReport\x12\x0f\n\x07refusal\x18\x03 \x01(\t\x12!\n\x05\x66iles\x18\x04 \x03(\x0b\x32\x12.covey.v1.HostFile2\xb4\x02\n\nDispatcher\x12?\n\x07Session\x12\x16.covey.v1.AgentMessage\x1a\x18.covey.v1.ManagerMessage(\x01\x30\x01\x12>\n\x07SignOff\x12\x18.covey.v1.SignOffRequest\x1a\x19.covey.v1.SignOffResponse\x12\x44\n\tFetchFile\x12\x1a.covey.v1.FetchFileRequest\x1a\x1b.covey.v1.FetchFileResponse\x12_\n\x12\x46\x65tchRegistryLogin\x12#.covey.v1.FetchRegistryLoginRequest\x1a$.covey.v1.FetchRegistryLoginResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19\x63ovey/v1/dispatcher.proto\x12\x08\x63ovey.v1\x1a\x1a\x63ovey/v1/assignments.proto\x1a\x14\x63ovey/v1/audit.proto\x1a\x1c\x63ovey/v1/incoming_call.proto\x1a\x16\x63ovey/v1/objects.proto\x1a\x14\x63ovey/v1/specs.proto\x1a\x15\x63ovey/v1/tables.proto\x1a\x14\x63ovey/v1/types.proto\"E\n\x10\x46\x65tchFileRequest\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07\x66ile_id\x18\x02 \x01(\t\x12\x0f\n\x07version\x18\x03 \x01(\x03\"B\n\x11\x46\x65tchFileResponse\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\x12\x11\n\ttemplated\x18\x02 \x01(\x08\x12\x0c\n\x04name\x18\x03 \x01(\t\",\n\x19\x46\x65tchRegistryLoginRequest\x12\x0f\n\x07task_id\x18\x01 \x01(\t\"B\n\x1a\x46\x65tchRegistryLoginResponse\x12$\n\x04\x61uth\x18\x01 \x01(\x0b\x32\x16.covey.v1.RegistryAuth\"\x10\n\x0eSignOffRequest\"\x11\n\x0fSignOffResponse\"\xde\x02\n\x0c\x41gentMessage\x12&\n\x08register\x18\x01 \x01(\x0b\x32\x12.covey.v1.RegisterH\x00\x12(\n\theartbeat\x18\x02 \x01(\x0b\x32\x13.covey.v1.HeartbeatH\x00\x12/\n\rstatus_report\x18\x03 \x01(\x0b\x32\x16.covey.v1.StatusReportH\x00\x12\x31\n\x0etables_applied\x18\x04 \x01(\x0b\x32\x17.covey.v1.TablesAppliedH\x00\x12\x30\n\x0b\x64\x65scription\x18\x05 \x01(\x0b\x32\x19.covey.v1.NodeDescriptionH\x00\x12-\n\x0c\x61udit_answer\x18\x06 \x01(\x0b\x32\x15.covey.v1.AuditAnswerH\x00\x12/\n\rvolume_report\x18\x07 \x01(\x0b\x32\x16.covey.v1.VolumeReportH\x00\x42\x06\n\x04kind\"\x8f\x01\n\x08Register\x12.\n\x0b\x64\x65scription\x18\x01 \x01(\x0b\x32\x19.covey.v1.NodeDescription\x12+\n\tlast_seen\x18\x02 \x01(\x0b\x32\x18.covey.v1.ClusterVersion\x12&\n\x06tables\x18\x03 \x03(\x0b\x32\x16.covey.v1.TableVersion\"5\n\tHeartbeat\x12\x0f\n\x07sent_ns\x18\x01 \x01(\x03\x12\x17\n\x0f\x63lock_offset_ns\x18\x02 \x01(\x03\"G\n\x0cStatusReport\x12\x10\n\x08sequence\x18\x01 \x01(\x03\x12%\n\x07reports\x18\x02 \x03(\x0b\x32\x14.covey.v1.TaskReport\"7\n\rTablesApplied\x12&\n\x06tables\x18\x01 \x03(\x0b\x32\x16.covey.v1.TableVersion\"M\n\x0cTableVersion\x12\x12\n\nnetwork_id\x18\x01 \x01(\t\x12)\n\x07version\x18\x02 \x01(\x0b\x32\x18.covey.v1.ClusterVersion\"\xe1\x05\n\x0eManagerMessage\x12\x33\n\x0fsession_started\x18\x01 \x01(\x0b\x32\x18.covey.v1.SessionStartedH\x00\x12;\n\x13status_acknowledged\x18\x02 \x01(\x0b\x32\x1c.covey.v1.StatusAcknowledgedH\x00\x12,\n\x0b\x61ssignments\x18\x03 \x01(\x0b\x32\x15.covey.v1.AssignmentsH\x00\x12\'\n\x05table\x18\x04 \x01(\x0b\x32\x16.covey.v1.NetworkTableH\x00\x12\x32\n\x0btable_delta\x18\x05 \x01(\x0b\x32\x1b.covey.v1.NetworkTableDeltaH\x00\x12\x35\n\x10log_subscription\x18\x06 \x01(\x0b\x32\x19.covey.v1.LogSubscriptionH\x00\x12&\n\x08redirect\x18\x07 \x01(\x0b\x32\x12.covey.v1.RedirectH\x00\x12 \n\x05\x61live\x18\x08 \x01(\x0b\x32\x0f.covey.v1.AliveH\x00\x12*\n\nmembership\x18\t \x01(\x0b\x32\x14.covey.v1.MembershipH\x00\x12(\n\twithdrawn\x18\n \x01(\x0b\x32\x13.covey.v1.WithdrawnH\x00\x12\x31\n\x0e\x61udit_question\x18\x0b \x01(\x0b\x32\x17.covey.v1.AuditQuestionH\x00\x12/\n\rincoming_call\x18\x0c \x01(\x0b\x32\x16.covey.v1.IncomingCallH\x00\x12/\n\rnamed_volumes\x18\r \x01(\x0b\x32\x16.covey.v1.NamedVolumesH\x00\x12-\n\x0ckept_volumes\x18\x0e \x01(\x0b\x32\x15.covey.v1.KeptVolumesH\x00\x12/\n\rclone_refused\x18\x0f \x01(\x0b\x32\x16.covey.v1.CloneRefusedH\x00\x42\x06\n\x04kind\"\x1e\n\x0c\x43loneRefused\x12\x0e\n\x06reason\x18\x01 \x01(\t\",\n\x08Redirect\x12\x0e\n\x06leader\x18\x01 \x01(\t\x12\x10\n\x08managers\x18\x02 \x03(\t\"L\n\x05\x41live\x12\x19\n\x11heartbeat_sent_ns\x18\x01 \x01(\x03\x12\x0e\n\x06now_ns\x18\x02 \x01(\x03\x12\x18\n\x10\x63ommon_offset_ns\x18\x03 \x01(\x03\"d\n\nMembership\x12 \n\x04role\x18\x01 \x01(\x0e\x32\x12.covey.v1.NodeRole\x12\x10\n\x08managers\x18\x02 \x03(\t\x12\"\n\x05trust\x18\x03 \x01(\x0b\x32\x13.covey.v1.NodeTrust\"\x1d\n\tWithdrawn\x12\x10\n\x08task_ids\x18\x01 \x03(\t\"\xa9\x01\n\x0eSessionStarted\x12\x12\n\nsession_id\x18\x01 \x01(\t\x12\x1b\n\x13heartbeat_period_ms\x18\x02 \x01(\x03\x12)\n\x07version\x18\x03 \x01(\x0b\x32\x18.covey.v1.ClusterVersion\x12\x10\n\x08managers\x18\x04 \x03(\t\x12\x12\n\nvxlan_port\x18\x05 \x01(\x03\x12\x15\n\rtakes_volumes\x18\x06 \x01(\x08\"&\n\x12StatusAcknowledged\x12\x10\n\x08sequence\x18\x01 \x01(\x03\"\xdc\x01\n\x0fLogSubscription\x12\x17\n\x0fsubscription_id\x18\x01 \x01(\t\x12\x10\n\x08task_ids\x18\x02 \x03(\t\x12%\n\x07options\x18\x03 \x01(\x0b\x32\x14.covey.v1.LogOptions\x12\x0e\n\x06\x63\x61ncel\x18\x04 \x01(\x08\x12\x37\n\x07\x63ursors\x18\x05 \x03(\x0b\x32&.covey.v1.LogSubscription.CursorsEntry\x1a.\n\x0c\x43ursorsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"p\n\nLogOptions\x12\x0e\n\x06\x66ollow\x18\x01 \x01(\x08\x12\x11\n\x04tail\x18\x02 \x01(\x03H\x00\x88\x01\x01\x12\x10\n\x08since_ns\x18\x03 \x01(\x03\x12\x11\n\tno_stdout\x18\x04 \x01(\x08\x12\x11\n\tno_stderr\x18\x05 \x01(\x08\x42\x07\n\x05_tail\"E\n\rAuditQuestion\x12\x10\n\x08\x61udit_id\x18\x01 \x01(\t\x12\x0e\n\x06repair\x18\x02 \x01(\x08\x12\x12\n\nfile_bytes\x18\x03 \x01(\x03\"z\n\x0b\x41uditAnswer\x12\x10\n\x08\x61udit_id\x18\x01 \x01(\t\x12%\n\x06report\x18\x02 \x01(\x0b\x32\x15.covey.v1.AuditReport\x12\x0f\n\x07refusal\x18\x03 \x01(\t\x12!\n\x05\x66iles\x18\x04 \x03(\x0b\x32\x12.covey.v1.HostFile2\xb4\x02\n\nDispatcher\x12?\n\x07Session\x12\x16.covey.v1.AgentMessage\x1a\x18.covey.v1.ManagerMessage(\x01\x30\x01\x12>\n\x07SignOff\x12\x18.covey.v1.SignOffRequest\x1a\x19.covey.v1.SignOffResponse\x12\x44\n\tFetchFile\x12\x1a.covey.v1.FetchFileRequest\x1a\x1b.covey.v1.FetchFileResponse\x12_\n\x12\x46\x65tchRegistryLogin\x12#.covey.v1.FetchRegistryLoginRequest\x1a$.covey.v1.FetchRegistryLoginResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -57,39 +57,39 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_REGISTER']._serialized_start=854
   _globals['_REGISTER']._serialized_end=997
   _globals['_HEARTBEAT']._serialized_start=999
-  _globals['_HEARTBEAT']._serialized_end=1010
-  _globals['_STATUSREPORT']._serialized_start=1012
-  _globals['_STATUSREPORT']._serialized_end=1083
-  _globals['_TABLESAPPLIED']._serialized_start=1085
-  _globals['_TABLESAPPLIED']._serialized_end=1140
-  _globals['_TABLEVERSION']._serialized_start=1142
-  _globals['_TABLEVERSION']._serialized_end=1219
-  _globals['_MANAGERMESSAGE']._serialized_start=1222
-  _globals['_MANAGERMESSAGE']._serialized_end=1959
-  _globals['_CLONEREFUSED']._serialized_start=1961
-  _globals['_CLONEREFUSED']._serialized_end=1991
-  _globals['_REDIRECT']._serialized_start=1993
-  _globals['_REDIRECT']._serialized_end=2037
-  _globals['_ALIVE']._serialized_start=2039
-  _globals['_ALIVE']._serialized_end=2046
-  _globals['_MEMBERSHIP']._serialized_start=2048
-  _globals['_MEMBERSHIP']._serialized_end=2148
-  _globals['_WITHDRAWN']._serialized_start=2150
-  _globals['_WITHDRAWN']._serialized_end=2179
-  _globals['_SESSIONSTARTED']._serialized_start=2182
-  _globals['_SESSIONSTARTED']._serialized_end=2351
-  _globals['_STATUSACKNOWLEDGED']._serialized_start=2353
-  _globals['_STATUSACKNOWLEDGED']._serialized_end=2391
-  _globals['_LOGSUBSCRIPTION']._serialized_start=2394
-  _globals['_LOGSUBSCRIPTION']._serialized_end=2614
-  _globals['_LOGSUBSCRIPTION_CURSORSENTRY']._serialized_start=2568
-  _globals['_LOGSUBSCRIPTION_CURSORSENTRY']._serialized_end=2614
-  _globals['_LOGOPTIONS']._serialized_start=2616
-  _globals['_LOGOPTIONS']._serialized_end=2728
-  _globals['_AUDITQUESTION']._serialized_start=2730
-  _globals['_AUDITQUESTION']._serialized_end=2799
-  _globals['_AUDITANSWER']._serialized_start=2801
-  _globals['_AUDITANSWER']._serialized_end=2923
-  _globals['_DISPATCHER']._serialized_start=2926
-  _globals['_DISPATCHER']._serialized_end=3234
+  _globals['_HEARTBEAT']._serialized_end=1052
+  _globals['_STATUSREPORT']._serialized_start=1054
+  _globals['_STATUSREPORT']._serialized_end=1125
+  _globals['_TABLESAPPLIED']._serialized_start=1127
+  _globals['_TABLESAPPLIED']._serialized_end=1182
+  _globals['_TABLEVERSION']._serialized_start=1184
+  _globals['_TABLEVERSION']._serialized_end=1261
+  _globals['_MANAGERMESSAGE']._serialized_start=1264
+  _globals['_MANAGERMESSAGE']._serialized_end=2001
+  _globals['_CLONEREFUSED']._serialized_start=2003
+  _globals['_CLONEREFUSED']._serialized_end=2033
+  _globals['_REDIRECT']._serialized_start=2035
+  _globals['_REDIRECT']._serialized_end=2079
+  _globals['_ALIVE']._serialized_start=2081
+  _globals['_ALIVE']._serialized_end=2157
+  _globals['_MEMBERSHIP']._serialized_start=2159
+  _globals['_MEMBERSHIP']._serialized_end=2259
+  _globals['_WITHDRAWN']._serialized_start=2261
+  _globals['_WITHDRAWN']._serialized_end=2290
+  _globals['_SESSIONSTARTED']._serialized_start=2293
+  _globals['_SESSIONSTARTED']._serialized_end=2462
+  _globals['_STATUSACKNOWLEDGED']._serialized_start=2464
+  _globals['_STATUSACKNOWLEDGED']._serialized_end=2502
+  _globals['_LOGSUBSCRIPTION']._serialized_start=2505
+  _globals['_LOGSUBSCRIPTION']._serialized_end=2725
+  _globals['_LOGSUBSCRIPTION_CURSORSENTRY']._serialized_start=2679
+  _globals['_LOGSUBSCRIPTION_CURSORSENTRY']._serialized_end=2725
+  _globals['_LOGOPTIONS']._serialized_start=2727
+  _globals['_LOGOPTIONS']._serialized_end=2839
+  _globals['_AUDITQUESTION']._serialized_start=2841
+  _globals['_AUDITQUESTION']._serialized_end=2910
+  _globals['_AUDITANSWER']._serialized_start=2912
+  _globals['_AUDITANSWER']._serialized_end=3034
+  _globals['_DISPATCHER']._serialized_start=3037
+  _globals['_DISPATCHER']._serialized_end=3345
 # @@protoc_insertion_point(module_scope)

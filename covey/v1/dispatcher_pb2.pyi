@@ -82,8 +82,12 @@ class Register(_message.Message):
     def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., last_seen: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ..., tables: _Optional[_Iterable[_Union[TableVersion, _Mapping]]] = ...) -> None: ...
 
 class Heartbeat(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("sent_ns", "clock_offset_ns")
+    SENT_NS_FIELD_NUMBER: _ClassVar[int]
+    CLOCK_OFFSET_NS_FIELD_NUMBER: _ClassVar[int]
+    sent_ns: int
+    clock_offset_ns: int
+    def __init__(self, sent_ns: _Optional[int] = ..., clock_offset_ns: _Optional[int] = ...) -> None: ...
 
 class StatusReport(_message.Message):
     __slots__ = ("sequence", "reports")
@@ -156,8 +160,14 @@ class Redirect(_message.Message):
     def __init__(self, leader: _Optional[str] = ..., managers: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Alive(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("heartbeat_sent_ns", "now_ns", "common_offset_ns")
+    HEARTBEAT_SENT_NS_FIELD_NUMBER: _ClassVar[int]
+    NOW_NS_FIELD_NUMBER: _ClassVar[int]
+    COMMON_OFFSET_NS_FIELD_NUMBER: _ClassVar[int]
+    heartbeat_sent_ns: int
+    now_ns: int
+    common_offset_ns: int
+    def __init__(self, heartbeat_sent_ns: _Optional[int] = ..., now_ns: _Optional[int] = ..., common_offset_ns: _Optional[int] = ...) -> None: ...
 
 class Membership(_message.Message):
     __slots__ = ("role", "managers", "trust")

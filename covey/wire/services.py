@@ -197,6 +197,9 @@ class BootstrapService:
         bootstrap_pb2.IssueNodeCertificateResponse,
         ANYONE,
     )
+    cancel_join = Unary(
+        name, "CancelJoin", bootstrap_pb2.CancelJoinRequest, bootstrap_pb2.CancelJoinResponse, ANYONE
+    )
     reissue_node_certificate = Unary(
         name,
         "ReissueNodeCertificate",

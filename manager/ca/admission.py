@@ -119,6 +119,23 @@ def admit(
     return cluster, Identity(node_id, cluster.id, role)
 
 
+def cancel_admission(draft: Draft, token_text: str, node_id: str) -> bool:
+    """Remove the node of a host whose join has failed; tell whether there was one.
+
+    A node that has ever connected stays, and so does one of another role than the token's.
+    """
+    role = role_of_token(get_cluster(draft), token_text)
+    node = draft.get(Node, node_id)
+    if (
+        node is None
+        or node.role is not role
+        or node.description != NodeDescription(hostname=node.description.hostname)
+    ):
+        return False
+    draft.delete(Node, node_id)
+    return True
+
+
 def readmit(view: View, token_text: str, node_id: str, id_of_key: str) -> tuple[Cluster, Identity]:
     """Return what the certificate of a node must state that has no valid one. Writes nothing.
 

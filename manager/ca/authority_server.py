@@ -19,7 +19,7 @@ from covey.wire.services import BootstrapService, NodeCaService, StoreKeepingSer
 from manager.store.draft import Draft
 from manager.store.view import View
 
-from .admission import admit, check_clock, get_cluster, next_identity, readmit
+from .admission import admit, cancel_admission, check_clock, get_cluster, next_identity, readmit
 from .expiry_record import record_expiry
 from .rate_limit import RateLimit
 
@@ -72,6 +72,7 @@ class AuthorityServer:
         return [
             bind(BootstrapService.get_root_certificate, self.get_root_certificate),
             bind(BootstrapService.issue_node_certificate, self.issue_node_certificate),
+            bind(BootstrapService.cancel_join, self.cancel_join),
             bind(BootstrapService.reissue_node_certificate, self.reissue_node_certificate),
         ]
 
@@ -120,6 +121,16 @@ class AuthorityServer:
             vxlan_port=cluster.spec.vxlan_port,
             other_roots_pem=certificates_pem(other_roots(cluster)),
         )
+
+    async def cancel_join(
+        self, request: bootstrap_pb2.CancelJoinRequest, caller: Caller
+    ) -> bootstrap_pb2.CancelJoinResponse:
+        """Remove the node of a host that could not finish its join."""
+        self.limit_rate(caller)
+        node_id = node_id_of(request.signing_request_pem.encode())
+        if await self._store.update(lambda draft: cancel_admission(draft, request.token, node_id)):
+            log.info("node %s (%s) was removed, since its join has failed", node_id, caller.host)
+        return bootstrap_pb2.CancelJoinResponse()
 
     async def reissue_node_certificate(
         self, request: bootstrap_pb2.ReissueNodeCertificateRequest, caller: Caller

@@ -12,6 +12,7 @@ tables: whole ones first, then numbered deltas.
 * `mass_silence`: which of those keep their tasks, because most nodes have stopped at once.
 * `lost_log`: refuses agents that have seen entries which the log has lost.
 * `clones`: refuses a second host with the identity of a node.
+* `clock_offsets`: notices from heartbeats that the leader's own clock is wrong.
 * `assignments`: what a node needs to run its tasks, and the delta between two such sets.
 * `network_table`: the table of a network, and its last deltas for agents that reconnect.
 * `kept_volumes`: which volumes no prune on a node may remove.

@@ -328,8 +328,9 @@ class Dispatcher:
                 return ManagerMessage(session_started=started)
             case RefuseClone(_, reason):
                 return ManagerMessage(clone_refused=CloneRefused(reason=reason))
-            case AnswerHeartbeat():
-                return ManagerMessage(alive=Alive())
+            case AnswerHeartbeat(_, sent_ns, common_ns):
+                alive = Alive(heartbeat_sent_ns=sent_ns, now_ns=time.time_ns(), common_offset_ns=common_ns)
+                return ManagerMessage(alive=alive)
             case SendMembership(_, role, managers, trust):
                 roots = to_message(trust, objects_pb2.NodeTrust)
                 membership = Membership(role=types_pb2.NodeRole.Name(role), managers=managers, trust=roots)

@@ -136,7 +136,7 @@ async def _read(
 def _event(message: AgentMessage, session_id: str, caller: Caller) -> Event:
     match message.WhichOneof("kind"):
         case "heartbeat":
-            return HeartbeatReceived(session_id)
+            return HeartbeatReceived(session_id, message.heartbeat.sent_ns, message.heartbeat.clock_offset_ns)
         case "status_report":
             report = message.status_report
             if len(report.reports) > limits.status_report_tasks_max:

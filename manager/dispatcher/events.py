@@ -36,6 +36,8 @@ class HeartbeatReceived:
     """An agent sent a heartbeat."""
 
     session_id: str
+    sent_ns: int = 0
+    clock_offset_ns: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,6 +132,8 @@ class AnswerHeartbeat:
     """Answer an agent's heartbeat."""
 
     session_id: str
+    heartbeat_sent_ns: int = 0
+    common_offset_ns: int = 0
 
 
 @dataclass(frozen=True, slots=True)

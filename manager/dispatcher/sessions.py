@@ -20,6 +20,7 @@ from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.statemachine import StateMachine, Tick
 from manager.dispatcher.agent_session import AgentSession
 from manager.dispatcher.assignments import assignment_set, assignments_delta, full_assignments
+from manager.dispatcher.clock_offsets import ClockOffsets
 from manager.dispatcher.clones import Clones, host_of
 from manager.dispatcher.dirty_set import DirtySet
 from manager.dispatcher.events import (
@@ -83,6 +84,7 @@ class Sessions:
     tables: dict[str, NetworkTable] = field(default_factory=dict[str, NetworkTable])
     delta_history: DeltaHistory = field(default_factory=DeltaHistory)
     dirty_set: DirtySet = field(default_factory=DirtySet)
+    clock_offsets: ClockOffsets = field(default_factory=ClockOffsets)
     clones: Clones = field(init=False)
     lost_log: LostLog = field(init=False)
     withdrawals: Withdrawals = field(init=False)
@@ -206,8 +208,11 @@ class Sessions:
                     {id: version for id, version in versions if id in session.sent_tables}
                 )
                 self.withdrawals.versions_changed = True
-            case HeartbeatReceived():
-                return [AnswerHeartbeat(session.id)]
+            case HeartbeatReceived(_, sent_ns, offset_ns):
+                self.clock_offsets.note(session.id, offset_ns)
+                return [
+                    AnswerHeartbeat(session.id, sent_ns, self.clock_offsets.common_ns(len(self.sessions)))
+                ]
             case NodeDescribed(_, description):
                 session.description = description
                 return [WriteNode(session.node_id, NodeState.READY, "", "", description)]
@@ -252,6 +257,7 @@ class Sessions:
 
     def _close(self, session: AgentSession) -> None:
         del self.sessions[session.id]
+        self.clock_offsets.note(session.id, 0)
         self.lost_log.sent[session.node_id] = self._version()
         self.clones.session_ended(session.node_id)
         self.acknowledgements.pop(session.id, None)

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from covey.ids import new_id
 from covey.model.missing_data import awaited_data
-from covey.model.objects import MissingData, Node, Revision, Task, TaskStatus
+from covey.model.objects import Meta, MissingData, Node, Revision, Task, TaskStatus
 from covey.model.states import Availability, NodeState, SilenceState, TaskState
 from covey.model.timeline import Stage
 from manager.store.draft import Draft
@@ -22,6 +22,9 @@ def loses_tasks(node: Node) -> bool:
     """Tell whether a node's tasks must run elsewhere: it is drained, or down other than in a mass silence."""
     down = node.status.state is NodeState.DOWN and not node.status.keeps_tasks
     return down or node.spec.availability is Availability.DRAIN
+
+
+_NEW = Meta()
 
 
 @dataclass(slots=True)
@@ -120,10 +123,16 @@ class PlanContext:
         message: str = "created",
         quick_ends: int = 0,
         missing_data: MissingData | None = None,
+        *,
+        after_ns: int = 0,
     ) -> Task:
-        """Write a new task of `revision` into the draft."""
+        """Write a new task of `revision` into the draft.
+
+        `after_ns` is when the last task of its slot was created. Their order holds even if a leader's clock was ahead.
+        """
         task = Task(
             id=new_id(self.rng),
+            meta=Meta(created_at_ns=after_ns + 1) if after_ns > self.now_ns else _NEW,
             service_id=revision.service_id,
             revision_id=revision.id,
             slot=slot,

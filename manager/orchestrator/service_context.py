@@ -191,7 +191,10 @@ class ServiceContext:
         if self.must_wait(revision) or slot.key in self.predecessors or self.has_silent_writer(slot):
             desired = min(desired, TaskState.READY)
         number, node_id = slot.key
-        task = self.plan.create(revision, number, node_id, desired, message, quick_ends, released)
+        after_ns = max((each.meta.created_at_ns for each in slot.tasks), default=0)
+        task = self.plan.create(
+            revision, number, node_id, desired, message, quick_ends, released, after_ns=after_ns
+        )
         slot.put(task)
         return task
 

@@ -85,8 +85,8 @@ def is_live(task: Task) -> bool:
 def age_key(task: Task) -> tuple[bool, int, int, str]:
     """A key that sorts the tasks of one slot from the oldest to the newest.
 
-    Only a slot's own history depends on it, and which of several tasks must leave a full node, never
-    whether something runs: creation times may come from two managers.
+    Within a slot the times rise, whatever the leaders' clocks said (`PlanContext.create`). Between slots they only
+    decide which of several tasks must leave a full node.
     """
     meta = task.meta
     return not meta.version, meta.created_at_ns, meta.version, task.id  # one without a version is being made

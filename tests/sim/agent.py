@@ -25,6 +25,7 @@ from covey.model.objects import NodeDescription
 from covey.model.specs import Platform, Resources
 from covey.model.tables import NetworkTable
 from manager.dispatcher import events
+from tests.sim.clock import EPOCH_MS
 from tests.sim.host import Host
 from tests.sim.network import Connection
 
@@ -81,7 +82,8 @@ class AgentStream:
             case NodeDescription():
                 return events.NodeDescribed(self.session_id, message)
             case _:
-                return events.HeartbeatReceived(self.session_id)
+                assert isinstance(message, messages.Heartbeat), message
+                return events.HeartbeatReceived(self.session_id, message.sent_ns, message.clock_offset_ns)
 
     def send_to_agent(self, message: messages.IncomingMessage) -> None:
         """Send a message from the manager to the agent."""
@@ -122,6 +124,7 @@ class Agent:
         self.applied_tables: dict[str, NetworkTable] = {}  # in the kernel, so they survive an agent crash
         self.incarnation = 0
         self.last_stream_number = 0
+        self.clock_skew_ms = 0.0  # the offset of its wall clock from the true time
         self._listed_ms = 0.0
         self.running = False
         self.stop_requested_ms: dict[
@@ -205,7 +208,7 @@ class Agent:
 
     def _advance_time(self) -> None:
         now_ms = self.world.clock.now_ms
-        self.machines.advance_time(int(now_ms), int(now_ms * 1e6))
+        self.machines.advance_time(int(now_ms), int((EPOCH_MS + now_ms + self.clock_skew_ms) * 1e6))
 
     # --- events and effects ---
 

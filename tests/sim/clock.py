@@ -4,6 +4,7 @@ import heapq
 from collections.abc import Callable
 from itertools import count
 
+EPOCH_MS = 1e12  # the true time of day when a run begins
 _SIMULTANEOUS_MAX = 20_000  # more events than this at one instant are a livelock
 _INSTANT_MS = 0.001
 

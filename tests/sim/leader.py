@@ -140,8 +140,8 @@ class SimulatedLeader:
                     self._send(
                         id, messages.SessionStarted(id, period_ms, version, managers, takes_volumes=True)
                     )
-                case events.AnswerHeartbeat(id):
-                    self._send(id, messages.Alive())
+                case events.AnswerHeartbeat(id, sent_ns, common_ns):
+                    self._send(id, messages.Alive(sent_ns, self.manager.wall_ns(), common_ns))
                 case events.SendMembership(id, role, _):
                     self._send(id, messages.NodeMembership(role, self.world.addresses()))
                 case events.SendUpdate(id, message):

@@ -23,6 +23,7 @@ from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit, Transaction
 from tests.fakes.fake_disk import MemoryDisk
+from tests.sim.clock import EPOCH_MS
 from tests.sim.leader import SimulatedLeader
 
 if TYPE_CHECKING:
@@ -32,7 +33,6 @@ from manager.raft.loop.raft_loop import RAFT_FULL_DISK_PAUSE_MS
 Outcome = Callable[[Commit | Exception], None]
 UNKNOWN = errors.Unavailable("the outcome of the write is unknown")
 PROPOSAL_TIMEOUT_MS = 3_000
-EPOCH_MS = 1e12
 
 
 class Manager:

@@ -128,10 +128,14 @@ class World:
                 patch.setattr("manager.raft.progress.RAFT_INFLIGHT_MESSAGES_MAX", 1)
             self._run()
 
-    def _run(self) -> None:
+    def start(self) -> None:
+        """Start the cluster, without faults or requests."""
         self.clock.run(2_000)
         self._bootstrap()
         self.clock.run(6_000)
+
+    def _run(self) -> None:
+        self.start()
         self.faults.inject()
         for number in range(3):
             Client(self, f"client{number}")
@@ -222,6 +226,12 @@ class World:
         return self._service_problem(leader)
 
     def _service_problem(self, leader: Manager) -> str:
+        for agent in self.agents:
+            for id in agent.host.containers.keys() & self.containers.running.keys():
+                if not agent.host.containers[id].has_conmon:
+                    return f"task {id} runs without its conmon"
+            if agent.session.clock.conditions():
+                return f"{agent.name} takes its clock for wrong, though all agents have the same"
         if self.profile in ORCHESTRATION:
             return why_not_converged(self, leader.tables) or "; ".join(validate(leader.tables))
         wanted = 0

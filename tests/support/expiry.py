@@ -1,10 +1,15 @@
-"""Gives the nodes of a dev cluster certificates from the past or the future, so that no clock has to be set."""
+"""Gives the nodes of a dev cluster certificates from the past or the future, or clocks of their own."""
 
 import os
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
+import pytest
+
 from covey.identity import RootAuthority, create_request, node_identity, sign_request
+from covey.io.files import write_atomic
 from devcluster import nodes
 from manager.api.backup import archive
 from tests.support.dev_cluster import DevCluster
@@ -28,6 +33,18 @@ def issue(dev: DevCluster, root: RootAuthority, node: str, days: int) -> None:
     signed_ns = time.time_ns() + days * DAY_NS
     certificate = sign_request(root, create_request(own.key_pem), own.identity, signed_ns, 90 * DAY_NS)
     node_identity.save_certificate(folder, type(own).of(own.key_pem, certificate, own.root_pem))
+
+
+@contextmanager
+def own_clocks() -> Iterator[None]:
+    """Have the coveyds that are started meanwhile, and their processes, follow `set_clock`."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PYTHONPATH", str(Path(__file__).with_name("wrong_clock")))
+        yield
+
+
+def set_clock(dev: DevCluster, node: str, ahead_s: int) -> None:
+    write_atomic(dev.paths.home(node) / "clock", str(ahead_s).encode())
 
 
 def off_for_100_days(dev: DevCluster, root: RootAuthority, *names: str) -> None:

@@ -1,4 +1,4 @@
-"""Names the workers that cannot return by themselves, because their certificates have expired."""
+"""Names the workers that cannot return by themselves, because their certificates have expired or are not valid yet."""
 
 from collections.abc import Iterable
 from datetime import UTC, datetime
@@ -9,24 +9,33 @@ from covey.model.states import NodeRole, NodeState
 
 from . import text
 
+_REMEDY = "run there the `covey join` command that `covey join-token worker` prints"
+
 
 def expired_warnings(nodes: Iterable[Node], now_ns: int) -> list[str]:
-    """Return one sentence for all of them, or none. Managers sign their own certificates, which nobody records."""
-    expired = [
-        node
-        for node in nodes
-        if node.role is NodeRole.WORKER
-        and node.status.state is not NodeState.READY
-        and 0 < node.certificate_expires_at_ns <= now_ns
+    """Return at most one sentence for each reason. Managers sign their own certificates, which nobody records."""
+    away = [
+        node for node in nodes if node.role is NodeRole.WORKER and node.status.state is not NodeState.READY
     ]
-    if not expired:
-        return []
-    names = text.first_few([node_name(node) for node in expired])
-    last_s = max(node.certificate_expires_at_ns for node in expired) // 1_000_000_000
-    last = f"{datetime.fromtimestamp(last_s, UTC):%Y-%m-%d %H:%M} UTC"
-    what = (
-        f"the certificate of {names} expired on {last}"
-        if len(expired) == 1
-        else f"the certificates of {names} have expired, the last on {last}"
-    )
-    return [f"{what}; run there the `covey join` command that `covey join-token worker` prints"]
+    found = list[str]()
+    if expired := [node for node in away if 0 < node.certificate_expires_at_ns <= now_ns]:
+        names, last = _names(expired), _date(max(node.certificate_expires_at_ns for node in expired))
+        found.append(
+            f"the certificate of {names} expired on {last}"
+            if len(expired) == 1
+            else f"the certificates of {names} have expired, the last on {last}"
+        )
+    if early := [node for node in away if node.certificate_begins_at_ns > now_ns]:
+        first = _date(min(node.certificate_begins_at_ns for node in early))
+        found.append(
+            f"a manager whose clock was ahead gave {_names(early)} a certificate that is not valid before {first}"
+        )
+    return [f"{what}; {_REMEDY}" for what in found]
+
+
+def _names(nodes: Iterable[Node]) -> str:
+    return text.first_few([node_name(node) for node in nodes])
+
+
+def _date(time_ns: int) -> str:
+    return f"{datetime.fromtimestamp(time_ns // 1_000_000_000, UTC):%Y-%m-%d %H:%M} UTC"

@@ -203,6 +203,7 @@ def test_a_man_in_the_middle_does_not_get_the_token() -> None:
         bindings = [
             bind(BootstrapService.get_root_certificate, impostor.get_root_certificate),
             bind(BootstrapService.issue_node_certificate, impostor.issue_node_certificate),
+            bind(BootstrapService.cancel_join, impostor.issue_node_certificate),
             bind(BootstrapService.reissue_node_certificate, impostor.issue_node_certificate),
         ]
         server = await serve_bootstrap("127.0.0.1:0", bindings, lambda: own.identity)

@@ -6,6 +6,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, Unauthenticated, Unavailable
 from covey.identity import NodeIdentity, RootAuthority, create_request, new_key, sign_request
@@ -77,6 +78,45 @@ def test_a_join_with_a_wrong_clock_names_both_and_leaves_no_node(
         with pytest.raises(FailedPrecondition, match=r"clock of this host says 20.* manager's .* 20"):
             await authority.join()
         assert len(list(authority.store.all(Node))) == 1
+
+    with_authority(tmp_path, body)
+
+
+def test_a_join_that_fails_on_the_host_leaves_no_node(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The clock jumps after the manager has admitted the host."""
+
+    async def body(authority: Authority) -> None:
+        def time_ns() -> int:
+            return time.time_ns() - 3 * HOUR_NS * (len(list(authority.store.all(Node))) - 1)
+
+        monkeypatch.setattr("node.manager_client.time", SimpleNamespace(time_ns=time_ns))
+        with pytest.raises(FailedPrecondition, match="correct the clock"):
+            await authority.join()
+        assert len(list(authority.store.all(Node))) == 1
+
+    with_authority(tmp_path, body)
+
+
+def test_only_a_node_that_never_connected_is_cancelled_and_only_with_its_token(tmp_path: Path) -> None:
+    async def body(authority: Authority) -> None:
+        store, manager_token = authority.store, authority.token(NodeRole.MANAGER)
+        fresh, connected = [(await authority.join(manager_token)).identity for _ in range(2)]
+        node = store.get(Node, connected.identity.node_id)
+        assert node is not None
+        await store.update(
+            lambda draft: draft.put(replace(node, description=replace(node.description, boot_id="1")))
+        )
+
+        async def stays(own: NodeIdentity, token: str) -> bool:
+            await manager_client.cancel_join(token, authority.address, own.key_pem, own.root_pem)
+            return store.get(Node, own.identity.node_id) is not None
+
+        assert await stays(connected, manager_token)
+        assert await stays(fresh, authority.token(NodeRole.WORKER))
+        assert await stays(fresh, str(join_token(founded(8).bootstrap.cluster, NodeRole.MANAGER)))
+        assert not await stays(fresh, manager_token)
 
     with_authority(tmp_path, body)
 

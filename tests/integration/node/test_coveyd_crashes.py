@@ -105,6 +105,16 @@ def test_join() -> None:
     assert outcomes == {"again", "done"}
 
 
+def test_a_join_that_cannot_be_saved_leaves_no_node() -> None:
+    with fake_managers() as authority, Host(own_network=False) as host:
+        host.start()
+        (host.state / "identity" / "root.pem").mkdir(parents=True)
+        request = node_pb2.JoinRequest(token=authority.token, address=authority.address)
+        assert "root.pem" in str(host.attempt(NodeDaemonService.join, request)) + host.log()
+        assert not host.info().node_id
+    assert authority.workers == []
+
+
 def test_leaving_can_be_forced_if_tasks_do_not_stop() -> None:
     with fake_managers() as authority, Host(own_network=False) as host:
         host.start()

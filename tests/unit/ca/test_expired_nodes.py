@@ -67,7 +67,12 @@ def test_a_former_manager_signs_nothing(
 
 def test_a_clock_before_the_root_signs_nothing() -> None:
     with pytest.raises(FailedPrecondition, match=r"root certificate is not valid before .*check the clock"):
-        sign_own(state(MANAGER), EXPIRED, FOUNDED_NS - DAY_NS)
+        sign_own(state(MANAGER), EXPIRED, FOUNDED_NS - 11 * 365 * DAY_NS)
+
+
+def test_a_cluster_that_was_created_with_a_clock_far_ahead_gets_valid_certificates() -> None:
+    now_ns = FOUNDED_NS - 75 * DAY_NS
+    assert not sign_own(state(MANAGER), EXPIRED, now_ns).problem(now_ns)
 
 
 @pytest.mark.parametrize("token", NodeRole)
@@ -106,6 +111,15 @@ def test_only_workers_that_cannot_return_are_named() -> None:
     assert not expired_warnings(others, 2 * DAY_NS)
     (warning,) = expired_warnings([down, *others], 2 * DAY_NS)
     assert "expired on 1970-01-02" in warning
+    assert "covey join-token worker" in warning
+
+
+def test_workers_with_a_certificate_from_the_future_are_named() -> None:
+    down = replace(WORKER, status=NodeStatus(NodeState.DOWN), certificate_begins_at_ns=3 * DAY_NS)
+    assert not expired_warnings([replace(down, status=NodeStatus(NodeState.READY))], DAY_NS)
+    assert not expired_warnings([down], 4 * DAY_NS)
+    (warning,) = expired_warnings([down], DAY_NS)
+    assert "not valid before 1970-01-04" in warning
     assert "covey join-token worker" in warning
 
 

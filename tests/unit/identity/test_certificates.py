@@ -65,7 +65,9 @@ def test_a_key_has_one_node_id() -> None:
 
 def test_the_root_lasts_twenty_years_and_signs_no_further_authorities() -> None:
     root = x509.load_pem_x509_certificate(ROOT.certificate_pem)
-    assert root.not_valid_after_utc - root.not_valid_before_utc == timedelta(days=20 * 365)
+    assert root.not_valid_after_utc - root.not_valid_before_utc == timedelta(days=(10 + 20) * 365), (
+        "it begins ten years ago"
+    )
     assert extension(ROOT.certificate_pem, x509.BasicConstraints) == x509.BasicConstraints(True, 0)
 
 

@@ -57,3 +57,16 @@ def test_a_record_that_cannot_be_read_makes_all_images_new(tmp_path: Path) -> No
     record.write_text("{")
     settings = CollectorSettings(CollectionPolicy(), tmp_path, record)
     assert ImageCollector(FakeImages(), settings, frozenset).last_used_ns == {}
+
+
+def test_a_use_in_the_future_counts_as_now(tmp_path: Path) -> None:
+    images, record = FakeImages(anything=True), tmp_path / "uses.json"
+    record.write_text(f'{{"id-old:1": {2**62}}}')
+
+    async def work() -> None:
+        await images.ensure("old:1")
+        collector = ImageCollector(images, CollectorSettings(AT_ONCE, tmp_path, record), frozenset)
+        assert await collector.collect()
+        assert not images.here
+
+    asyncio.run(work())

@@ -7,6 +7,7 @@ from covey import limits
 from covey.model.objects import Node, Task
 from covey.model.specs import ClusterSpec, RestartPolicy, ServiceMode, ServiceSpec
 from covey.model.states import Availability, NodeState, RestartCondition, TaskState
+from manager.orchestrator.slots import age_key
 from tests.support.planner_cluster import PlannerCluster
 
 SECOND_NS = 1_000_000_000
@@ -71,6 +72,22 @@ def test_attempts_are_counted_on_the_tasks_so_a_new_leader_counts_on() -> None:
     cluster.new_leader()
     cluster.run(10)
     assert cluster.live(service_id) == []
+
+
+def test_tasks_from_when_the_leaders_clock_was_ahead_stay_the_older_ones(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    ahead_ns = [75 * 86_400 * SECOND_NS]
+    monkeypatch.setattr(PlannerCluster, "now_ns", lambda self: self.now_ms * 1_000_000 + ahead_ns[0])
+    cluster, service_id = started(max_attempts=2, delay_ns=0)
+    ahead_ns[0] = 0
+    made = []
+    for _ in range(3):
+        made += [task.id for task in cluster.live(service_id)]
+        end(cluster, service_id)
+        cluster.run(10)
+    assert cluster.live(service_id) == [], "the first task counts as an attempt"
+    assert [task.id for task in sorted(cluster.tasks(service_id), key=age_key)] == made
 
 
 def test_with_a_window_only_recent_attempts_count() -> None:
