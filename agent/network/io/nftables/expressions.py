@@ -118,14 +118,12 @@ def encode(statement: Statement, map_id: int, family: Family = Family.IPV4) -> b
             return _address(_LAYOUT[family_of(cidr)].source, cidr, negated)
         case DestAddress(cidr, negated):
             return _address(_LAYOUT[family_of(cidr)].destination, cidr, negated)
-        case DestInSet(name):
-            return _destination(family) + expression("lookup", text(1, name), u32_big(2, REGISTER))
         case Iifname(name, negated):
             return _meta(_META_IIFNAME, REGISTER) + _compare(_link_name(name), negated)
         case Oifname(name, negated):
             return _meta(_META_OIFNAME, REGISTER) + _compare(_link_name(name), negated)
-        case DestPort() | DestPortInSet() | HasSocket():
-            return _to_port(statement)
+        case DestInSet() | DestPort() | DestPortInSet() | HasSocket():
+            return _to_destination(statement, family)
         case IsTcp():
             return _l4proto("tcp")
         case IsUdp():
@@ -163,8 +161,10 @@ def encode(statement: Statement, map_id: int, family: Family = Family.IPV4) -> b
             raise AssertionError("a Dispatch needs its map's kind: use `dispatch`")
 
 
-def _to_port(statement: DestPort | DestPortInSet | HasSocket) -> bytes:
-    """Go on only with packets to this port, to those in the set, or to a port where a socket waits for them."""
+def _to_destination(statement: DestInSet | DestPort | DestPortInSet | HasSocket, family: Family) -> bytes:
+    """Go on only with packets to this port, to the addresses or ports in the set, or to a socket that waits for them."""
+    if isinstance(statement, DestInSet):
+        return _destination(family) + expression("lookup", text(1, statement.set), u32_big(2, REGISTER))
     if isinstance(statement, HasSocket):  # without a socket, nothing can be loaded, and the rule ends
         # The comparison is always true. nft prints nothing of a value that is only loaded.
         always = expression("cmp", u32_big(1, REGISTER), u32_big(2, _AT_MOST), nested(3, attribute(1, b"\1")))
