@@ -323,6 +323,7 @@ ps_timeout_s = 10.0
 exec_unstarted_max = 1_000  # that Docker's clients have created on a node, and not started
 exec_unstarted_s = 300.0  # after which they are forgotten
 exec_ended_s = 300.0  # how long clients may ask how a command has ended
+exec_background_output_s = 2.0  # after the end of a `docker exec`, for the output of its background processes
 
 # --- volumes -----------------------------------------------------------------------------------------
 volume_stall_s = 120.0  # how long the files of a volume may give or take nothing during a backup or restore

@@ -67,6 +67,7 @@ class ExecOperations:
             cwd=wanted.workdir,
             terminal=(size.rows, size.columns) if wanted.HasField("terminal") else None,
             interactive=wanted.interactive,
+            keeps_background=wanted.keeps_background,
         )
 
     def _groups(self, task_id: str) -> tuple[str, ...]:

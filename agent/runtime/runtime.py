@@ -165,6 +165,7 @@ class Command(Struct, frozen=True, kw_only=True):
     - `user`: as in `Container`. `groups` are further groups for it.
     - `terminal`: the rows and columns of its terminal. None: it has pipes.
     - `interactive`: it reads what `CommandSession.write` sends. Else its stdin is empty.
+    - `keeps_background`: what it has started in the background goes on after its session.
     """
 
     args: tuple[str, ...]
@@ -174,6 +175,7 @@ class Command(Struct, frozen=True, kw_only=True):
     cwd: str = ""
     terminal: tuple[int, int] | None = None
     interactive: bool = False
+    keeps_background: bool = False
 
     def __repr__(self) -> str:
         """Leave out what was typed, because it may have secrets."""
@@ -305,8 +307,8 @@ class Runtime(Protocol):
     ) -> AbstractAsyncContextManager[CommandSession]:
         """Run a command in the running container, with its streams, for as long as the block lasts.
 
-        After the block, no process of the command is left, as with `exec`. Raises the errors of `exec`, and
-        `CommandNotStarted`.
+        After the block, no process of the command is left, as with `exec`, but for those of `keeps_background`. Raises
+        the errors of `exec`, and `CommandNotStarted`.
         """
         ...
 

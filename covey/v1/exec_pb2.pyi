@@ -7,7 +7,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Exec(_message.Message):
-    __slots__ = ("argv", "env", "user", "workdir", "terminal", "interactive", "detached")
+    __slots__ = ("argv", "env", "user", "workdir", "terminal", "interactive", "detached", "keeps_background")
     ARGV_FIELD_NUMBER: _ClassVar[int]
     ENV_FIELD_NUMBER: _ClassVar[int]
     USER_FIELD_NUMBER: _ClassVar[int]
@@ -15,6 +15,7 @@ class Exec(_message.Message):
     TERMINAL_FIELD_NUMBER: _ClassVar[int]
     INTERACTIVE_FIELD_NUMBER: _ClassVar[int]
     DETACHED_FIELD_NUMBER: _ClassVar[int]
+    KEEPS_BACKGROUND_FIELD_NUMBER: _ClassVar[int]
     argv: _containers.RepeatedScalarFieldContainer[str]
     env: _containers.RepeatedScalarFieldContainer[str]
     user: str
@@ -22,7 +23,8 @@ class Exec(_message.Message):
     terminal: TerminalSize
     interactive: bool
     detached: bool
-    def __init__(self, argv: _Optional[_Iterable[str]] = ..., env: _Optional[_Iterable[str]] = ..., user: _Optional[str] = ..., workdir: _Optional[str] = ..., terminal: _Optional[_Union[TerminalSize, _Mapping]] = ..., interactive: _Optional[bool] = ..., detached: _Optional[bool] = ...) -> None: ...
+    keeps_background: bool
+    def __init__(self, argv: _Optional[_Iterable[str]] = ..., env: _Optional[_Iterable[str]] = ..., user: _Optional[str] = ..., workdir: _Optional[str] = ..., terminal: _Optional[_Union[TerminalSize, _Mapping]] = ..., interactive: _Optional[bool] = ..., detached: _Optional[bool] = ..., keeps_background: _Optional[bool] = ...) -> None: ...
 
 class TerminalSize(_message.Message):
     __slots__ = ("rows", "columns")

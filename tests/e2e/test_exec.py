@@ -132,6 +132,8 @@ def test_commands_by_docker(dev: DevCluster) -> None:
     with in_terminal(["docker", "exec", "-it", task.id, "sh"], environment(dev, task.node)) as session:
         use_terminal(session)
     assert b"httpd" in docker("top", task.id).stdout
+    assert docker("exec", task.id, "sh", "-c", "sleep 3599 >&- 2>&- &").returncode == 0
+    dev.until("the background process", lambda: b"sleep 3599" in docker("top", task.id).stdout)
     assert docker("exec", "-d", task.id, "sleep", "3600").returncode == 0
     assert commands_in(task.id) == 1
 

@@ -188,6 +188,13 @@ def join(trees: Sequence[CgroupHierarchy], path: str, pid: int) -> None:
         (folder / "cgroup.procs").write_text(str(pid))
 
 
+def move(tree: CgroupHierarchy, path: str, pids: Iterable[int]) -> None:
+    """Move processes that were just found in a cgroup to cgroup `path`. They, or their container, may have ended."""
+    for pid in pids:
+        with suppress(ProcessLookupError, FileNotFoundError):
+            (_place(tree, path) / "cgroup.procs").write_text(str(pid))
+
+
 def exec_hierarchy(trees: Sequence[CgroupHierarchy]) -> CgroupHierarchy:
     """The hierarchy in which a command that runs in a container gets a cgroup of its own, below the container's.
 

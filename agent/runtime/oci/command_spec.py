@@ -59,7 +59,7 @@ def command_process(own: dict[str, Any], command: Command, passwd: str, group: s
         if environment.get("HOME") == before.home:  # as it follows from the container's user
             environment["HOME"] = user.home
     if command.terminal is not None:
-        rows, columns = command.terminal
+        rows, columns = (min(each, 0xFFFF) for each in command.terminal)  # struct winsize has no more
         process |= {"terminal": True, "consoleSize": {"height": rows, "width": columns}}
         environment.setdefault("TERM", "xterm")
     for entry in command.env:

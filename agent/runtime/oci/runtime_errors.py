@@ -3,6 +3,7 @@
 import re
 
 _LOGGED = re.compile(r'\bmsg="((?:[^"\\]|\\.)*)"')
+_ON_TERMINAL = re.compile(r"\x1b\[[\d;]*m(?:\d{4}-\S+Z: )?")  # crun's colour, and the time
 _FAILED = (
     "runc create failed: ",
     "exec failed: ",
@@ -20,7 +21,7 @@ def error_message(line: str) -> str:
     The time is left out, so that the same error always has the same text.
     """
     logged = _LOGGED.search(line)
-    text = re.sub(r"\\(.)", r"\1", logged[1]) if logged else line
+    text = re.sub(r"\\(.)", r"\1", logged[1]) if logged else _ON_TERMINAL.sub("", line)
     for prefix in _FAILED:
         text = text.removeprefix(prefix)
     return text
@@ -29,6 +30,11 @@ def error_message(line: str) -> str:
 def is_missing_program(text: str) -> bool:
     """Whether the error says that a program is not in the container."""
     return any(phrase in text.lower() for phrase in _MISSING)
+
+
+def is_bad_directory(text: str) -> bool:
+    """Whether the error says that a command's working directory cannot be used."""
+    return text.startswith("chdir") or "chdir to cwd" in text  # crun, runc
 
 
 def has_ended_before_start(text: str) -> bool:

@@ -43,9 +43,10 @@ class _ExecCreate(Struct):
 
 
 class _ExecStart(Struct):
-    """The body of `POST /exec/{id}/start`."""
+    """The body of `POST /exec/{id}/start`. Its `Tty` decides whether output has frames, not that of the creation."""
 
     Detach: bool = False
+    Tty: bool = False
     ConsoleSize: tuple[int, ...] = ()
 
 
@@ -66,6 +67,7 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
         user=wanted.User,
         workdir=wanted.WorkingDir,
         interactive=wanted.AttachStdin,
+        keeps_background=True,
     )
     if wanted.Tty:
         command.terminal.CopyFrom(_size(wanted.ConsoleSize) or TerminalSize(rows=24, columns=80))
@@ -85,7 +87,7 @@ async def _start(request: LocalRequest) -> web.StreamResponse:
     if options.Detach:
         return await _detach(request, instance)
     async with _run(request, instance) as (call, first):
-        stream = hijack(request.http, frames=not instance.wanted.HasField("terminal"))
+        stream = await hijack(request.http, frames=not options.Tty)
         await _converse(stream, call, first, instance)
     return Hijacked()
 
@@ -226,7 +228,7 @@ async def _attach(request: LocalRequest) -> web.StreamResponse:
     wanted = NodeCallRequest(task_id=container.id, attach=Attach())
     stdout, stderr = (is_set(query, name) for name in ("stdout", "stderr"))
     async with request.call(wanted) as call:
-        stream = hijack(request.http, frames=not container.revision.spec.task.container.tty)
+        stream = await hijack(request.http, frames=not container.revision.spec.task.container.tty)
         watching = asyncio.create_task(stream.watch())
         try:
             async for response in call.responses:

@@ -7,8 +7,11 @@ Clients must wait for that answer before they send input, as Docker's own do: ai
 # shell: sends and receives
 
 import asyncio
+import fcntl
 import select
+import termios
 from collections import deque
+from contextlib import suppress
 
 from aiohttp import web
 
@@ -18,6 +21,8 @@ from ..connection import DockerConnection
 from ..http_answers import HEADERS
 
 EXEC_HANG_UP_CHECK_S = 1.0  # how soon a silent command ends after its client of Docker's API has gone
+HEADERS_PAUSE_S = 0.02  # at least this long between headers and output, for clients behind a proxy or TCP
+HEADERS_READ_TIMEOUT_S = 5.0  # then the output follows, even if the client has not read the headers
 
 RAW, FRAMES = "application/vnd.docker.raw-stream", "application/vnd.docker.multiplexed-stream"
 
@@ -95,7 +100,7 @@ class HijackedStream(asyncio.Protocol):
         self._connection.connection_lost(exc)
 
 
-def hijack(request: web.BaseRequest, *, frames: bool) -> HijackedStream:
+async def hijack(request: web.BaseRequest, *, frames: bool) -> HijackedStream:
     """Answer a request whose body was read, and return the stream that follows. With `frames`, output has headers."""
     connection, transport = request.protocol, request.transport
     assert isinstance(connection, DockerConnection)
@@ -109,7 +114,22 @@ def hijack(request: web.BaseRequest, *, frames: bool) -> HijackedStream:
     stream = HijackedStream(connection, transport, frames=frames)
     transport.set_protocol(stream)
     transport.write("\r\n".join(lines).encode())
+    await _wait_read(transport)
     return stream
+
+
+async def _wait_read(transport: asyncio.Transport) -> None:
+    """Wait until the client has read the headers.
+
+    docker-py reads them through a buffer, and then goes on with the bare socket: output that came with them is lost. A
+    unix socket tells whether its peer has read everything (SIOCOUTQ, which has the number of TIOCOUTQ).
+    """
+    with suppress(TimeoutError):
+        async with asyncio.timeout(HEADERS_READ_TIMEOUT_S):
+            await asyncio.sleep(HEADERS_PAUSE_S)
+            peer = transport.get_extra_info("socket")
+            while not transport.is_closing() and any(fcntl.ioctl(peer, termios.TIOCOUTQ, bytes(4))):  # noqa: ASYNC110
+                await asyncio.sleep(HEADERS_PAUSE_S)
 
 
 class Hijacked(web.Response):  # type: ignore[misc]

@@ -4,6 +4,7 @@ import asyncio
 import os
 import signal
 import subprocess
+import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -15,12 +16,14 @@ from covey import limits
 from covey.errors import Unavailable
 from covey.io.process import open_pidfd, wait_ended, wait_readable
 
+from . import command_reaper
 from .process_tree import kill_process_tree
 
 _BEGIN_POLL_S = 0.004
 _END_POLL_S = 0.1  # how soon other processes that keep the output open are killed after the command's end
 _NOTICE_S = 0.2  # for the OCI runtime, to wait for a command that was killed
 _END_POLL_S_MAX = 2.0  # in between, for output that nobody reads
+_MOVE_TRIES = 10  # processes may fork while they are moved
 
 
 class CommandProcess:
@@ -30,8 +33,9 @@ class CommandProcess:
         self.cgroup = f"{home}/{name}"
         self.bundle = bundle
         self.pid = 0
+        self._home = home
         self._name = name
-        self._pid_file, self._process = command_files(bundle, name)
+        self._pid_file, self._process, self.console = command_files(bundle, name)
         self._tree = tree
         self._start = 0
         self._child: subprocess.Popen[bytes] | None = None
@@ -44,13 +48,25 @@ class CommandProcess:
 
     def spawn(self, runtime: Sequence[str], process: bytes, streams: tuple[int, int, int]) -> None:
         """Make the cgroup, and start the OCI runtime with the specification `process`. `streams` stay open here."""
+        self._spawn([*runtime, "exec"], process, streams)
+
+    def spawn_direct(
+        self, runtime: Sequence[str], process: bytes, streams: tuple[int, int, int], *, terminal: bool
+    ) -> None:
+        """Like `spawn`, but the command itself gets `streams`, or a terminal whose other end is sent to `console`."""
+        reaper = [sys.executable, "-I", "-S", command_reaper.__file__, str(self._pid_file)]
+        console = ("--console-socket", self.console.name) if terminal else ()
+        self._spawn([*reaper, *runtime, "exec", "--detach", *console], process, streams)
+
+    def _spawn(self, argv: Sequence[str], process: bytes, streams: tuple[int, int, int]) -> None:
         self._process.write_bytes(process)
         cgroups.make(self._tree, self.cgroup)
         place = self._name if self._tree.v2 else f"{self._tree.controllers[0]}:{self._name}"
         options = ["--cgroup", place, "--pid-file", str(self._pid_file), "--process", str(self._process)]
         stdin, stdout, stderr = streams
         self._child = subprocess.Popen(
-            [*runtime, "exec", *options, self.bundle.id],
+            [*argv, *options, self.bundle.id],
+            cwd=self.bundle.directory,  # the whole path of `console` may be too long for a socket
             stdin=stdin,
             stdout=stdout,
             stderr=stderr,
@@ -121,21 +137,37 @@ class CommandProcess:
         with suppress(ProcessLookupError):
             pidfd = open_pidfd(self.pid)
             try:
-                if self._start and process_start(self.pid) == self._start:
+                if self._is_running():
                     await wait_readable(pidfd)
             finally:
                 os.close(pidfd)
 
     def signal(self, number: int) -> None:
         """Send a signal to the command's process group. Does nothing if the command has ended."""
-        if self._start and process_start(self.pid) == self._start:
+        if group := self._group():
             with suppress(ProcessLookupError):
-                os.killpg(self.pid, number)
+                os.killpg(group, number)
 
-    def tell_size(self) -> None:
-        """Tell the OCI runtime that its terminal has another size. It passes that on."""
-        if self._child is not None and self._child.returncode is None:
-            self._child.send_signal(signal.SIGWINCH)
+    def _is_running(self) -> bool:
+        return bool(self._start) and process_start(self.pid) == self._start
+
+    def _group(self) -> int:
+        """The command's process group, which it need not lead: with crun 1.8 it does not. 0 if it has ended."""
+        return _group_of(self.pid) if self._is_running() else 0
+
+    def keep_background(self) -> None:
+        """Move what the command has started into the container's own cgroup, so that it does not end with the command.
+
+        If the command still runs, its process group stays: that is its foreground.
+        """
+        foreground = self._group()
+        for _ in range(_MOVE_TRIES):
+            pids = [
+                pid for pid in cgroups.processes((self._tree,), self.cgroup) if _group_of(pid) != foreground
+            ]
+            if not pids:
+                return
+            cgroups.move(self._tree, self._home, pids)
 
     def let_go(self) -> None:
         """Forget the OCI runtime's process, which may go on."""
@@ -155,10 +187,18 @@ class CommandProcess:
         if self.pid:
             await asyncio.wait([ending], timeout=_NOTICE_S)
         if not ending.done():
-            self._child.kill()
+            os.killpg(self._child.pid, signal.SIGKILL)  # the reaper's runtime, too
         await ending
 
 
-def command_files(bundle: Bundle, name: str) -> tuple[Path, Path]:
-    """The files of a command while it runs: its pid, and its `process`."""
-    return bundle.file(f"{name}.pid"), bundle.file(f"{name}.json")
+def command_files(bundle: Bundle, name: str) -> tuple[Path, Path, Path]:
+    """The files of a command while it runs: its pid, its `process`, and the socket for its terminal."""
+    return bundle.file(f"{name}.pid"), bundle.file(f"{name}.json"), bundle.file(f"{name}.sock")
+
+
+def _group_of(pid: int) -> int:
+    """The process group of a process; 0 if it has ended."""
+    try:
+        return os.getpgid(pid)
+    except ProcessLookupError:
+        return 0

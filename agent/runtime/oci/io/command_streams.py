@@ -7,68 +7,82 @@ import asyncio
 import errno
 import fcntl
 import os
+import socket
 import struct
 import termios
-import tty
 from collections.abc import AsyncGenerator, Iterable
+from contextlib import suppress
+from pathlib import Path
 
 from covey import limits
 from covey.io.process import wait_readable
 
 _SIZE_MAX = 0xFFFF
+_PIPE_BYTES_MAX = 1024 * 1024  # to which a process can enlarge a pipe (pipe(7))
+_NAME_BYTES_MAX = 4096  # of the name that comes with a terminal
 
 
 class CommandStreams:
     """Our ends of the streams. `given` are the ends of the command: stdin, stdout and stderr.
 
-    The OCI runtime makes the terminal that the command sees, and copies between that and the one here, which only
-    passes bytes on.
+    A terminal belongs to the container, so the OCI runtime makes it, and sends its other end to the socket `console`.
+    Then only the runtime's own errors come through the pipes.
     """
 
-    def __init__(self, *, interactive: bool, terminal: tuple[int, int] | None) -> None:
+    def __init__(self, *, interactive: bool, console: Path | None) -> None:
+        self._interactive = interactive
+        self._listener = _listen(console) if console else None
         self._terminal = -1
-        self._inlet = -1
-        self._outlets: dict[int, bool] = {}
-        if terminal is not None:
-            self._terminal, inner = os.openpty()
-            tty.setraw(inner)
-            self._outlets[self._terminal] = False
-            self.resize(*terminal)
-            self._inlet = os.dup(self._terminal) if interactive else -1
-            self.given = (inner, inner, inner)
-        else:
-            stdin = os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
-            if interactive:
-                os.close(stdin)
-                stdin, self._inlet = os.pipe2(os.O_CLOEXEC)
-            out, stdout = os.pipe2(os.O_CLOEXEC)
-            err, stderr = os.pipe2(os.O_CLOEXEC)
-            self._outlets |= {out: False, err: True}
-            self.given = (stdin, stdout, stderr)
+        stdin, self._inlet = os.pipe2(os.O_CLOEXEC)
+        out, stdout = os.pipe2(os.O_CLOEXEC)
+        err, stderr = os.pipe2(os.O_CLOEXEC)
+        self._outlets = {out: False, err: console is None}
+        self.given = (stdin, stdout, stderr)
         for fd in (self._inlet, *self._outlets):
-            if fd >= 0:
-                os.set_blocking(fd, False)
+            os.set_blocking(fd, False)
+        if console or not interactive:
+            self.end_input()
 
     def close_given(self) -> None:
         """Close the command's ends once it has them."""
-        for fd in set(self.given):
+        for fd in self.given:
             os.close(fd)
         self.given = (-1, -1, -1)
 
-    async def output(self) -> AsyncGenerator[tuple[bytes, bool], None]:
-        """Yield what is written, and whether it is stderr. The two take turns."""
-        while self._outlets:
-            idle = True
+    def receive_terminal(self) -> None:
+        """Take the terminal, if there is one. The OCI runtime has sent it before it reports the command's pid."""
+        if self._listener is None:
+            return
+        with suppress(BlockingIOError), self._listener.accept()[0] as connection:  # it may have failed before
+            connection.setblocking(False)
+            for self._terminal in socket.recv_fds(connection, _NAME_BYTES_MAX, 1)[1]:
+                os.set_inheritable(self._terminal, False)
+                os.set_blocking(self._terminal, False)
+                # Copies, because the command is hung up once all are closed.
+                self._outlets[os.dup(self._terminal)] = False
+                self._inlet = os.dup(self._terminal) if self._interactive else -1
+
+    async def output(self, over: "asyncio.Future[None]") -> AsyncGenerator[tuple[bytes, bool], None]:
+        """Yield what is written, and whether it is stderr. The two take turns.
+
+        Others may keep the streams open for ever. Once `over` is done, only what they can hold at that time is read.
+        """
+        left = 2 * _PIPE_BYTES_MAX
+        while self._outlets and left > 0:
+            idle, last = True, over.done()
             for fd, stderr in list(self._outlets.items()):
                 data = _read(fd)
                 idle = idle and data is None
                 if data:
+                    left -= len(data) if last else 0
                     yield data, stderr
                 elif data is not None:
                     del self._outlets[fd]
                     os.close(fd)
-            if idle and self._outlets:
-                await _any_readable(self._outlets)
+            if idle and last:
+                return
+            if idle:
+                await _any_readable(self._outlets, over)
 
     async def write(self, data: bytes) -> None:
         """Write all of `data`. What nobody can read any more is dropped."""
@@ -87,22 +101,33 @@ class CommandStreams:
             os.close(self._inlet)
             self._inlet = -1
 
-    def resize(self, rows: int, columns: int) -> bool:
-        """Change the size of the terminal. Returns False if there is none."""
-        if self._terminal not in self._outlets:
-            return False
-        size = struct.pack("HHHH", min(rows, _SIZE_MAX), min(columns, _SIZE_MAX), 0, 0)
-        fcntl.ioctl(self._terminal, termios.TIOCSWINSZ, size)
-        return True
+    def resize(self, rows: int, columns: int) -> None:
+        """Change the size of the terminal, if there is one. The kernel tells the command."""
+        if self._terminal >= 0:
+            size = struct.pack("HHHH", min(rows, _SIZE_MAX), min(columns, _SIZE_MAX), 0, 0)
+            fcntl.ioctl(self._terminal, termios.TIOCSWINSZ, size)
 
     def close(self) -> None:
         """Close everything."""
         self.end_input()
-        for fd in self._outlets:
-            os.close(fd)
+        for fd in (self._terminal, *self._outlets, *self.given):
+            if fd >= 0:
+                os.close(fd)
+        self._terminal, self.given = -1, (-1, -1, -1)
         self._outlets.clear()
-        if self.given[0] >= 0:
-            self.close_given()
+        if self._listener is not None:
+            self._listener.close()
+
+
+def _listen(path: Path) -> socket.socket:
+    """Listen at `path`, which may be longer than the 108 bytes of a socket's address (unix(7))."""
+    directory = os.open(path.parent, os.O_PATH | os.O_CLOEXEC)
+    try:
+        listener = socket.create_server(f"/proc/self/fd/{directory}/{path.name}", family=socket.AF_UNIX)
+    finally:
+        os.close(directory)
+    listener.setblocking(False)
+    return listener
 
 
 def _read(fd: int) -> bytes | None:
@@ -117,10 +142,10 @@ def _read(fd: int) -> bytes | None:
         raise
 
 
-async def _any_readable(fds: Iterable[int]) -> None:
+async def _any_readable(fds: Iterable[int], over: "asyncio.Future[None]") -> None:
     waiting = [asyncio.ensure_future(wait_readable(fd)) for fd in fds]
     try:
-        await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait([*waiting, over], return_when=asyncio.FIRST_COMPLETED)
     finally:
         for each in waiting:
             each.cancel()

@@ -9,14 +9,15 @@ of them are killed in the end.
 If the agent is killed meanwhile, the next one finds the cgroup and cleans up. Once the cgroup is removed, an OCI
 runtime that is still about to join it fails.
 
-Detached commands have cgroups with another name, which are only removed once they are empty.
+Detached commands have cgroups with another name, which are only removed once they are empty. Background processes that
+shall go on are moved to the container's own cgroup.
 """
 
 import asyncio
 import os
 import subprocess
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, closing, suppress
 from itertools import count
 from pathlib import Path
 from typing import Any
@@ -28,7 +29,13 @@ from agent.runtime.oci.bundle import Bundle
 from agent.runtime.oci.command_spec import check_process, command_process, container_process
 from agent.runtime.oci.host_info import HostInfo
 from agent.runtime.oci.open_in_root import read_in_root
-from agent.runtime.oci.runtime_errors import error_message, is_go_crash, is_missing_program, is_process_limit
+from agent.runtime.oci.runtime_errors import (
+    error_message,
+    is_bad_directory,
+    is_go_crash,
+    is_missing_program,
+    is_process_limit,
+)
 from agent.runtime.runtime import Command, CommandNotStarted, DetachedCommand, ExecResult
 from covey import limits
 from covey.errors import InvalidArgument, Unavailable
@@ -44,6 +51,7 @@ EXEC_ERROR_BYTES_MAX = 64 * 1024  # of what an OCI runtime says when it cannot s
 
 _PREFIX = "covey-exec-"
 _DETACHED_PREFIX = "covey-detached-"
+_LINGER_S = 0.1  # for the output of what a command has left in the background, before that is killed
 _KILL_TRIES = 400
 _KILL_PAUSE_S = 0.005
 _OUT_OF_MEMORY = "the kernel killed it, or some of its processes: the container reached its memory limit"
@@ -121,19 +129,28 @@ class Executor:
         """Run a command with its streams, for as long as the block lasts. See `Runtime.open_command`."""
         process = await asyncio.to_thread(_process, bundle, command, container_pid)
         kills = cgroups.oom_kills(self._host.trees, cgroup)
-        streams = CommandStreams(interactive=command.interactive, terminal=command.terminal)
-        try:
-            async with self._attempt(bundle, cgroup) as (attempt, runtime):
+        async with self._attempt(bundle, cgroup) as (attempt, runtime):
+            terminal = command.terminal is not None
+            console = attempt.console if terminal else None
+            streams = CommandStreams(interactive=command.interactive, console=console)
+            try:
                 async with self._slots:
-                    attempt.spawn(runtime, process, streams.given)
+                    attempt.spawn_direct(runtime, process, streams.given, terminal=terminal)
                     streams.close_given()
                     await attempt.wait_started()
+                streams.receive_terminal()
+                linger_s = limits.exec_background_output_s if command.keeps_background else _LINGER_S
+                session = RunningCommand(
+                    attempt, streams, linger_s, lambda code: self._reason(cgroup, code, kills)
+                )
                 if not attempt.pid:
-                    text = await _beginning(streams)
+                    text = await _beginning(session)
                     raise _why_not_started(bundle.id, command.args[0], text, self._host, cgroup)
-                yield RunningCommand(attempt, streams, lambda code: self._reason(cgroup, code, kills))
-        finally:
-            streams.close()
+                yield session
+            finally:
+                with closing(streams):
+                    if command.keeps_background and attempt.pid:
+                        attempt.keep_background()
 
     async def detach(
         self, bundle: Bundle, cgroup: str, command: Command, container_pid: int
@@ -250,13 +267,17 @@ class Executor:
 
 
 class RunningCommand:
-    """Implements `CommandSession`. `explain` returns the reason for an exit code, if there is a special one."""
+    """Implements `CommandSession`. `explain` returns the reason for an exit code, if there is a special one.
+
+    If other processes keep the streams open, the output ends `linger_s` after the command.
+    """
 
     def __init__(
-        self, process: CommandProcess, streams: CommandStreams, explain: Callable[[int], str]
+        self, process: CommandProcess, streams: CommandStreams, linger_s: float, explain: Callable[[int], str]
     ) -> None:
         self._process = process
         self._streams = streams
+        self._linger_s = linger_s
         self._explain = explain
 
     @property
@@ -265,14 +286,18 @@ class RunningCommand:
         return self._process.pid
 
     async def output(self) -> AsyncGenerator[tuple[bytes, bool], None]:
-        """See `CommandSession.output`. Other processes may keep the streams open, until the command has ended."""
-        ending = asyncio.ensure_future(self._process.wait_ended())
+        """See `CommandSession.output`."""
+        ending = asyncio.ensure_future(self._linger())
         try:
-            async for each in self._streams.output():
+            async for each in self._streams.output(ending):
                 yield each
         finally:
             ending.cancel()
             await asyncio.gather(ending, return_exceptions=True)
+
+    async def _linger(self) -> None:
+        await self._process.wait_exited()
+        await asyncio.sleep(self._linger_s)
 
     async def write(self, data: bytes) -> None:
         """See `CommandSession.write`."""
@@ -284,8 +309,7 @@ class RunningCommand:
 
     def resize(self, rows: int, columns: int) -> None:
         """See `CommandSession.resize`."""
-        if self._streams.resize(rows, columns):
-            self._process.tell_size()
+        self._streams.resize(rows, columns)
 
     def signal(self, number: int) -> None:
         """See `CommandSession.signal`."""
@@ -293,7 +317,7 @@ class RunningCommand:
 
     async def wait(self) -> ExecResult:
         """See `CommandSession.wait`."""
-        code = await self._process.wait_ended()
+        code = await self._process.wait_exited()
         return ExecResult(code, reason=self._explain(code))
 
 
@@ -315,12 +339,12 @@ def _leftovers(bundle: Bundle) -> list[Path]:
     )
 
 
-async def _beginning(streams: CommandStreams) -> str:
+async def _beginning(session: RunningCommand) -> str:
     """What the OCI runtime wrote before it failed."""
     text = b""
     with suppress(TimeoutError):
         async with asyncio.timeout(limits.container_create_timeout_s):
-            async for data, _ in streams.output():
+            async for data, _ in session.output():
                 text += data
                 if len(text) > EXEC_ERROR_BYTES_MAX:
                     break
@@ -348,7 +372,7 @@ def _why_not_started(
     if limit:
         reason = f"the container has reached its limit of {limit} processes: {text}"
         return CommandNotStarted(_CANNOT_RUN, reason)
-    if "chdir to cwd" in besides:
+    if is_bad_directory(text):
         return CommandNotStarted(_CANNOT_RUN, f"the working directory cannot be used: {text}")
     if is_missing_program(text):
         return CommandNotStarted(_NOT_THERE, f"there is no {program} in the container ({text})")
