@@ -31,7 +31,7 @@ from .specs import (
 from .states import MeshMode, PublishMode, ServiceModeKind
 
 _HIDDEN: Final = "(hidden)"
-_PASSWORD: Final = re.compile(r"\bpass(?:word)?=[^,]*")
+_PASSWORD: Final = re.compile(r"\bpass(?:word)?=(?:[^,]|,,)*")  # CIFS writes a comma in it twice
 _CREDENTIALS: Final = "task.container.registry_auth"
 _IMAGE, _DIGEST = "image", "image-digest"
 

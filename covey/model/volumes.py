@@ -32,6 +32,11 @@ def is_shared(file_system: str) -> bool:
     return file_system.partition(".")[0] in _SHARED_TYPES
 
 
+def mounted_type(options: Mapping[str, str]) -> str:
+    """Return the type of file system that the options of a volume mount. That of a bind is `none`, whatever they say."""
+    return "none" if _BIND.intersection(options.get("o", "").split(",")) else options.get("type", "")
+
+
 def local_mounts(spec: ServiceSpec) -> tuple[Mount, ...]:
     """Return the mounts of volumes that keep their data on a node from one task to the next, as far as the spec says."""
     return tuple(
@@ -39,7 +44,7 @@ def local_mounts(spec: ServiceSpec) -> tuple[Mount, ...]:
         for mount in spec.task.container.mounts
         if mount.kind is MountKind.VOLUME
         and mount.source
-        and not is_shared(mount.volume_options.get("type", ""))
+        and not is_shared(mounted_type(mount.volume_options))
         and not _uses(mount, ".Task.ID", ".Task.Name")
     )
 
@@ -80,12 +85,9 @@ def options_fault(options: Mapping[str, str]) -> tuple[str, str] | None:
         if options and not options.get(option):
             example = "type=nfs, device=:/export and o=addr=10.1.0.9"
             return ", ".join(options), f"needs {option}, too; write it like {example}"
-    kind, device, words = options.get("type"), options.get("device", ""), options.get("o", "").split(",")
-    bound = kind in ("none", "bind")
-    if bound and not device.startswith("/"):
-        return f"device={device}", "is not an absolute path on the node"
-    if bound and not _BIND.intersection(words):
+    kind, device = options.get("type"), options.get("device", "")
+    if kind in ("none", "bind") and not _BIND.intersection(options.get("o", "").split(",")):
         return f"type={kind}", "needs o=bind, too"
-    if not bound and _BIND.intersection(words):
-        return f"type={kind}", "cannot have o=bind; use type=none for a directory of the node"
+    if mounted_type(options) == "none" and not device.startswith("/"):
+        return f"device={device}", "is not an absolute path on the node, as o=bind needs"
     return None

@@ -29,6 +29,7 @@ from covey.io.process import ProcessTimeout, require_program, run
 from covey.model.assignments import VolumeReport
 from covey.model.specs import Mount
 from covey.model.states import MountKind
+from covey.model.volumes import mounted_type
 
 from .io.volume_files import STAGE
 from .io.volume_mounts import VolumeMounts
@@ -284,7 +285,7 @@ class StoredVolumes:
         mount = _mount_of(volume)
         user = Container(id=f"volume-{uuid4().hex}", layers=(), args=(), mounts=(mount,))
         directory = self._mounts.data(user.id, 0, mount)
-        if volume.options["type"] == "tmpfs" and not is_mounted(directory):
+        if mounted_type(volume.options) == "tmpfs" and not is_mounted(directory):
             raise FailedPrecondition(
                 f"volume {volume.name} is in memory, and exists only while tasks on this node use it; start one first"
             )

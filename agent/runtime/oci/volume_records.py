@@ -27,7 +27,7 @@ from covey.errors import AlreadyExists, Conflict, FailedPrecondition, NotFound, 
 from covey.io.files import sync_directory, write_atomic
 from covey.model.assignments import ReportedVolume, VolumeReport
 from covey.model.specs import Mount
-from covey.model.volumes import is_shared, is_volume_name
+from covey.model.volumes import is_shared, is_volume_name, mounted_type
 
 from .bundle import Bundle
 from .io.volume_files import STAGE
@@ -84,10 +84,10 @@ class VolumeRecords:
 
     def _reported(self, name: str, volume: VolumeRecord, types: Mapping[str, str]) -> ReportedVolume:
         kind, directory = (
-            volume.options.get("type", ""),
+            mounted_type(volume.options),
             None if volume.options else self._volumes.named(name),
         )
-        if kind in ("none", "bind"):
+        if kind == "none":
             directory = Path(volume.options.get("device", "/"))
             kind = file_system_of(str(directory), types)
         if kind == "autofs":

@@ -133,7 +133,7 @@ def test_removing_goes_on_after_a_problem_and_names_it() -> None:
         ({"options": {"size": "1g"}}, "'size' is not an option of volumes; use type, device and o"),
         ({"options": {"o": "bind"}}, "'o' needs type, too"),
         ({"options": {"type": "none", "device": "/srv", "o": "rw"}}, "needs o=bind, too"),
-        ({"options": {"type": "nfs", "device": ":/srv", "o": "rbind"}}, "cannot have o=bind; use type=none"),
+        ({"options": {"type": "nfs", "device": ":/srv", "o": "rbind"}}, "is not an absolute path"),
     ],
 )
 def test_options_that_contradict_each_other_are_refused(settings: dict[str, Any], says: str) -> None:

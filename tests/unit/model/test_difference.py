@@ -102,7 +102,7 @@ def test_the_password_of_a_volume_is_not_shown() -> None:
         mount = Mount(MountKind.VOLUME, "x", "/x", volume_options=options)
         return replace(WEB, task=replace(WEB.task, container=replace(WEB.task.container, mounts=(mount,))))
 
-    (added,) = said(WEB, share("one"))
+    (added,) = said(WEB, share("one,,more"))
     assert added[2] == "volume x type=cifs device=//files/x o=username=me,password=***,ro"
     assert said(share("one"), share("two")) == [("mount /x", "(hidden)", "(hidden), others")]
 

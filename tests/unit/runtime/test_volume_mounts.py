@@ -6,6 +6,7 @@ import pytest
 
 from agent.runtime.oci.io.mount_volume import MountCall, mount_calls, resolve
 from agent.runtime.oci.io.volume_mounts import usual_cause
+from covey.model.volumes import mounted_type, options_fault
 
 NAMES = {"files": "10.1.0.9", "10.1.0.5": "10.1.0.5"}
 
@@ -28,6 +29,14 @@ NAMES = {"files": "10.1.0.9", "10.1.0.5": "10.1.0.5"}
             [("//10.1.0.9/share", "cifs", 0, "username=me,password=a b,vers=3.0")],
         ),
         ("cifs", "//x/share", "addr=files", [("//x/share", "cifs", 0, "addr=10.1.0.9")]),
+        (
+            "cifs",
+            "//files/My%20Share",
+            "password=ab,,cd,ro",
+            [("//10.1.0.9/My Share", "cifs", 1, "password=ab,,cd")],
+        ),
+        ("cifs", "//10.1.0.5/100%25", "", [("//10.1.0.5/100%25", "cifs", 0, "")]),
+        ("local", "/srv/x", "bind", [("/srv/x", "local", 4096, "")]),
         ("tmpfs", "tmpfs", "size=100m,uid=1000,noexec", [("tmpfs", "tmpfs", 8, "size=100m,uid=1000")]),
         ("none", "/srv/x", "bind", [("/srv/x", "none", 4096, "")]),
         ("none", "/srv/x", "rbind,ro", [("/srv/x", "none", 0x5001, ""), ("", "", 0x5021, "")]),
@@ -43,6 +52,12 @@ NAMES = {"files": "10.1.0.9", "10.1.0.5": "10.1.0.5"}
 def test_mounts_are_those_of_docker(kind: str, device: str, o: str, calls: list[tuple[object, ...]]) -> None:
     options = {"type": kind, "device": device, "o": o}
     assert mount_calls(options, NAMES.__getitem__) == [MountCall(*call) for call in calls]  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize("kind", ["none", "bind", "local", "volume", "nfs"])
+def test_a_bind_may_have_any_type_which_says_nothing_of_its_data(kind: str) -> None:
+    options = {"type": kind, "device": "/srv/x", "o": "rw,bind"}
+    assert (options_fault(options), mounted_type(options)) == (None, "none")
 
 
 def test_addresses_need_no_name_server() -> None:
@@ -68,6 +83,7 @@ def test_addresses_need_no_name_server() -> None:
         ("cifs", "", 0, "name servers"),
         ("none", "", errno.ENODEV, "add bind"),
         ("none", "bind", errno.ENOENT, "create the device"),
+        ("nfs", "bind", errno.ENOENT, "create the device"),
     ],
 )
 def test_a_failure_says_what_usually_causes_it(kind: str, o: str, number: int, says: str) -> None:

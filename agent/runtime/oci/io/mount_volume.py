@@ -17,6 +17,7 @@ import sys
 from collections.abc import Callable
 from ipaddress import ip_address
 from typing import NamedTuple
+from urllib.parse import unquote
 
 _MNT_DETACH = 2
 _READ_ONLY, _REMOUNT, _BIND, _RECURSIVE = 1, 1 << 5, 1 << 12, 1 << 14
@@ -81,9 +82,11 @@ def mount_calls(options: dict[str, str], resolve: Callable[[str], str]) -> list[
         if address := _ADDRESS.search(text):
             text = text[: address.start(1)] + resolve(address[1]) + text[address.end(1) :]
         elif host := _SHARE_HOST.match(device):
-            device = device[: host.start(1)] + resolve(host[1]) + device[host.end(1) :]
+            found, share = resolve(host[1]), device[host.end(1) :]
+            named = found != host[1].strip("[]")  # only then does Docker read it as a URL
+            device = device[: host.start(1)] + found + (unquote(share) if named else share)
     flags, data = 0, []
-    for word in filter(None, text.split(",")):
+    for word in text.split(","):  # empty ones, too: two commas in a password of CIFS stand for one
         if word in _SET:
             flags |= _SET[word]
         elif word in _CLEARED:

@@ -28,6 +28,7 @@ from covey.errors import InvalidArgument
 from covey.io.process import ProcessTimeout, run
 from covey.io.syscalls import memfd_create
 from covey.model.specs import Mount
+from covey.model.volumes import mounted_type
 
 from . import mount_volume
 
@@ -160,7 +161,7 @@ async def _mount(volume: Mount, target: Path, options: Mapping[str, str]) -> Non
 
 def usual_cause(options: Mapping[str, str], number: int) -> str:
     """What to check when mount(2) has failed with errno `number`; 0 if a name could not be resolved."""
-    kind, words = options["type"], options.get("o", "")
+    kind, words = mounted_type(options), options.get("o", "")
     remote = kind in mount_volume.NAMED_BY_HOST
     match number:
         case 0:
