@@ -27,7 +27,8 @@ class HostInfo(Struct, frozen=True):
     """Facts about the host.
 
     `limits` are those of `cgroups.LIMITS` that the kernel can set. `rlimit_hard` has the highest value that each ulimit
-    can have; one that is not there has none.
+    can have; one that is not there has none. `thermal_throttles` are the directories that count how often each CPU got
+    too hot.
     """
 
     trees: tuple[CgroupHierarchy, ...]
@@ -38,6 +39,7 @@ class HostInfo(Struct, frozen=True):
     boot_id: str
     limits: frozenset[str] = frozenset(LIMITS)
     rlimit_hard: dict[str, int] = {}
+    thermal_throttles: tuple[str, ...] = ()
 
     def missing_limits(self) -> tuple[str, ...]:
         """For each limit that this kernel cannot set for containers: what follows, and what to do."""
@@ -64,21 +66,31 @@ def probe_host() -> HostInfo:
         boot_id=Path("/proc/sys/kernel/random/boot_id").read_text().strip(),
         limits=settable_limits(trees),
         rlimit_hard=_rlimits_hard(),
+        thermal_throttles=tuple(
+            sorted(map(str, Path("/sys/devices/system/cpu").glob("cpu*/thermal_throttle")))
+        ),
     )
 
 
 def _rlimits_hard() -> dict[str, int]:
     """The hard limits that we cannot exceed: all of them, unless we have CAP_SYS_RESOURCE (capabilities(7)).
 
-    The kernel's limit on open files always holds (getrlimit(2)).
+    That counts only in the first user namespace, not in one such as LXC's (user_namespaces(7)). The kernel's limit on
+    open files always holds (getrlimit(2)).
     """
     status = Path("/proc/self/status").read_text()
     effective = int(next(line for line in status.splitlines() if line.startswith("CapEff:")).split()[1], 16)
-    if effective >> _CAP_SYS_RESOURCE & 1:
+    if effective >> _CAP_SYS_RESOURCE & 1 and not _in_user_namespace():
         return {"RLIMIT_NOFILE": int(Path("/proc/sys/fs/nr_open").read_text())}
     names = [name for name in dir(resource) if name.startswith("RLIMIT_")]
     hard = {name: resource.getrlimit(getattr(resource, name))[1] for name in names}
     return {name: value for name, value in hard.items() if value != resource.RLIM_INFINITY}
+
+
+def _in_user_namespace() -> bool:
+    """Whether we are in another user namespace than the first one, which maps all ids to themselves."""
+    ids = Path("/proc/self/uid_map")  # kernels without user namespaces have none
+    return ids.exists() and ids.read_text().split() != ["0", "0", "4294967295"]
 
 
 def process_start(pid: int) -> int:

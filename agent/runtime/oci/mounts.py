@@ -133,6 +133,17 @@ def file_system_of(path: str, types: Mapping[str, str]) -> str:
     return kind()
 
 
+def mount_of(path: str) -> tuple[str, frozenset[str]]:
+    """Return the mount point that a path is below, and its tags, such as `shared` and `master` (proc(5))."""
+    tags = dict[str, frozenset[str]]()
+    for line in os.fsdecode(Path("/proc/self/mountinfo").read_bytes()).split("\n")[:-1]:
+        fields = line.split(" ")
+        tags[unescape(fields[4])] = frozenset(each.partition(":")[0] for each in fields[6:-4])
+    real = Path(path).resolve()
+    point = next((str(each) for each in (real, *real.parents) if str(each) in tags), "/")
+    return point, tags.get(point, frozenset())
+
+
 def is_mounted(target: Path) -> bool:
     """Return whether something is mounted at `target`, without asking its file system."""
     return any(point == str(target) for point, _ in mount_table())

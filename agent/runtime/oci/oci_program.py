@@ -32,6 +32,8 @@ class OciProgram(Struct, frozen=True, gc=False):
             return "was built without seccomp"
         if self.is_crun and layout is CgroupLayout.HYBRID:
             return "refuses hybrid cgroups"
+        if self.is_crun and layout is CgroupLayout.V2 and "+EBPF" not in self.version:
+            return "was built without eBPF"  # by which v2 limits devices
         return ""
 
     def can_exec(self, layout: CgroupLayout) -> bool:

@@ -30,7 +30,7 @@ from .io.apparmor import AppArmor
 from .io.programs import find_init
 from .io.volume_mounts import VolumeMounts
 from .memory_files import MemoryFiles
-from .mounts import LAYERS_MAX, mount_overlay
+from .mounts import LAYERS_MAX, mount_of, mount_overlay
 from .open_in_root import directory_in_root, link_in_root, read_in_root
 from .seccomp import PROFILE, compile_profile, profile_compiler
 from .spec import BoundMount, clamped, specification
@@ -41,6 +41,7 @@ _log = logging.getLogger(__name__)
 _ID = re.compile(r"[a-z0-9][a-z0-9_.-]{0,63}")
 _PASSWD_BYTES_MAX = 1024 * 1024
 _PROPAGATIONS = ("private", "rprivate", "shared", "rshared", "slave", "rslave")
+_SOURCE_TAGS = {"shared": {"shared"}, "slave": {"shared", "master"}}  # of which a source's mount needs one
 
 
 class Preparation:
@@ -87,6 +88,7 @@ class Preparation:
             container.mounts, self._gateway, lambda: is_served(Path(DOCKER_SOCKET))
         )
         _check_sources(mounts)
+        _warn_of_private_sources(container.id, mounts)
         try:
             return self._prepare(replace(container, mounts=mounts), links, bundle, init)
         except OSError as error:
@@ -289,3 +291,18 @@ def _check_sources(mounts: Sequence[Mount]) -> None:
                 f"bind source {mount.source} of {mount.target} does not exist on this node; create it there, "
                 "or constrain the service to nodes that have it"
             )
+
+
+def _warn_of_private_sources(container_id: str, mounts: Sequence[Mount]) -> None:
+    """Warn of a bind that asks for a propagation which the host's mount does not have. All else of it works."""
+    for mount in mounts:
+        if needed := _SOURCE_TAGS.get(mount.propagation.removeprefix("r")):
+            point, tags = mount_of(mount.source)
+            if not needed & tags:
+                _log.warning(
+                    "container %s: bind-propagation=%s of %s has no effect; run `mount --make-rshared %s` on this node",
+                    container_id,
+                    mount.propagation,
+                    mount.source,
+                    point,
+                )

@@ -24,6 +24,7 @@ _CPU_QUOTA_US_MIN = 1_000
 _MASKED = (
     "/proc/acpi",
     "/proc/asound",
+    "/proc/interrupts",
     "/proc/kcore",
     "/proc/keys",
     "/proc/latency_stats",
@@ -91,12 +92,14 @@ def specification(
         "namespaces": _namespaces(container, host),
         "resources": _resources(container, host),
         "cgroupsPath": cgroup,
-        "maskedPaths": _MASKED,
+        "maskedPaths": (*_MASKED, *host.thermal_throttles),
         "readonlyPaths": _READ_ONLY,
         "sysctl": container.spec.sysctls,
     }
     if seccomp is not None:
         linux["seccomp"] = seccomp
+    if propagation := _root_propagation(mounts):
+        linux["rootfsPropagation"] = propagation
     own = sorted(mounts, key=lambda each: each.destination.count("/"))
     if init:
         own.append(BoundMount(INIT_TARGET, "bind", init, ("bind", "ro")))
@@ -110,6 +113,17 @@ def specification(
         "linux": linux,
         "annotations": _SCOPE if by_systemd else {},
     }
+
+
+def _root_propagation(mounts: Sequence[BoundMount]) -> str:
+    """The propagation that the container's root needs for these mounts; empty for the runtime's default.
+
+    The runtime first applies it to its copy of the host's mounts, and a bind of that cannot pass on more than it gets.
+    """
+    asked = {option for each in mounts for option in each.options}
+    if asked & {"shared", "rshared"}:
+        return "shared"
+    return "rslave" if asked & {"slave", "rslave"} else ""
 
 
 def _process(container: Container, host: HostInfo, identity: ContainerUser, init: str) -> dict[str, object]:

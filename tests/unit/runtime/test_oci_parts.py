@@ -122,6 +122,11 @@ def test_unknown_users_are_named(user: str, named: str) -> None:
         ("executable file `no` not found in $PATH: No such file or directory", InvalidArgument, "`no`"),
         ('level=error msg="write x: no space left on device"', Unavailable, "no space left"),
         ('level=error msg="error during container init: disk quota exceeded"', Unavailable, "quota"),
+        ("open executable: Operation not permitted", InvalidArgument, "open executable"),
+        ("the path `/bin` is not a regular file: Operation not permitted", InvalidArgument, "`/bin`"),
+        ("the path `/x` exists but it is not executable: Operation not permitted", InvalidArgument, "`/x`"),
+        ("setrlimit `RLIMIT_NOFILE`: Operation not permitted", Unavailable, "the node cannot"),
+        ("error setting rlimit type 7: invalid argument", InvalidArgument, "rlimit"),
         ("", Unavailable, "no error message"),
     ],
 )

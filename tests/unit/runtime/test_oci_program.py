@@ -31,6 +31,7 @@ V1, HYBRID, V2 = CgroupLayout.V1, CgroupLayout.HYBRID, CgroupLayout.V2
         (V2, (OLD_RUNC, CRUN), False, CRUN),
         (V2, (RUNC, BROKEN), None, RUNC),
         (V2, (RUNC, BARE), None, RUNC),
+        (V2, (RUNC, OciProgram("/bin/crun", "crun version 1.27\n+SECCOMP\n", CRUN.exec_help)), None, RUNC),
         (V2, (OLD_RUNC,), None, OLD_RUNC),  # without health checks
         (HYBRID, (RUNC, CRUN), None, RUNC),
         (V1, (RUNC, CRUN), None, RUNC),

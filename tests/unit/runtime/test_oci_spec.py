@@ -134,6 +134,21 @@ def test_the_apparmor_profile_is_set_only_if_there_is_one() -> None:
     assert json.loads(msgspec.json.encode(with_profile))["process"]["apparmorProfile"] == "covey-default"
 
 
+def test_what_shows_the_work_of_other_containers_is_masked() -> None:
+    counts = "/sys/devices/system/cpu/cpu0/thermal_throttle"
+    host = msgspec.structs.replace(HOST, thermal_throttles=(counts,))
+    assert {"/proc/interrupts", counts} <= set(spec(made(), host)["linux"]["maskedPaths"])
+
+
+@pytest.mark.parametrize(
+    ("asked", "root"),
+    [(("rprivate",), None), (("rprivate", "slave"), "rslave"), (("rshared", "rslave"), "shared")],
+)
+def test_the_root_passes_on_as_many_mounts_as_any_bind(asked: tuple[str, ...], root: str | None) -> None:
+    mounts = tuple(BoundMount(f"/{each}", "bind", "/x", ("rbind", each)) for each in asked)
+    assert spec(made(), mounts=mounts)["linux"].get("rootfsPropagation") == root
+
+
 def test_an_init_is_put_before_the_command() -> None:
     out = spec(made(), init="/usr/bin/catatonit")
     assert out["process"]["args"] == ["/sbin/docker-init", "--", "sh"]

@@ -116,7 +116,8 @@ def explain(container_id: str, output: str) -> CoveyError:
     """The error that the OCI runtime's output means: `InvalidArgument` for an error of the user, else `Unavailable`."""
     text = error_message(output.strip().rpartition("\n")[2])
     lowered = text.lower()
-    if any(phrase in lowered for phrase in _OF_THE_HOST):
+    above_the_hosts_limit = "rlimit" in lowered and "operation not permitted" in lowered
+    if above_the_hosts_limit or any(phrase in lowered for phrase in _OF_THE_HOST):
         return Unavailable(f"container {container_id}: the node cannot create it: {text}")
     if any(phrase in lowered for phrase in _OF_THE_USER):
         return InvalidArgument(f"container {container_id} cannot be created: {text}")
@@ -133,6 +134,9 @@ _OF_THE_HOST = (
 _OF_THE_USER = (
     "executable file not found",
     "exec:",
+    "open executable",
+    "is not a regular file",
+    "is not executable",
     "error during container init",
     "no such file or directory",
     "permission denied",

@@ -81,8 +81,11 @@ def _file_at(path: str) -> tuple[int, int] | None:
 
 
 def find_init() -> str:
-    """The path of a program that can be a container's first process; empty if none is installed."""
-    return next((path for path in map(find_program, ("catatonit", "docker-init", "tini")) if path), "")
+    """The path of a program that can be a container's first process; empty if none is installed.
+
+    It runs among the image's libraries, so it must be linked statically, which `tini` is not.
+    """
+    return next((path for path in map(find_program, ("catatonit", "docker-init", "tini-static")) if path), "")
 
 
 async def _examine(path: str) -> OciProgram:
