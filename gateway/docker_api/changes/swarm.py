@@ -22,9 +22,8 @@ async def _update(request: ChangeRequest, _: str) -> DockerAnswer:
     wanted = request.decode(DockerSwarmSpec)
     spec, ca = cluster_spec(wanted, present.spec), wanted.CAConfig
     if present.feature_level < DOCKER_SETTINGS.level and not wanted.Labels:
-        spec = replace(
-            spec, docker=None
-        )  # older managers cannot store tuning, which is no reason to refuse the rest
+        # Older managers cannot store tuning, which is no reason to refuse the rest.
+        spec = replace(spec, docker=None)
     if ca.SigningCACert or ca.SigningCAKey or ca.ForceRotate not in (0, present.root_rotation.force_rotate):
         await request.cluster.rotate_root(
             ca.SigningCACert, ca.SigningCAKey, version=version, spec=spec, force_rotate=ca.ForceRotate

@@ -1,5 +1,5 @@
 # Most settings here equal their defaults, or have a spelling that Covey does not store.
-# Left out are zeros that Docker's JSON omits, such as `tty: false`: Ansible takes them for a change with Docker, too.
+# Left out are zeros that Docker's JSON omits, such as `tty: false`: Ansible takes them for a change.
 - hosts: localhost
   gather_facts: false
   tasks:

@@ -177,6 +177,17 @@ def test_a_read_only_root_with_room_to_write(bed: ContainerBed) -> None:
     assert (closed, mode, size.split()[1]) == ("closed", "700", "1024")
 
 
+def test_programs_run_only_in_a_tmpfs_that_is_executable(bed: ContainerBed) -> None:
+    mounts = (
+        Mount(MountKind.TMPFS, "", "/yes", tmpfs=TmpfsOptions(executable=True)),
+        Mount(MountKind.TMPFS, "", "/no"),
+    )
+    script = (
+        "for p in /yes/p /no/p; do echo 'echo ran' > $p; chmod +x $p; $p 2>/dev/null || echo refused; done"
+    )
+    assert said(bed, script, mounts=mounts) == ["ran", "refused"]
+
+
 def test_binds(bed: ContainerBed) -> None:
     source = bed.directory / "source"
     source.mkdir()
