@@ -177,6 +177,7 @@ async def _serve(config: NodeConfig) -> None:
             DnsFeed(config.dns_socket, rng) as names,
         ):
             images = SkopeoImages(config.state / "images", config.run, config.registries)
+            await images.open()
             apply_membership = partial(send_membership, config.daemon_socket)
             connect = partial(_connect, config)
             parts = Parts(

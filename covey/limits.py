@@ -311,7 +311,13 @@ seccomp_profile_chars_max = 64 * 1024  # Docker's own has 12,000
 volume_mount_timeout_s = 30.0  # how long a file server may take to answer
 volume_unmount_timeout_s = 10.0  # the agent waits no longer; the kernel goes on
 container_log_overrun = 4  # how many times its size limit a log may reach while no agent rotates it
-image_pull_timeout_s = 1800.0
+image_pull_stall_s = (
+    300.0  # how long a registry may send nothing during a pull; a pull that advances has no limit
+)
+image_mirror_stall_s = 60.0  # the same for a mirror; then the next source is asked
+image_unpack_timeout_s = (
+    1800.0  # how long a pull may unpack layers, or wait for others that do, without downloading
+)
 image_query_timeout_s = 30.0
 image_platforms_max = 64  # an image with more platforms is treated as suitable for all
 image_resolve_timeout_s = 10.0  # part of a request, which ends after `rpc_timeout_s`

@@ -11,7 +11,7 @@ import errno
 import os
 import shutil
 import subprocess
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -21,6 +21,7 @@ from covey import limits
 from covey.errors import Unavailable
 from covey.io.syscalls import memfd_create, pidfd_open
 
+_LOOKS_PER_TIMEOUT = 30  # at a program's progress
 _PLACES = ":".join(
     (
         "/usr/local/sbin",
@@ -96,18 +97,20 @@ async def run(
     timeout_s: float,
     env: Mapping[str, str] | None = None,
     pass_fds: Sequence[int] = (),
+    advances: Callable[[int], bool] | None = None,
 ) -> ProcessResult:
     """Run the command `argv`, whose first word is an absolute path, and return its output.
 
     Raises `Unavailable` if it cannot be started, and `ProcessTimeout` if it takes longer than `timeout_s`. Then, and on
     cancellation, the process is killed. Only the last `limits.program_output_bytes_max` of each output are kept.
+
+    `advances(pid)` is called in a thread now and then. Each time that it returns True, `timeout_s` begins anew.
     """
     out, err = memfd_create("stdout"), memfd_create("stderr")
     try:
         child = _spawn(argv, out, err, env, pass_fds)
         try:
-            async with asyncio.timeout(timeout_s):
-                code = await wait_ended(child)
+            code = await _wait_advancing(child, timeout_s, advances)
         except TimeoutError:
             message = f"{argv[0]} did not end within {timeout_s:g} s and was killed"
             raise ProcessTimeout(message, _content(err)) from None
@@ -119,6 +122,20 @@ async def run(
     finally:
         os.close(out)
         os.close(err)
+
+
+async def _wait_advancing(
+    child: "subprocess.Popen[bytes]", timeout_s: float, advances: Callable[[int], bool] | None
+) -> int:
+    """Return a child's exit code. Raises `TimeoutError` if it neither ends nor advances for `timeout_s`."""
+    looks = _LOOKS_PER_TIMEOUT if advances else 1
+    idle = 0
+    while idle < looks:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s / looks):
+                return await wait_ended(child)
+        idle = 0 if advances and await asyncio.to_thread(advances, child.pid) else idle + 1
+    raise TimeoutError
 
 
 def open_pidfd(pid: int) -> int:

@@ -5,6 +5,7 @@ Credentials go through a memory file that only the child process inherits: they 
 argv.
 """
 
+import asyncio
 import base64
 import hashlib
 import ipaddress
@@ -12,10 +13,12 @@ import logging
 import os
 import re
 import time
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
+from urllib.parse import urlsplit
+from urllib.request import getproxies, proxy_bypass
 
 import msgspec
 
@@ -56,6 +59,15 @@ def is_insecure(registry: str, insecure: Collection[str]) -> bool:
     except ValueError:
         return False
     return address.is_loopback or any(address in block for block in _blocks(insecure))
+
+
+def proxy_for(url: str) -> str | None:
+    """Return the proxy that the environment names for an address. It may contain a password."""
+    parts = urlsplit(url)
+    proxy = getproxies().get(parts.scheme)
+    if not proxy or proxy_bypass(parts.netloc):
+        return None
+    return proxy if "://" in proxy else f"http://{proxy}"
 
 
 def _blocks(texts: Collection[str]) -> Iterator[ipaddress.IPv4Network | ipaddress.IPv6Network]:
@@ -179,7 +191,7 @@ async def _resolve_at(
 
         async def inspect(name: str, *more: str, most_s: float = timeout_s) -> ProcessResult:
             # Only its debug messages say that skopeo waits because of a rate limit.
-            argv = [skopeo(), "--debug", "inspect", "--raw", "--no-tags", *options, *more]
+            argv = [skopeo(), "--debug", "inspect", "--raw", *options, *more]
             return await run([*argv, f"docker://{name}"], timeout_s=most_s, pass_fds=fds)
 
         try:
@@ -216,28 +228,55 @@ async def check_login(
     """Ask a registry (`HOST` or `HOST:PORT`) whether it accepts a login. Raises `Unauthenticated` or `Unavailable`.
 
     skopeo checks a login that it finds in its file, and asks for another one on stdin if that is wrong. As there is no
-    stdin, it then fails. Only its debug messages say why.
+    stdin, it then fails. Its debug messages say how the registry answered the first request, which has no login, but not
+    how the login was answered. To learn that, an image is asked for.
     """
-    with skopeo_options(registry, registries, auth) as (options, fds):
-        try:
-            done = await run(
-                [skopeo(), "--debug", "login", *options, registry], timeout_s=timeout_s, pass_fds=fds
-            )
-        except ProcessTimeout as error:
-            raise Unavailable(
-                f"registry {registry} did not answer within {timeout_s:g} s; check its address and the network"
-            ) from error
-    if done.code != 0:
-        raise _login_error(registry, done.stderr.decode(errors="replace").lower())
+    try:
+        async with asyncio.timeout(timeout_s):
+            with skopeo_options(registry, registries, auth) as (options, fds):
+
+                async def ask(command: Sequence[str], about: str) -> ProcessResult:
+                    return await run(
+                        [skopeo(), *command, *options, about], timeout_s=2 * timeout_s, pass_fds=fds
+                    )
+
+                done = await ask(("--debug", "login"), registry)
+                if done.code == 0:
+                    return
+                _check_ping(registry, done.stderr.decode(errors="replace").lower())
+                image = f"{registry}/covey/login"
+                done = await ask(("inspect", "--raw"), f"docker://{image}")
+    except TimeoutError as error:
+        raise Unavailable(
+            f"registry {registry} did not answer within {timeout_s:g} s; check its address and the network"
+        ) from error
+    said = _complaints(done, image).replace(registry.lower(), "")
+    if cause := _find_cause(
+        registry, said, (_RATE_LIMIT, _SERVER_ERROR, _NO_TOKEN_SERVER, _SILENT, _CERTIFICATE)
+    ):
+        raise Unavailable(f"registry {registry}: {cause.remedy} ({_message(done.stderr_tail)})")
+    raise _wrong_login(registry)
 
 
-def _login_error(registry: str, said: str) -> CoveyError:
-    """Say why a registry has not accepted a login. If it answered the ping, the login is wrong."""
-    if re.search(r"ping \S+/v2/ status \d", said):
-        return Unauthenticated(f"registry {registry}: unauthorized: incorrect username or password")
-    pings = "\n".join(line for line in said.splitlines() if "ping " in line).replace(registry.lower(), "")
-    cause = next((each for each in _CAUSES if re.search(each.pattern, pings)), _SILENT)
-    return Unavailable(f"registry {registry}: {cause.remedy}")
+def _check_ping(registry: str, said: str) -> None:
+    """Raise why a login has failed, unless the registry has answered its first request as registries do."""
+    pings = "\n".join(line for line in said.splitlines() if "ping " in line and "/v2/ " in line)
+    answered = re.search(r"/v2/ (status \d+)", pings)
+    if answered and answered[1] in ("status 200", "status 401"):
+        return
+    # After an answer by HTTP, it does not matter why there was none by HTTPS.
+    causes = (_RATE_LIMIT, _SERVER_ERROR) if answered else (_CERTIFICATE,)
+    if cause := _find_cause(registry, pings.replace(registry.lower(), "host"), causes):
+        raise Unavailable(f"registry {registry}: {cause.remedy}")
+    if not answered:
+        raise Unavailable(f"registry {registry}: {_SILENT.remedy}")
+    if answered[1] == "status 403":
+        raise _wrong_login(registry)
+    raise Unavailable(f"registry {registry}: this is no registry ({answered[1]} at /v2/); check the address")
+
+
+def _wrong_login(registry: str) -> Unauthenticated:
+    return Unauthenticated(f"registry {registry}: unauthorized: incorrect username or password")
 
 
 class _Cause(NamedTuple):
@@ -264,15 +303,33 @@ _SILENT = _Cause(
     Unavailable,
     "the registry does not answer; check its address and the network",
 )
-# The first match counts, because an error often quotes another one.
 _DISK_FULL = _Cause(
     "no space left on device|disk quota exceeded",
     Unavailable,
     "the disk for images is full; free some space: covey system df shows what uses it",
 )
+_SERVER_ERROR = _Cause(
+    rf"{_STATUS}5\d\d", Unavailable, "the registry has an error of its own; try again later"
+)
+_CERTIFICATE = _Cause(
+    "server gave http response to https client|x509:|tls:|certificate",
+    Unavailable,
+    "cannot verify the certificate of the registry; give coveyd its CA with --registry-ca, or --insecure-registry",
+)
+_NO_TOKEN_SERVER = _Cause(
+    rf"bearer token.*{_STATUS}404",
+    Unavailable,
+    "the server that it names for logins is not there; tell its operator",
+)
+# The first match counts, because an error often quotes another one.
 _CAUSES = (
     _DISK_FULL,
     _RATE_LIMIT,
+    _Cause(
+        r"unsupported docker v2s2 media type: \S*zstd",
+        InvalidArgument,
+        "build it with oci-mediatypes=true, or with gzip: skopeo before 1.21 reads no zstd layers in Docker's format",
+    ),
     _Cause(
         "no image found in (?:manifest list|image index)",
         InvalidArgument,
@@ -289,18 +346,47 @@ _CAUSES = (
         PermissionDenied,
         "access denied: it is private or does not exist; use `covey login`, or send credentials: --with-registry-auth",
     ),
-    _Cause(
-        rf"{_STATUS}5\d\d",
-        Unavailable,
-        "the registry has an error of its own; try again later",
-    ),
-    _Cause(
-        "server gave http response to https client|x509:|tls:|certificate",
-        Unavailable,
-        "cannot verify the certificate of the registry; give coveyd its CA with --registry-ca, or --insecure-registry",
-    ),
+    _SERVER_ERROR,
+    _CERTIFICATE,
     _SILENT,
 )
+
+
+# Go reports a proxy's answer to CONNECT by its bare phrase after the address. The first request to a registry has no
+# login yet, so a refusal of that is not about one.
+_OF_THE_PROXY = (
+    ("proxyconnect", "cannot be reached; check HTTPS_PROXY and HTTP_PROXY of coveyd"),
+    (
+        "proxy authentication required|status 407",
+        "wants a login; give coveyd HTTPS_PROXY=http://USER:PASSWORD@HOST:PORT",
+    ),
+    (
+        r'//\S+": forbidden|ping(?:ing container registry.* registry| http:\S+ status) 403',
+        "refuses the connection; allow the registry there, or add it to NO_PROXY of coveyd",
+    ),
+    (
+        r'//\S+": (?:bad gateway|service unavailable|gateway time-?out)',
+        "cannot reach the registry; check its address, or add it to NO_PROXY of coveyd",
+    ),
+)
+
+
+def _find_cause(registry: str, said: str, causes: Iterable[_Cause]) -> _Cause | None:
+    """Return the cause of what skopeo has said, in lower case. It is the proxy's doing, or else one of `causes`."""
+    proxy = proxy_for(f"https://{registry}") or proxy_for(f"http://{registry}")
+    if proxy and not is_insecure(registry, ()):  # skopeo uses none for loopback addresses
+        name = proxy.rpartition("://")[2].rpartition("@")[2].rstrip("/")
+        causes = (
+            *(_Cause(each, Unavailable, f"the proxy {name} {why}") for each, why in _OF_THE_PROXY),
+            *causes,
+        )
+    return next((each for each in causes if re.search(each.pattern, said)), None)
+
+
+def _complaints(done: ProcessResult, name: str) -> str:
+    """Return what skopeo has said in lower case, but for debug messages and `name`, which may be certificate-denied."""
+    lines = done.stderr.decode(errors="replace").lower().splitlines()
+    return "\n".join(line for line in lines if "level=debug" not in line).replace(name.lower(), "")
 
 
 def is_disk_full(done: ProcessResult) -> bool:
@@ -310,13 +396,9 @@ def is_disk_full(done: ProcessResult) -> bool:
 
 def skopeo_error(reference: Reference, done: ProcessResult) -> CoveyError:
     """Turn a failure of skopeo into one of Covey's errors, with the name of the image, the cause and the remedy."""
-    lines = done.stderr.decode(errors="replace").lower().splitlines()
-    said = "\n".join(line for line in lines if "level=debug" not in line)
-    said = said.replace(reference.name.lower(), "")  # an image may be called certificate-denied
     last = _message(done.stderr_tail)
-    for cause in _CAUSES:
-        if re.search(cause.pattern, said):
-            return cause.kind(f"image {reference}: {cause.remedy} ({last})")
+    if cause := _find_cause(reference.registry, _complaints(done, reference.name), _CAUSES):
+        return cause.kind(f"image {reference}: {cause.remedy} ({last})")
     return Unavailable(f"image {reference}: skopeo failed with code {done.code}: {last}")
 
 

@@ -22,12 +22,16 @@ class Answer(Struct, frozen=True):
 class ScriptedRegistry:
     """Answers every manifest request with `manifest`. With `identity_token`, it first requires that token.
 
+    `ping` and `access` are its answers at `/v2/` and to requests for tokens. As a proxy, it answers `ping` to everything.
+
     With `keeps_connections`, it closes them without a word once `hangs_up` is set.
     """
 
     def __init__(self, manifest: Answer, identity_token: str = "") -> None:
         self.manifest = manifest
         self.identity_token = identity_token
+        self.ping = Answer(200, b"{}")
+        self.access = Answer(200, b'{"token":"access","expires_in":300}')
         self.address = ""
         self.asked: list[str] = []
         self.headers: dict[str, str] = {}  # of the last GET or HEAD request
@@ -38,11 +42,11 @@ class ScriptedRegistry:
         """Answer a GET or HEAD request."""
         self.asked.append(path)
         if path.startswith("/token?"):
-            return Answer(200, b'{"token":"access","expires_in":300}')
+            return self.access
         if self.identity_token and authorization != "Bearer access":
             challenge = f'Bearer realm="http://{self.address}/token",service="test"'
             return Answer(401, headers={"WWW-Authenticate": challenge})
-        return Answer(200, b"{}") if path == "/v2/" else self.manifest
+        return self.ping if path.endswith("/v2/") else self.manifest
 
     def token(self, form: str) -> Answer:
         """Answer a request for an access token (OAuth 2)."""
@@ -69,6 +73,9 @@ def scripted_registry(
             registry.headers = dict(self.headers)
             self._send(registry.answer(self.path, self.headers.get("Authorization", "")))
 
+        def do_CONNECT(self) -> None:
+            self._send(registry.ping)
+
         def do_HEAD(self) -> None:
             self.do_GET()
 
@@ -91,7 +98,7 @@ def scripted_registry(
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         registry.address = f"127.0.0.1:{server.server_port}"
-        thread = Thread(target=server.serve_forever, daemon=True)
+        thread = Thread(target=server.serve_forever, args=(0.01,), daemon=True)
         thread.start()
         try:
             yield registry

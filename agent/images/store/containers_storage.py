@@ -36,13 +36,21 @@ class StoreCommands(Struct, frozen=True, gc=False):
         return [program, *place, *arguments]
 
     def pull(
-        self, skopeo: str, source: Reference, reference: Reference, *, policy: str, options: Sequence[str]
+        self,
+        skopeo: str,
+        source: Reference,
+        reference: Reference,
+        *,
+        policy: str,
+        downloads: str,
+        options: Sequence[str],
     ) -> list[str]:
         """The command line that copies an image from `source` into this store, with the name `reference.pull_name`.
 
-        `options` are skopeo's for the registry: a secret never appears in a command line.
+        `options` are skopeo's for the registry: a secret never appears in a command line. It keeps layers in the
+        directory `downloads` until they are unpacked.
         """
-        argv = [skopeo, *(("--policy", policy) if policy else ())]
+        argv = [skopeo, "--tmpdir", downloads, *(("--policy", policy) if policy else ())]
         argv += ["copy", "--quiet", "--retry-times", "1", *options]
         place = f"containers-storage:[overlay@{self.root}+{self.run}:{_OPTION}]{reference.pull_name}"
         return [*argv, f"docker://{source.pull_name}", place]

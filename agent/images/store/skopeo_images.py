@@ -5,13 +5,15 @@
 import asyncio
 import logging
 import os
+import shutil
 from collections.abc import Callable, Coroutine
 from collections.abc import Set as AbstractSet
 from pathlib import Path
+from tempfile import mkdtemp
 
 from agent.images.images import FindLogin, LocalImage, MakeRoom, PresentImage, StoreContents
 from covey import limits
-from covey.errors import InvalidArgument, NotFound, Unavailable
+from covey.errors import CoveyError, InvalidArgument, NotFound, Unavailable
 from covey.io.architecture import architecture
 from covey.io.process import ProcessResult, ProcessTimeout, require_program, run
 from covey.io.registry import is_disk_full, skopeo, skopeo_error, skopeo_options, timeout_error
@@ -28,6 +30,7 @@ from .containers_storage import (
     layer_id,
     lowerdirs,
 )
+from .pull_progress import PullProgress
 
 _log = logging.getLogger(__name__)
 _SYSTEM_POLICY = Path("/etc/containers/policy.json")
@@ -44,6 +47,9 @@ class SkopeoImages:
 
     def __init__(self, root: Path, run_dir: Path, registries: RegistrySettings = DEFAULTS) -> None:
         self._root = root
+        self._downloads = (
+            root / "pulls"
+        )  # on the disk that is measured and collected, unlike skopeo's /var/tmp
         self._run = run_dir / "images"
         self._store = StoreCommands(str(self._root), str(self._run))
         self._architecture = architecture()
@@ -56,8 +62,12 @@ class SkopeoImages:
         self.make_room: MakeRoom | None = None
         self.pulls = 0  # how many images were pulled from a registry
 
+    async def open(self) -> None:
+        """Remove what the previous agent was downloading when it was killed."""
+        await _remove_downloads(self._downloads)
+
     async def close(self) -> None:
-        """Cancel pulls that are under way. The store removes their partial data itself."""
+        """Cancel pulls that are under way, which removes their downloads."""
         pulls = list(self._pulling.values())
         for pull in pulls:
             pull.cancel()
@@ -177,31 +187,57 @@ class SkopeoImages:
 
     async def _pull(self, reference: Reference, auth: RegistryAuth | None) -> None:
         """Copy an image from a mirror of its registry, or else from the registry itself."""
-        sources = [*self._registries.mirrors_of(reference), reference]
-        for source in sources:
-            done = await self._copy(source, reference, auth if source is reference else None)
-            if is_disk_full(done) and self.make_room is not None and await self.make_room():
-                _log.info("image %s: there was no space; pulling it again after a collection", reference)
-                done = await self._copy(source, reference, auth if source is reference else None)
-            if done.code == 0:
-                self.pulls += 1
-                return
-            if is_disk_full(done):
-                await self._remove_leftovers({reference.pull_name})
-            if source is reference or is_disk_full(done):
-                raise skopeo_error(reference, done)
-            error = skopeo_error(source, done)
-            _log.info("the mirror %s of %s does not help: %s", source.registry, reference.registry, error)
+        for mirror in self._registries.mirrors_of(reference):
+            try:
+                done = await self._copy_with_room(mirror, reference, None, limits.image_mirror_stall_s)
+                if done.code == 0 or is_disk_full(done):
+                    break
+                raise skopeo_error(mirror, done)
+            except CoveyError as error:
+                _log.info("the mirror %s of %s does not help: %s", mirror.registry, reference.registry, error)
+        else:
+            done = await self._copy_with_room(reference, reference, auth, limits.image_pull_stall_s)
+        if is_disk_full(done):
+            await self._remove_leftovers({reference.pull_name})
+        if done.code != 0:
+            raise skopeo_error(reference, done)
+        self.pulls += 1
+
+    async def _copy_with_room(
+        self, source: Reference, reference: Reference, auth: RegistryAuth | None, stall_s: float
+    ) -> ProcessResult:
+        done = await self._copy(source, reference, auth, stall_s)
+        if is_disk_full(done) and self.make_room is not None and await self.make_room():
+            _log.info("image %s: there was no space; pulling it again after a collection", reference)
+            done = await self._copy(source, reference, auth, stall_s)
+        return done
 
     async def _copy(
-        self, source: Reference, reference: Reference, auth: RegistryAuth | None
+        self, source: Reference, reference: Reference, auth: RegistryAuth | None, stall_s: float
     ) -> ProcessResult:
-        with skopeo_options(source.registry, self._registries, auth, "src-") as (options, fds):
-            argv = self._store.pull(skopeo(), source, reference, policy=self._policy or "", options=options)
-            try:
-                return await run(argv, timeout_s=limits.image_pull_timeout_s, pass_fds=fds)
-            except ProcessTimeout as error:
-                raise timeout_error(source, error, limits.image_pull_timeout_s) from error
+        """Run skopeo. Raises `Unavailable` if it makes no progress for `stall_s`."""
+        try:
+            self._downloads.mkdir(exist_ok=True, mode=0o700)
+            downloads = Path(mkdtemp(dir=self._downloads))
+        except OSError as error:  # skopeo would have failed in the same way, on a full disk for example
+            return ProcessResult(1, b"", str(error).encode())
+        try:
+            with skopeo_options(source.registry, self._registries, auth, "src-") as (options, fds):
+                argv = self._store.pull(
+                    skopeo(),
+                    source,
+                    reference,
+                    policy=self._policy or "",
+                    downloads=str(downloads),
+                    options=options,
+                )
+                return await run(
+                    argv, timeout_s=stall_s, pass_fds=fds, advances=PullProgress(downloads).advances
+                )
+        except ProcessTimeout as error:
+            raise timeout_error(source, error, stall_s) from error
+        finally:
+            await _remove_downloads(downloads)
 
     async def _local(self, reference: Reference, image: StoredImage) -> LocalImage:
         config = await self._storage("get-image-data", image.id, image.config_name)
@@ -241,6 +277,15 @@ class SkopeoImages:
         if done.code != 0:
             raise Unavailable(f"the image store {self._root} has failed: {done.stderr_tail}; check its disk")
         return done
+
+
+async def _remove_downloads(directory: Path) -> None:
+    try:
+        await asyncio.to_thread(shutil.rmtree, directory)
+    except FileNotFoundError:
+        pass
+    except OSError as error:  # the next agent tries again
+        _log.warning("the downloads in %s cannot be removed: %s", directory, error)
 
 
 def _has_all_layers(image: LocalImage) -> bool:

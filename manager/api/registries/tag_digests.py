@@ -14,12 +14,11 @@ import time
 from collections.abc import Mapping
 from contextlib import AbstractAsyncContextManager
 from urllib.parse import urlencode, urlsplit
-from urllib.request import getproxies, proxy_bypass
 
 import aiohttp
 import msgspec
 
-from covey.io.registry import is_insecure
+from covey.io.registry import is_insecure, proxy_for
 from covey.model.reference import DOCKER_HUB, Reference
 from covey.model.registries import RegistrySettings
 from covey.model.specs import OAUTH_USER, RegistryAuth
@@ -143,7 +142,7 @@ class TagDigests:
             self._session = aiohttp.ClientSession(connector=pool, cookie_jar=aiohttp.DummyCookieJar())
         headers = {"Accept": accept} | ({"Authorization": authorization} if authorization else {})
         request: AbstractAsyncContextManager[aiohttp.ClientResponse] = self._session.request(
-            method, url, headers=headers, ssl=tls, proxy=_proxy_for(url), allow_redirects=False
+            method, url, headers=headers, ssl=tls, proxy=proxy_for(url), allow_redirects=False
         )
         return request
 
@@ -153,15 +152,6 @@ def _tls_context(ca_file: str) -> ssl.SSLContext:
     if ca_file:
         context.load_verify_locations(ca_file)
     return context
-
-
-def _proxy_for(url: str) -> str | None:
-    """Return the proxy that the environment names. aiohttp's `trust_env` would also send logins from `~/.netrc`."""
-    parts = urlsplit(url)
-    proxy = getproxies().get(parts.scheme)
-    if not proxy or proxy_bypass(parts.netloc):
-        return None
-    return proxy if "://" in proxy else f"http://{proxy}"
 
 
 def _require_success(status: int) -> None:

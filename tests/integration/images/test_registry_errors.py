@@ -4,9 +4,10 @@ import asyncio
 
 import pytest
 
-from covey.errors import CoveyError, NotFound, PermissionDenied, Unavailable
-from covey.io.registry import resolve
+from covey.errors import CoveyError, NotFound, PermissionDenied, Unauthenticated, Unavailable
+from covey.io.registry import check_login, resolve
 from covey.model.reference import parse
+from covey.model.registries import RegistrySettings
 from covey.model.specs import OAUTH_USER, RegistryAuth
 from tests.support.scripted_registry import INDEX, Answer, scripted_registry
 
@@ -40,3 +41,51 @@ def test_an_identity_token_gets_an_access_token() -> None:
         assert asyncio.run(resolve(image, auth=right)).digest.startswith("sha256:")
         with pytest.raises(PermissionDenied):
             asyncio.run(resolve(image, auth=wrong))
+
+
+@pytest.mark.parametrize(
+    ("ping", "token", "kind", "says"),
+    [
+        (503, 0, Unavailable, "error of its own"),
+        (404, 0, Unavailable, "no registry"),
+        (200, 503, Unavailable, "error of its own"),
+        (200, 404, Unavailable, "server that it names"),
+        (200, 401, Unauthenticated, "incorrect username or password"),
+        (200, 403, Unauthenticated, "incorrect username or password"),
+    ],
+)
+def test_only_a_refusal_is_blamed_on_the_login(
+    ping: int, token: int, kind: type[CoveyError], says: str
+) -> None:
+    with scripted_registry(Answer(404), identity_token="needed" if token else "") as registry:
+        registry.ping, registry.access = Answer(ping), Answer(token)
+        with pytest.raises(kind, match=says):
+            asyncio.run(check_login(registry.address, RegistryAuth("me", "secret")))
+
+
+@pytest.mark.parametrize(
+    ("status", "insecure", "says"),
+    [
+        (403, False, "refuses"),
+        (403, True, "refuses"),
+        (407, False, "wants a login"),
+        (502, False, "cannot reach"),
+    ],
+)
+def test_a_proxy_in_the_way_is_named_without_its_password(
+    monkeypatch: pytest.MonkeyPatch, status: int, insecure: bool, says: str
+) -> None:
+    name = "registry.invalid"
+    settings = RegistrySettings(insecure=(name,) if insecure else ())
+    with scripted_registry(Answer(404)) as proxy:
+        proxy.ping = Answer(status)
+        for variable in ("HTTPS_PROXY", "HTTP_PROXY", "NO_PROXY"):
+            monkeypatch.delenv(variable.lower(), raising=False)
+            monkeypatch.setenv(
+                variable, "" if variable == "NO_PROXY" else f"http://me:hidden@{proxy.address}"
+            )
+        with pytest.raises(Unavailable, match=f"the proxy {proxy.address} {says}") as pull:
+            asyncio.run(resolve(parse(f"{name}/web:1"), registries=settings))
+        with pytest.raises(Unavailable, match=f"the proxy {proxy.address} {says}") as login:
+            asyncio.run(check_login(name, RegistryAuth("me", "secret"), registries=settings))
+    assert "hidden" not in f"{pull.value}{login.value}"

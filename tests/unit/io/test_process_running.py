@@ -107,3 +107,14 @@ def test_a_program_that_was_missing_is_found_once_it_is_installed(
     assert find_program("late") == str(tmp_path / "late")
     (tmp_path / "late").unlink()
     assert find_program("late") is None
+
+
+def test_a_program_is_given_its_time_anew_while_it_advances() -> None:
+    answers = [True] * 60
+
+    def advances(pid: int) -> bool:
+        return bool(answers) and answers.pop()
+
+    with pytest.raises(Unavailable, match="was killed"):
+        asyncio.run(run(["/bin/sleep", "3600"], timeout_s=0.03, advances=advances))
+    assert answers == []

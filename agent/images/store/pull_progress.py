@@ -1,0 +1,46 @@
+"""Tells a pull that is slow from one that has stalled."""
+
+# shell: looks at the files and locks of a running skopeo
+
+import os
+import time
+from contextlib import suppress
+from pathlib import Path
+
+from covey import limits
+
+
+class PullProgress:
+    """Follows a skopeo that downloads into `directory`."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self._bytes = 0
+        self._changed_s = time.monotonic()
+
+    def advances(self, pid: int) -> bool:
+        """Whether it has downloaded something since the last call, or is busy with the store. It blocks.
+
+        skopeo holds the store's lock while it unpacks a layer, and waits for it while another pull does. Either may take
+        minutes, through no fault of the registry.
+        """
+        size = downloaded_bytes(self._directory)
+        if size != self._bytes:
+            self._bytes, self._changed_s = size, time.monotonic()
+            return True
+        return time.monotonic() - self._changed_s < limits.image_unpack_timeout_s and _is_at_a_lock(pid)
+
+
+def downloaded_bytes(directory: Path) -> int:
+    """The size of all files below a directory."""
+    total = 0
+    for folder, _, names in os.walk(directory):
+        for name in names:
+            with suppress(FileNotFoundError):  # skopeo has just finished
+                total += Path(folder, name).stat().st_size
+    return total
+
+
+def _is_at_a_lock(pid: int) -> bool:
+    """Whether a process holds a file lock, or waits for one. Its pid is followed by the file and the range (proc(5))."""
+    return any(line.split()[-4] == str(pid) for line in Path("/proc/locks").read_text().splitlines())
