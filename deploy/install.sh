@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the system packages that Covey needs on a host. It can be run again at any time: if nothing is
-# missing, it changes nothing.
+# missing, it changes nothing. It fails if a program is too old.
 #
 #   deploy/install.sh          what a node needs to run services
 #   deploy/install.sh --dev    also what `covey dev`, the demo and the tests need
@@ -9,17 +9,25 @@
 # Packages with a daemon (docker-registry, etcd-server, prometheus, postgresql) do not start it: Covey runs its own.
 set -euo pipefail
 
+supported="Covey supports Debian 12 or newer, Ubuntu 24.04 or newer, and systems that are based on these"
+root=${COVEY_INSTALL_ROOT:-} # for tests: where the host's files are
+# Where coveyd looks for programs, whatever the PATH is (covey/io/process.py).
+places=(/usr/local/sbin /usr/local/bin /usr/sbin /usr/bin /sbin /bin /usr/libexec/podman /usr/lib/podman)
+
 # PACKAGE=PROGRAM[|PROGRAM...]: the Debian package, and what Covey needs of it: any one of these programs or files.
 # What is there counts, whoever installed it: Docker's own packages, for example, bring a runc and exclude Debian's.
 runtime=(
-    "runc=crun|runc" conmon=conmon "catatonit=catatonit|docker-init|tini"       # containers
+    "runc=crun|runc" conmon=conmon "catatonit=catatonit|docker-init|tini-static"  # containers
     skopeo=skopeo containers-storage=containers-storage                         # images
     golang-github-containers-common=/usr/share/containers/seccomp.json          # default seccomp profile, image policy
     iproute2=ip nftables=nft                                                    # tools for looking at the network
     wireguard-go=wireguard-go                    # encrypted networks, if the kernel has no WireGuard
-    python3=python3 python3-venv=venv            # Covey itself
     ca-certificates=/etc/ssl/certs/ca-certificates.crt
 )
+# The oldest versions that will do. Programs that are not named may have any.
+declare -A oldest=([runc]=1.1 [crun]=1.4 [conmon]=2.1 [skopeo]=1.4 [python3]=3.11)
+# In a clone, setup.sh needs a Python. An installed package has one, perhaps that of uv.
+[[ ! -e ${0%install.sh}setup.sh ]] || runtime+=(python3=python3 python3-venv=venv)
 dev=(
     docker-registry=docker-registry              # registry of dev clusters
     busybox-static=busybox iputils-ping=ping curl=curl bind9-dnsutils=nslookup  # contents of the sample images
@@ -53,11 +61,24 @@ for argument in "$@"; do
     esac
 done
 
+# Prints where a program is: the Pythons that setup.sh chooses from, or the path that coveyd would use. Tests use the PATH.
+paths_of() {
+    local place
+    if [[ $1 == python3 ]]; then
+        type -P "$root/usr/bin/python3" python3 python3.{14,13,12,11}
+        return
+    fi
+    for place in "${places[@]}"; do
+        [[ -f $root$place/$1 && -x $root$place/$1 ]] && printf '%s\n' "$root$place/$1" && return
+    done
+    [[ " ${dev[*]} " == *"=$1 "* ]] && type -P "$1"
+}
+
 is_there() {
     case "$1" in
-        /*) compgen -G "$1" >/dev/null ;;
+        /*) compgen -G "$root$1" >/dev/null ;;
         venv) python3 -c 'import ensurepip, venv' 2>/dev/null ;;
-        *) type -P "$1" >/dev/null ;;
+        *) [[ $(paths_of "$1") ]] ;;
     esac
 }
 
@@ -72,19 +93,54 @@ missing_packages() {
     done
 }
 
+# Prints a line for each need whose programs are there, but all too old. One that tells no version is not judged.
+old_programs() {
+    local need program programs path version old
+    for need in "${needs[@]}"; do
+        IFS='|' read -ra programs <<<"${need#*=}"
+        old=
+        for program in "${programs[@]}"; do
+            [[ ${oldest[$program]:-} ]] || continue 2
+            while read -r path; do
+                [[ $("$path" --version 2>/dev/null </dev/null) =~ [0-9]+(\.[0-9]+)+ ]] || continue 3
+                version=${BASH_REMATCH[0]}
+                printf '%s\n' "${oldest[$program]}" "$version" | sort --version-sort --check=quiet && continue 3
+                old=${old:-"$path is version $version, and Covey needs ${oldest[$program]} or newer"}
+            done < <(paths_of "$program")
+        done
+        [[ -z $old ]] || printf '%s\n' "$old"
+    done
+}
+
+this_system() {
+    local name
+    name=$(. "$root/etc/os-release" 2>/dev/null && printf '%s' "${PRETTY_NAME:-}") || name=
+    printf 'This is %s. %s.' "${name:-an unknown system}" "$supported"
+}
+
+refuse_old_programs() {
+    local old
+    old=$(old_programs)
+    [[ -z $old ]] || fail "${old//$'\n'/; }. $(this_system) Upgrade the system, or put newer programs into /usr/local/bin."
+}
+
+refuse_old_programs
 mapfile -t missing < <(missing_packages)
 if ((${#missing[@]} == 0)); then
     exit 0
 fi
+if ! command -v apt-get >/dev/null; then
+    lacking=()
+    for need in "${needs[@]}"; do
+        [[ " ${missing[*]} " != *" ${need%%=*} "* ]] || lacking+=("${need#*=}")
+    done
+    lacking=("${lacking[@]//|/ or }")
+    fail "there is no apt. $(this_system) Elsewhere it is not tested, and containers get no SELinux label." \
+        "To try it, provide these yourself:$(printf ' %s;' "${lacking[@]}") then run this again."
+fi
 if [[ $only_list ]]; then
     printf '%s\n' "${missing[@]}"
     exit 0
-fi
-
-if ! command -v apt-get >/dev/null; then
-    name=$(. /etc/os-release 2>/dev/null && printf '%s' "${PRETTY_NAME:-}") || name=
-    fail "this is ${name:-an unknown system}, which has no apt. This script supports Debian 12 or newer, and derivatives." \
-        "On other systems, install what these packages contain yourself: ${missing[*]}"
 fi
 ((EUID == 0)) || fail "run this as root to install the missing packages: ${missing[*]}"
 
@@ -136,5 +192,7 @@ if ! install "${missing[@]}" && ! { "${apt[@]}" update && install "${missing[@]}
     done
     ((${#refused[@]} == 0)) ||
         fail "apt-get could not install ${refused[*]} without removing other packages, or could not find them; see its" \
-            "output above. Check the network and the package sources, or install what these packages contain in another way."
+            "output above. Check the network and the package sources, or install what these packages contain in another way." \
+            "$(this_system)"
 fi
+refuse_old_programs

@@ -30,7 +30,7 @@ for candidate in /usr/bin/python3 python3 python3.14 python3.13 python3.12 pytho
     fi
 done
 if [[ -z $python ]]; then
-    printf 'setup.sh: no Python 3.11 or newer found; run deploy/install.sh as root\n' >&2
+    printf 'setup.sh: no Python 3.11 or newer found. Debian 12 and Ubuntu 24.04 have one; deploy/install.sh says what this system lacks\n' >&2
     exit 1
 fi
 

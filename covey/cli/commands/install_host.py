@@ -50,7 +50,7 @@ def install(unit_dir: Path, force: bool) -> int:
     Creates the systemd unit of coveyd, and lists the system packages that are missing. Nothing is started or
     installed.
 
-    The exit code is 1 if packages are missing.
+    The exit code is 1 if packages are missing or too old.
     """
     unit = unit_dir / _UNIT
     _write_unit(unit, unit_text(_coveyd()), force=force)
@@ -59,7 +59,7 @@ def install(unit_dir: Path, force: bool) -> int:
         ["bash", str(script), "--list"], capture_output=True, text=True, timeout=60, check=False
     )
     if listed.returncode != 0:
-        raise FailedPrecondition(f"cannot look for missing packages: {listed.stderr.strip()}")
+        raise FailedPrecondition(f"this host cannot run Covey yet: {listed.stderr.strip()}")
     missing = listed.stdout.split()
     if missing:
         echo(f"missing packages: {', '.join(missing)}; install them with: bash {script}")

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from covey.io import process
+
 pytestmark = pytest.mark.root
 
 ROOT = Path(__file__).parents[3]
@@ -28,7 +30,7 @@ class Host:
 
     def __init__(self, folder: Path, installed: Sequence[str], offered: Sequence[str]) -> None:
         self._folder = folder
-        self.bin = folder / "bin"
+        self.bin = folder / "bin"  # the root directory of the host is `folder`
         for name in (
             "bin",
             "lists/partial",
@@ -57,6 +59,7 @@ class Host:
         )
 
     def add_program(self, name: str, prints: str = "") -> None:
+        (self.bin / name).unlink(missing_ok=True)  # it may be a link to this machine's own
         (self.bin / name).write_text(f"#!/bin/sh\necho {prints}\n")
         (self.bin / name).chmod(0o755)
 
@@ -75,6 +78,7 @@ class Host:
 
     def run(self, *argv: Path | str) -> subprocess.CompletedProcess[str]:
         environment = {"PATH": str(self.bin), "APT_CONFIG": str(self._folder / "apt.conf"), "LC_ALL": "C"}
+        environment["COVEY_INSTALL_ROOT"] = str(self._folder)
         return subprocess.run(argv, env=environment, capture_output=True, text=True, timeout=120)
 
     def install(self) -> subprocess.CompletedProcess[str]:
@@ -105,6 +109,58 @@ def test_what_cannot_be_had_without_removing_something_is_named(tmp_path: Path) 
     assert "could not install runc without removing other packages" in done.stderr
     assert "Inst conmon" in done.stdout, "the others are installed all the same"
     assert "Remv" not in done.stdout
+
+
+def test_old_programs_are_named_with_the_supported_systems_before_anything_is_installed(
+    tmp_path: Path,
+) -> None:
+    host = Host(tmp_path, [], OFFERED)
+    (tmp_path / "etc/os-release").write_text('PRETTY_NAME="Ubuntu 22.04.4 LTS"\n')
+    for name, says in (
+        ("python3", "Python 3.10.12"),
+        ("crun", "crun version 0.17"),
+        ("skopeo", "skopeo version 1.13.3"),
+    ):
+        host.add_program(name, says)
+    done = host.run(SCRIPT)
+    assert (done.returncode, done.stdout) == (1, "")
+    for words in (
+        "3.10.12, and Covey needs 3.11",
+        "0.17, and Covey needs 1.4",
+        "Ubuntu 22.04.4",
+        "Ubuntu 24.04 or newer",
+    ):
+        assert words in done.stderr
+    assert "skopeo" not in done.stderr
+    host.add_program("runc", "runc version 1.1.12")  # one of the two will do
+    packaged = shutil.copy(SCRIPT, tmp_path)  # as uv installs it, with a Python of its own
+    assert host.run(packaged, "--list").returncode == 0
+    host.add_program("python3.12", "Python 3.12.1")
+    assert host.run(SCRIPT, "--list").returncode == 0
+
+
+def test_programs_count_only_if_the_agent_would_use_them(tmp_path: Path) -> None:
+    assert f"places=({process._PLACES.replace(':', ' ')})" in SCRIPT.read_text()
+    host = Host(tmp_path, [], OFFERED)
+    host.add_program("tini")
+    assert "catatonit" in host.run(SCRIPT, "--list").stdout.split()
+    host.add_program("conmon")
+    (tmp_path / "usr/libexec/podman").mkdir(parents=True)
+    (host.bin / "conmon").rename(tmp_path / "usr/libexec/podman/conmon")
+    host.add_program("skopeo")
+    host.bin = host.bin.rename(tmp_path / "only-on-the-path")
+    missing = set(host.run(SCRIPT, "--list").stdout.split())
+    assert missing & {"conmon", "skopeo"} == {"skopeo"}
+
+
+def test_a_system_without_apt_is_told_programs_and_not_debians_packages(tmp_path: Path) -> None:
+    host = Host(tmp_path, [], [])
+    (host.bin / "apt-get").unlink()
+    done = host.run(SCRIPT, "--list")
+    assert (done.returncode, done.stdout) == (1, "")
+    for words in ("Debian 12 or newer", "SELinux", "crun or runc;", "/usr/share/containers/seccomp.json;"):
+        assert words in done.stderr
+    assert "golang" not in done.stderr
 
 
 @pytest.mark.parametrize(
