@@ -12,10 +12,11 @@ AUTOMATIC: Final = "covey"
 
 
 def other_tasks(one: Revision, other: Revision) -> bool:
-    """Return whether one revision replaces the tasks of the other, or allows other nodes for them."""
+    """Return whether one revision replaces the tasks of the other, or gives them other nodes or aliases."""
     placement, other_placement = one.spec.task.placement, other.spec.task.placement
     return (
         one.restart_generation != other.restart_generation
+        or one.spec.task.networks != other.spec.task.networks
         or placement.constraints != other_placement.constraints
         or placement.max_replicas_per_node != other_placement.max_replicas_per_node
     )

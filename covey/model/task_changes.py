@@ -10,8 +10,8 @@ def needs_new_tasks(old: ServiceSpec, new: ServiceSpec) -> bool:
     """Tell whether running tasks must be replaced when a spec changes from `old` to `new`.
 
     They need not be for what only managers use: the number of replicas, the service's labels, the rules of updates,
-    rollbacks and restarts, the endpoint mode, the numbers of ingress ports, and registry credentials. Nor for placement:
-    only the tasks whose nodes are excluded now are replaced, by the rollout.
+    rollbacks and restarts, the endpoint mode, the numbers of ingress ports, aliases, and registry credentials. Nor for
+    placement: only the tasks whose nodes are excluded now are replaced, by the rollout.
     """
     if _container_part(old.task) != _container_part(new.task):
         return True
@@ -20,7 +20,10 @@ def needs_new_tasks(old: ServiceSpec, new: ServiceSpec) -> bool:
 
 def _container_part(task: TaskSpec) -> TaskSpec:
     container: ContainerSpec = replace(task.container, registry_auth=None, pull=PullPolicy.MISSING)
-    return replace(task, container=container, placement=Placement(), restart=RestartPolicy())
+    networks = tuple(replace(each, aliases=()) for each in task.networks)
+    return replace(
+        task, container=container, networks=networks, placement=Placement(), restart=RestartPolicy()
+    )
 
 
 def _endpoint_part(spec: ServiceSpec) -> tuple[bool, tuple[PortConfig, ...]]:

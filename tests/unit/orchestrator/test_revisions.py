@@ -77,6 +77,13 @@ def test_what_only_managers_act_on_does_not(changed: ServiceSpec) -> None:
     assert not needs_new_tasks(SPEC, changed)
 
 
+def test_aliases_do_not_but_a_failed_update_goes_back_to_them() -> None:
+    one, other = (of_task(networks=(NetworkAttachmentSpec("net", (name,)),)) for name in "ab")
+    assert not needs_new_tasks(one, other)
+    before, current = Revision(number=1, spec=one), Revision(number=2, spec=other)
+    assert rollback_target(current, [before]) == before
+
+
 def test_moving_an_ingress_port_does_not() -> None:
     one = replace(SPEC, endpoint=EndpointSpec(ports=(PORT,)))
     other = replace(SPEC, endpoint=EndpointSpec(ports=(replace(PORT, published_port=9090),)))
