@@ -397,9 +397,12 @@ credential_helper_timeout_s = 60.0  # some ask for a passphrase
 # --- stack files -------------------------------------------------------------------------------------
 stack_file_bytes_max = 16 * 1024 * 1024  # 10,000 services have about 5 MB
 stack_files_max = 200  # that one stack reads: with `-c`, `include` and `extends`
+stack_includes_max = 1_000  # a file counts each time that it is included
+stack_chain_max = 100  # of services that extend each other, and of files that include each other
 stack_depth_max = 64  # of lists and maps in each other
-stack_values_max = 1_000_000  # with aliases filled in
+stack_values_max = 1_000_000  # with aliases, `include` and `extends` filled in
 stack_services_max = 10_000
 stack_variables_depth_max = 16  # of defaults in defaults: ${A:-${B:-c}}
+stack_variables_chars_max = 16 * 1024 * 1024  # that variables fill into stack files, or into one `.env`
 stack_problems_shown_max = 50
 stack_problem_chars_max = 500

@@ -10,17 +10,18 @@ specs = convert(loaded, "shop", read_file)  # networks, secrets and configs with
 `load_stack` takes what `docker stack deploy` takes, and today's Compose specification. It raises `StackError`, which
 names all problems with file, line, column and key. The steps, each in a file of its own:
 
-text → `tree` (YAML with places) → `variables` → `read_service` and its neighbours (`stack`, the typed form) → `merge` of
-several files → `check` → `convert` (specs as `docker stack deploy` would create them), or `write` (a stack file again).
+text → `tree` (YAML with places) → `variables` (from `variable_sources`) → `layers` (the definitions of each name, in all
+files) → `read_service` and its neighbours (`stack`, the typed form) → `merge` → `check` → `grants` → `convert` (specs as
+`docker stack deploy` would create them), or `write` (a stack file again).
 
 Nothing here talks to a cluster, and only `files` reads files.
 
 What Docker accepts gives the same services, networks, secrets and configs, except that Covey honours what it has:
 
 * the address of a published port (Docker publishes on all), `tmpfs`, `shm_size`, `security_opt`, `group_add`, `dns_opt`,
-  `depends_on`, subnets with gateways;
+  `depends_on`, `container_name`, subnets with gateways, and with a grant `network_mode: host`;
 * variables from the file `.env` beside the stack, and defaults in defaults: `${A:-${B}}`;
-* of several files, what `merge` says.
+* of several files, `!reset`, `!override`, and what `merge` says.
 
 Accepted as well: `name`, `include`, `extends`, `profiles`, `depends_on` with conditions, `env_file` with `required`,
 secrets and configs from `content` and `environment`, `devices` and `gpus` as generic resources, `scale`, `cpus`,
@@ -28,8 +29,9 @@ secrets and configs from `content` and `environment`, `devices` and `gpus` as ge
 everywhere.
 """
 
-from .convert import convert
+from .convert import check_convertible, convert
 from .files import read_file
+from .grants import needed_grants
 from .load import LoadedStack, load_stack
 from .problems import Place, Problem, StackError
 from .stack import Stack
@@ -38,6 +40,8 @@ from .write import write_stack
 __all__ = [
     "load_stack",
     "convert",
+    "check_convertible",
+    "needed_grants",
     "write_stack",
     "read_file",
     "LoadedStack",

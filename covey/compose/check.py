@@ -1,18 +1,58 @@
 """Checks that the parts of a stack fit together, and refuses with a place what managers would refuse without one."""
 
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from graphlib import CycleError, TopologicalSorter
 
+from msgspec.structs import replace
+
+from covey.model import network_options
 from covey.model.expansion import check_container
-from covey.model.names import name_fault
-from covey.model.specs import NetworkSpec, PortConfig, ServiceSpec
+from covey.model.log_limits import log_limits
+from covey.model.names import is_alias, name_fault
+from covey.model.specs import LogConfig, NetworkSpec, PortConfig, ServiceSpec
 from covey.model.states import Protocol, PublishMode
 from covey.parse.labelled_options import LabelledOption
 
 from .problems import Path, Problems
-from .stack import ComposeService, Stack
+from .stack import DEFAULT_NETWORK, ComposeLogging, ComposeService, Stack
 
-DEFAULT_NETWORK = "default"
+_LOG_OPTIONS = ("max-size", "max-file")
+
+
+def with_usable_settings(stack: Stack, problems: Problems) -> Stack:
+    """Return the merged stack without the log options and container names that can have no effect, and warn of these."""
+    names = Counter(name for key, each in stack.services.items() for name in _names(key, each))
+    services = dict[str, ComposeService]()
+    for key, service in stack.services.items():
+        alias, path = service.container_name, ("services", key, "container_name")
+        if alias and (names[alias.lower()] > 1 or not is_alias(alias)):
+            why = "another service has this name as well" if is_alias(alias) else "it is not a DNS name"
+            problems.warn(
+                problems.place_of(path), path, f"{alias!r} has no effect: {why}; choose another one"
+            )
+            alias = ""
+        logging = service.logging and _usable_logging(service.logging, ("services", key, "logging"), problems)
+        services[key] = replace(service, container_name=alias, logging=logging)
+    return replace(stack, services=services)
+
+
+def _names(key: str, service: ComposeService) -> set[str]:
+    """Return the names by which others find a service."""
+    aliases = (alias for network in service.networks.values() for alias in network.aliases)
+    return {name.lower() for name in (key, service.container_name, *aliases)}
+
+
+def _usable_logging(logging: ComposeLogging, path: Path, problems: Problems) -> ComposeLogging:
+    """Check how logs are kept. Options that only decorate Docker's log files are left out."""
+    if logging.driver in ("", "json-file", "local"):
+        for at in ((*path, "options", option) for option in logging.options if option not in _LOG_OPTIONS):
+            problems.warn(problems.place_of(at), at, "this has no effect; use max-size and max-file")
+        kept = {key: value for key, value in logging.options.items() if key in _LOG_OPTIONS}
+        logging = replace(logging, options=kept)
+    with problems.collect(problems.place_of(path), path):
+        log_limits(LogConfig(logging.driver, logging.options))
+    return logging
 
 
 def check_stack(stack: Stack, problems: Problems) -> None:
@@ -20,7 +60,10 @@ def check_stack(stack: Stack, problems: Problems) -> None:
     for name, service in stack.services.items():
         path = ("services", name)
         if not service.image and not any(problems.has_error((*path, key)) for key in ("image", "extends")):
-            _error(problems, path, "there is no image; write one, such as image: nginx:1.27")
+            remedy = "write one, such as image: nginx:1.27"
+            if (*path, "build") in problems.places:
+                remedy = "a deploy does not build: build it, push it to a registry, and name it in image"
+            _error(problems, path, f"there is no image; {remedy}")
         if service.deploy.mode in ("global", "global-job") and service.deploy.replicas is not None:
             _error(
                 problems,
@@ -31,7 +74,23 @@ def check_stack(stack: Stack, problems: Problems) -> None:
         _check_restart(service, (*path, "restart"), problems)
         for option in service.labelled_options():
             _check_label(option, service, path, problems)
+    _check_drivers(stack, problems)
     _check_order(stack, problems)
+
+
+def _check_drivers(stack: Stack, problems: Problems) -> None:
+    """Refuse drivers that nodes do not have, of the networks and volumes that services use."""
+    services = stack.services.values()
+    networks = {name for each in services for name in each.networks or (DEFAULT_NETWORK,)}
+    volumes = {mount.source for each in services for mount in each.volumes if mount.type == "volume"}
+    for name, network in stack.networks.items():
+        if name in networks and network.driver not in ("", *network_options.DRIVERS):
+            remedy = f"use {' or '.join(network_options.DRIVERS)}"
+            _error(problems, ("networks", name, "driver"), f"{network.driver!r} is not supported; {remedy}")
+    for name, volume in stack.volumes.items():
+        if name in volumes and volume.driver not in ("", "local"):
+            remedy = "use local, whose driver_opts can mount NFS"
+            _error(problems, ("volumes", name, "driver"), f"{volume.driver!r} is not supported; {remedy}")
 
 
 def _check_restart(service: ComposeService, path: Path, problems: Problems) -> None:
@@ -82,14 +141,19 @@ def _check_order(stack: Stack, problems: Problems) -> None:
         )
 
 
-def check_specs(
+def check_spec_names(
     services: Mapping[str, ServiceSpec], networks: Mapping[str, NetworkSpec], problems: Problems
 ) -> None:
-    """Note services and networks that managers would refuse. The specs are by the names in the file."""
+    """Note the names that managers would refuse. The specs are by the names in the file."""
     for section, specs in (("services", services), ("networks", networks)):
         for key, spec in specs.items():
             if fault := name_fault(spec.name):
-                _error(problems, (section, key), f"{spec.name!r} {fault}")
+                or_name = ", or give the network a valid `name`" if section == "networks" else ""
+                _error(problems, (section, key), f"{spec.name!r} {fault}{or_name}")
+
+
+def check_services(services: Mapping[str, ServiceSpec], problems: Problems) -> None:
+    """Note the containers and ports that managers would refuse."""
     for key, service in services.items():
         with problems.collect(problems.place_of(("services", key)), ("services", key)):
             check_container(service)

@@ -3,7 +3,7 @@
 So `covey stack` and `docker stack` see the same stacks, and redeploying with the other command changes nothing.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from enum import IntEnum
 from typing import TypeVar
 
@@ -29,12 +29,14 @@ from covey.model.states import (
 )
 from covey.parse import amounts, security
 
-from .check import DEFAULT_NETWORK, check_specs
+from .check import check_services, check_spec_names
 from .container_specs import container_spec, full_name, number_or
-from .items import ReadFile
+from .files import ReadFile
+from .grants import needed_grants, with_grants
 from .load import LoadedStack
-from .problems import Path
+from .problems import Path, Problems
 from .stack import (
+    DEFAULT_NETWORK,
     ComposeDeploy,
     ComposeFile,
     ComposeNetwork,
@@ -49,35 +51,59 @@ from .stack import (
 E = TypeVar("E", bound=IntEnum)
 
 
-def convert(loaded: LoadedStack, name: str, read: ReadFile) -> StackSpecs:
+def convert(loaded: LoadedStack, name: str, read: ReadFile, grants: Collection[str] = ()) -> StackSpecs:
     """Return the specs of a stack that is called `name`. Networks that no service uses are left out, as in Docker.
 
     Raises `StackError` if the data of a secret or config cannot be read, or managers would refuse a service.
     """
     if fault := name_fault(name):
         raise InvalidArgument(f"the stack's name {name!r} {fault}")
-    stack = loaded.stack
+    stack, problems = with_grants(loaded.stack, grants, loaded.problems), loaded.problems
     files = tuple(
         NewFile(_file_spec(kind, file, key, name), _data(loaded, (section, key), kind, file, read))
         for section, kind, key, file in _files(stack)
         if not file.external
     )
-    used = {
-        network for service in stack.services.values() for network in service.networks or (DEFAULT_NETWORK,)
-    }
-    found = {key: stack.networks.get(key, ComposeNetwork()) for key in sorted(used)}
-    networks = {key: _network(each, key, name) for key, each in found.items() if not each.external}
-    services = {key: _service(loaded, key, name, read) for key in sorted(stack.services)}
-    check_specs(services, networks, loaded.problems)
-    loaded.problems.check()
+    services, networks = _specs(stack, name)
+    check_spec_names(services, networks, problems)
+    check_services(services, problems)
+    secured = tuple(_with_security(spec, stack, key, read, problems) for key, spec in services.items())
+    problems.check()
     return StackSpecs(
         networks=tuple(networks.values()),
         files=files,
-        services=tuple(services.values()),
-        external_networks=tuple(sorted(each.name for each in found.values() if each.external)),
+        services=secured,
+        external_networks=tuple(
+            sorted(each.name for each in _used_networks(stack).values() if each.external)
+        ),
         external_files=tuple((kind, file.name) for _, kind, _, file in _files(stack) if file.external),
         external_volumes=_external_volumes(stack, name),
     )
+
+
+def check_convertible(loaded: LoadedStack) -> None:
+    """Check a stack that is only printed. No files are read, and nothing is granted.
+
+    Raises `StackError` for wrong names. Of other services that `convert` would refuse it warns: they may be mere bases.
+    """
+    name, problems = "STACK" if name_fault(loaded.stack.name) else loaded.stack.name, loaded.problems
+    services, networks = _specs(with_grants(loaded.stack, (), problems), name)
+    check_spec_names(services, networks, problems)
+    problems.check()
+    check_services(services, problems)
+    problems.errors_to_warnings("a deploy refuses this: ")
+
+
+def _specs(stack: Stack, name: str) -> tuple[dict[str, model.ServiceSpec], dict[str, model.NetworkSpec]]:
+    used = _used_networks(stack)
+    networks = {key: _network(each, key, name) for key, each in used.items() if not each.external}
+    return {key: _service(stack, key, name) for key in sorted(stack.services)}, networks
+
+
+def _used_networks(stack: Stack) -> dict[str, ComposeNetwork]:
+    services = (each for each in stack.services.values() if not each.network_mode)
+    used = {network for service in services for network in service.networks or (DEFAULT_NETWORK,)}
+    return {key: stack.networks.get(key, ComposeNetwork()) for key in sorted(used)}
 
 
 def _external_volumes(stack: Stack, name: str) -> tuple[str, ...]:
@@ -114,8 +140,8 @@ def _data(loaded: LoadedStack, path: Path, kind: FileKind, file: ComposeFile, re
             data = read(file.file) or b""
         elif file.content is not None:
             data = file.content.encode()
-        elif file.environment in loaded.variables:
-            data = loaded.variables[file.environment].encode()
+        elif path in loaded.file_data:
+            data = loaded.file_data[path].encode()
         else:
             raise InvalidArgument(
                 f"the variable {file.environment} is not set; set it in the shell or in .env"
@@ -146,19 +172,25 @@ def _network(network: ComposeNetwork, key: str, stack: str) -> model.NetworkSpec
 # --- services --------------------------------------------------------------------------------------
 
 
-def _service(loaded: LoadedStack, key: str, name: str, read: ReadFile) -> model.ServiceSpec:
-    stack, service = loaded.stack, loaded.stack.services[key]
-    deploy, container = service.deploy, container_spec(stack, service, name)
-    path = ("services", key, "security_opt")
-    for option in service.security_opt:
-        with loaded.problems.collect(loaded.problems.place_of(path), path):
+def _with_security(
+    spec: model.ServiceSpec, stack: Stack, key: str, read: ReadFile, problems: Problems
+) -> model.ServiceSpec:
+    container, path = spec.task.container, ("services", key, "security_opt")
+    for option in stack.services[key].security_opt:
+        with problems.collect(problems.place_of(path), path):
             fields = security.security_option(option, lambda file: decode_text(read(file) or b"", file))
             container = replace(container, **fields)
+    return replace(spec, task=replace(spec.task, container=container))
+
+
+def _service(stack: Stack, key: str, name: str) -> model.ServiceSpec:
+    service = stack.services[key]
+    deploy = service.deploy
     spec = model.ServiceSpec(
         name=f"{name}_{key}",
         labels={**deploy.labels, NAMESPACE_LABEL: name, IMAGE_LABEL: service.image},
         task=model.TaskSpec(
-            container=container,
+            container=container_spec(stack, service, name),
             resources=_resources(deploy.resources),
             restart=_restart(service),
             placement=model.Placement(
@@ -182,6 +214,7 @@ def _service(loaded: LoadedStack, key: str, name: str, read: ReadFile) -> model.
             for other, each in sorted(service.depends_on.items())
             if other in stack.services
         ),
+        grants=needed_grants(service),
     )
     for labelled, text in service.labelled_options().items():
         spec = labelled.put(spec, labelled.parse(text) if text else labelled.labelled(deploy.labels))
@@ -191,11 +224,15 @@ def _service(loaded: LoadedStack, key: str, name: str, read: ReadFile) -> model.
 def _attachments(
     stack: Stack, service: ComposeService, key: str, name: str
 ) -> tuple[model.NetworkAttachmentSpec, ...]:
-    """Return the networks of a service. On each of them it is also found by its short name."""
+    """Return the networks of a service. On each of them it is also found by its short name and its container name."""
+    if service.network_mode:
+        return (model.NetworkAttachmentSpec(service.network_mode),)
+    more = (service.container_name,) if service.container_name not in ("", key, f"{name}_{key}") else ()
     found = list[model.NetworkAttachmentSpec]()
     for network, own in (service.networks or {DEFAULT_NETWORK: ComposeServiceNetwork()}).items():
         target = full_name(stack.networks.get(network, ComposeNetwork()).name, network, name)
-        aliases = own.aliases if target in predefined.NAMES else (*own.aliases, key)
+        names = (key, *(each for each in more if each not in own.aliases))
+        aliases = own.aliases if target in predefined.NAMES else (*own.aliases, *names)
         found.append(model.NetworkAttachmentSpec(target, aliases))
     return tuple(sorted(found, key=lambda attachment: attachment.target))
 

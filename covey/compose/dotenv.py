@@ -1,63 +1,102 @@
-"""Reads `.env`, the file with variables beside a stack file."""
+"""Reads `.env`, the file with variables beside a stack file, as Compose does. Messages never quote a value.
+
+python-dotenv reads many lines differently: it knows neither `$NAME` nor `\\$`, and accepts a quote that is not closed.
+"""
 
 import re
+from collections.abc import Iterator
 
 from covey.errors import InvalidArgument
 
-from .problems import Place, Problems
-from .variables import VariableLookup, substitute
+from .problems import LimitExceeded, Place, Problems, StackError
+from .variables import BRACES_DIFFER, VariableLookup, bounded, substitute
 
-_LINE = re.compile(r"(?:export\s+)?(?P<name>[A-Za-z_][A-Za-z0-9_.-]*)\s*(?:[=:]\s*(?P<value>.*))?", re.DOTALL)
-_QUOTED = re.compile(
-    r"""'(?P<plain>[^']*)'\s*(?:\#.*)?|"(?P<double>(?:[^"\\]|\\.)*)"\s*(?:\#.*)?""", re.DOTALL
+_BLANK = re.compile(r"(?:\s++|#.*+)*+")
+_NAME = re.compile(
+    r"(?:export[^\S\n]++)?(?P<name>[\w.\[\]-]++)[^\S\n]*+(?:(?P<equals>[=:])[^\S\n]*+|$)", re.M
 )
-_COMMENT = re.compile(r"(^|\s+)#.*")
-_ESCAPED = re.compile(r"\\(.)", re.DOTALL)
-_MEANINGS = {"n": "\n", "r": "\r", "t": "\t"}
+_REST_OF_LINE = re.compile(".*")
+_QUOTED = {quote: re.compile(rf"{quote}((?:[^{quote}\\]++|\\.)*+){quote}", re.DOTALL) for quote in "'\""}
+_ESCAPED = re.compile(r"\\(0[0-9]{0,3}|.)", re.DOTALL)
+_OCTAL = re.compile("0[0-3][0-7]{2}")
+_MEANINGS = {"$": "$$", **dict(zip('abfnrtv"\\', '\a\b\f\n\r\t\v"\\', strict=True))}
 
 
-def parse_dotenv(text: str, name: str, shell: VariableLookup, problems: Problems) -> dict[str, str]:
-    """Return the variables of a `.env` file, which can use those of the shell and earlier ones.
+def parse_dotenv(text: str, name: str, outer: VariableLookup, problems: Problems) -> dict[str, str]:
+    """Return the variables of a `.env` file. Values can use `outer` variables, and then those of earlier lines.
 
-    Lines that are no variables are left out with a warning: the file may be meant for something else.
-
-    In single quotes everything stays as it is. In double quotes, `\\n` begins a new line. Quoted values can have several
-    lines.
+    Lines that are no variables are left out with a warning: the file may be meant for something else. Wrong quotes raise
+    `StackError`, because it is not known where the value ends.
     """
     found = dict[str, str]()
-
-    def lookup(variable: str) -> str | None:
-        known = shell(variable)
-        return found.get(variable) if known is None else known
-
-    lines = text.split("\n")
-    number = 0
-    while number < len(lines):
-        at, line = number + 1, lines[number].strip()
-        number += 1
-        if not line or line.startswith("#"):
+    lookup = bounded(lambda key: found.get(key) if (known := outer(key)) is None else known)
+    for place, key, template in _statements(text, name, problems):
+        if template is None:
+            if (inherited := outer(key)) is not None:
+                found[key] = inherited
             continue
-        parsed = _LINE.fullmatch(line)
-        if parsed is None:
-            problems.warn(Place(name, at, 1), (), "this line is not NAME=VALUE, so it is left out")
-            continue
-        value = parsed["value"]
-        if value is None:
-            continue  # a name alone stands for the shell's variable, which counts anyway
-        while value[:1] in ("'", '"') and value.count(value[0]) < 2 and number < len(lines):
-            value += "\n" + lines[number]
-            number += 1
         try:
-            found[parsed["name"]] = _value(value, lookup)
+            filled = substitute(template, lookup)
+        except LimitExceeded as error:
+            raise StackError.at(place, (key,), str(error)) from None
         except InvalidArgument as error:
-            problems.warn(Place(name, at, 1), (), f"{parsed['name']} is left out: {error}")
+            problems.warn(place, (), f"{key} is left out: {error}")
+            continue
+        found[key] = filled.text
+        if filled.unset:  # not named: it can be a part of a password
+            problems.warn(
+                place, (key,), "a $ begins a variable that is not set; single quotes keep a value as it is"
+            )
+        if filled.braces_differ:
+            problems.warn(place, (key,), BRACES_DIFFER)
     return found
 
 
-def _value(text: str, lookup: VariableLookup) -> str:
-    quoted = _QUOTED.fullmatch(text.strip()) if text[:1] in ("'", '"') else None
-    if quoted is None:
-        return substitute(_COMMENT.sub("", text).strip(), lookup)
-    if quoted["plain"] is not None:
-        return quoted["plain"]
-    return _ESCAPED.sub(lambda found: _MEANINGS.get(found[1], found[1]), substitute(quoted["double"], lookup))
+def _statements(text: str, file: str, problems: Problems) -> Iterator[tuple[Place, str, str | None]]:
+    """Yield each name with its value, in which variables are still to be filled in. A name alone has None."""
+    at = counted = 0
+    line, last_quoted = 1, ""
+    while (start := _end(_BLANK, text, at)) < len(text):
+        line, counted = line + text.count("\n", counted, start), start
+        place, name = Place(file, line, 1), _NAME.match(text, start)
+        if name is None and last_quoted and "\n" not in text[at:start]:
+            remedy = "write \\ before a quote that is a part of the value"
+            raise StackError.at(place, (last_quoted,), f"there is text after the closing quote; {remedy}")
+        last_quoted = ""
+        if name is None:
+            problems.warn(place, (), "this line is not NAME=VALUE, so it is left out")
+            at = _end(_REST_OF_LINE, text, start)
+        elif not name["equals"]:
+            at = name.end()
+            yield place, name["name"], None
+        elif (quote := text[name.end() : name.end() + 1]) not in _QUOTED:
+            at = _end(_REST_OF_LINE, text, name.end())
+            yield place, name["name"], text[name.end() : at].partition(" #")[0].rstrip()
+        elif quoted := _QUOTED[quote].match(text, name.end()):
+            at, last_quoted = quoted.end(), name["name"]
+            yield place, name["name"], _in_double(quoted[1]) if quote == '"' else _in_single(quoted[1])
+        else:
+            remedy = f"write another {quote} at the end of the value"
+            raise StackError.at(place, (name["name"],), f"this quote is not closed; {remedy}")
+
+
+def _end(pattern: re.Pattern[str], text: str, at: int) -> int:
+    found = pattern.match(text, at)
+    assert found is not None, "the pattern matches the empty text"
+    return found.end()
+
+
+def _in_single(text: str) -> str:
+    """In single quotes, only `\\'` is an escape, and there are no variables."""
+    return _ESCAPED.sub(lambda found: "'" if found[1] == "'" else found[0], text).replace("$", "$$")
+
+
+def _in_double(text: str) -> str:
+    """In double quotes, a backslash stays unless it begins a known escape. `\\0101` is octal; other digits lose the 0."""
+
+    def meaning(found: re.Match[str]) -> str:
+        if _OCTAL.fullmatch(found[1]):
+            return chr(int(found[1], 8))
+        return _MEANINGS.get(found[1], "\\" + found[1].removeprefix("0"))
+
+    return _ESCAPED.sub(meaning, text)

@@ -3,11 +3,20 @@
 import os
 import sys
 from pathlib import Path
+from typing import Protocol
 
 from covey import limits
 from covey.errors import InvalidArgument
 
-from .load import STANDARD_INPUT
+STANDARD_INPUT = "-"
+
+
+class ReadFile(Protocol):
+    """Reads a file. One that is missing and not `required` is None; all else raises `InvalidArgument`."""
+
+    def __call__(self, path: str, required: bool = True) -> bytes | None:
+        """Return the content of the file."""
+        ...
 
 
 def read_file(path: str, required: bool = True) -> bytes | None:

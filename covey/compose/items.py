@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from difflib import get_close_matches
 from posixpath import join, normpath
-from typing import Any, Protocol, TypeVar
+from typing import Any, TypeVar
 
 from msgspec import Struct
 
@@ -21,7 +21,7 @@ from .problems import Path, Place, Problems
 from .scalars import as_text
 from .stack import Bytes, FileMode, Nanoseconds
 from .tree import YamlNode
-from .variables import VariableLookup
+from .variable_sources import VariableSources
 
 T = TypeVar("T")
 S = TypeVar("S", bound=Struct)
@@ -33,28 +33,18 @@ _TRUTH = {
 }
 
 
-class ReadFile(Protocol):
-    """Reads a file. One that is missing and not `required` is None; all else raises `InvalidArgument`."""
-
-    def __call__(self, path: str, required: bool = True) -> bytes | None:
-        """Return the content of the file."""
-        ...
-
-
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """What the values of one file need from outside: the folder of relative paths, variables, and other files."""
+    """What the values of one file need from outside: the folder of relative paths, and variables."""
 
     problems: Problems
     directory: str
-    shell: Mapping[str, str]
-    lookup: VariableLookup
-    read: ReadFile
+    variables: VariableSources
 
     def absolute(self, path: str) -> str:
         """Return a path as seen from the folder of the stack file. An absolute one stays as it is; `~` is the home."""
         if path.startswith("~"):
-            path = self.shell.get("HOME", "~") + path[1:]
+            path = self.variables.shell.get("HOME", "~") + path[1:]
         return path if path.startswith("/") else normpath(join(self.directory, path))
 
 

@@ -1,65 +1,76 @@
-"""Merges what two stack files say of the same things, as Docker does.
+"""Lays one definition of a service over another.
 
-The later file wins, except that nothing empty replaces something: `tty: false` does not take back `tty: true`. Maps are
-merged by key. Lists are joined without repeating entries, with the exceptions in `_KEYS` and `_WHOLE`. A network, volume,
-secret or config is replaced as a whole.
+The later one wins. Maps are merged by key, and lists are joined without repeating entries, with the exceptions in
+`_replaces` and `_WHOLE`. `MergeRules` has the differences between Docker's stacks and Compose.
 
-Where Docker's result would be broken, it is not copied. Docker joins two health checks to one command, and keeps only one
-of several ports that are published under the same number (DNS over TCP and UDP) or under none.
+Where their result would be broken, it is not copied. Docker joins two health checks to one command, and keeps only one
+of several ports that are published under the same number (DNS over TCP and UDP) or under none. Compose keeps two ports
+that cannot both be published.
 """
 
-from collections.abc import Callable, Hashable, Mapping
-from typing import Any, TypeVar
+from collections.abc import Iterator
+from enum import Enum, auto
+from posixpath import join
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
 
 from .problems import Path, Problems
 from .stack import (
+    ComposeGenericResource,
     ComposeLogging,
     ComposePort,
     ComposeService,
     ComposeServiceFile,
     ComposeServiceVolume,
     ComposeUlimit,
-    Stack,
 )
+from .tree import YamlNode
 
-T = TypeVar("T")
 
-_KEYS: Mapping[type, Callable[[Any], Hashable]] = {
-    ComposePort: lambda port: (port.published, port.protocol) if port.published else port,
-    ComposeServiceVolume: lambda volume: volume.target,
-    ComposeServiceFile: lambda file: file.source,
+class MergeRules(Enum):
+    """Whose rules count."""
+
+    DOCKER = auto()
+    """For the files of the command. Nothing empty replaces something: `tty: false` does not take back `tty: true`."""
+    COMPOSE = auto()
+    """For `extends` and `include`, which Docker's stacks do not have."""
+
+
+_WHOLE = {
+    MergeRules.DOCKER: ("command", "entrypoint", "test", "aliases"),
+    MergeRules.COMPOSE: ("command", "entrypoint", "test"),
 }
-"""Lists in which a later entry replaces earlier ones with the same key."""
-
-_WHOLE = frozenset({"command", "entrypoint", "test", "aliases"})
 """Lists that replace the earlier one."""
 
+_COMMANDS = {("command",), ("entrypoint",)}
+_NOT_REPLACED = {("env_file",), ("tmpfs",), ("dns",), ("dns_search",), ("dns_opt",), ("logging", "driver")}
+"""Lists that can be written as a single text, and the driver, which decides whether earlier options stay."""
 
-def merge_stacks(first: Stack, second: Stack, problems: Problems) -> Stack:
-    """Return the first stack with the second one laid over it."""
-    services = dict(first.services)
-    for name, service in second.services.items():
-        services[name] = (
-            merge_services(services[name], service, name, problems) if name in services else service
-        )
-    return Stack(
-        name=second.name or first.name,
-        services=services,
-        networks={**first.networks, **second.networks},
-        volumes={**first.volumes, **second.volumes},
-        secrets={**first.secrets, **second.secrets},
-        configs={**first.configs, **second.configs},
-    )
+_FOLDERS = {"secrets": "/run/secrets", "configs": "/"}
+
+
+def replacing_paths(node: YamlNode, path: Path = ()) -> Iterator[Path]:
+    """Yield where a service has values that replace earlier ones by Compose's rules, even if they are empty.
+
+    The typed service cannot tell `tty: false` from no `tty`, so these keys are removed from earlier definitions.
+    """
+    for key, each in node.value.items() if isinstance(node.value, dict) else ():
+        at = (*path, key)
+        if isinstance(each.value, dict):
+            yield from replacing_paths(each, at)
+        elif at in _COMMANDS or not (isinstance(each.value, list | None) or at in _NOT_REPLACED):
+            yield at
 
 
 def merge_services(
-    first: ComposeService, second: ComposeService, name: str, problems: Problems
+    first: ComposeService | None, second: ComposeService, rules: MergeRules, name: str, problems: Problems
 ) -> ComposeService:
-    """Return the first service with the second one laid over it."""
-    merged: ComposeService = _merged(first, second, ("services", name), problems)
+    """Return the first service, if there is one, with the second one laid over it."""
+    if first is None:
+        return second
+    merged: ComposeService = _Merge(rules, problems).values(first, second, ("services", name))
     return replace(  # in Docker's order, in which it stores mounts as well
         merged,
         ports=tuple(sorted(merged.ports, key=lambda port: port.published)),
@@ -69,57 +80,78 @@ def merge_services(
     )
 
 
-def _merged(first: Any, second: Any, path: Path, problems: Problems) -> Any:
-    match first, second:
-        case ComposeLogging(driver=old), ComposeLogging(driver=new) if old and new and old != new:
-            return second
-        case ComposeUlimit(), ComposeUlimit():
-            return second
-        case msgspec.Struct(), msgspec.Struct():
-            unsaid, said = type(second)(), list[str]()
-            for name in second.__struct_fields__:
-                if getattr(second, name) != getattr(unsaid, name):
-                    said.append(name)
-                elif getattr(first, name) != getattr(unsaid, name):
-                    _warn_of_empty((*path, name), problems)
-            return replace(
-                first,
-                **{
-                    name: _merged(getattr(first, name), getattr(second, name), (*path, name), problems)
-                    for name in said
-                },
+class _Merge:
+    def __init__(self, rules: MergeRules, problems: Problems) -> None:
+        self._is_docker = rules is MergeRules.DOCKER
+        self._whole = _WHOLE[rules]
+        self._problems = problems
+
+    def values(self, first: Any, second: Any, path: Path) -> Any:
+        match first, second:
+            case ComposeLogging(driver=old), ComposeLogging(driver=new) if old and new and old != new:
+                return second
+            case ComposeUlimit(), ComposeUlimit():
+                return second
+            case msgspec.Struct(), msgspec.Struct():
+                return self._structs(first, second, path)
+            case dict(), dict():
+                return self._maps(first, second, path)
+            case tuple(), tuple() if path[-1] not in self._whole:
+                return self._lists(first, second, path[-1])
+            case _:
+                return second
+
+    def _structs(self, first: msgspec.Struct, second: msgspec.Struct, path: Path) -> Any:
+        unsaid, said = type(second)(), dict[str, Any]()
+        for name in second.__struct_fields__:
+            old, new, empty = getattr(first, name), getattr(second, name), getattr(unsaid, name)
+            if new != empty or isinstance(new, dict | msgspec.Struct):
+                said[name] = self.values(old, new, (*path, name))
+            elif old != empty and self._is_docker:
+                self._warn_of_empty((*path, name))
+        return replace(first, **said)
+
+    def _maps(self, first: dict[str, Any], second: dict[str, Any], path: Path) -> dict[str, Any]:
+        found = dict(first)
+        for key, value in second.items():
+            at = (*path, key)
+            if self._is_docker and found.get(key) and not value:
+                self._warn_of_empty(at)
+            else:
+                found[key] = self.values(found[key], value, at) if key in found else value
+        return found
+
+    def _lists(self, first: tuple[Any, ...], second: tuple[Any, ...], key: str) -> tuple[Any, ...]:
+        if type(second[0]) not in (
+            ComposePort,
+            ComposeServiceVolume,
+            ComposeServiceFile,
+            ComposeGenericResource,
+        ):
+            return (*first, *(entry for entry in second if entry not in first))
+        return (*(old for old in first if not any(self._replaces(new, old, key) for new in second)), *second)
+
+    def _replaces(self, new: Any, old: Any, key: str) -> bool:
+        """Return whether an entry of a list takes the place of an earlier one."""
+        match new:
+            case ComposePort(published=0):
+                return bool(new == old)
+            case ComposePort():
+                meets = self._is_docker or new.host_ip == old.host_ip or not (new.host_ip and old.host_ip)
+                return meets and (new.published, new.protocol) == (old.published, old.protocol)
+            case ComposeServiceFile():
+                targets = {join(_FOLDERS[key], each.target or each.source) for each in (new, old)}
+                return len(targets) == 1 or (self._is_docker and new.source == old.source)
+            case ComposeGenericResource():
+                return bool(new.discrete_resource_spec.kind == old.discrete_resource_spec.kind)
+            case _:
+                return bool(new.target == old.target)
+
+    def _warn_of_empty(self, path: Path) -> None:
+        """Warn if the later file has a value at this path, and it is empty."""
+        place, service = self._problems.places.get(path), self._problems.places.get(path[:2])
+        if place and service and place.file == service.file:
+            remedy = "write !override or !reset before it"
+            self._problems.warn(
+                place, path, f"this is empty, so the earlier value stays, as in Docker; {remedy}"
             )
-        case dict(), dict():
-            return _merged_maps(first, second, path, problems)
-        case tuple(), tuple() if path[-1] not in _WHOLE:
-            return _merged_lists(first, second)
-        case _:
-            return second
-
-
-def _warn_of_empty(path: Path, problems: Problems) -> None:
-    """Warn if the later file has a value at this path, and it is empty."""
-    place, service = problems.places.get(path), problems.places.get(path[:2])
-    if place and service and place.file == service.file:
-        problems.warn(place, path, "this is empty, so the earlier value stays, as in Docker; change it there")
-
-
-def _merged_maps(
-    first: dict[str, Any], second: dict[str, Any], path: Path, problems: Problems
-) -> dict[str, Any]:
-    found = dict(first)
-    for key, value in second.items():
-        at = (*path, key)
-        if found.get(key) and not value:
-            _warn_of_empty(at, problems)
-        else:
-            found[key] = _merged(found[key], value, at, problems) if key in found else value
-    return found
-
-
-def _merged_lists(first: tuple[Any, ...], second: tuple[Any, ...]) -> tuple[Any, ...]:
-    key = _KEYS.get(type(second[0]))
-    if key is None:
-        return (*first, *(entry for entry in second if entry not in first))
-    replaced = {key(entry) for entry in second}
-    return (*(entry for entry in first if key(entry) not in replaced), *second)

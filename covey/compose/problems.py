@@ -42,15 +42,25 @@ def in_order(problems: Iterable[Problem]) -> tuple[Problem, ...]:
     return tuple(sorted(problems, key=lambda each: (each.place.file, each.place.line, each.place.column)))
 
 
-class StackError(InvalidArgument):
-    """Stack files that cannot be used. The message has one line for each of `problems`."""
+class LimitExceeded(InvalidArgument):
+    """A stack is larger than a limit allows. Reading stops at once, and no other problems are collected."""
 
-    def __init__(self, problems: tuple[Problem, ...]) -> None:
+
+class StackError(InvalidArgument):
+    """Stack files that cannot be used. The message has one line for each of `problems`; `warnings` can explain them."""
+
+    def __init__(self, problems: tuple[Problem, ...], warnings: tuple[Problem, ...] = ()) -> None:
         self.problems = problems
+        self.warnings = warnings
         shown = [str(problem) for problem in problems[: limits.stack_problems_shown_max]]
         if len(problems) > len(shown):
             shown.append(f"and {len(problems) - len(shown)} more problems")
         super().__init__("\n".join(shown))
+
+    @classmethod
+    def at(cls, place: Place, path: Path, message: str) -> "StackError":
+        """Return the error of a single problem."""
+        return cls((Problem(place, ".".join(path), message),))
 
 
 class Problems:
@@ -62,6 +72,9 @@ class Problems:
         self.places = dict[Path, Place]()
         self.variables = dict[Path, str]()
         """What the file has at each path where variables were filled in."""
+        self.relative_binds = set[str]()
+        """The sources of bind mounts that were written as relative paths."""
+        self._warned_once = set[str]()
         self._wrong = set[Path]()
         self._around_wrong = set[Path]()
 
@@ -80,6 +93,12 @@ class Problems:
         """Note something that has no effect, or not the expected one."""
         self.warnings[Problem(place, ".".join(path), message)] = None
 
+    def warn_once(self, place: Place, path: Path, message: str) -> None:
+        """Warn, unless the same was said of another place."""
+        if message not in self._warned_once:
+            self._warned_once.add(message)
+            self.warn(place, path, message)
+
     def place_of(self, path: Path) -> Place:
         """Find where the value at a path stands, or the nearest value around it."""
         while path and path not in self.places:
@@ -96,10 +115,16 @@ class Problems:
         """Return a context in which errors are noted as those of this value; then the code after it goes on."""
         return _Collecting(self, place, path)
 
+    def errors_to_warnings(self, prefix: str) -> None:
+        """Let the errors so far be warnings."""
+        for each in self.errors:
+            self.warnings[Problem(each.place, each.key, prefix + each.message)] = None
+        self.errors.clear()
+
     def check(self) -> None:
         """Raise `StackError` if there are errors."""
         if self.errors:
-            raise StackError(in_order(self.errors))
+            raise StackError(in_order(self.errors), in_order(self.warnings))
 
 
 class _Collecting:
@@ -112,6 +137,10 @@ class _Collecting:
         """Begin."""
 
     def __exit__(self, kind: object, error: BaseException | None, trace: object) -> bool:
+        if isinstance(error, LimitExceeded):
+            raise StackError.at(self._place, self._path, str(error)) from None
+        if isinstance(error, StackError):  # it has its place, and ends the reading
+            return False
         if isinstance(error, Refused) and not self._problems.has_error(self._path):
             self._problems.error(self._place, self._path, str(error))
         return isinstance(error, Refused)

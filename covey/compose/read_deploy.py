@@ -57,8 +57,15 @@ _UPDATE = part(
 )
 
 
-def _preference(item: StackItem) -> ComposePreference:
+def _preference(item: StackItem) -> ComposePreference | None:
+    """Read a preference. Swarm accepts any text, and ignores what is no label."""
     found = _PREFERENCE(item)
+    if found.spread and not placement.is_spread(found.spread):
+        item.warn(
+            f"{found.spread!r} has no effect, as in Docker: tasks are spread over the nodes anyway; "
+            "leave it out, or name a label such as node.labels.zone"
+        )
+        return None
     placement.preference(f"spread={found.spread}")
     return found
 
@@ -69,7 +76,7 @@ _PLACEMENT = part(
     ComposePlacement,
     {
         "constraints": each(checked(constraint.parse)),
-        "preferences": each(_preference),
+        "preferences": lambda item: tuple(filter(None, each(_preference)(item))),
         "max_replicas_per_node": count,
     },
     _MISPLACED,
@@ -92,14 +99,14 @@ def generic(kind: str, value: int) -> ComposeGenericResource:
     return ComposeGenericResource(ComposeDiscreteResource(kind, value))
 
 
-def device(item: StackItem) -> ComposeGenericResource:
+def device(item: StackItem, capabilities: tuple[str, ...] = ()) -> ComposeGenericResource:
     """Read a reservation of devices as one of generic resources: a GPU is `gpu`, anything else its first capability."""
-    wanted, capabilities = 0, tuple[str, ...]()
+    wanted = 0
     for key, entry in item.entries():
         match key:
             case "capabilities":
                 capabilities = tuple(word for each in entry.items() for word in texts(each))
-            case "count" if entry.node.value == "all":
+            case "count" if entry.node.value in ("all", -1):
                 entry.warn("a number of devices is reserved for each task, here 1; write the number")
             case "count":
                 wanted = count(entry)

@@ -40,9 +40,10 @@ def volume(item: StackItem) -> ComposeServiceVolume:
         return found
     if not found.source:
         raise InvalidArgument("a bind mount needs a source: the path on the node")
-    return ComposeServiceVolume(
-        "bind", item.scope.absolute(found.source), found.target, found.read_only, found.bind
-    )
+    source = item.scope.absolute(found.source)
+    if source != found.source:
+        item.problems.relative_binds.add(source)
+    return ComposeServiceVolume("bind", source, found.target, found.read_only, found.bind)
 
 
 def _short_volume(item: StackItem) -> ComposeServiceVolume:
@@ -149,6 +150,13 @@ def published(item: StackItem) -> tuple[ComposePort, ...]:
 
 
 def _short_port(said: str) -> tuple[ComposePort, ...]:
+    """Unlike `--publish`, files can have an empty address, as `${BIND:-}:80:80` gives, or IPv6 without brackets."""
+    address, *numbers = said.rsplit(":", 2)
+    if len(numbers) == 2 and "=" not in said:
+        if not address:
+            said = ":".join(numbers)
+        elif ":" in address and "[" not in address:
+            said = ":".join((f"[{address}]", *numbers))
     return tuple(_port(each) for each in ports.publish(said))
 
 

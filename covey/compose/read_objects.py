@@ -6,7 +6,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-from covey.model import network_options, predefined
+from covey.model import predefined
 from covey.parse import addresses
 
 from .items import Reader, StackItem, each, pairs, part, text, truth, word
@@ -44,11 +44,16 @@ def _subnet(item: StackItem) -> str:
     return addresses.subnet(text(item))
 
 
+def _ip_range(item: StackItem) -> str:
+    """Read a range of addresses. As in Docker, any address in it can stand for it: 10.5.1.1/24."""
+    return addresses.subnet(text(item), strict=False)
+
+
 _SUBNET = part(
     ComposeSubnet,
     {
         "subnet": _subnet,
-        "ip_range": _subnet,
+        "ip_range": _ip_range,
         "gateway": _address,
         "aux_addresses": pairs,
     },
@@ -69,8 +74,6 @@ def _network_driver(item: StackItem) -> str:
     if found == predefined.BRIDGE:
         item.warn("this network is an overlay network, which spans the cluster; leave the driver out")
         return ""
-    if found and found not in network_options.DRIVERS:
-        raise InvalidArgument(f"{found!r} is not supported; use {' or '.join(network_options.DRIVERS)}")
     return found
 
 
@@ -91,15 +94,9 @@ _NETWORK = part(
 )
 
 
-def _volume_driver(item: StackItem) -> str:
-    if (found := text(item)) not in ("", "local"):
-        raise InvalidArgument(f"{found!r} is not supported; use local, whose driver_opts can mount NFS")
-    return found
-
-
 _VOLUME = part(
     ComposeVolume,
-    {"name": text, "driver": _volume_driver, "driver_opts": pairs, "external": _external, "labels": pairs},
+    {"name": text, "driver": text, "driver_opts": pairs, "external": _external, "labels": pairs},
 )
 _FILE: dict[str, Reader] = {
     "name": text,

@@ -7,10 +7,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-from covey.io.text_files import decode_text
-from covey.model.log_limits import log_limits
-from covey.model.specs import LogConfig
-from covey.parse import addresses, container, environment
+from covey.model import predefined
+from covey.parse import addresses, container
 from covey.parse.labelled_options import DATA_WAIT, LINGER
 
 from .items import (
@@ -33,10 +31,11 @@ from .items import (
     truth,
     word,
 )
-from .read_deploy import cpus, deploy, generic
+from .read_deploy import cpus, deploy, device, generic
 from .read_mounts import file_of_service, published, tmpfs, volume
 from .stack import (
     PASS_THROUGH,
+    STARTED,
     Bytes,
     ComposeDependency,
     ComposeDeploy,
@@ -59,7 +58,6 @@ NO_EFFECT: Mapping[str, str] = {
     "cgroup": "leave it out",
     "cgroup_parent": "leave it out",
     "cgroupns_mode": "leave it out",
-    "container_name": "other services find this one by its name; for another name use networks.NETWORK.aliases",
     "cpu_count": _LIMITS,
     "cpu_percent": _LIMITS,
     "cpu_period": _LIMITS,
@@ -84,7 +82,6 @@ NO_EFFECT: Mapping[str, str] = {
     "mem_swappiness": _LIMITS,
     "memswap_limit": _LIMITS,
     "models": "run the model as a service",
-    "network_mode": "use networks, with an external one called host for the node's own network",
     "oom_kill_disable": "use oom_score_adj",
     "pid": "leave it out",
     "platform": "use a constraint such as node.platform.arch == arm64 in deploy.placement",
@@ -164,7 +161,7 @@ _DEPENDENCY = part(
 
 def _depends_on(item: StackItem) -> dict[str, ComposeDependency]:
     is_list = isinstance(item.node.value, list)
-    return named(ComposeDependency())(item) if is_list else by_name(_DEPENDENCY)(item)
+    return named(STARTED)(item) if is_list else by_name(_DEPENDENCY)(item)
 
 
 _NETWORK = part(
@@ -188,6 +185,14 @@ def _networks(item: StackItem) -> dict[str, ComposeServiceNetwork]:
     return named(ComposeServiceNetwork())(item) if is_list else by_name(_NETWORK)(item)
 
 
+def _network_mode(item: StackItem) -> str:
+    said = item.node.value
+    if said in (predefined.HOST, ""):
+        return str(said)
+    item.warn("this has no effect; use networks. Only host can count, for the node's own network")
+    return ""
+
+
 _LIMIT = part(ComposeUlimit, {"soft": number, "hard": number})
 
 
@@ -202,7 +207,8 @@ def _ulimit(item: StackItem) -> ComposeUlimit:
 
 def _extra_hosts(item: StackItem) -> tuple[str, ...]:
     if isinstance(item.node.value, dict):
-        return tuple(sorted(addresses.host_entry(f"{name}={ip}") for name, ip in pairs(item).items()))
+        known = by_name(texts)(item)
+        return tuple(sorted(addresses.host_entry(f"{name}={ip}") for name in known for ip in known[name]))
     found = list[str]()
     for said in texts(item):
         if ":" in said or "=" in said:
@@ -242,25 +248,10 @@ def _security(item: StackItem) -> tuple[str, ...]:
     return tuple(found)
 
 
-_LOGGING = part(ComposeLogging, {"driver": text, "options": pairs})
-
-
-def _logging(item: StackItem) -> ComposeLogging:
-    """Read how logs are kept. Options that only decorate Docker's log files are left out."""
-    found = _LOGGING(item)
-    if found.driver in ("", "json-file", "local"):
-        for option in found.options.keys() - {"max-size", "max-file"}:
-            path = (*item.path, "options", option)
-            item.problems.warn(
-                item.problems.place_of(path), path, "this has no effect; use max-size and max-file"
-            )
-        kept = {key: value for key, value in found.options.items() if key in ("max-size", "max-file")}
-        found = replace(found, options=kept)
-    log_limits(LogConfig(found.driver, found.options))
-    return found
-
-
 def _gpus(item: StackItem) -> int:
+    if isinstance(item.node.value, list):
+        wanted = each(lambda entry: device(entry, ("gpu",)))(item)
+        return sum(resource.discrete_resource_spec.value for resource in wanted)
     if item.node.value == "all":
         item.warn("a number of generic resources is reserved for each task, here gpu=1; write the number")
         return 1
@@ -278,38 +269,43 @@ def _env_file(item: StackItem) -> dict[str, str | None]:
             is_map = isinstance(entry.node.value, dict)
             said: dict[str, Any] = fields(entry, _ENV_FILE) if is_map else {"path": text(entry)}
             path = entry.scope.absolute(said.get("path", ""))
-            data = entry.scope.read(path, said.get("required", True))
-            if data is not None:
-                lines = environment.env_file(decode_text(data, path), path, entry.scope.shell)
-                for line in lines:
-                    name, _, value = line.partition("=")
-                    found[name] = value
+            required, raw = said.get("required", True), bool(said.get("format"))
+            found |= entry.scope.variables.env_file(path, required=required, raw=raw)
     return found
 
 
 def _with_values(item: StackItem, variables: Mapping[str, str | None]) -> dict[str, str | None]:
     """Fill in variables without a value from the shell, and as Docker does, also those with an empty one."""
-    found = dict[str, str | None]()
+    found, shell = dict[str, str | None](), item.scope.variables.shell
     for name, value in variables.items():
-        if not value and name in item.scope.shell:
-            if value is not None and item.scope.shell[name]:
+        if not value and name in shell:
+            if value is not None and shell[name]:
                 place = item.problems.place_of((*item.path, "environment", name))
                 item.problems.warn(
                     place,
                     (*item.path, "environment", name),
                     "this is empty, so it has the shell's value, as in Docker",
                 )
-            found[name] = item.scope.shell[name]
+            found[name] = shell[name]
         else:
-            found[name] = item.scope.lookup(name) if value is None else value
+            found[name] = item.scope.variables.lookup(name) if value is None else value
     return found
+
+
+_REFRESH = re.compile("refresh|daily|weekly|every_.+")
 
 
 def _pull_policy(item: StackItem) -> str:
     policy = text(item)
-    if policy not in ("", "always", "missing", "if_not_present", "never"):
+    if policy in ("always", "never"):
+        return policy
+    if policy == "build":
+        item.warn(f"build has no effect, so nodes pull the image if it is missing; {NO_EFFECT['build']}")
+    elif _REFRESH.fullmatch(policy):
+        item.warn(f"{policy} has no effect: each deploy looks for a new image of the tag; leave it out")
+    elif policy not in ("", "missing", "if_not_present"):
         raise InvalidArgument(f"{policy!r} is not always, missing, if_not_present or never")
-    return "" if policy in ("missing", "if_not_present") else policy
+    return ""
 
 
 _READERS_BY_TYPE: Mapping[Any, Reader] = {
@@ -331,12 +327,14 @@ _OWN: Mapping[str, Reader] = {
     "ports": published,
     "volumes": each(volume),
     "networks": _networks,
+    "network_mode": _network_mode,
+    "container_name": text,
     "secrets": each(file_of_service),
     "configs": each(file_of_service),
     "depends_on": _depends_on,
     "deploy": deploy,
     "healthcheck": _health,
-    "logging": _logging,
+    "logging": part(ComposeLogging, {"driver": text, "options": pairs}),
     "restart": _restart,
     "stop_grace_period": duration,
     "init": truth,
@@ -369,22 +367,22 @@ _ELSEWHERE: Mapping[str, Reader] = {
 """Keys whose values belong to fields with other names. Most are those of plain Compose files."""
 
 
-def service(item: StackItem) -> ComposeService:
-    """Read a service. What it extends is not in it yet."""
+def service(item: StackItem) -> tuple[ComposeService, dict[str, str | None]]:
+    """Read one definition of a service, and apart from it the variables of its env files."""
     found = fields(item, {**_OWN, **_ELSEWHERE}, NO_EFFECT)
     own = ComposeService(**{key: value for key, value in found.items() if key in _OWN})
-    variables = _with_values(item, found.get("env_file", {})) | _with_values(item, own.environment)
     security = ("no-new-privileges",) if found.get("no_new_privileges") else ()
     _warn_of_short_keys(item, own.deploy, found)
-    return replace(
+    complete = replace(
         own,
-        environment=variables,
+        environment=_with_values(item, own.environment),
         volumes=(*own.volumes, *found.get("tmpfs", ())),
         security_opt=(*own.security_opt, *security),
         deploy=_with_short_keys(own.deploy, found),
         data_wait=found.get(DATA_WAIT.key, ""),
         linger=found.get(LINGER.key, ""),
     )
+    return complete, _with_values(item, found.get("env_file", {}))
 
 
 def _warn_of_short_keys(item: StackItem, deploy: ComposeDeploy, found: Mapping[str, Any]) -> None:

@@ -12,6 +12,8 @@ from msgspec import Struct, field
 
 from covey.parse.labelled_options import DATA_WAIT, LINGER, LabelledOption
 
+DEFAULT_NETWORK = "default"
+
 
 class Nanoseconds(int):
     """Nanoseconds, printed like `1m30s`."""
@@ -99,9 +101,13 @@ class ComposeServiceNetwork(ComposePart, frozen=True):
 
 
 class ComposeDependency(ComposePart, frozen=True):
-    """What a service waits for in one that it depends on."""
+    """What a service waits for in one that it depends on. No condition is as good as `service_started`."""
 
-    condition: str = "service_started"
+    condition: str = ""
+
+
+STARTED = ComposeDependency("service_started")
+"""What a name in the list `depends_on` stands for."""
 
 
 class ComposeHealthCheck(ComposePart, frozen=True):
@@ -222,6 +228,8 @@ class ComposeService(ComposePart, frozen=True):
     ports: tuple[ComposePort, ...] = ()
     volumes: tuple[ComposeServiceVolume, ...] = ()
     networks: dict[str, ComposeServiceNetwork] = {}
+    network_mode: str = ""
+    container_name: str = ""
     secrets: tuple[ComposeServiceFile, ...] = ()
     configs: tuple[ComposeServiceFile, ...] = ()
     depends_on: dict[str, ComposeDependency] = {}

@@ -11,18 +11,17 @@ from typing import Any
 
 import yaml
 from msgspec import Struct
+from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import InvalidArgument
 
-from .problems import Place, Problems
+from .problems import Path, Place, Problems
 from .scalars import Scalar, resolve
 
 _MERGE = "<<"
-_KNOWN_TAGS = ("str", "!", "int", "float", "bool", "null", "timestamp", "seq", "map")
-_TAG_REMEDIES = dict.fromkeys(
-    ("!reset", "!override"), "values of earlier files are merged as without it, so change them there"
-)
+_RESET, _OVERRIDE = "!reset", "!override"
+_KNOWN_TAGS = ("str", "!", "int", "float", "bool", "null", "timestamp", "seq", "map", _RESET, _OVERRIDE)
 _STANDARD_TAG = "tag:yaml.org,2002:"
 _TYPOGRAPHIC = re.compile("[\u201c\u201d\u201e\u201f\u2018\u2019\u201a\u00ab\u00bb]")
 _LOADER: Any = getattr(yaml, "CLoader", yaml.Loader)  # its events only; nothing is constructed
@@ -32,6 +31,8 @@ class YamlNode(Struct, gc=False):
     """A value of the file. `source` is the text of a scalar as written, and `quoted` whether it had quotes.
 
     The entries of a map also have the places of their keys, in `keys`. `size` is the number of nodes in it.
+
+    `tag` is `!reset` or `!override`. `tagged` are the keys of a map whose values have one. A `!reset` has no entry.
     """
 
     place: Place
@@ -40,6 +41,33 @@ class YamlNode(Struct, gc=False):
     quoted: bool = False
     keys: dict[str, Place] = {}
     size: int = 1
+    tag: str = ""
+    tagged: tuple[str, ...] = ()
+
+    def get(self, key: str) -> "YamlNode | None":
+        """Return the value of a key, if this is a map that has it."""
+        return self.value.get(key) if isinstance(self.value, dict) else None
+
+    def tagged_paths(self) -> Iterator[Path]:
+        """Yield the paths below this node at which `!reset` or `!override` take back earlier values."""
+        yield from ((key,) for key in self.tagged)
+        for key, node in self.value.items() if isinstance(self.value, dict) else ():
+            if isinstance(node.value, dict):
+                yield from ((key, *path) for path in node.tagged_paths())
+
+    def without(self, path: Path) -> "YamlNode":
+        """Return the node without the key at a path. In a list, the entries `KEY` and `KEY=VALUE` are that key."""
+        key, rest = path[0], path[1:]
+        if isinstance(self.value, list) and not rest:
+            return replace(self, value=[each for each in self.value if not each._has_name(key)])
+        if not isinstance(self.value, dict) or key not in self.value:
+            return self
+        if rest:
+            return replace(self, value=self.value | {key: self.value[key].without(rest)})
+        return replace(self, value={name: node for name, node in self.value.items() if name != key})
+
+    def _has_name(self, name: str) -> bool:
+        return isinstance(self.value, str) and self.value.partition("=")[0] == name
 
 
 def parse_yaml(text: str, file: str, problems: Problems) -> YamlNode:
@@ -114,17 +142,15 @@ class _Builder:
         if event.anchor:
             self._anchors[event.anchor] = None
         if event.tag and str(event.tag).removeprefix(_STANDARD_TAG) not in _KNOWN_TAGS:
-            self._problems.warn(
-                place,
-                (),
-                f"the tag {event.tag} has no effect; {_TAG_REMEDIES.get(event.tag, 'leave it out')}",
-            )
+            self._problems.warn(place, (), f"the tag {event.tag} has no effect; leave it out")
         if isinstance(event, yaml.ScalarEvent):
             node = self._scalar(event, place)
         elif isinstance(event, yaml.SequenceStartEvent):
             node = self._list(events, place, depth)
         else:
             node = self._map(events, place, depth)
+        if event.tag in (_RESET, _OVERRIDE):
+            node.tag = event.tag
         self._built += 1
         if max(node.size, self._built) > limits.stack_values_max:
             raise InvalidArgument(
@@ -147,7 +173,7 @@ class _Builder:
     def _scalar(self, event: Any, place: Place) -> YamlNode:
         text: str = event.value
         tag = str(event.tag or "").removeprefix(_STANDARD_TAG)
-        is_text = tag in ("str", "!") or (bool(event.style) and tag in ("", "binary"))
+        is_text = tag in ("str", "!") or (bool(event.style) and tag in ("", "binary", _OVERRIDE))
         if not event.style and text[:1] and _TYPOGRAPHIC.match(text) and _TYPOGRAPHIC.match(text[-1]):
             self._problems.warn(
                 place, (), f"the typographic quotes are a part of the value {text}; write \" or ' around it"
@@ -157,11 +183,20 @@ class _Builder:
     def _list(self, events: Iterator[Any], place: Place, depth: int) -> YamlNode:
         items = list[YamlNode]()
         while not isinstance(event := next(events), yaml.SequenceEndEvent):
-            items.append(self.build(events, event, depth + 1))
+            item = self.build(events, event, depth + 1)
+            if item.tag:
+                self._problems.warn(
+                    item.place,
+                    (),
+                    f"{item.tag} takes back no single entry of a list; write !override before the whole list",
+                )
+            if item.tag != _RESET:
+                items.append(item)
         return YamlNode(place, items, size=1 + sum(item.size for item in items))
 
     def _map(self, events: Iterator[Any], place: Place, depth: int) -> YamlNode:
         entries, keys, merged = dict[str, YamlNode](), dict[str, Place](), list[YamlNode]()
+        tagged = list[str]()
         while not isinstance(event := next(events), yaml.MappingEndEvent):
             at = self.place(event)
             key = self.build(events, event, depth + 1)
@@ -176,14 +211,19 @@ class _Builder:
                 keys[name] = at
                 if name == _MERGE and not key.quoted:
                     merged += self._merged_maps(value)
-                else:
+                    continue
+                if value.tag:
+                    tagged.append(name)
+                if value.tag != _RESET:
                     entries[name] = value
         for other in merged:  # keys of the map itself count first, then those of earlier maps
             assert isinstance(other.value, dict)
-            for name, value in other.value.items():
-                if name not in entries:
-                    entries[name], keys[name] = value, other.keys[name]
-        return YamlNode(place, entries, keys=keys, size=1 + sum(value.size for value in entries.values()))
+            new = {name: at for name, at in other.keys.items() if name not in keys}
+            entries |= {name: value for name, value in other.value.items() if name in new}
+            tagged += (name for name in other.tagged if name in new)
+            keys |= new
+        size = 1 + sum(value.size for value in entries.values())
+        return YamlNode(place, entries, keys=keys, size=size, tagged=tuple(tagged))
 
     def _merged_maps(self, value: YamlNode) -> list[YamlNode]:
         maps = value.value if isinstance(value.value, list) else [value]

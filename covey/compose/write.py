@@ -8,7 +8,7 @@ import yaml
 from covey.model.quantity import duration_text, size_text
 
 from .scalars import resolve
-from .stack import Bytes, ComposeDependency, ComposeServiceNetwork, FileMode, Nanoseconds, Stack
+from .stack import STARTED, Bytes, ComposeServiceNetwork, FileMode, Nanoseconds, Stack
 
 _TAG = "tag:yaml.org,2002:"
 _ALWAYS = ("type",)  # of a volume: Docker wants to know
@@ -50,7 +50,7 @@ def _node(value: Any) -> Any:
 
 def _map(value: dict[str, Any]) -> Any:
     """Return the node of a map. Networks and dependencies without settings are a list, which Docker reads, too."""
-    if value and all(each in (ComposeServiceNetwork(), ComposeDependency()) for each in value.values()):
+    if value and all(each in (ComposeServiceNetwork(), STARTED) for each in value.values()):
         return _node(tuple(value))
     entries = [(_text(key), _node(each)) for key, each in value.items()]
     return yaml.MappingNode(f"{_TAG}map", entries, flow_style=not value)

@@ -24,6 +24,11 @@ def name_fault(name: str) -> str:
     )
 
 
+def is_alias(text: str) -> bool:
+    """Return whether a service can have this alias on a network: a DNS name, with or without a domain."""
+    return len(text) <= limits.alias_length_chars_max and not any(map(name_fault, text.split(".")))
+
+
 def place_name(kind: ServiceModeKind, task: Task) -> str:
     """Return the slot of a task as text (the first one of a job is 0), or its node for a global service."""
     return task.node_id if kind.everywhere else str(task.slot)

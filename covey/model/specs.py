@@ -468,6 +468,8 @@ class ServiceSpec(Spec, frozen=True):
     rollback: UpdateConfig = UpdateConfig()
     endpoint: Annotated[EndpointSpec, _NO_PREFIX] = EndpointSpec()
     depends_on: Annotated[tuple[Dependency, ...], Option(since=2, managers_only=True)] = ()
+    grants: Annotated[tuple[str, ...], Option(since=3, label="allow", managers_only=True)] = ()
+    """What the service has by `covey stack deploy --allow`. Later deploys of its stack find the grants here."""
 
 
 def files_of(spec: ServiceSpec) -> tuple[FileReference, ...]:

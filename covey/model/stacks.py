@@ -18,6 +18,11 @@ NAMESPACE_LABEL: Final = "com.docker.stack.namespace"
 IMAGE_LABEL: Final = "com.docker.stack.image"
 """Has the image of a service as the stack file names it."""
 
+HOST_NETWORK: Final = "host-network"
+
+GRANTS: Final = (HOST_NETWORK,)
+"""The kinds of access to nodes that `covey stack deploy --allow` can give to the keys of stack files."""
+
 
 def stack_of(labels: Mapping[str, str]) -> str:
     """Return the name of the stack to which something belongs; empty if it belongs to none."""

@@ -57,10 +57,10 @@ def address(text: str) -> str:
         raise InvalidArgument(f"{text!r} is not an IP address, such as 10.0.0.7 or fd00::7") from None
 
 
-def subnet(text: str) -> str:
-    """Parse a subnet such as 10.1.0.0/24. Its host bits must be zero."""
+def subnet(text: str, *, strict: bool = True) -> str:
+    """Parse a subnet such as 10.1.0.0/24. If `strict`, its host bits must be zero."""
     try:
-        return str(ipaddress.ip_network(text))
+        return str(ipaddress.ip_network(text, strict))
     except ValueError as error:
         raise InvalidArgument(f"{text!r} is not a subnet ({error}): {_meant(text)}") from None
 

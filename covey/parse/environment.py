@@ -27,8 +27,14 @@ def env_file(content: str, name: str, environment: Mapping[str, str]) -> list[st
             continue
         try:
             read = variable(stripped, environment)
-        except InvalidArgument as error:
-            raise InvalidArgument(f"{name}, line {number}: {error}") from error
+        except InvalidArgument:
+            remedy = (
+                "leave out export" if stripped.startswith("export ") else "the name is empty or has spaces"
+            )
+            shown = stripped.partition("=")[0] + (
+                "=..." if "=" in stripped else ""
+            )  # the value can be a password
+            raise InvalidArgument(f"{name}, line {number}: {shown!r} is not NAME=VALUE: {remedy}") from None
         if read is not None:
             found.append(read)
     return found

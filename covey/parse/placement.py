@@ -14,10 +14,15 @@ def constraint(text: str) -> str:
     return str(constraints.parse(text))
 
 
+def is_spread(text: str) -> bool:
+    """Return whether tasks can be spread over the values of this: a label of nodes or engines."""
+    return _SPREAD.fullmatch(text) is not None
+
+
 def preference(text: str) -> SpreadPreference:
     """Parse a placement preference such as `spread=node.labels.zone`."""
     key, _, value = text.partition("=")
-    if key.strip() != "spread" or not _SPREAD.fullmatch(value):
+    if key.strip() != "spread" or not is_spread(value):
         raise InvalidArgument(f"{text!r} is not a preference: write it like spread=node.labels.zone")
     return SpreadPreference(value)
 

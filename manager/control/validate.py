@@ -16,6 +16,7 @@ from covey.model.specs import (
     TaskSpec,
     published_twice,
 )
+from covey.model.stacks import GRANTS
 from covey.model.states import Affinity, EndpointMode, MeshMode, Protocol, PublishMode
 
 from .containers import check_container
@@ -48,6 +49,9 @@ def check_service(spec: ServiceSpec, vxlan_port: int = limits.vxlan_port) -> Non
     _check_endpoint(spec.endpoint)
     _check_own_ports(spec.endpoint, vxlan_port)
     _check_dependencies(spec)
+    for grant in spec.grants:
+        if grant not in GRANTS:
+            raise invalid("allow", grant, f"is not known; use {', '.join(GRANTS)}")
 
 
 def check_node(spec: NodeSpec) -> None:

@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.names import name_fault
+from covey.model.names import is_alias, name_fault
 from covey.option import DeclaredField, Option, fields_of
 
 
@@ -24,8 +24,7 @@ def check_name(field: str, name: str) -> None:
 
 def check_alias(alias: str) -> None:
     """Check a service's alias on a network: a DNS name, with or without a domain."""
-    parts = alias.split(".")
-    if any(map(name_fault, parts)) or len(alias) > limits.alias_length_chars_max:
+    if not is_alias(alias):
         raise invalid(
             "network alias",
             alias,

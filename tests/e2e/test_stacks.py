@@ -149,3 +149,35 @@ def test_updates_prunes_and_failures(dev: DevCluster, shop: StackFolder) -> None
     dev.covey("stack", "rm", "shop")
     assert (dev.rows("service", "ls"), dev.rows("secret", "ls")) == ([], [])
     dev.until_none("remains of tasks", dev.remains)
+
+
+@pytest.mark.campaign
+def test_a_container_name_and_the_host_network(dev: DevCluster, shop: StackFolder) -> None:
+    serving = "mkdir /www; echo I am here > /www/index.html; httpd -f -h /www -p 8000"
+    common = f"image: '{dev.tools}', stop_signal: SIGKILL, deploy: {{update_config: {{monitor: 100ms}}}}"
+
+    def deploy(more: str, *options: str) -> str:
+        server = f"{{{common}, command: [sh, -c, '{serving}'], {more}}}"
+        (shop.folder / "stack.yml").write_text(
+            f"services: {{web: {server}, client: {{{common}, command: idle}}}}"
+        )
+        return shop.run("deploy", *options)
+
+    def on_its_node() -> str:
+        (task,) = dev.running("shop_web")
+        return dev.curl(task.node, 8000)
+
+    assert "--allow host-network" in deploy("network_mode: host")
+    tasks = [task.id for task in dev.running("shop_web")]
+    deploy("network_mode: host, container_name: front")
+    fetch = ("exec", "shop_client", "sh", "-c", "wget -qO- -T 3 http://front:8000 || true")
+    dev.until("an answer by the alias", lambda: "I am here" in dev.covey(*fetch))
+    assert [task.id for task in dev.running("shop_web")] == tasks, "nothing restarts"
+    assert not on_its_node()
+
+    deploy("network_mode: host", "--allow", "host-network")
+    dev.until("an answer at the node's address", lambda: on_its_node() == "I am here")
+    assert "No changes" in deploy("network_mode: host")
+    deploy("network_mode: host", "--revoke", "host-network")
+    assert not on_its_node()
+    dev.covey("stack", "rm", "shop")

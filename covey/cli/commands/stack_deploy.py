@@ -17,14 +17,15 @@ from covey.model.stacks import StackSpecs, stack_of
 
 from ..app import SomeFailedError, print_notes, print_warnings, run
 from ..options import EnumChoice, detach, example
-from ..show.stacks import done_lines, left_over, stack_plan_text
+from ..show.stacks import done_lines, left_over, stack_plan_text, without_values
 from .cluster_warnings import warn_of_cluster
 from .external_parts import check_external, warn_of_external_volumes
 from .find_registry_login import find_registry_login
 from .plan_option import plan_option
 from .remove_stack import wait_for_networks
 from .restore_stack import restore_stack
-from .stack_files import compose_files
+from .stack_files import compose_files, warnings_before_errors
+from .stack_grants import GrantChanges, find_grants, grant_options
 from .wait_for_stack import wait_for_stack
 
 _name = click.argument("name", metavar="[STACK]", required=False)
@@ -45,12 +46,14 @@ _with_registry_auth = click.option(
     epilog=example(
         "covey stack deploy -c stack.yml shop",
         "covey stack deploy -c base.yml -c production.yml --prune shop",
+        "covey stack deploy -c stack.yml --allow host-network home",
         "covey stack deploy --plan -c stack.yml shop",
     )
 )
 @_name
 @compose_files
 @_prune
+@grant_options
 @_resolve_image
 @_with_registry_auth
 @plan_option
@@ -68,6 +71,8 @@ def deploy(
     name: str | None,
     files: Sequence[str],
     prune: bool,
+    allow: Sequence[str],
+    revoke: Sequence[str],
     resolve_image: ResolveImages,
     with_registry_auth: bool,
     planned: bool,
@@ -83,12 +88,12 @@ def deploy(
         raise click.UsageError(
             "--detach and --rollback-on-failure cannot be combined: a failure shows only later"
         )
-    name, specs = _read(files, name)
+    name, specs, corrected = _read(host, files, name, GrantChanges(allow, revoke, prune))
     if with_registry_auth:
         specs = _with_logins(specs)
 
     if planned:
-        _print_plan(host, name, specs, resolve_image, prune=prune)
+        _print_plan(host, name, specs, resolve_image, corrected, prune=prune)
         return
     run(lambda: warn_of_external_volumes(host, specs))
     prunes_later = prune and restores
@@ -149,7 +154,9 @@ def _without_moved_ports(
                 yield replace(spec, endpoint=replace(spec.endpoint, ports=kept))
 
 
-def _print_plan(host: Host, name: str, specs: StackSpecs, resolve: ResolveImages, *, prune: bool) -> None:
+def _print_plan(
+    host: Host, name: str, specs: StackSpecs, resolve: ResolveImages, hidden: Sequence[str], *, prune: bool
+) -> None:
     async def work() -> StackDeployment:
         async with connect(host) as cluster:
             await check_external(cluster, specs)
@@ -162,26 +169,36 @@ def _print_plan(host: Host, name: str, specs: StackSpecs, resolve: ResolveImages
 
     plan = run(work)
     _print_messages(plan, specs, prunes=prune)
-    echo(stack_plan_text(name, plan, specs))
+    echo(stack_plan_text(name, without_values(plan, hidden), specs))
 
 
 @click.command(epilog=example("covey stack diff -c stack.yml shop"))
 @_name
 @compose_files
 @_prune
+@grant_options
 @_resolve_image
 @click.pass_obj
 def diff(
-    host: Host, name: str | None, files: Sequence[str], prune: bool, resolve_image: ResolveImages
+    host: Host,
+    name: str | None,
+    files: Sequence[str],
+    prune: bool,
+    allow: Sequence[str],
+    revoke: Sequence[str],
+    resolve_image: ResolveImages,
 ) -> None:
     """Show what deploying stack files would change, and on which nodes, without changing anything."""
-    name, specs = _read(files, name)
-    _print_plan(host, name, specs, resolve_image, prune=prune)
+    name, specs, corrected = _read(host, files, name, GrantChanges(allow, revoke, prune))
+    _print_plan(host, name, specs, resolve_image, corrected, prune=prune)
 
 
-def _read(files: Sequence[str], name: str | None) -> tuple[str, StackSpecs]:
-    """Read stack files, and print their warnings. Returns the name of the stack, and its specs."""
-    loaded = load_stack(files, os.environ, read_file, os.getcwd())
+def _read(
+    host: Host, files: Sequence[str], name: str | None, grants: GrantChanges
+) -> tuple[str, StackSpecs, list[str]]:
+    """Read stack files, and print their warnings. Returns the name, the specs, and the values of corrected variables."""
+    with warnings_before_errors():
+        loaded = load_stack(files, os.environ, read_file, os.getcwd(), name or "")
     name = name or loaded.stack.name
     if not name:
         raise click.UsageError(
@@ -189,11 +206,19 @@ def _read(files: Sequence[str], name: str | None) -> tuple[str, StackSpecs]:
         )
     if fault := name_fault(name):
         raise click.UsageError(f"the stack name {name!r} {fault}")
-    specs = convert(loaded, name, read_file)
+    with warnings_before_errors():
+        specs = convert(loaded, name, read_file, find_grants(host, name, loaded.stack, grants))
     print_warnings(map(str, loaded.warnings))
     if loaded.from_dotenv:
         print_notes([f"from the file .env, which Docker does not read: {', '.join(loaded.from_dotenv)}"])
-    return name, specs
+    if names := ", ".join(dict(loaded.corrected)):
+        print_warnings(
+            [
+                f"earlier releases of Covey read other values for {names}; they are now read as Compose reads them. "
+                "If a database was set up with such a password, it still has the old one"
+            ]
+        )
+    return name, specs, [value for _, value in loaded.corrected]
 
 
 def _with_logins(specs: StackSpecs) -> StackSpecs:

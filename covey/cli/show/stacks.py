@@ -2,7 +2,10 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from msgspec.structs import replace
+
 from covey.client.views import ServiceDetail, StackAction, StackDeployment, StackStep
+from covey.model.difference import FieldChange
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import IMAGE_LABEL, StackSpecs
 
@@ -28,6 +31,19 @@ def done_lines(name: str, deployment: StackDeployment) -> list[str]:
         if step.action is not StackAction.KEEP
     ]
     return lines or [f"No changes: stack {name} is as in its files."]
+
+
+def without_values(deployment: StackDeployment, values: Sequence[str]) -> StackDeployment:
+    """Hide both sides of the changes that bring in one of these values, which can be passwords. Images stay."""
+
+    def shown(change: FieldChange) -> FieldChange:
+        after = change.after.replace("'\"'\"'", "'")  # commands are quoted for a shell
+        if change.path == "image" or not any(value and value in after for value in values):
+            return change
+        return replace(change, before=change.before and "(hidden)", after="(hidden, corrected)")
+
+    steps = (replace(step, changes=tuple(map(shown, step.changes))) for step in deployment.steps)
+    return replace(deployment, steps=tuple(steps))
 
 
 def stack_plan_text(name: str, deployment: StackDeployment, specs: StackSpecs) -> str:

@@ -11,6 +11,7 @@ from covey.compose import convert
 from covey.compose.read_service import NO_EFFECT
 from covey.compose.stack import PASS_THROUGH, Bytes, ComposeService
 from covey.model.specs import ServiceSpec
+from covey.model.stacks import GRANTS
 from covey.option import DeclaredField, fields_of
 from manager.control.stacks.kept_settings import with_kept_settings
 from tests.support.stack_files import load, reader
@@ -59,6 +60,7 @@ services:
   job:
     image: job:1
     security_opt: [seccomp=unconfined]
+    network_mode: host
     deploy: {mode: replicated-job}
 volumes: {data: {driver: local, driver_opts: {type: tmpfs, device: tmpfs}}}
 secrets: {key: {content: x}}
@@ -86,7 +88,7 @@ SAMPLES: dict[Any, Any] = {
 
 def services(text: str) -> Sequence[ServiceSpec]:
     files = {"profile.json": '{"defaultAction": "SCMP_ACT_ALLOW", "syscalls": []}'}
-    return convert(load(text), "shop", reader(files)).services
+    return convert(load(text), "shop", reader(files), GRANTS).services
 
 
 def unset(values: Sequence[msgspec.Struct], fields: Sequence[DeclaredField]) -> Iterator[DeclaredField]:

@@ -62,11 +62,10 @@ def test_errors_show_the_variables_of_a_value() -> None:
 
 
 def test_keys_without_an_effect_are_named_once_each() -> None:
-    loaded = load(f"{WEB}, links: [db], container_name: x, x-own: 1, depends_on: [nobody]}}}}")
+    loaded = load(f"{WEB}, links: [db], mac_address: x123, x-own: 1, depends_on: [nobody]}}}}")
     assert [str(each) for each in loaded.warnings] == [
         "1.yml:1:32: services.web.links: this has no effect; services reach each other by name on their networks",
-        "1.yml:1:45: services.web.container_name: this has no effect; other services find this one by its name; "
-        "for another name use networks.NETWORK.aliases",
+        "1.yml:1:45: services.web.mac_address: this has no effect; leave it out",
         "1.yml:1:87: services.web.depends_on: the stack has no service 'nobody', so nothing waits for it; "
         "leave it out",
     ]
@@ -74,9 +73,10 @@ def test_keys_without_an_effect_are_named_once_each() -> None:
 
 def test_settings_that_nodes_do_not_have_are_left_out_or_refused() -> None:
     text = """
-services: {web: {image: nginx, logging: {driver: json-file, options: {max-size: 1m, tag: x}}}}
+services:
+  web: {image: nginx, networks: [a], volumes: ["data:/a"], logging: {driver: json-file, options: {max-size: 1m, tag: x}}}
 networks: {a: {driver: bridge}}
-volumes: {a: {driver: local}}
+volumes: {data: {driver: local}}
 """
     loaded = load(text)
     assert loaded.stack.services["web"].logging == ComposeLogging("json-file", {"max-size": "1m"})
@@ -86,7 +86,7 @@ volumes: {a: {driver: local}}
     assert [each.split(": ")[1] for each in said] == [
         "services.web.logging",
         "networks.a.driver",
-        "volumes.a.driver",
+        "volumes.data.driver",
     ]
 
 
@@ -186,12 +186,12 @@ def test_services_extend_others_also_of_other_files() -> None:
     assert problems("services: {a: {extends: b}}")[0].endswith("1.yml has no service 'b'; it has a")
 
 
-def test_included_files_are_in_the_folder_of_the_stack() -> None:
+def test_included_files_are_local_and_form_no_circle() -> None:
     stack = load(
         f"include: [a.yml]\n{WEB}, networks: [n]}}}}", a_yml="services: {db: {image: pg}}\nnetworks: {n: }"
     ).stack
     assert set(stack.services) == {"db", "web"}
-    assert "'../a.yml' is not in /stacks/shop, the folder of the stack" in problems("include: ../a.yml")[0]
+    assert "'oci://a/b' is not a local file" in problems("include: oci://a/b")[0]
     assert (
         "include each other in a circle: 1.yml -> a.yml -> 1.yml"
         in problems("include: a.yml", a_yml="include: 1.yml")[0]
@@ -262,7 +262,8 @@ networks: {default: {labels: [a]}}
     assert (merged.deploy.replicas, limits.cpus, limits.memory) == (0, "2", 5 << 20)
     assert not loaded.stack.networks["default"].internal
     assert [str(each) for each in loaded.warnings] == [
-        "2.yml:6:5: services.dns.tty: this is empty, so the earlier value stays, as in Docker; change it there",
+        "2.yml:6:5: services.dns.tty: this is empty, so the earlier value stays, as in Docker; "
+        "write !override or !reset before it",
         "2.yml:8:19: services.dns.environment.A: this is empty, so the earlier value stays, as in Docker; "
-        "change it there",
+        "write !override or !reset before it",
     ]

@@ -455,6 +455,7 @@ BAD: dict[str, object] = {
     "task.force_update": -1,
     "task.networks[].target": None,  # whether it is there, the store knows
     "task.networks[].aliases": ("a b",),
+    "grants": ("everything",),
     "task.placement.constraints": ("x > 3",),
     "task.placement.preferences[].spread": "zone",
     "task.placement.max_replicas_per_node": -1,

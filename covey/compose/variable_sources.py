@@ -1,0 +1,120 @@
+"""Where variables come from: the shell, `.env` files, the name of the stack, and the env files of services."""
+
+from collections.abc import Mapping, Sequence
+from copy import copy
+from posixpath import join
+
+from covey import limits
+from covey.errors import InvalidArgument
+from covey.io.text_files import decode_text
+from covey.model.names import listed
+from covey.parse import environment
+
+from .dotenv import parse_dotenv
+from .earlier_dotenv import earlier_values
+from .files import ReadFile
+from .problems import Place, Problems, StackError
+from .variables import bounded
+
+PROJECT_NAME = "COMPOSE_PROJECT_NAME"
+
+
+class VariableSources:
+    """The variables of the files in `home`. The shell wins over `.env`, and that over the `.env` of an included folder.
+
+    `from_dotenv` and `corrected` cover the variables that were looked up so far, also in included files.
+    """
+
+    def __init__(self, shell: Mapping[str, str], home: str, read: ReadFile, problems: Problems) -> None:
+        self.shell = shell
+        self.from_dotenv = set[str]()
+        self.corrected = set[tuple[str, str]]()
+        """Names and values of the variables to which earlier releases gave another value, or none."""
+        self.lookup = bounded(self._use)
+        self._read = read
+        self._problems = problems
+        path = join(home, ".env")
+        text = self._text(path, required=False)
+        self._dotenv = parse_dotenv(text, path, shell.get, problems)
+        self._earlier = earlier_values(text, shell.get)
+        self._project = dict[str, str]()
+        self._included = dict[tuple[object, ...], VariableSources]()
+        self._env_files = dict[tuple[str, bool, bool], dict[str, str]]()
+
+    def name_project(self, name: str) -> None:
+        """Let `COMPOSE_PROJECT_NAME` be this name, unless it is set."""
+        self._project[PROJECT_NAME] = name
+
+    def for_included(self, paths: Sequence[str], *, required: bool) -> "VariableSources":
+        """Return the variables of an included file, which has these `.env` files. Later ones win over earlier ones."""
+        key = (required, *paths)
+        if key not in self._included:
+            self._included[key] = self._with_files(paths, required)
+        return self._included[key]
+
+    def _with_files(self, paths: Sequence[str], required: bool) -> "VariableSources":
+        own = dict[str, str]()
+
+        def outer(name: str) -> str | None:
+            return own.get(name) if (known := self._value(name)) is None else known
+
+        for path in paths:
+            own.update(parse_dotenv(self._text(path, required=required), path, outer, self._problems))
+        new = {name: value for name, value in own.items() if self._value(name) is None}
+        if not new:
+            return self
+        inner = copy(self)
+        inner._dotenv, inner._included, inner._env_files = self._dotenv | new, {}, {}
+        inner.lookup = bounded(inner._use)
+        return inner
+
+    def env_file(self, path: str, *, required: bool, raw: bool) -> Mapping[str, str]:
+        """Return the variables of a service's env file, as Docker's stacks read it: each value as it is written."""
+        key = (path, required, raw)
+        if key not in self._env_files:
+            text = self._text(path, required=required)
+            lines = (line.partition("=") for line in environment.env_file(text, path, self.shell))
+            self._env_files[key] = {name: value for name, _, value in lines}
+            if not raw:
+                self._compare_with_compose(text, path, self._env_files[key])
+        return self._env_files[key]
+
+    def _compare_with_compose(self, text: str, path: str, ours: Mapping[str, str]) -> None:
+        try:
+            theirs = parse_dotenv(text, path, self._value, Problems())
+        except StackError as error:
+            outcome = f"refuses line {error.problems[0].place.line}"
+        else:
+            names = [name for name, value in ours.items() if theirs.get(name) != value]
+            names += (name for name in theirs if name not in ours)
+            if not names:
+                return
+            # The further lines of a quoted value look like names here, and can be a key.
+            known = [name for name in names if name in theirs]
+            outcome = f"reads other values for {listed(known, 20)}" if known else "reads other variables"
+        self._problems.warn(
+            Place(path),
+            (),
+            "in an env_file, quotes, comments and $ are a part of the value, as in Docker's stacks, but Compose "
+            f"{outcome}; write values as the program should get them, or say with format: raw that they are so",
+        )
+
+    def _value(self, name: str) -> str | None:
+        return next((each[name] for each in (self.shell, self._dotenv, self._project) if name in each), None)
+
+    def _use(self, name: str) -> str | None:
+        value = self._value(name)
+        if name not in self.shell:
+            if name in self._dotenv:
+                self.from_dotenv.add(name)
+            if value != self._earlier.get(name):
+                self.corrected.add((name, value or ""))
+        return value
+
+    def _text(self, path: str, *, required: bool) -> str:
+        data = self._read(path, required) or b""
+        if len(data) > limits.text_file_bytes_max:
+            raise InvalidArgument(
+                f"{path} is larger than {limits.text_file_bytes_max} bytes; is it the right file?"
+            )
+        return decode_text(data, path)

@@ -1,0 +1,97 @@
+"""What `covey stack` says of stack files, and the grants that a stack remembers."""
+
+from collections.abc import Iterator
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from tests.support.cli_command import covey, listed
+from tests.support.fake_cluster import FakeCluster
+from tests.support.leftovers import prefix
+
+ALLOW, REVOKE = "--allow=host-network", "--revoke=host-network"
+ON_HOST = "{image: web, network_mode: host, ports: ['80']}"
+
+
+@pytest.fixture
+def fake_cluster() -> Iterator[FakeCluster]:
+    with TemporaryDirectory(prefix=f"{prefix()}-files-") as folder, FakeCluster(Path(folder)) as made:
+        yield made
+
+
+def stack(cluster: FakeCluster | None, folder: Path, services: str, *words: str, code: int = 0) -> str:
+    """Run `covey stack WORDS` on a file with these services, and return all that it prints."""
+    (folder / "stack.yml").write_text(f"services: {services}")
+    return "".join(covey(cluster, "stack", *words, "-c", str(folder / "stack.yml"), code=code))
+
+
+def test_the_host_network_needs_a_grant_which_the_stack_remembers(
+    fake_cluster: FakeCluster, tmp_path: Path
+) -> None:
+    def deploy(services: str, *words: str, code: int = 0) -> str:
+        return stack(fake_cluster, tmp_path, services, "deploy", "-d", *words, code=code)
+
+    def on_host() -> set[str]:
+        rows = listed(fake_cluster, "service", "ls")
+        return {row["name"] for row in rows if row["spec"]["task"]["networks"][0]["target"] == "host"}
+
+    one, two, warning = (
+        f"{{a: {ON_HOST}}}",
+        f"{{a: {ON_HOST}, b: {ON_HOST}}}",
+        "unless the stack is deployed with",
+    )
+    assert warning in deploy(one, "shop")
+    assert on_host() == set()
+    assert "ports: this has no effect" in deploy(one, ALLOW, "shop")
+    assert warning not in deploy(two, "shop")
+    assert warning in deploy(one, "other")
+    assert on_host() == {"shop_a", "shop_b"}
+
+    assert "--revoke does not reach shop_b" in deploy(one, REVOKE, "shop", code=1)
+    assert warning in deploy(one, REVOKE, "--prune", "shop")
+    assert warning in deploy(one, "shop")
+    assert on_host() == set()
+
+    assert "leave one out" in deploy(one, ALLOW, REVOKE, "shop", code=2)
+    assert "contradict" in deploy(
+        "{a: {image: a, network_mode: host, networks: [default]}}", ALLOW, "x", code=1
+    )
+    assert "so it is not remembered" in deploy("{a: {image: web}}", ALLOW, "shop")
+
+
+def test_a_container_name_restarts_no_task(fake_cluster: FakeCluster, tmp_path: Path) -> None:
+    stack(fake_cluster, tmp_path, "{a: {image: web}}", "deploy", "-d", "shop")
+    said = stack(fake_cluster, tmp_path, "{a: {image: web, container_name: www}}", "deploy", "-d", "shop")
+    assert said == "Updated service shop_a\n"
+
+
+def test_corrected_variables_are_named_without_their_values(
+    fake_cluster: FakeCluster, tmp_path: Path
+) -> None:
+    """The first deploy has what an earlier release made of the file."""
+    services = "{db: {image: web, environment: [PW], command: [login, '--password=$PW']}}"
+    (tmp_path / ".env").write_text("PW=secret-garbled")
+    assert "earlier releases" not in stack(fake_cluster, tmp_path, services, "deploy", "-d", "shop")
+    (tmp_path / ".env").write_text(r"PW='secret\'s'")
+    for words in (("diff",), ("deploy", "-d")):
+        said = stack(fake_cluster, tmp_path, services, *words, "shop")
+        assert "earlier releases of Covey read other values for PW;" in said
+        assert "secret" not in said.replace(str(tmp_path), "")
+
+
+def test_config_names_what_a_deploy_refuses_and_keeps_its_warnings(tmp_path: Path) -> None:
+    said = stack(
+        None, tmp_path, "{a: {image: a, networks: [my.net]}}\nnetworks: {my.net: }", "config", code=1
+    )
+    assert "networks.my.net: 'STACK_my.net' is not a valid name" in said
+    said = stack(None, tmp_path, "{a: {image: a, ports: ['80:80']}, b: {extends: a}}", "config")
+    assert "a deploy refuses this: a publishes 80/tcp as well" in said
+    said = stack(None, tmp_path, "{a: {build: ., links: [b]}, b: {extends: a}}", "config", code=1)
+    assert "services.a.links: this has no effect" in said
+    assert said.count("there is no image; a deploy does not build: build it, push it") == 2
+
+
+def test_config_names_relative_bind_mounts(tmp_path: Path) -> None:
+    said = stack(None, tmp_path, "{a: {image: a, volumes: ['./conf:/conf', '/log:/log']}}", "config")
+    assert f"relative bind mounts must exist on the nodes, as {tmp_path}/conf:" in said
