@@ -73,6 +73,23 @@ def test_a_task_runs_once_it_is_healthy_and_fails_once_it_is_not(tmp_path: Path)
     play(tmp_path, story)
 
 
+def test_tasks_that_lose_their_conmon_fail_also_if_no_agent_ran_then(tmp_path: Path) -> None:
+    async def story(node: Node, manager: FakeManager) -> None:
+        async with node.agent():
+            await running(node, manager, revision(), "t1", "t2")
+            node.host.containers["t1"].monitor_ended.set()
+            await manager.until(lambda: manager.state("t1") is S.FAILED)
+            assert manager.state("t2") is S.RUNNING
+        node.host.containers["t2"].monitor_ended.set()
+        async with node.agent():
+            await manager.until(lambda: manager.state("t2") is S.FAILED)
+        for id in ("t1", "t2"):
+            assert "conmon" in manager.statuses[id].err
+            assert node.host.containers[id].signals[0] == 15
+
+    play(tmp_path, story)
+
+
 def test_a_check_that_hangs_is_a_failure_and_is_ended(tmp_path: Path) -> None:
     async def story(node: Node, manager: FakeManager) -> None:
         node.host.commands["ask"] = Behaviour(log="hm")
