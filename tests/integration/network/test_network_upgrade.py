@@ -1,11 +1,13 @@
 """The networks of a released agent are taken over by this one."""
 
 import re
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
-from tests.support.network_bed import PUBLISHED, ROOT, Bed, Host, run_in
+from tests.support.network_bed import HOST_PORTS, PUBLISHED, ROOT, VIP, Bed, Host, run_in
 from tests.support.network_traffic import ask_tcp, connect, greet, names_of
 from tests.support.released import FIRST, LATEST, Release
 
@@ -55,5 +57,43 @@ def test_an_upgrade_migrates_the_firewall_and_ends_no_connection(
         saved = tmp_path / "nftables.conf"
         saved.write_text("flush ruleset\n" + run_in(first.path, "nft", "list", "ruleset"))
         run_in(first.path, "nft", "--check", "-f", str(saved))
+    finally:
+        bed.close()
+
+
+@pytest.mark.campaign
+def test_no_new_connection_fails_while_the_firewall_is_migrated(scratch: Path, tmp_path: Path) -> None:
+    bed, upgraded = Bed(scratch, hosts=2, ipv6=True), threading.Event()
+    first = bed.hosts[0]
+
+    def keep_asking(path: Path, to: str, port: int) -> int:
+        asked = 0
+        while not upgraded.is_set():
+            with connect(path, to, port, timeout_s=30) as opened:
+                greet(opened)
+            asked += 1
+        return asked
+
+    try:
+        release = Release(tmp_path / "released")
+        for host in bed.hosts:
+            host.code = release.folder
+        bed.build()
+        bed.populate("t1")
+        ways = [(first.task_path("t1"), VIP, 80), (bed.outside, first.address, HOST_PORTS[0].published_port)]
+        ways += [(bed.outside, to, PUBLISHED) for to in (first.address, first.ipv6)]
+        with ThreadPoolExecutor(len(ways)) as threads:
+            asking = [threads.submit(keep_asking, *way) for way in ways]
+            try:
+                for host in bed.hosts:
+                    host.stop()
+                    host.code = ROOT
+                    host.start()
+                    host.reconcile()
+            finally:
+                upgraded.set()
+        answered = [each.result() for each in asking]
+        print(f"connections by each way: {answered}")
+        assert all(answered)
     finally:
         bed.close()
