@@ -7,7 +7,6 @@ import asyncio
 import fcntl
 import gc
 import logging
-import os
 import resource
 import signal
 import socket
@@ -23,6 +22,7 @@ from random import SystemRandom
 import covey.wire  # noqa: F401  before grpc is imported by anything: it sets what TLS versions grpc takes
 from agent.agent import Agent, Parts
 from agent.dns.feed_client import DnsFeed
+from agent.host_changes import AddressWatch, read_capacity, read_resources
 from agent.images.collection import CollectionPolicy
 from agent.images.image_collector import CollectorSettings
 from agent.images.store.skopeo_images import SkopeoImages
@@ -58,8 +58,10 @@ from covey.io import host_key, logs
 from covey.io.architecture import architecture
 from covey.io.files import write_atomic
 from covey.io.host_description import describe_host
+from covey.io.interfaces import address_to_dial, addresses_by_interface
 from covey.io.syscalls import forbid_core_dumps
 from covey.metrics.page_server import serving_metrics
+from covey.model.address import is_loopback
 from covey.model.node_config import NodeConfig
 from covey.model.objects import NodeNetworking
 from covey.model.refused_nodes import CLONE_FILE
@@ -125,7 +127,7 @@ async def _open_parts(
     settings = NetworkSettings(
         config.netns_dir,
         config.node_id,
-        config.data_address or config.advertise_address,
+        config.source_address,
         config.vxlan_port,
         networking.keeps_client_address,
         tunnels.address,
@@ -193,7 +195,8 @@ async def _serve(config: NodeConfig) -> None:
                 Path(config.resolv_conf),
                 partial(describe_host, config.run),
                 _collector_settings(config),
-                condition_sources=(prober,),
+                condition_sources=(AddressWatch(config), prober),
+                read_resources=partial(read_resources, config),
                 note_clone=partial(_note_clone, config.run / CLONE_FILE),
             )
             session = _session(config, networking, stored, rng)
@@ -256,7 +259,7 @@ def _probe_networking(config: NodeConfig) -> tuple[NodeNetworking, Tunnels]:
     """Find out what this kernel can do for networks."""
     test_netns = config.netns_dir.parent / "trial"
     remark = cannot_keep_client_address(test_netns)
-    mtu = mtu_of(config.data_address or config.advertise_address)
+    mtu = mtu_of(config.source_address)
     wireguard, why_not = find_wireguard(test_netns, config.node_id, mtu)
     networking = NodeNetworking(
         keeps_client_address=not remark,
@@ -270,16 +273,16 @@ def _probe_networking(config: NodeConfig) -> tuple[NodeNetworking, Tunnels]:
 
 def _tunnels(config: NodeConfig, wireguard: WireGuard | None, why_not: str) -> Tunnels:
     keys = config.state / "agent" / "tunnels.json"
-    address = config.data_address or config.advertise_address
-    settings = TunnelSettings(config.cluster_id, config.node_id, address, keys, config.vxlan_port)
+    settings = TunnelSettings(
+        config.cluster_id, config.node_id, config.source_address, keys, config.vxlan_port
+    )
     return NodeTunnels(settings, wireguard, why_not)
 
 
 def _session(
     config: NodeConfig, networking: NodeNetworking, stored: SavedAgentState, rng: SystemRandom
 ) -> ManagerSession:
-    memory_bytes = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
-    cpus = len(os.sched_getaffinity(0))
+    cpus, memory_bytes = read_capacity()
     name, boot_id = socket.gethostname(), _boot_id(config, rng)
     description = describe(
         config, name, architecture(), cpus, memory_bytes, version("covey"), networking, boot_id
@@ -303,7 +306,9 @@ def _node_facts(config: NodeConfig) -> NodeFacts:
     text = path.read_text(errors="replace") if path.exists() else ""
     name = config.node_name or socket.gethostname()
     # The advertised address may be a translated one, which no interface of this host has.
-    own = config.advertise_address if mtu_of(config.advertise_address) else config.data_address
+    own = config.advertise_address if mtu_of(config.advertise_address) else config.source_address
+    if is_loopback(own):  # in a container, that is the container
+        own = next((each for each in addresses_by_interface().values() if ":" not in each), own)
     return NodeFacts(config.node_id, name, ipv6=has_ipv6(), address=own).with_resolv_conf(text)
 
 
@@ -317,7 +322,8 @@ def _connect(config: NodeConfig, address: str) -> Channel:
     if (now_ns := time.time_ns()) >= found.not_after_ns:
         # Each attempt would be a line in a manager's log. If only the clock is wrong, coveyd renews it.
         raise Unavailable(found.problem(now_ns))
-    return connect_control(address, found)
+    is_clone = (config.run / CLONE_FILE).exists()  # then the manager at this node's address is the original
+    return connect_control(address if is_clone else address_to_dial(config, address), found)
 
 
 if __name__ == "__main__":

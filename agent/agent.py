@@ -28,6 +28,7 @@ from agent.dns.names import Names
 from agent.health.health_checks import Probe
 from agent.health_ports.active_tasks import ActiveTasks
 from agent.health_ports.health_port_server import HealthPortServer
+from agent.host_changes import report_resources
 from agent.images.image_collector import CollectorSettings, ImageCollector
 from agent.images.images import Images
 from agent.local_server import LocalServer
@@ -48,7 +49,7 @@ from agent.tasks.lifecycle import ActionKind
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.table_queue import NetworkUpdate, UpdateRequested
 from agent.tunnels.tunnels import Tunnels
-from covey.errors import CoveyError, Unavailable
+from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.io import call_errors
 from covey.io.clock import now_ms
 from covey.io.logs import RepeatFilter
@@ -56,6 +57,7 @@ from covey.metrics.family import MetricFamily
 from covey.model.audit import AuditReport, summary
 from covey.model.host_files import HostFile
 from covey.model.objects import ClusterVersion
+from covey.model.specs import Resources
 from covey.wire.channel import Channel
 
 RESOLV_CONF_CHECK_S = 5.0  # how often a node looks whether its own name servers have changed
@@ -73,7 +75,7 @@ class Parts:
     managers want it, and raises the error that coveyd answers. `local` serves the socket by which root on this host
     reaches the agent. `resolv_conf` names the servers that tasks ask for names outside the cluster. `describe_host`
     returns files for a report of a problem, with at most so many bytes. `collection` says which images are removed.
-    `condition_sources` find out what is wrong with the node.
+    `condition_sources` find out what is wrong with the node, and `read_resources` what it offers now.
     `note_clone` tells coveyd why the managers refuse this host as a clone, or with "" that they accept it.
     """
 
@@ -90,6 +92,7 @@ class Parts:
     describe_host: Callable[[int], tuple[HostFile, ...]] = lambda _bytes_max: ()
     collection: CollectorSettings = field(default_factory=CollectorSettings)
     condition_sources: Sequence[ConditionSource] = ()
+    read_resources: Callable[[], Resources] | None = None
     note_clone: Callable[[str], None] = lambda _reason: None
 
 
@@ -168,6 +171,9 @@ class Agent:
             for source in sources:
                 self._spawn(source.run(self._is_connected), type(source).__name__)
             self._spawn(report_conditions(sources, self._inbox.put_nowait), "conditions")
+            if (read := self._parts.read_resources) is not None:
+                told = self.session.description.resources
+                self._spawn(report_resources(told, read, self._inbox.put_nowait), "resources")
             self._spawn(self._report_tunnel_keys(), "keys of tunnels")
             self._spawn(report_volumes(self._parts.runtime.volumes, self._inbox.put_nowait), "volumes")
             self._spawn(self._health_ports.run(), "health ports")
@@ -218,10 +224,13 @@ class Agent:
         assert isinstance(restore, task_events.RestoreNetworks), "networks are restored before anything else"
         stored_tables = list(self.session.tables.values())
         log.info("taking over %d tasks and %d containers", len(self._stored.assigned.tasks), len(observed))
-        processes = container_processes(observed)
-        blocked = await self._parts.networks.reconcile(
-            restore.networks, stored_tables, restore.sandboxes, processes
-        )
+        try:
+            blocked = await self._parts.networks.reconcile(
+                restore.networks, stored_tables, restore.sandboxes, container_processes(observed)
+            )
+        except FailedPrecondition as error:  # the data address is gone, which only a running agent can report
+            log.error("cannot build the networks yet: %s", error)
+            blocked = frozenset(network.id for network in restore.networks)
         self._parts.names.reset(stored_tables, restore.resolvers)
         # Before the node registers: other nodes remove their tunnels to a node that has no keys.
         self._statemachine.handle(session_events.KeysChanged(await self._parts.tunnels.keys()))

@@ -47,10 +47,10 @@ async def report_conditions(
 ) -> None:
     """Post the conditions of all sources whenever they change. If there are too many, those of the first count."""
     reported: tuple[NodeCondition, ...] = ()
-    while True:
-        await asyncio.sleep(CONDITIONS_CHECK_S)
+    while True:  # at once, so that the node registers with what is wrong from the start
         current = bounded(each for source in sources for each in source.conditions())
         if current == reported:
+            await asyncio.sleep(CONDITIONS_CHECK_S)
             continue
         for each in current:
             if each not in reported:

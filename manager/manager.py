@@ -116,7 +116,9 @@ class _Manager:
         self._identity = identity
         self._rng = SystemRandom()
         self._dispatcher: Dispatcher | None = None  # while this manager leads
-        self._authority = AuthorityServer(store, backend.manager_addresses, backend.store_access)
+        self._authority = AuthorityServer(
+            store, backend.manager_addresses, backend.store_access, join_refusal=config.join_refusal
+        )
         self._logs = LogsServer(store, self._send_to_node, self._session_id_of, self._rng)
         self._leader = LeaderConnection(
             store, lambda: self._dispatcher is not None, identity, backend.staleness_ms
@@ -151,7 +153,7 @@ class _Manager:
     def _own_address(self) -> str:
         """Return where agents reach this manager."""
         own = (each.address for each in self._describe_managers() if each.node_id == self._config.node_id)
-        return next(own, "") or join_host_port(self._config.advertise_address, limits.control_port)
+        return next(own, "") or self._config.control_address
 
     # --- what the listeners serve ---
 
@@ -201,14 +203,14 @@ class _Manager:
     async def _listen(self, servers: list[wire.Server]) -> None:
         host = self._config.listen_address
         user_bindings = self._user_bindings()
-        control = join_host_port(host, limits.control_port)
+        control = join_host_port(host, self._config.control_port)
         bindings = user_bindings + self._node_bindings()
         find_operator = self._remote_access.find_operator
         servers.append(
             await wire.serve_control(control, bindings, self._identity, self._role_of, find_operator)
         )
         joining = self._forwarding.wrap(self._authority.bootstrap_bindings(), self._authority.limit_rate)
-        address = join_host_port(host, limits.bootstrap_port)
+        address = join_host_port(host, self._config.control_port + 1)
         servers.append(await wire.serve_bootstrap(address, joining, self._identity))
         servers.append(await wire.serve_unix(self._config.manager_socket, user_bindings, find_operator))
         log.info("serving on %s", ", ".join(server.address for server in servers))

@@ -8,13 +8,14 @@ its configuration is `RUN/host.json`.
 * `settings`: the configuration file and the flags, checked.
 * `addresses`, `new_cluster`: check the options of `covey init`, and create the initial state of a cluster or restore it
   from a backup.
+* `host_addresses`: which addresses a node has, and which of them it follows. `moves` changes them, and the node's name.
 * `membership`: what the host stores about its cluster, in addition to its identity (`covey.identity`).
 * `supervisor`: the state machine that decides when processes are started, stopped and restarted. `processes` runs
   it.
 * `orphans`: finds and stops processes that a killed coveyd left behind, before new ones start.
 * `daemon`: init, join, leave and certificate renewal, one at a time. `daemon_server` serves them on the local
   socket.
-* `manager_operations`: what concerns managers: role changes, leaving, new addresses, forcing a new cluster and
+* `manager_operations`: what concerns managers: role changes, leaving, forcing a new cluster and
   restoring a backup.
 * `rejoin`: `covey join` on a node that cannot reach its managers any more.
 * `root_trust`: follows a rotation of the root certificate.

@@ -25,7 +25,7 @@ from covey.io.syscalls import forbid_core_dumps
 from covey.metrics.page_server import serving_metrics
 from covey.wire.server import serve_unix
 
-from . import lock, lock_operations, orphans
+from . import lock, lock_operations, moves, orphans
 from .daemon import Daemon
 from .daemon_server import DaemonServer
 from .membership import host_config
@@ -230,6 +230,7 @@ async def _run(
     background = [
         asyncio.create_task(processes.run()),
         asyncio.create_task(daemon.keep_renewing()),
+        asyncio.create_task(moves.follow_host(daemon, lambda: reload().node_name)),
         asyncio.create_task(lock_operations.watch_stored_keys(daemon)),
         asyncio.create_task(_recover(daemon, partial(orphans.end_orphans, own, [commands["dns"]]))),
     ]

@@ -7,6 +7,7 @@ import socket
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io.interfaces import addresses_by_interface as addresses_by_interface
+from covey.io.interfaces import is_local as is_local
 
 ALL_ADDRESSES = "0.0.0.0"  # noqa: S104  where managers listen unless told otherwise; for gRPC, this includes IPv6
 
@@ -19,11 +20,11 @@ _CONTAINER_BRIDGE = re.compile(  # of Docker, Podman, Kubernetes, libvirt, LXC, 
 def choose_advertise_address(wanted: str, interfaces: dict[str, str], flag: str = "--advertise-addr") -> str:
     """Choose the address for other nodes: the given one, that of the given interface, or the host's only IPv4 address.
 
-    As in Docker, `wanted` may have a port, but only that on which all managers listen. The bridges of container engines
-    and virtual networks do not count as the host's addresses unless they are named; other bridges do.
+    As in Docker, `wanted` may have a port. The bridges of container engines and virtual networks do not count as the
+    host's addresses unless they are named; other bridges do.
     """
     if wanted:
-        return _resolve(_without_control_port(wanted, flag), interfaces, flag)
+        return resolve(split_port(wanted)[0], interfaces, flag)
     own = {
         name: each
         for name, each in interfaces.items()
@@ -42,38 +43,35 @@ def choose_advertise_address(wanted: str, interfaces: dict[str, str], flag: str 
 
 def choose_data_address(wanted: str, interfaces: dict[str, str]) -> str:
     """Return the requested source address of overlay packets, or that of the requested interface; "" if none is."""
-    return _resolve(wanted, interfaces, "--data-path-addr") if wanted else ""
+    return resolve(wanted, interfaces, "--data-path-addr") if wanted else ""
 
 
-def choose_listen_address(wanted: str, interfaces: dict[str, str]) -> str:
+def choose_listen_address(wanted: str, interfaces: dict[str, str], loopback: bool = False) -> str:
     """Return the address on which this host's manager listens: that of an interface, a given one, or all of them.
 
-    As in Docker, `wanted` may have a port, but only that on which all managers listen.
+    As in Docker, `wanted` may have a port.
     """
     flag = "--listen-addr"
-    host = _without_control_port(wanted, flag) if wanted else ALL_ADDRESSES
-    if host in (ALL_ADDRESSES, "::"):
+    host = split_port(wanted)[0]
+    if host in ("", ALL_ADDRESSES, "::"):
         return ALL_ADDRESSES
-    address = _resolve(host, interfaces, flag)
+    address = resolve(host, interfaces, flag, loopback=loopback)
     if not is_local(address):
         raise InvalidArgument(f"{flag} {address} is not an address of this host; `ip -br address` lists them")
     return address
 
 
-def _without_control_port(text: str, flag: str) -> str:
-    host, port = manager_address(text, limits.control_port)
-    if port != limits.control_port:
-        raise InvalidArgument(
-            f"{flag} {text}: managers listen on port {limits.control_port} and no other; write {host}"
-        )
-    return host
+def split_port(text: str, default_port: int = limits.control_port) -> tuple[str, int]:
+    """Split the value of a flag into an address or interface, and a port. It may be empty."""
+    return manager_address(text, default_port) if text else ("", default_port)
 
 
-def _resolve(wanted: str, interfaces: dict[str, str], flag: str) -> str:
-    return interfaces.get(wanted) or parse(wanted, flag)
+def resolve(wanted: str, interfaces: dict[str, str], flag: str, *, loopback: bool = False) -> str:
+    """Return a given address, or that of a given interface. A loopback address is refused unless it is allowed."""
+    return interfaces.get(wanted) or parse("127.0.0.1" if wanted == "lo" else wanted, flag, loopback=loopback)
 
 
-def parse(text: str, flag: str) -> str:
+def parse(text: str, flag: str, *, loopback: bool = False) -> str:
     """Parse an address that other hosts can reach. Raises `InvalidArgument` with the name of `flag`."""
     try:
         address = ipaddress.ip_address(text)
@@ -82,33 +80,14 @@ def parse(text: str, flag: str) -> str:
             f"{flag} {text!r} is neither an IP address nor an interface of this host that has one; "
             "`ip -br address` lists them"
         ) from None
-    if address.is_unspecified or address.is_multicast or address.is_loopback or "%" in text:
+    if (
+        address.is_unspecified
+        or address.is_multicast
+        or (address.is_loopback and not loopback)
+        or "%" in text
+    ):
         raise InvalidArgument(f"{flag} {text} is not an address that other hosts can reach")
     return str(address)
-
-
-def require_local(address: str, flag: str) -> None:
-    """Raise `InvalidArgument` unless `address` is an IPv4 address of this host. VXLAN packets are sent from it."""
-    if ":" in address:
-        raise InvalidArgument(
-            f"{address} is an IPv6 address, but nodes exchange overlay traffic over IPv4; choose an IPv4 address or "
-            f"interface of this host with {flag}"
-        )
-    if not is_local(address):
-        raise InvalidArgument(
-            f"{address} is not an address of this host; choose the address for overlay traffic with {flag}"
-        )
-
-
-def is_local(address: str) -> bool:
-    """Return whether this host has an address."""
-    family = socket.AF_INET6 if ":" in address else socket.AF_INET
-    with socket.socket(family, socket.SOCK_DGRAM) as probe:
-        try:
-            probe.bind((address, 0))
-        except OSError:
-            return False
-    return True
 
 
 def default_data_address(local: str, interfaces: dict[str, str]) -> str:
@@ -130,9 +109,11 @@ def require_free(host: str, port: int) -> None:
             ) from None
 
 
-def require_manager_ports(listen_address: str = ALL_ADDRESSES) -> None:
+def require_manager_ports(
+    listen_address: str = ALL_ADDRESSES, control_port: int = limits.control_port
+) -> None:
     """Raise `FailedPrecondition` if another program on this host uses a manager's ports."""
-    for port in (limits.control_port, limits.bootstrap_port):
+    for port in (control_port, control_port + 1):
         require_free(listen_address, port)
 
 

@@ -14,17 +14,21 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, Unavailable
-from covey.identity import NodeIdentity, make_token, node_identity
+from covey.identity import NodeIdentity, make_token, node_identity, parse_token
 from covey.io import call_errors, files, host_key, process
+from covey.io.interfaces import address_to_dial, source_towards
 from covey.model import bootstrap, store_access
-from covey.model.address import join_host_port
+from covey.model.address import tell_manager_command
+from covey.model.address_conditions import address_conditions
 from covey.model.node_config import NodeConfig
+from covey.model.refused_nodes import CLONE_FILE, clone_text
 from covey.model.specs import ClusterSpec
 from covey.model.states import Availability, NodeRole
 from covey.model.store_access import StoreAccess
 from manager.store.log.etcd import ping
 
-from . import addresses, autolock, local_manager, manager_client, membership, new_cluster
+from . import addresses, autolock, host_addresses, local_manager, manager_client, membership, new_cluster
+from .host_addresses import Wanted
 from .membership import HostMembership
 from .processes import Processes
 from .settings import DaemonSettings
@@ -138,9 +142,18 @@ class Daemon:
                 self._forget_manager()  # complete an interrupted demotion
             elif member is not None and host_key.is_on():
                 await self._finish_protecting(member[0].cluster_id)
+            if member is not None:
+                await self._follow_at_start(*member)
         finally:
             self.locked = None
         self.start_processes()
+
+    async def _follow_at_start(self, known: HostMembership, identity: NodeIdentity) -> None:
+        try:
+            if (record := await self.followed(known, identity, starting=True)) != known:
+                membership.save(self.state, record)
+        except (CoveyError, OSError) as error:  # the node must start on a full disk; `moves` tries again
+            log.error("cannot save the addresses of this host: %s", error)
 
     async def _finish_protecting(self, cluster_id: str) -> None:
         try:
@@ -239,8 +252,7 @@ class Daemon:
         stored in etcd. With `unlock_key`, autolock is on.
         """
         self.require_no_cluster()
-        listen = addresses.choose_listen_address(listen_address, addresses.addresses_by_interface())
-        advertise, data = self.manager_addresses(advertise_address, data_address, listen)
+        record = self.manager_addresses(Wanted(advertise_address, data_address, listen_address))
         if access is not None:
             await ping(access)
         autolock.prepare(self.state, unlock_key)
@@ -251,18 +263,8 @@ class Daemon:
             spec, key, name, availability, self._rng, time.time_ns(), unlock_key
         )
         bootstrap.save(self.state, made.bootstrap)
-        control = join_host_port(advertise, limits.control_port)
-        self.become_node(
-            HostMembership(
-                cluster_id=made.identity.identity.cluster_id,
-                advertise_address=advertise,
-                data_address=data,
-                managers=(control,),
-                vxlan_port=spec.vxlan_port,
-                listen_address=listen,
-            ),
-            made.identity,
-        )
+        cluster_id = made.identity.identity.cluster_id
+        self.become_node(replace(record, cluster_id=cluster_id, vxlan_port=spec.vxlan_port), made.identity)
         await local_manager.wait_answering(self.run, self.processes)
         cluster = made.bootstrap.cluster
         return str(make_token(cluster.root_ca.digest, cluster.join_secrets.worker))
@@ -279,17 +281,10 @@ class Daemon:
     ) -> NodeIdentity:
         """Make this host a node of an existing cluster."""
         self.require_no_cluster()
-        interfaces = addresses.addresses_by_interface()
-        listen = addresses.choose_listen_address(listen_address, interfaces)
-        advertise = (
-            addresses.choose_advertise_address(advertise_address, interfaces) if advertise_address else ""
-        )
-        data = self.data_address(data_address) or advertise
-        if not data:
-            target, _ = addresses.manager_address(address, limits.bootstrap_port)
-            data = addresses.default_data_address(target, interfaces) if ":" in target else ""
-        if data:
-            addresses.require_local(data, "--data-path-addr")
+        wanted = Wanted(advertise_address, data_address, listen_address)
+        parse_token(token)  # before any host is asked
+        source = await manager_client.source_address(address)
+        record = host_addresses.of_joining_host(wanted, source, addresses.addresses_by_interface())
         autolock.prepare(self.state, "")
         key = node_identity.load_or_create_key(membership.identity_dir(self.state))
         joined = await manager_client.join(token, address, key, self.settings.node_name, availability)
@@ -297,19 +292,10 @@ class Daemon:
         try:
             self.save_store_access(None)
             if identity.identity.role is NodeRole.MANAGER:
-                addresses.require_manager_ports(listen)
+                addresses.require_manager_ports(record.listen_address)
                 await self.fetch_store_access(identity, joined.managers)
-            self.become_node(
-                HostMembership(
-                    cluster_id=identity.identity.cluster_id,
-                    advertise_address=advertise or joined.local_address,
-                    data_address=data or addresses.default_data_address(joined.local_address, interfaces),
-                    managers=joined.managers,
-                    vxlan_port=joined.vxlan_port,
-                    listen_address=listen,
-                ),
-                identity,
-            )
+            record = replace(record, managers=joined.managers, vxlan_port=joined.vxlan_port)
+            self.become_node(replace(record, cluster_id=identity.identity.cluster_id), identity)
         except (CoveyError, OSError):
             if self.member is None:
                 await manager_client.cancel_join(token, address, key, identity.root_pem)
@@ -427,7 +413,9 @@ class Daemon:
         if self.member is None:
             raise FailedPrecondition("this host is not in a cluster")
         known, identity = self.member
-        await self.update_membership(known, await manager_client.renew(identity, known.managers))
+        config = membership.node_config(self.settings, known, identity)
+        managers = tuple(address_to_dial(config, each) for each in known.managers)
+        await self.update_membership(known, await manager_client.renew(identity, managers))
         log.info("certificate renewed")
 
     async def update_membership(self, record: HostMembership, identity: NodeIdentity) -> None:
@@ -440,7 +428,52 @@ class Daemon:
             await self.processes.wait_stopped("manager")
             self._forget_manager()
 
+    # --- addresses ---------------------------------------------------------------------------------
+
+    async def followed(
+        self, known: HostMembership, identity: NodeIdentity, *, starting: bool = False
+    ) -> HostMembership:
+        """Return the record with the addresses that the host has now, as far as the node follows them.
+
+        A copy of a manager's disk keeps the original's addresses, or it would take the original's place. This host's
+        own manager cannot answer at such an address: it is not started yet, or the address has just gone.
+        """
+        record = host_addresses.followed(known, addresses.addresses_by_interface())
+        before, after = ((each.advertise_address, each.source_address) for each in (known, record))
+        is_manager = identity.identity.role is NodeRole.MANAGER
+        might_be_copy = (
+            is_manager and not addresses.is_local(before[0]) and (starting or before[0] != after[0])
+        )
+        if might_be_copy and await manager_client.is_own_manager(identity, known.control_address):
+            problem = clone_text(self.settings.node_name, before[0], source_towards(before[0]))
+            files.write_atomic(self.run / CLONE_FILE, problem.encode())
+            log.error("%s", problem)
+            return known
+        if is_manager and before[0] != after[0]:
+            log.warning(
+                "on nodes that reach no other manager, run: %s", tell_manager_command(record.control_address)
+            )
+        for old, new in dict(zip(before, after, strict=True)).items():
+            if old != new:
+                log.warning("this host no longer has the address %s: the node moves to %s", old, new)
+        return record
+
+    def address_problem(self) -> str:
+        """Say which addresses of this node the host does not have, with the remedy; empty if it has all."""
+        if self.member is None:
+            return ""
+        found = address_conditions(membership.node_config(self.settings, *self.member), addresses.is_local)
+        return "".join(f"{each.cause}; {each.remedy}" for each in found)
+
     # --- small steps -------------------------------------------------------------------------------
+
+    def require_member(self) -> tuple[HostMembership, NodeIdentity]:
+        """Return which node this host is. Raises `FailedPrecondition` if it is none, or cannot run as one."""
+        if self.member is None:
+            raise FailedPrecondition(
+                self.problem or "this host is not in a cluster; run `covey init` or `covey join`"
+            )
+        return self.member
 
     def require_no_cluster(self) -> None:
         """Raise `FailedPrecondition` unless this host is in no cluster."""
@@ -458,24 +491,16 @@ class Daemon:
                 "run `covey leave` first"
             )
 
-    def manager_addresses(
-        self, advertise_address: str, data_address: str, listen: str = addresses.ALL_ADDRESSES
-    ) -> tuple[str, str]:
-        """Choose the addresses of the first manager, after checking that a manager can run on this host.
-
-        If it listens on one address only, this is the one that others use, unless another one is given.
-        """
-        wanted = advertise_address or (listen if listen != addresses.ALL_ADDRESSES else "")
-        advertise = addresses.choose_advertise_address(wanted, addresses.addresses_by_interface())
-        data = self.data_address(data_address) or advertise
-        addresses.require_local(data, "--data-path-addr")
-        addresses.require_manager_ports(listen)
+    def manager_addresses(self, wanted: Wanted) -> HostMembership:
+        """Choose the addresses of the first manager, after checking that a manager can run on this host."""
+        record = host_addresses.of_first_manager(wanted, addresses.addresses_by_interface())
+        addresses.require_manager_ports(record.listen_address, record.control_port)
         if (self.state / "manager" / "log.db").exists():
             raise FailedPrecondition(
                 f"{self.state / 'manager'} contains the state of a cluster, but this host has no certificate for it; "
                 "restore STATE/identity from a backup, or remove everything with `covey leave --force`"
             )
-        return advertise, data
+        return record
 
     def save_store_access(self, access: StoreAccess | None) -> None:
         """Save how managers access the cluster's state in etcd. None: the managers store it themselves."""
@@ -490,10 +515,6 @@ class Daemon:
         autolock.prepare(self.state, answer.unlock_key, identity.identity.cluster_id)
         if answer.access:
             self.save_store_access(store_access.decode(answer.access, "the answer of the managers"))
-
-    def data_address(self, wanted: str) -> str:
-        """Check the requested source address of overlay packets, if there is one."""
-        return addresses.choose_data_address(wanted, addresses.addresses_by_interface())
 
     def become_node(self, record: HostMembership, identity: NodeIdentity) -> None:
         """Save the identity and the record of a new node."""

@@ -5,16 +5,17 @@
 from importlib.metadata import version
 from pathlib import Path
 
-from covey.errors import InvalidArgument
+from covey.errors import FailedPrecondition, InvalidArgument
 from covey.identity.unlock_keys import new_unlock_key
 from covey.model.states import Availability, NodeRole
 from covey.v1 import node_pb2, types_pb2
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import NodeDaemonService
 
-from . import lock_operations, manager_operations, rejoin
+from . import lock_operations, manager_operations, moves, rejoin
 from .daemon import Daemon
-from .membership import clone_problem
+from .host_addresses import Wanted
+from .membership import clone_problem, node_config
 from .new_cluster import cluster_spec
 from .store_options import store_access_from
 from .supervisor import Child, ChildState
@@ -99,7 +100,8 @@ class DaemonServer:
     async def info(self, request: node_pb2.InfoRequest, caller: Caller) -> node_pb2.InfoResponse:
         """Return the state of this host and of its processes."""
         node_id, cluster_id, role = self._ids()
-        known = self._daemon.known[0] if self._daemon.known else None
+        member = self._daemon.known
+        known = member[0] if member else None
         return node_pb2.InfoResponse(
             version=version("covey"),
             node_id=node_id,
@@ -113,6 +115,10 @@ class DaemonServer:
             problem=self._daemon.problem
             or self._daemon.certificate_problem()
             or clone_problem(self._daemon.run),
+            address_problem=self._daemon.address_problem(),
+            data_address=known.data_address if known else "",
+            local_data_address=known.local_data_address if known else "",
+            join_refusal=node_config(self._daemon.settings, *member).join_refusal if member else "",
             locked=self._daemon.locked is not None and bool(self._daemon.problem),
             lock_notes=self._daemon.lock_notes,
         )
@@ -147,13 +153,13 @@ class DaemonServer:
         self, request: node_pb2.SetAddressRequest, caller: Caller
     ) -> node_pb2.SetAddressResponse:
         """Change the addresses under which other nodes reach this one."""
-        await self._daemon.exclusively(
-            "an address change",
-            lambda: manager_operations.set_address(
-                self._daemon, request.advertise_address, request.data_address
-            ),
+        wanted = Wanted(request.advertise_address, request.data_address, request.listen_address)
+        if not any(wanted) and not request.manager_address:
+            raise FailedPrecondition("the new address is missing")
+        told = await self._daemon.exclusively(
+            "an address change", lambda: moves.set_address(self._daemon, wanted, request.manager_address)
         )
-        return node_pb2.SetAddressResponse()
+        return node_pb2.SetAddressResponse(without_majority=not told)
 
     async def follow_membership(
         self, request: node_pb2.FollowMembershipRequest, caller: Caller

@@ -22,6 +22,8 @@ from .supervisor import ChildState
 
 log = logging.getLogger(__name__)
 
+MAJORITY_WAIT_S = 8.0  # for a manager that has started to find the others, and for an election
+
 _UNDOES = "see the log of coveyd; `covey leave --force` undoes this"
 
 
@@ -70,15 +72,26 @@ async def wait_only_manager(run: Path, processes: Processes, node_id: str, order
     await _until(leads, what, processes, limits.manager_joined_ms)
 
 
-async def wait_known_at(run: Path, processes: Processes, node_id: str, address: str) -> None:
-    """Wait until the managers know the new address of this one."""
+async def wait_known_at(run: Path, processes: Processes, node_id: str, address: str) -> bool:
+    """Wait until the managers know the new address of this one. Returns False if it finds no majority of them."""
+    is_known, alone_since_s = False, None
 
-    async def known() -> bool:
-        own = _own(await status(run, local=True), node_id)
-        return own is not None and own.address == address
+    async def settled() -> bool:
+        nonlocal is_known, alone_since_s
+        answer = await status(run, local=True)
+        own = _own(answer, node_id)
+        is_known = own is not None and own.address == address
+        alone_since_s = None if answer.has_quorum else alone_since_s or time.monotonic()
+        return is_known or (alone_since_s is not None and time.monotonic() - alone_since_s > MAJORITY_WAIT_S)
 
-    what = f"the address was changed on this host, but the other managers have not learned {address} yet"
-    await _until(known, what, processes, limits.manager_joined_ms)
+    try:
+        await _until(settled, "", processes, limits.manager_joined_ms)
+    except Unavailable as error:
+        raise Unavailable(
+            f"the address was changed on this host, but the managers have not learned {address} yet{error}; check that "
+            "they reach it. The log of coveyd has their answer"
+        ) from error
+    return is_known
 
 
 async def status(run: Path, *, local: bool = False) -> ClusterStatus:

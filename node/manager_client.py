@@ -6,6 +6,7 @@ import asyncio
 import logging
 import ssl
 import time
+from contextlib import suppress
 
 from msgspec import Struct
 
@@ -25,24 +26,30 @@ from covey.identity.certificates import validity_of
 from covey.identity.validity import BACKDATE_NS, date_text
 from covey.model.address import join_host_port
 from covey.model.states import Availability, NodeRole
-from covey.v1 import bootstrap_pb2, ca_pb2, dispatcher_pb2, types_pb2
+from covey.v1 import bootstrap_pb2, ca_pb2, control_pb2, dispatcher_pb2, types_pb2
 from covey.wire.channel import connect_bootstrap, connect_control
-from covey.wire.services import BootstrapService, DispatcherService, NodeCaService, StoreKeepingService
+from covey.wire.services import (
+    BootstrapService,
+    ControlService,
+    DispatcherService,
+    NodeCaService,
+    StoreKeepingService,
+)
 
 from .addresses import manager_address
 
 ASK_TIMEOUT_S = 5.0  # for a manager to show that it is there
+FORMER_ADDRESS_TIMEOUT_S = 1.5  # usually nothing answers there, and the node is silent meanwhile
 
 log = logging.getLogger(__name__)
 
 
 class JoinResult(Struct, frozen=True):
-    """What a host gets for its join token. `local_address` is its own address on the route to the manager."""
+    """What a host gets for its join token."""
 
     identity: NodeIdentity
     managers: tuple[str, ...]
     vxlan_port: int
-    local_address: str
 
 
 async def join(
@@ -57,7 +64,7 @@ async def join(
     token = parse_token(token_text)
     host, control_port = manager_address(address, limits.control_port)
     target = join_host_port(host, control_port + 1)
-    shown, local_address = await _shown_certificate(host, control_port + 1)
+    shown = await _shown_certificate(host, control_port + 1)
     root_pem = await _root_of_token(token, host, target, shown)
     request = bootstrap_pb2.IssueNodeCertificateRequest(
         signing_request_pem=create_request(key_pem).decode(),
@@ -81,7 +88,7 @@ async def join(
         await cancel_join(token_text, address, key_pem, root_pem)
         raise
     managers = tuple(issued.managers) or (join_host_port(host, control_port),)
-    return JoinResult(identity, managers, issued.vxlan_port, local_address)
+    return JoinResult(identity, managers, issued.vxlan_port)
 
 
 async def cancel_join(token_text: str, address: str, key_pem: bytes, root_pem: bytes) -> None:
@@ -104,14 +111,10 @@ async def rejoin(token_text: str, address: str, own: NodeIdentity) -> tuple[Node
     token = parse_token(token_text)
     host, control_port = manager_address(address, limits.control_port)
     target = join_host_port(host, control_port + 1)
-    shown, _ = await _shown_certificate(host, control_port + 1)
+    shown = await _shown_certificate(host, control_port + 1)
     root_pem = await _root_of_token(token, host, target, shown)
     node_id, cluster_id = own.identity.node_id, own.identity.cluster_id
-    if (theirs := read_certificate(shown).identity.cluster_id) != cluster_id:
-        raise FailedPrecondition(
-            f"this host is already node {node_id} of cluster {cluster_id}, and {host} belongs to cluster {theirs}; "
-            "check the address and the token, or run `covey leave` first"
-        )
+    _require_own_cluster(own, host, shown)
     request = bootstrap_pb2.ReissueNodeCertificateRequest(
         signing_request_pem=create_request(own.key_pem).decode(),
         token=str(token),
@@ -124,6 +127,47 @@ async def rejoin(token_text: str, address: str, own: NodeIdentity) -> tuple[Node
     if (renewed.identity.node_id, renewed.identity.cluster_id) != (node_id, cluster_id):
         raise Unauthenticated(f"{target} sent the certificate of another node: {renewed.identity}")
     return renewed, tuple(issued.managers) or (join_host_port(host, control_port),)
+
+
+async def check_manager(address: str, own: NodeIdentity) -> str:
+    """Return the control address of another manager, once it has shown that it is of this node's cluster.
+
+    It needs no leader for that.
+    """
+    host, control_port = manager_address(address, limits.control_port)
+    control = join_host_port(host, control_port)
+    if (
+        _require_own_cluster(own, host, await _shown_certificate(host, control_port + 1))
+        == own.identity.node_id
+    ):
+        raise InvalidArgument(f"{control} is this node's own address; give that of another manager")
+    await _greet(own, control)
+    return control
+
+
+def _require_own_cluster(own: NodeIdentity, host: str, shown: bytes) -> str:
+    """Return the node that a server says it is. Raises if it says that it is of another cluster, or of none."""
+    try:
+        theirs = read_certificate(shown).identity
+    except InvalidArgument as error:
+        raise Unauthenticated(f"{host} is not a manager of a Covey cluster: {error}") from error
+    if theirs.cluster_id != own.identity.cluster_id:
+        raise FailedPrecondition(
+            f"this host is already node {own.identity.node_id} of cluster {own.identity.cluster_id}, and {host} belongs "
+            f"to cluster {theirs.cluster_id}; check the address, or run `covey leave` first"
+        )
+    return theirs.node_id
+
+
+async def is_own_manager(identity: NodeIdentity, address: str) -> bool:
+    """Return whether a manager answers at an address, and is the same node as this host."""
+    request = control_pb2.GetClusterStatusRequest(local=True)
+    try:
+        async with connect_control(address, identity) as channel:
+            told = await channel.call(ControlService.get_cluster_status, request, FORMER_ADDRESS_TIMEOUT_S)
+    except (Unavailable, Refused):
+        return False
+    return told.answered_by == identity.identity.node_id
 
 
 async def _root_of_token(token: JoinToken, host: str, target: str, shown: bytes) -> bytes:
@@ -173,15 +217,21 @@ async def any_accepts(identity: NodeIdentity, managers: tuple[str, ...]) -> bool
     """Return whether one of these managers answers, and takes this node for a member."""
 
     async def accepts(address: str) -> bool:
-        request = bootstrap_pb2.GetRootCertificateRequest()
         try:
-            async with connect_control(address, identity) as channel:
-                await channel.call(BootstrapService.get_root_certificate, request, ASK_TIMEOUT_S)
-        except (Unavailable, Refused) as error:
-            return isinstance(error, ResourceExhausted)
+            await _greet(identity, address)
+        except (Unavailable, Refused):
+            return False
         return True
 
     return any(await asyncio.gather(*map(accepts, managers)))
+
+
+async def _greet(identity: NodeIdentity, address: str) -> None:
+    """Raise unless a manager answers at an address, and each side accepts the other's certificate."""
+    request = bootstrap_pb2.GetRootCertificateRequest()
+    with suppress(ResourceExhausted):  # the rate is limited only after that
+        async with connect_control(address, identity) as channel:
+            await channel.call(BootstrapService.get_root_certificate, request, ASK_TIMEOUT_S)
 
 
 async def renew(
@@ -240,7 +290,17 @@ async def sign_off(identity: NodeIdentity, managers: tuple[str, ...]) -> None:
     raise failure
 
 
-async def _shown_certificate(host: str, port: int) -> tuple[bytes, str]:
+async def source_address(address: str) -> str:
+    """Return the address from which this host reaches a manager."""
+    host, control_port = manager_address(address, limits.control_port)
+    return (await _handshake(host, control_port + 1))[1]
+
+
+async def _shown_certificate(host: str, port: int) -> bytes:
+    return (await _handshake(host, port))[0]
+
+
+async def _handshake(host: str, port: int) -> tuple[bytes, str]:
     """Return the certificate of a server without checking it, and the address of this host on the connection."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False

@@ -1,4 +1,4 @@
-"""Operations that concern managers: role changes, leaving, new addresses, forcing a new cluster and restoring one.
+"""Operations that concern managers: role changes, leaving, forcing a new cluster and restoring one.
 
 Each operation can be interrupted at any point and repeated. The certificate determines the role of the host. So
 a step that changes the certificate comes after everything that must be done before, and `Daemon.recover` does
@@ -20,12 +20,12 @@ from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.identity import NodeIdentity, node_identity
 from covey.io import files
 from covey.model import bootstrap, recovery, store_access
-from covey.model.address import join_host_port
 from covey.model.recovery import RecoveryOrder
 from covey.model.states import NodeRole
 
-from . import addresses, autolock, local_manager, manager_client, membership, new_cluster, root_trust
+from . import addresses, autolock, local_manager, manager_client, membership, moves, new_cluster, root_trust
 from .daemon import Daemon
+from .host_addresses import Wanted
 from .membership import HostMembership
 
 log = logging.getLogger(__name__)
@@ -38,7 +38,7 @@ async def follow_membership(
 
     The role in the certificate decides: the manager process runs as long as it is that of a manager.
     """
-    known, identity = _member(daemon)
+    known, identity = daemon.require_member()
     record = replace(known, managers=managers or known.managers)
     if role is not identity.identity.role:
         log.info("this node becomes a %s", role.name.lower())
@@ -60,7 +60,7 @@ async def leave(daemon: Daemon, force: bool) -> None:
     """
     member = daemon.member
     # A clone would demote the original. One that lacks the original's address has no agent that could be refused.
-    is_elsewhere = force and member is not None and not addresses.is_local(member[0].data_address)
+    is_elsewhere = force and member is not None and not addresses.is_local(member[0].source_address)
     is_clone = is_elsewhere or bool(membership.clone_problem(daemon.run))
     if member is not None and member[1].identity.role is NodeRole.MANAGER and not is_clone:
         try:
@@ -100,8 +100,7 @@ async def _leave_group(daemon: Daemon, known: HostMembership, identity: NodeIden
 
 
 async def _worker_already(known: HostMembership, identity: NodeIdentity) -> NodeIdentity | None:
-    own = join_host_port(known.advertise_address, limits.control_port)
-    others = tuple(address for address in known.managers if address != own)
+    others = tuple(address for address in known.managers if address != known.control_address)
     try:
         return await manager_client.renew(identity, others, NodeRole.WORKER)
     except CoveyError:
@@ -123,48 +122,9 @@ async def _until_worker(identity: NodeIdentity, others: tuple[str, ...]) -> Node
         await asyncio.sleep(0.1)
 
 
-async def set_address(daemon: Daemon, advertise_address: str, data_address: str) -> None:
-    """Change the addresses under which other nodes reach this one, and restart its processes with them."""
-    known, identity = _member(daemon)
-    if not advertise_address and not data_address:
-        raise FailedPrecondition("the new address is missing")
-    record = _readdressed(daemon, known, identity, advertise_address, data_address)
-    if record == known:
-        return
-    membership.save(daemon.state, record)
-    await daemon.stop_processes()
-    daemon.start_processes()
-    if identity.identity.role is NodeRole.MANAGER:
-        control = join_host_port(record.advertise_address, limits.control_port)
-        node_id = identity.identity.node_id
-        await local_manager.wait_known_at(daemon.run, daemon.processes, node_id, control)
-
-
-def _readdressed(
-    daemon: Daemon, known: HostMembership, identity: NodeIdentity, advertise_address: str, data_address: str
-) -> HostMembership:
-    """Return the record with new addresses. Others that were equal to the advertised one change with it."""
-    interfaces = addresses.addresses_by_interface()
-    advertise = known.advertise_address
-    if advertise_address:
-        advertise = addresses.choose_advertise_address(advertise_address, interfaces)
-    was_one = known.data_address == known.advertise_address
-    data = daemon.data_address(data_address) or (advertise if was_one else known.data_address)
-    addresses.require_local(data, "--data-path-addr")
-    listen = advertise if known.listen_address == known.advertise_address else known.listen_address
-    managers = known.managers
-    if identity.identity.role is NodeRole.MANAGER:
-        before = join_host_port(known.advertise_address, limits.control_port)
-        after = join_host_port(advertise, limits.control_port)
-        managers = tuple(after if address == before else address for address in managers)
-    return replace(
-        known, advertise_address=advertise, listen_address=listen, data_address=data, managers=managers
-    )
-
-
 async def force_new_cluster(daemon: Daemon, advertise_address: str) -> None:
     """Make this manager the only one of its cluster, and keep all its data."""
-    known, identity = _member(daemon)
+    known, identity = daemon.require_member()
     if identity.identity.role is not NodeRole.MANAGER:
         raise FailedPrecondition(
             "this node is a worker, which has no cluster state; run this on a manager, or "
@@ -182,10 +142,9 @@ async def force_new_cluster(daemon: Daemon, advertise_address: str) -> None:
             "manager, or run `covey leave --force` and restore a backup"
         )
     await _require_no_majority(daemon.run)
-    record = _readdressed(daemon, known, identity, advertise_address, "")
-    control = join_host_port(record.advertise_address, limits.control_port)
+    record = moves.readdressed(daemon, Wanted(advertise_address))
     await daemon.stop_processes()
-    membership.save(daemon.state, replace(record, managers=(control,)))
+    membership.save(daemon.state, replace(record, managers=(record.control_address,)))
     order = RecoveryOrder(cluster_id=known.cluster_id, node_id=identity.identity.node_id)
     path = recovery.path_in(daemon.state)
     files.write_atomic(path, recovery.encode(order))
@@ -219,7 +178,7 @@ async def restore(
 ) -> None:
     """Restore a cluster from a backup, with this host as its only manager. The host must not be in a cluster."""
     daemon.require_no_cluster()
-    advertise, data = daemon.manager_addresses(advertise_address, data_address)
+    record = daemon.manager_addresses(Wanted(advertise_address, data_address))
     autolock.prepare(daemon.state, "")
     daemon.save_store_access(None)
     key = node_identity.load_or_create_key(membership.identity_dir(daemon.state))
@@ -229,22 +188,7 @@ async def restore(
     autolock.prepare(daemon.state, made.content.cluster.unlock_keys.current)
     bootstrap.save(daemon.state, made.content)
     first = bootstrap.path_in(daemon.state)
-    control = join_host_port(advertise, limits.control_port)
     cluster = made.content.cluster
-    record = HostMembership(
-        cluster_id=cluster.id,
-        advertise_address=advertise,
-        data_address=data,
-        managers=(control,),
-        vxlan_port=cluster.spec.vxlan_port,
-    )
+    record = replace(record, cluster_id=cluster.id, vxlan_port=cluster.spec.vxlan_port)
     daemon.become_node(record, made.identity)
     await local_manager.wait_only_manager(daemon.run, daemon.processes, made.identity.identity.node_id, first)
-
-
-def _member(daemon: Daemon) -> tuple[HostMembership, NodeIdentity]:
-    if daemon.member is None:
-        raise FailedPrecondition(
-            daemon.problem or "this host is not in a cluster; run `covey init` or `covey join`"
-        )
-    return daemon.member

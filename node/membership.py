@@ -1,5 +1,6 @@
 """What a host stores about its cluster, in addition to its certificate: `STATE/node.json`.
 
+Where its addresses come from is in `STATE/interfaces.json`, because earlier releases refuse a record with other fields.
 `STATE/leaving` exists while the host is leaving. It is written first and removed last.
 """
 
@@ -14,6 +15,7 @@ from covey.errors import Corrupt
 from covey.identity import NodeIdentity, node_identity
 from covey.io import files
 from covey.model import bootstrap
+from covey.model.address import join_host_port
 from covey.model.node_config import NodeConfig
 from covey.model.refused_nodes import CLONE_FILE
 
@@ -21,12 +23,18 @@ from .addresses import ALL_ADDRESSES
 from .settings import DaemonSettings
 
 _RECORD = "node.json"
+_INTERFACES = "interfaces.json"
+_IN_INTERFACES = ("advertise_interface", "data_interface", "advertise_is_local")
+_ONLY_IF_SET = ("listen_address", "control_port", "local_data_address")  # earlier releases cannot read them
 _LEAVING = "leaving"
 _ASIDE = "manager.removed"  # see manager/group/bootstrap/archive_state.py
 
 
 class HostMembership(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The addresses chosen when the host joined. `managers` are control addresses, `host:port`."""
+    """The addresses of a node, as in `NodeConfig`. `managers` are control addresses, `host:port`.
+
+    `advertise_interface` and `data_interface` are the interfaces whose addresses the node follows, if any.
+    """
 
     format: int = 1
     cluster_id: str = ""
@@ -35,14 +43,32 @@ class HostMembership(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     managers: tuple[str, ...] = ()
     vxlan_port: int = limits.vxlan_port
     listen_address: str = ALL_ADDRESSES
+    control_port: int = limits.control_port
+    local_data_address: str = ""
+    advertise_interface: str = ""
+    data_interface: str = ""
+    advertise_is_local: bool = False
+
+    @property
+    def control_address(self) -> str:
+        """Where other nodes reach this one while it is a manager."""
+        return join_host_port(self.advertise_address, self.control_port)
+
+    @property
+    def source_address(self) -> str:
+        """The address of this host from which it sends overlay traffic."""
+        return self.local_data_address or self.data_address
 
 
 def save(state: Path, membership: HostMembership) -> None:
     """Write the record. This must happen before the certificate is saved."""
-    values = msgspec.to_builtins(membership)
-    if membership.listen_address == ALL_ADDRESSES:
-        del values["listen_address"]  # older versions of coveyd cannot read it
-    files.write_atomic(state / _RECORD, msgspec.json.format(msgspec.json.encode(values)))
+    values, defaults = msgspec.to_builtins(membership), msgspec.to_builtins(HostMembership())
+    interfaces = {name: values.pop(name) for name in _IN_INTERFACES}
+    values = {
+        name: each for name, each in values.items() if name not in _ONLY_IF_SET or each != defaults[name]
+    }
+    for name, content in ((_INTERFACES, interfaces), (_RECORD, values)):
+        files.write_atomic(state / name, msgspec.json.format(msgspec.json.encode(content)))
 
 
 def load(state: Path, *, with_key: bool = True) -> tuple[HostMembership, NodeIdentity] | None:
@@ -53,13 +79,16 @@ def load(state: Path, *, with_key: bool = True) -> tuple[HostMembership, NodeIde
     path = state / _RECORD
     try:
         membership = msgspec.json.decode(path.read_bytes(), type=HostMembership)
+        if (path := state / _INTERFACES).exists():
+            found = msgspec.json.decode(path.read_bytes(), type=HostMembership)
+            membership = replace(membership, **{name: getattr(found, name) for name in _IN_INTERFACES})
     except (FileNotFoundError, msgspec.DecodeError) as error:
         raise Corrupt(
             f"{path}: cannot read the file ({error}); restore it from a backup, or run `covey leave --force`"
         ) from error
     if membership.cluster_id != identity.identity.cluster_id:
         raise Corrupt(
-            f"{path} belongs to cluster {membership.cluster_id}, but the certificate to "
+            f"{state / _RECORD} belongs to cluster {membership.cluster_id}, but the certificate to "
             f"{identity.identity.cluster_id}; restore both from the same backup, or run `covey leave --force`"
         )
     return membership, identity
@@ -90,6 +119,7 @@ def forget(state: Path, run: Path) -> None:
         shutil.rmtree(state / folder, ignore_errors=True)
     files.remove(bootstrap.path_in(state))
     files.remove(state / _RECORD)
+    files.remove(state / _INTERFACES)
     for name in ("node.json", "manager.sock", "dns.sock", CLONE_FILE):
         files.remove(run / name)
     files.remove(state / _LEAVING)
@@ -165,6 +195,9 @@ def node_config(settings: DaemonSettings, membership: HostMembership, identity: 
         managers=membership.managers,
         vxlan_port=membership.vxlan_port,
         listen_address=membership.listen_address,
+        control_port=membership.control_port,
+        local_data_address=membership.local_data_address,
+        advertise_is_local=membership.advertise_is_local,
     )
 
 

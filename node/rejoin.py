@@ -35,7 +35,7 @@ async def rejoin(
     known, identity = daemon.member
     if not identity.problem(time.time_ns()) and await _has_managers(daemon, known, identity):
         daemon.require_no_cluster()
-    _require_same_addresses(daemon, known, advertise_address, data_address, listen_address)
+    _require_same_addresses(known, advertise_address, data_address, listen_address)
     renewed, managers = await manager_client.rejoin(token, address, identity)
     if renewed.identity.role is NodeRole.MANAGER and identity.identity.role is NodeRole.WORKER:
         addresses.require_manager_ports(known.listen_address)  # it was promoted while it was away
@@ -61,14 +61,12 @@ async def _has_managers(daemon: Daemon, known: HostMembership, identity: NodeIde
         return False  # a manager that does not start has no quorum either
 
 
-def _require_same_addresses(
-    daemon: Daemon, known: HostMembership, advertise: str, data: str, listen: str
-) -> None:
+def _require_same_addresses(known: HostMembership, advertise: str, data: str, listen: str) -> None:
     """Accept the flags that the host joined with, and refuse others instead of ignoring them."""
     interfaces = addresses.addresses_by_interface()
     if advertise and addresses.choose_advertise_address(advertise, interfaces) != known.advertise_address:
         raise _other_address("--advertise-addr", advertise, known.advertise_address)
-    if data and daemon.data_address(data) != known.data_address:
+    if data and addresses.choose_data_address(data, interfaces) != known.data_address:
         raise _other_address("--data-path-addr", data, known.data_address)
     if addresses.choose_listen_address(listen, interfaces) not in (
         addresses.ALL_ADDRESSES,

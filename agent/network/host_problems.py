@@ -17,6 +17,8 @@ from .firewall import Family, family_of
 from .firewall_remedies import accept_forwarded, accept_vxlan, describe
 from .packet_filter import FilterChain
 
+_TAILSCALE_LINK, _TAILSCALE_RANGE = "tailscale0", "100.64.0.0/10"
+
 
 class Severity(StrEnum):
     """ERROR: networks do not work. WARNING: some traffic is lost."""
@@ -71,6 +73,8 @@ class HostRequirements:
     peers: Collection[str] = ()
     # the interfaces that macvlan networks of tasks here use, each with the name of such a network
     parents: Mapping[str, str] = field(default_factory=dict[str, str])
+    # the IPv4 subnet of the gateway bridge, once it is chosen
+    gateway: str = ""
 
 
 def host_requirements(
@@ -214,15 +218,22 @@ def wrong_checksums(packets: int) -> HostProblem:
     )
 
 
-def mtu_too_small(link_mtu: int, mtu: int) -> HostProblem:
-    """The MTU of the interface to other nodes was lowered after networks were built."""
-    return HostProblem(
-        Severity.ERROR,
-        "mtu",
-        f"large packets between nodes are lost: the interface with this node's data address has an MTU of {link_mtu}, "
-        f"and networks here were built for {mtu}; raise the interface's MTU, or restart coveyd, which lowers that of "
-        "networks",
+def gateway_overlaps(subnet: str, routes: Collection[tuple[str, str]]) -> list[HostProblem]:
+    """The gateway bridge has a subnet that the host uses otherwise. Tailscale drops packets from all of its range."""
+    used = {(_TAILSCALE_RANGE if link == _TAILSCALE_LINK else route, link) for route, link in routes} | set(
+        routes
     )
+    return [
+        HostProblem(
+            Severity.WARNING,
+            "route",
+            f"this host uses {route} on {link}, which overlaps the gateway subnet {subnet}: tasks may not reach the "
+            "host, or the hosts there; set another gateway-subnet in coveyd.toml, drain the node, and restart coveyd",
+        )
+        for route, link in sorted(used)
+        if subnet and (theirs := ip_network(route, strict=False)).version == 4
+        if theirs.prefixlen > limits.gateway_route_prefix_length_min and theirs.overlaps(ip_network(subnet))
+    ][:1]
 
 
 def path_mtu_too_small(peer: str, path_mtu: int, mtu: int) -> HostProblem:
@@ -231,7 +242,7 @@ def path_mtu_too_small(peer: str, path_mtu: int, mtu: int) -> HostProblem:
         Severity.WARNING,
         "mtu",
         f"the path to node {peer} carries packets of {path_mtu} bytes, and networks here were built for {mtu}, so large "
-        f"packets may be lost; on all nodes, set the MTU of the interface to {path_mtu} and restart coveyd",
+        f"packets may be lost; on all nodes, set the MTU of the interface to {path_mtu}",
     )
 
 

@@ -155,9 +155,11 @@ class NetlinkNetworks:
         processes: Mapping[str, PinnedProcess] = NO_PROCESSES,
     ) -> frozenset[str]:
         """See `Networks.reconcile`."""
-        refused = await self._run(lambda: self._reconcile(networks, tables, sandboxes, processes))
-        await self._run(self._monitor.check)
-        self._monitor.start(self._run)
+        try:
+            refused = await self._run(lambda: self._reconcile(networks, tables, sandboxes, processes))
+            await self._run(self._monitor.check)
+        finally:
+            self._monitor.start(self._run)  # also while the data address is gone
         return frozenset(self._state.blocked.reasons) | refused
 
     def remarks(self) -> tuple[str, ...]:

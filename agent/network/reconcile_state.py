@@ -208,7 +208,8 @@ class ReconcileState:
         """What the networks need of the host now."""
         mtu, peers = (self.facts.host.mtu, self.facts.remote_vteps()) if self.facts else (0, ())
         parents = parent_interfaces(self.sandboxes)
-        return host_requirements(self._all_networks(), data_address, mtu, peers, parents)
+        needed = host_requirements(self._all_networks(), data_address, mtu, peers, parents)
+        return replace(needed, gateway=str(self.facts.gateway.subnet)) if self.facts else needed
 
     def current_facts(self) -> NetworkFacts:
         """What the desired state is computed from now: without blocked networks, nor the tasks on them."""

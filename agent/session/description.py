@@ -23,15 +23,20 @@ def describe(
     return NodeDescription(
         hostname=config.node_name or hostname,
         platform=Platform(os="linux", architecture=architecture),
-        resources=Resources(
-            nano_cpus=config.nano_cpus or cpus * NANO,
-            memory_bytes=config.memory_bytes or memory_bytes,
-            generic=config.generic_resources,
-        ),
+        resources=resources_of(config, cpus, memory_bytes),
         engine_version=version,
         engine_labels=config.engine_labels,
         data_address=config.data_address or config.advertise_address,
         networking=networking,
         feature_level=FEATURE_LEVEL,
         boot_id=boot_id,
+    )
+
+
+def resources_of(config: NodeConfig, cpus: int, memory_bytes: int) -> Resources:
+    """Return what the node offers to tasks. Settings in `config` win over what was found on the host."""
+    return Resources(
+        nano_cpus=config.nano_cpus or cpus * NANO,
+        memory_bytes=config.memory_bytes or memory_bytes,
+        generic=config.generic_resources,
     )

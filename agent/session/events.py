@@ -7,6 +7,7 @@ from msgspec import Struct
 
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, TaskReport, VolumeReport
 from covey.model.objects import AuditSummary, ClusterVersion, NodeCondition, NodeDescription, TunnelKey
+from covey.model.specs import Resources
 from covey.model.tables import NetworkTable, NetworkTableDelta
 
 from .messages import (
@@ -71,6 +72,12 @@ class DescriptionChanged(Struct, frozen=True):
     description: NodeDescription
 
 
+class ResourcesChanged(Struct, frozen=True):
+    """The host has more or fewer processors, or another amount of memory."""
+
+    resources: Resources
+
+
 class RemarksChanged(Struct, frozen=True):
     """The problems that this host has with networks, and its interfaces, are these now."""
 
@@ -123,6 +130,7 @@ Event = (
     | TasksDropped
     | TableInForce
     | DescriptionChanged
+    | ResourcesChanged
     | RemarksChanged
     | ConditionsChanged
     | KeysChanged

@@ -39,6 +39,7 @@ from .events import (
     NotifyWithdrawn,
     OpenStream,
     RemarksChanged,
+    ResourcesChanged,
     RunAudit,
     SaveSession,
     SelfAudited,
@@ -170,6 +171,8 @@ class ManagerSession:
                 return self._table_in_force(network_id, version)
             case DescriptionChanged(description):
                 return self._update_description(description)
+            case ResourcesChanged(resources):
+                return self._update_description(replace(self.description, resources=resources))
             case RemarksChanged(remarks, interfaces):
                 return self._update_remarks(remarks, interfaces)
             case ConditionsChanged(conditions):

@@ -74,7 +74,9 @@ class DaemonInfo(Part, frozen=True):
 
     `under_way` is the operation in progress (such as `covey join`), if there is one. `problem` is why this host cannot
     run as the node that it should be, if it cannot. A `locked` manager waits for the unlock key, and `lock_notes` say
-    what is wrong with autolock on this host.
+    what is wrong with autolock on this host. Behind a 1:1 NAT, what others send to `data_address` arrives at
+    `local_data_address`. `address_problem` names addresses that the host has lost, and `join_refusal` says why no host
+    can join this manager.
     """
 
     version: str = ""
@@ -89,6 +91,10 @@ class DaemonInfo(Part, frozen=True):
     problem: str = ""
     locked: bool = False
     lock_notes: tuple[str, ...] = ()
+    data_address: str = ""
+    local_data_address: str = ""
+    address_problem: str = ""
+    join_refusal: str = ""
 
 
 class DaemonClient:
@@ -183,12 +189,29 @@ class DaemonClient:
         )
         return from_message(answer, NodeOfCluster)
 
-    async def set_address(self, *, advertise_address: str = "", data_address: str = "") -> None:
-        """Change the addresses under which other nodes reach this one. Empty ones do not change."""
-        request = pb.SetAddressRequest(advertise_address=advertise_address, data_address=data_address)
-        await self._channel.call(
+    async def set_address(
+        self,
+        *,
+        advertise_address: str = "",
+        data_address: str = "",
+        listen_address: str = "",
+        manager_address: str = "",
+    ) -> bool:
+        """Change the addresses under which other nodes reach this one. Empty ones do not change.
+
+        `manager_address` is where one of its managers is now. Returns False on a manager that reaches too few of the
+        others to tell them.
+        """
+        request = pb.SetAddressRequest(
+            advertise_address=advertise_address,
+            data_address=data_address,
+            listen_address=listen_address,
+            manager_address=manager_address,
+        )
+        answer = await self._channel.call(
             NodeDaemonService.set_address, request, timeout_s=limits.membership_timeout_s
         )
+        return not answer.without_majority
 
     async def unlock(self, key: str) -> None:
         """Start a locked manager.

@@ -13,6 +13,22 @@ def join_host_port(host: str, port: int) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
+def port_of(address: str) -> int:
+    """Return the port of what `join_host_port` has joined; 0 if there is none."""
+    port = address.rpartition(":")[2]
+    return int(port) if port.isdecimal() else 0
+
+
+def tell_manager_command(address: str) -> str:
+    """Return the command that gives a node the new address of a manager."""
+    return f"covey node set-address --manager-addr {address}"
+
+
+def is_loopback(address: str) -> bool:
+    """Return whether an IP address, in its usual form, leads only to the host itself."""
+    return address.startswith("127.") or address == "::1"
+
+
 def parse_listen_address(text: str, default_port: int) -> tuple[str, int]:
     """Read `ADDRESS` or `ADDRESS:PORT`; an IPv6 address with a port needs brackets. Raises `InvalidArgument`."""
     found = re.fullmatch(

@@ -29,6 +29,7 @@ PATH_MTU = "path-mtu"
 TUNNEL_BLOCKED = "tunnel-blocked"
 TUNNEL_MTU = "tunnel-mtu"
 CLOCK_OFF = "clock-off"
+ADDRESS_GONE = "address-gone"
 
 EFFECT_RANK_LAST = "rank-last"
 EFFECT_EXCLUDE = "exclude"

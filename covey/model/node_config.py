@@ -6,13 +6,18 @@ import msgspec
 
 from covey import limits
 from covey.errors import Corrupt
+from covey.model.address import is_loopback, join_host_port
 from covey.model.registries import RegistrySettings, parse_ca_files, parse_mirrors
 from covey.model.specs import GenericResource
 from covey.model.states import NodeRole
 
 
 class NodeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The settings of one node. All paths are derived from `state_dir` and `run_dir`."""
+    """The settings of one node. All paths are derived from `state_dir` and `run_dir`.
+
+    Other nodes send overlay traffic to `data_address`. Behind a 1:1 NAT it arrives at `local_data_address`, which is
+    empty otherwise. `advertise_is_local`: the advertised address is not a translated one.
+    """
 
     state_dir: str
     run_dir: str
@@ -48,6 +53,46 @@ class NodeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     image_disk_low_percent: int = limits.image_disk_low_percent
     image_age_min_ns: int = limits.image_age_min_ns
     image_age_max_ns: int = 0
+    control_port: int = limits.control_port
+    local_data_address: str = ""
+    advertise_is_local: bool = False
+
+    @property
+    def control_address(self) -> str:
+        """Where other nodes reach this one while it is a manager."""
+        return join_host_port(self.advertise_address, self.control_port)
+
+    @property
+    def source_address(self) -> str:
+        """The address of this host from which it sends overlay traffic."""
+        return self.local_data_address or self.data_address or self.advertise_address
+
+    @property
+    def listens_on_all(self) -> bool:
+        """Whether its manager serves every address of the host."""
+        return self.listen_address == "0.0.0.0"  # noqa: S104
+
+    @property
+    def join_refusal(self) -> str:
+        """Why no host can join this manager's cluster, with the remedy; empty if hosts can."""
+        own = (self.advertise_address, self.listen_address, self.data_address)
+        remedy = f"--advertise-addr ADDRESS:{limits.control_port}"
+        if loopback := next(filter(is_loopback, own), ""):
+            reason = f"the address {loopback}, which other hosts cannot reach"
+        elif self.control_port != limits.control_port:
+            reason = f"port {self.control_port}, and the managers of several hosts use {limits.control_port}"
+        else:
+            return ""
+        for flag, address in (
+            ("--listen-addr", self.listen_address),
+            ("--data-path-addr", self.data_address),
+        ):
+            if is_loopback(address) and address != self.advertise_address:
+                remedy += f" {flag} ADDRESS"
+        return (
+            f"no host can join this cluster, because its manager has {reason}; to change that, run on the manager: "
+            f"covey node set-address {remedy}"
+        )
 
     @property
     def state(self) -> Path:

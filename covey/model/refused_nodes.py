@@ -17,7 +17,10 @@ LOSS_REMEDIES = (
 )
 
 CLONE_FILE = "clone"
-"""In RUN, while the managers refuse this host as a clone: their reason. The agent writes it, and coveyd reads it."""
+"""In RUN, while the managers refuse this host as a clone: their reason. The agent writes it, and coveyd reads it.
+
+coveyd writes it, too, when this node's manager answers on another host.
+"""
 
 
 def nodes_ahead(nodes: Iterable[Node], epoch: int) -> list[Node]:

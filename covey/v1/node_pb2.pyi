@@ -45,16 +45,22 @@ class RestoreResponse(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[str] = ...) -> None: ...
 
 class SetAddressRequest(_message.Message):
-    __slots__ = ("advertise_address", "data_address")
+    __slots__ = ("advertise_address", "data_address", "listen_address", "manager_address")
     ADVERTISE_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     DATA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    LISTEN_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    MANAGER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     advertise_address: str
     data_address: str
-    def __init__(self, advertise_address: _Optional[str] = ..., data_address: _Optional[str] = ...) -> None: ...
+    listen_address: str
+    manager_address: str
+    def __init__(self, advertise_address: _Optional[str] = ..., data_address: _Optional[str] = ..., listen_address: _Optional[str] = ..., manager_address: _Optional[str] = ...) -> None: ...
 
 class SetAddressResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("without_majority",)
+    WITHOUT_MAJORITY_FIELD_NUMBER: _ClassVar[int]
+    without_majority: bool
+    def __init__(self, without_majority: _Optional[bool] = ...) -> None: ...
 
 class FollowMembershipRequest(_message.Message):
     __slots__ = ("role", "managers", "trust")
@@ -195,7 +201,7 @@ class InfoRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class InfoResponse(_message.Message):
-    __slots__ = ("version", "node_id", "cluster_id", "node_name", "role", "managers", "advertise_address", "processes", "under_way", "problem", "locked", "lock_notes")
+    __slots__ = ("version", "node_id", "cluster_id", "node_name", "role", "managers", "advertise_address", "processes", "under_way", "problem", "locked", "lock_notes", "data_address", "local_data_address", "address_problem", "join_refusal")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -208,6 +214,10 @@ class InfoResponse(_message.Message):
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
     LOCKED_FIELD_NUMBER: _ClassVar[int]
     LOCK_NOTES_FIELD_NUMBER: _ClassVar[int]
+    DATA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    LOCAL_DATA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    ADDRESS_PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    JOIN_REFUSAL_FIELD_NUMBER: _ClassVar[int]
     version: str
     node_id: str
     cluster_id: str
@@ -220,7 +230,11 @@ class InfoResponse(_message.Message):
     problem: str
     locked: bool
     lock_notes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, version: _Optional[str] = ..., node_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., node_name: _Optional[str] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., managers: _Optional[_Iterable[str]] = ..., advertise_address: _Optional[str] = ..., processes: _Optional[_Iterable[_Union[ProcessInfo, _Mapping]]] = ..., under_way: _Optional[str] = ..., problem: _Optional[str] = ..., locked: _Optional[bool] = ..., lock_notes: _Optional[_Iterable[str]] = ...) -> None: ...
+    data_address: str
+    local_data_address: str
+    address_problem: str
+    join_refusal: str
+    def __init__(self, version: _Optional[str] = ..., node_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., node_name: _Optional[str] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., managers: _Optional[_Iterable[str]] = ..., advertise_address: _Optional[str] = ..., processes: _Optional[_Iterable[_Union[ProcessInfo, _Mapping]]] = ..., under_way: _Optional[str] = ..., problem: _Optional[str] = ..., locked: _Optional[bool] = ..., lock_notes: _Optional[_Iterable[str]] = ..., data_address: _Optional[str] = ..., local_data_address: _Optional[str] = ..., address_problem: _Optional[str] = ..., join_refusal: _Optional[str] = ...) -> None: ...
 
 class ProcessInfo(_message.Message):
     __slots__ = ("name", "running", "pid", "restarts", "last_error")

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import Protocol, TypeVar
 
 from covey import limits
-from covey.errors import CoveyError, InvalidArgument, ResourceExhausted
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, ResourceExhausted
 from covey.identity import Identity, RootAuthority, node_id_of, read_certificate, sign_request
 from covey.model.objects import Cluster
 from covey.model.root_rotation import certificates_pem, other_roots
@@ -19,7 +19,15 @@ from covey.wire.services import BootstrapService, NodeCaService, StoreKeepingSer
 from manager.store.draft import Draft
 from manager.store.view import View
 
-from .admission import admit, cancel_admission, check_clock, get_cluster, next_identity, readmit
+from .admission import (
+    admit,
+    cancel_admission,
+    check_clock,
+    get_cluster,
+    next_identity,
+    readmit,
+    role_of_token,
+)
 from .expiry_record import record_expiry
 from .rate_limit import RateLimit
 
@@ -45,7 +53,7 @@ class AuthorityServer:
     """Signs certificates with the root key in `store`.
 
     `managers` returns the control addresses that a joining host is told. `store_access` is what a new manager needs to
-    reach the state if that is in etcd. `clock_s` is the clock of the rate limit.
+    reach the state if that is in etcd. `clock_s` is the clock of the rate limit. With `join_refusal`, no host may join.
     """
 
     def __init__(
@@ -54,7 +62,9 @@ class AuthorityServer:
         managers: Callable[[], Sequence[str]],
         store_access: bytes = b"",
         clock_s: Callable[[], float] = time.monotonic,
+        join_refusal: str = "",
     ) -> None:
+        self._join_refusal = join_refusal
         self._store = store
         self._managers = managers
         self._store_access = store_access
@@ -100,6 +110,9 @@ class AuthorityServer:
             signing_request = request.signing_request_pem.encode()
             node_id = node_id_of(signing_request)
             availability = _availability(request.availability)
+            if self._join_refusal:
+                role_of_token(get_cluster(self._store), request.token)  # the reason is not for anybody
+                raise FailedPrecondition(self._join_refusal)
             check_clock(get_cluster(self._store), request.now_ns, time.time_ns())
             cluster, identity = await self._store.update(
                 lambda draft: admit(

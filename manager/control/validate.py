@@ -32,7 +32,9 @@ from .validation_errors import (
 )
 
 
-def check_service(spec: ServiceSpec, vxlan_port: int = limits.vxlan_port) -> None:
+def check_service(
+    spec: ServiceSpec, vxlan_port: int = limits.vxlan_port, control_port: int = limits.control_port
+) -> None:
     """Check a service's spec, except for what needs the store, such as its networks and names that are in use."""
     size = len(msgspec.msgpack.encode(spec))  # first, as the other checks take longer for large specs
     if size > limits.spec_bytes_max:
@@ -47,7 +49,7 @@ def check_service(spec: ServiceSpec, vxlan_port: int = limits.vxlan_port) -> Non
     check_placement(spec.task.placement, spec.mode.kind)
     check_rollouts(spec)
     _check_endpoint(spec.endpoint)
-    _check_own_ports(spec.endpoint, vxlan_port)
+    _check_own_ports(spec.endpoint, vxlan_port, control_port)
     _check_dependencies(spec)
     for grant in spec.grants:
         if grant not in GRANTS:
@@ -122,11 +124,13 @@ def _check_endpoint(endpoint: EndpointSpec) -> None:
         raise invalid("publish", text, problem)
 
 
-def _check_own_ports(endpoint: EndpointSpec, vxlan_port: int) -> None:
+def _check_own_ports(endpoint: EndpointSpec, vxlan_port: int, control_port: int) -> None:
     """Refuse the ports that Covey uses itself: publishing them would cut the nodes off from each other."""
     used_for = {
         (Protocol.TCP, limits.control_port): "the managers",
         (Protocol.TCP, limits.bootstrap_port): "joining hosts",
+        (Protocol.TCP, control_port): "the managers",  # a cluster of one host may have others
+        (Protocol.TCP, control_port + 1): "joining hosts",
         (Protocol.UDP, vxlan_port): "overlay networks",
     }
     for port in (opened for each in endpoint.ports for opened in each.opened()):

@@ -93,6 +93,12 @@ class GrpcTransport:
                 peer.own_address = ""
             peer.member = member
 
+    def found_at(self, node_id: str, address: str) -> None:
+        """Dial a node's member at an address where that node has answered, unless it is connected."""
+        for peer in self._peers.values():
+            if peer.member.node_id == node_id and not peer.streams:
+                peer.own_address = address if address != peer.member.address else ""
+
     def send(self, messages: Sequence[AnyMessage]) -> None:
         """Send on the newest stream to each peer; drop messages for peers without one."""
         by_peer: dict[int, list[AnyMessage]] = {}

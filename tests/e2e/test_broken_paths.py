@@ -1,6 +1,5 @@
 """A firewall or a small MTU between two nodes is named, with a remedy that works. A dead node is no such case."""
 
-import signal
 from collections.abc import Iterator
 from functools import partial
 
@@ -75,11 +74,6 @@ def test_the_mtu_that_passes_is_named_and_setting_it_helps(night: DevCluster) ->
     assert_shown_everywhere(night, "interfaces to 1400")
     for node in night.config.nodes:
         night.exec(node, "ip", "link", "set", "eth0", "mtu", "1400")
-        night.kill(node, "node", signal.SIGTERM)
-    night.until_none(
-        "coveyd", lambda: [each for each in night.config.nodes if nodes.coveyd_runs(night.paths, each)]
-    )
-    night.power_on()
     night.until_audit_is_clean()
     ping = ("ping", "-c", "10", "-w", "20", "-s", "3000", ingress_address(night, "w2"))  # outlasts a search
     assert night.exec("w1", *ping)

@@ -17,7 +17,8 @@ from covey.model.tables import NetworkTable
 
 @dataclass(slots=True)
 class FakeNetworks:
-    """Remembers what it was asked for. `fail` maps a task or network id to the error that its next call raises.
+    """Remembers what it was asked for. `fail` maps a task or network id to the error that its next call raises, and
+    "" to that of `reconcile`.
 
     `denied` are the networks that `reconcile` reports as blocked. `connected` maps the pid of a container with
     connections to an event that is set once the last one has ended. `processes` are those of the last call.
@@ -85,6 +86,7 @@ class FakeNetworks:
         processes: Mapping[str, PinnedProcess] = NO_PROCESSES,
     ) -> frozenset[str]:
         """See `Networks.reconcile`."""
+        self._raise_injected_error("")
         self.processes = dict(processes)
         self.networks = {network.id: network for network in networks}
         self.tables = {table.network_id: table for table in tables}

@@ -38,6 +38,11 @@ def why_not_converged(world: "World", tables: Tables) -> str:
             here = [id for id, container in world.containers.running.items() if container.node == node.id]
             if here:
                 return f"node {node.id} is drained and still runs {here}"
+    addresses = {agent.name: agent.description.data_address for agent in world.agents}
+    for agent in world.agents:
+        for row in (row for table in agent.applied_tables.values() for row in table.endpoints):
+            if ":" not in row.vtep and row.vtep != addresses[row.node_id]:  # IPv6: inside a tunnel
+                return f"node {agent.name} sends to {row.node_id} at {row.vtep}, where it is no more"
     return ""
 
 

@@ -3,6 +3,8 @@
 from random import Random
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from covey import errors
 from tests.sim.profiles import ORCHESTRATION, configure_orchestration
 
@@ -186,10 +188,13 @@ class Faults:
             self._restart_after((500, 2000, 6000, 12000), agent)
 
     def restart_agent(self) -> None:
-        """Crash an agent and restart it later; its containers keep running."""
+        """Crash an agent and restart it later, every other time at another address; its containers keep running."""
         agent = self.rng.choice(self.world.agents)
         if agent.running:
             agent.crash()
+            if agent.incarnation % 2:
+                address = f"198.18.{agent.incarnation % 256}.{agent.name[1:]}"
+                agent.description = replace(agent.description, data_address=address)
             self._restart_after((10, 300, 5000), agent)
 
     def kill_conmon(self) -> None:

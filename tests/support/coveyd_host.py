@@ -41,10 +41,14 @@ class Host:
         self._network = self.home / "network" if own_network else None  # so that a manager's ports are free
         if self._network:
             netns.create(self._network)
-            script = f"ip link set lo up && ip address add {ADDRESS}/32 dev lo"
-            subprocess.run(
-                ["nsenter", f"--net={self._network}", "sh", "-c", script], check=True, timeout=TIMEOUT_S
-            )
+            self.shell(f"ip link set lo up; ip address add {ADDRESS}/32 dev lo")
+
+    def shell(self, script: str) -> None:
+        """Run commands in the host's own network."""
+        assert self._network is not None
+        subprocess.run(
+            ["nsenter", f"--net={self._network}", "sh", "-ec", script], check=True, timeout=TIMEOUT_S
+        )
 
     def __enter__(self) -> Self:
         return self

@@ -265,6 +265,7 @@ async def _info(request: node_pb2.InfoRequest, caller: Caller) -> node_pb2.InfoR
         role=1,
         managers=["192.0.2.1:2377"],
         advertise_address="192.0.2.1",
+        data_address="192.0.2.1",
     )
 
 

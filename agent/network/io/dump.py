@@ -6,11 +6,24 @@ import sys
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from covey.model.address import is_loopback
 from covey.model.network_options import MODES
 
 from ..firewall import Family
 from ..packet_filter import Interface
-from ..state import Address, BridgePort, Link, LinkIp, LinkKind, LinkMac, Macvlan, Route, RoutingRule, Vxlan
+from ..state import (
+    LOCAL_TABLE,
+    Address,
+    BridgePort,
+    Link,
+    LinkIp,
+    LinkKind,
+    LinkMac,
+    Macvlan,
+    Route,
+    RoutingRule,
+    Vxlan,
+)
 from . import rtnetlink as rt
 from .netlink import NetlinkChannel, NetlinkMessage, address_text, attributes, string
 
@@ -18,6 +31,7 @@ _KINDS = {kind.value: kind for kind in LinkKind}
 _MODES = {number: mode for mode, number in MODES.items()}
 _IFF_LOOPBACK = 8
 _FAMILIES = (socket.AF_INET, socket.AF_INET6)
+_ETHERNET_MTU = 1500
 _LINK_LOCAL = b"\xfe\x80"  # as the kernel makes them, of fe80::/10
 _LOOPBACK = "::1/128"
 _DEFAULT = ("0.0.0.0/0", "::/0")
@@ -84,7 +98,14 @@ def links(channel: NetlinkChannel, outside: Mapping[int, str] = _NO_NAMES) -> di
 
 
 def mtu_of(channel: NetlinkChannel, address: str) -> int:
-    """The MTU of the link that has this IPv4 address; 0 if none has."""
+    """The MTU of the link that has this IPv4 address; 0 if none has.
+
+    A node on a loopback address gets that of the way out, which the packets of its tasks take.
+    """
+    if is_loopback(address):
+        way_out = uplink(channel)
+        links = (each for head, each in link_entries(channel) if way_out and head[2] == way_out.number)
+        return next((_u32(each[rt.IFLA_MTU]) for each in links), _ETHERNET_MTU)
     found = _link_entry(channel, address)
     return _u32(found[1][rt.IFLA_MTU]) if found is not None else 0
 
@@ -154,14 +175,10 @@ def routing_rules(channel: NetlinkChannel) -> frozenset[RoutingRule]:
 
 
 def link_routes(channel: NetlinkChannel) -> list[tuple[str, str]]:
-    """The destinations in the main routing table, each with its link."""
+    """The destinations in all routing tables, each with its link. VPNs such as Tailscale have a table of their own."""
     names = _names(channel)
     return sorted(
-        {
-            (each.cidr, names.get(each.index, "?"))
-            for each in _routes(channel)
-            if each.table == rt.RT_TABLE_MAIN
-        }
+        {(each.cidr, names.get(each.index, "?")) for each in _routes(channel) if each.table != LOCAL_TABLE}
     )
 
 

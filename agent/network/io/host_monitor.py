@@ -29,9 +29,9 @@ from ..host_problems import (
     HostSurvey,
     Severity,
     find_problems,
+    gateway_overlaps,
     half_closed_denied,
     interface_lost,
-    mtu_too_small,
     neighbour_limits_denied,
     path_mtu_too_small,
     setting_changed,
@@ -141,6 +141,7 @@ class HostMonitor:
             else:
                 await run(self.check_tables)
                 await run(self.check_settings)
+            await run(self.check_mtu)
 
     def note_applied(self, steps: Iterable[NetworkOperation]) -> None:
         """Count our own transactions on the host's firewall: after those alone, nothing needs to be read back."""
@@ -184,6 +185,23 @@ class HostMonitor:
         self._restored_s |= dict.fromkeys(changed, time.monotonic())
         self.check_soon()  # which reports it
 
+    def check_mtu(self) -> None:
+        """Build the networks again if their interface now takes smaller packets.
+
+        A larger MTU is no reason to: hosts get it one by one, and the others would drop the packets.
+        """
+        needed = self._requirements()
+        try:
+            link_mtu = dump.mtu_of(self._channels.rtnetlink(NODE), needed.vtep) if needed.mtu else 0
+        except OSError as error:
+            _log.warning("cannot read the MTU of this host's interface: %s", error)
+            return
+        if 0 < link_mtu < needed.mtu:
+            _log.warning(
+                "the interface's MTU has dropped from %d to %d; networks follow", needed.mtu, link_mtu
+            )
+            self._report(frozenset(self.interfaces), tables_gone=True)
+
     def check(self) -> None:
         """Check everything, and log new problems. Blocks for some milliseconds."""
         try:
@@ -219,10 +237,8 @@ class HostMonitor:
         for interface, network in needed.parents.items():
             if interface not in self.interfaces:
                 problems.append(interface_lost(interface, network))
-        link_mtu = dump.mtu_of(self._channels.rtnetlink(NODE), needed.vtep) if needed.mtu else 0
-        if 0 < link_mtu < needed.mtu:
-            problems.append(mtu_too_small(link_mtu, needed.mtu))
-        elif needed.mtu and (narrow := narrowest_path(needed.peers)) and narrow[0] < needed.mtu:
+        problems += gateway_overlaps(needed.gateway, survey.routes)
+        if needed.mtu and (narrow := narrowest_path(needed.peers)) and narrow[0] < needed.mtu:
             problems.append(path_mtu_too_small(narrow[1], narrow[0], needed.mtu))
         return problems
 

@@ -13,12 +13,13 @@ from covey.client.host import Host
 from covey.client.node_info import node_info
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, Unavailable
 from covey.gotemplate import Template
+from covey.model.address import tell_manager_command
 from covey.model.addressing import ipv6_pools
 from covey.model.objects import Cluster, Node
 from covey.model.states import Availability, NodeRole, NodeState
 from covey.parse.addresses import manager_address, subnet
 
-from ..address_options import advertise, data_path, listen
+from ..address_options import address_notes, advertise, data_path, join_address, listen
 from ..app import print_notes, run
 from ..cluster_options import settings_in_fields, settings_options
 from ..options import EnumChoice, ParsedType, enum_text, example, given_options, output_format_of_host, stale
@@ -90,9 +91,11 @@ def init(host: Host, /, force_new_cluster: bool, **options: Any) -> None:
             notice.cancel()
             info = await daemon.info()
         echo(f"Cluster initialized: this node ({made.node_id}) is now a manager.\n")
-        echo("To add a worker, run this on it:\n")
-        echo(f"    covey join --token {made.worker_token} {join_address(info)}\n")
-        echo("To add a manager, run `covey join-token manager` and follow the instructions.")
+        if not info.join_refusal:
+            echo("To add a worker, run this on it:\n")
+            echo(f"    covey join --token {made.worker_token} {join_address(info)}\n")
+            echo("To add a manager, run `covey join-token manager` and follow the instructions.")
+        print_notes(address_notes(info))
         if made.unlock_key:
             echo(f"\n{key_text(made.unlock_key)}")
         elif options["autolock"]:
@@ -116,7 +119,8 @@ def _force_new_cluster(host: Host, options: dict[str, Any]) -> None:
             made = await daemon.force_new_cluster(**{name: options[name] for name in addresses})
         echo(f"This node ({made.node_id}) is now the only manager of cluster {made.cluster_id}.\n")
         echo(
-            "The other nodes reconnect automatically. Promote two more nodes to managers: `covey node promote NODE...`"
+            f"Nodes that know its address reconnect by themselves; on others, run `{tell_manager_command('ADDRESS')}`. "
+            "Promote two more nodes to managers: `covey node promote NODE...`"
         )
 
     run(work)
@@ -144,13 +148,15 @@ def _checked_token(text: str) -> str:
 def join(host: Host, /, manager: str, token: str, **options: Any) -> None:
     """Join this host to a cluster. HOST is the address of one of its managers.
 
-    On a node whose certificate has expired, or whose managers have other addresses now, this gets a new certificate
-    and their addresses. The node keeps its id, role, labels, availability and volumes.
+    On a node whose certificate has expired, this gets a new one, and the managers' addresses. The node keeps its id,
+    role, labels, availability and volumes.
     """
 
     async def work() -> None:
         async with connect_daemon(host) as daemon:
             joined = await daemon.join(token, manager, **given_options(options))
+            if not joined.rejoined:
+                print_notes(address_notes(await daemon.info()))
         role = enum_text(joined.role)
         if joined.rejoined:
             echo(
@@ -212,8 +218,8 @@ def info(host: Host, form: str | Template) -> None:
 def _info_lines(info: DaemonInfo, cluster: Cluster | None, nodes: list[Node], services: int) -> list[str]:
     lines = [f"Version: {info.version}"]
     notes = [f"Warning: {note}" for note in info.lock_notes]
-    if info.problem:
-        lines.append(f"Problem: {info.problem}")
+    if problem := info.problem or info.address_problem:
+        lines.append(f"Problem: {problem}")
         if not info.cluster_id:
             return lines
     if not info.cluster_id:
@@ -224,6 +230,7 @@ def _info_lines(info: DaemonInfo, cluster: Cluster | None, nodes: list[Node], se
         f"Role: {enum_text(info.role)}",
         f"Address: {info.advertise_address}",
         f"Managers: {', '.join(info.managers)}",
+        *(f"Note: {note}" for note in address_notes(info)),
     ]
     if cluster is not None:
         ready = sum(node.status.state is NodeState.READY for node in nodes)
@@ -293,12 +300,9 @@ def join_token(host: Host, role: NodeRole, quiet: bool, rotate: bool) -> None:
         info = await node_info(host)
         if rotate:
             echo(f"The {enum_text(role)} token was replaced.\n")
+        if info.join_refusal:
+            raise FailedPrecondition(info.join_refusal)
         echo(f"To add a {enum_text(role)}, run this on it:\n")
         echo(f"    covey join --token {token} {join_address(info)}\n")
 
     run(work)
-
-
-def join_address(info: DaemonInfo) -> str:
-    """Return the address for `covey join`: this manager's, with the control port."""
-    return manager_address(info.advertise_address)

@@ -13,18 +13,20 @@ from covey.client.daemon import connect_daemon
 from covey.client.host import Host
 from covey.client.node_info import node_info
 from covey.client.retry import retry_on_conflict
-from covey.errors import Unavailable
+from covey.errors import FailedPrecondition, Unavailable
 from covey.gotemplate import Template
+from covey.model.address import tell_manager_command
 from covey.model.conditions import ConditionInEffect, in_effect
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, Task
 from covey.model.root_rotation import is_awaited
 from covey.model.states import Availability, NodeRole, NodeState, TaskState
 from covey.parse import amounts
+from covey.parse.addresses import manager_address
 from covey.parse.pairs import key_value
 
-from ..address_options import advertise, data_path
-from ..app import for_each, print_warnings, run
+from ..address_options import address_notes, advertise, data_path, join_address, listen
+from ..app import for_each, print_notes, print_warnings, run
 from ..docker_compat import DockerCompatGroup
 from ..options import (
     EnumChoice,
@@ -364,26 +366,57 @@ def demote(host: Host, nodes: tuple[str, ...], detach: bool) -> None:
 @node.command(
     name="set-address",
     epilog=example(
-        "covey node set-address --advertise-addr 10.0.0.7", "covey node set-address --data-path-addr eth1"
+        "covey node set-address --advertise-addr 10.0.0.7",
+        "covey node set-address --data-path-addr eth1",
+        "covey node set-address --manager-addr 10.0.0.9",
     ),
 )
 @advertise
+@listen
 @data_path
+@click.option(
+    "--manager-addr",
+    "manager_address",
+    metavar="HOST[:PORT]",
+    type=ParsedType("address", manager_address),
+    help="New address of one of the managers, for a node that does not find them any more.",
+)
 @click.pass_obj
 def set_address(host: Host, /, **options: Any) -> None:
-    """Change the address under which other nodes reach this one. Its containers keep running.
+    """Change the address of this node, or tell it where its managers are now. Its containers keep running.
 
-    Run this on the host whose address has changed. The other nodes learn the new address automatically.
+    Nodes that reach a manager learn the new address from there. Given an interface, the node follows that interface's
+    address from now on.
     """
     chosen = given_options(options)
     if not chosen:
-        raise click.UsageError("use --advertise-addr, --data-path-addr or both")
+        raise click.UsageError("use --advertise-addr, --data-path-addr, --listen-addr or --manager-addr")
 
     async def work() -> None:
         async with connect_daemon(host) as daemon:
-            await daemon.set_address(**chosen)
-            answer = await daemon.info()
-        echo(f"Other nodes now reach this one at {answer.advertise_address}.")
+            before = await daemon.info()
+            if (
+                before.node_id
+                and not before.data_address
+                and chosen.keys() & {"listen_address", "manager_address"}
+            ):
+                raise FailedPrecondition(
+                    "the running coveyd is of an older release; restart it, then try again"
+                )
+            told = await daemon.set_address(**chosen)
+            info = await daemon.info()
+        if manager := chosen.pop("manager_address", ""):
+            echo(f"The manager at {manager} accepts this node, which now looks for the managers there.")
+        if chosen:
+            echo(f"This node's address is now {info.advertise_address}.")
+            print_notes(address_notes(info))
+        command = f"\n\n    {tell_manager_command(join_address(info))}\n"
+        if not told:
+            echo(
+                f"It does not reach a majority of the managers yet. If they have moved, run this on them:{command}"
+            )
+        elif info.role is NodeRole.MANAGER and "advertise_address" in chosen and not info.join_refusal:
+            echo(f"Nodes that reach no other manager cannot learn it. Run this on them:{command}")
 
     run(work)
 

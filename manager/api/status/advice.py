@@ -5,9 +5,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from covey import limits
 from covey.client.views import Reachability
 from covey.feature_level import VOLUME_LOCATIONS
+from covey.model.address import tell_manager_command
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node
 from covey.model.quantity import duration_text
+from covey.model.states import NodeState
 
 from .cluster_facts import ClusterFacts, ManagerInfo
 
@@ -52,6 +54,14 @@ def notes_on(cluster: Cluster | None) -> tuple[str, ...]:
     )
 
 
+def notes_on_moved_manager(nodes: Iterable[Node], facts: ClusterFacts) -> Iterator[str]:
+    """Say what to do if no other node has found the only manager. They cannot learn a new address by themselves."""
+    states = {node.status.state for node in nodes if node.id != facts.answered_by}
+    if len(facts.managers) == 1 and states == {NodeState.DOWN}:
+        command = tell_manager_command(facts.managers[0].address)
+        yield f"all other nodes are down; if this manager's address has changed, run `{command}` on each"
+
+
 def notes_on_autolock(cluster: Cluster | None, facts: ClusterFacts) -> Iterator[str]:
     """Say which managers may be locked, and if a key waits to be shown. A locked manager cannot say so to others."""
     if cluster is None:
@@ -75,7 +85,8 @@ def _on_quorum(facts: ClusterFacts) -> Iterator[str]:
         yield (
             f"{len(missing)} of {len(voters)} managers {_do(missing)} not answer: {_list(missing)}. "
             "Containers keep running, but nothing can be changed, and failed tasks are not replaced. "
-            f"Start {_count(back)} of them again. If they are lost for good, run "
+            f"Start {_count(back)} of them again. If they have other addresses now, give this one any of those: "
+            f"`{tell_manager_command('ADDRESS')}`. If they are lost for good, run "
             "`covey init --force-new-cluster` on this host, and never start the lost ones again"
         )
     elif facts.leader is None:

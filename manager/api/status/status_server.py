@@ -21,7 +21,7 @@ from covey.wire.services import ControlService
 from manager.group.roles.raft_group import RaftGroup, group_state
 from manager.store.store import Store
 
-from .advice import advise, notes_on, notes_on_autolock, on_silent_nodes
+from .advice import advise, notes_on, notes_on_autolock, notes_on_moved_manager, on_silent_nodes
 from .cluster_facts import ClusterFacts, ManagerInfo, describe_managers, with_answers
 from .refusal_advice import on_clones, on_lost_log
 from .root_notes import notes_on_root
@@ -96,6 +96,7 @@ class StatusServer:
             notes=(
                 *notes_on(cluster),
                 *notes_on_root(self._store, time.time_ns()),
+                *notes_on_moved_manager(self._store.all(Node), facts),
                 *notes_on_autolock(cluster, facts),
             ),
             audit=audit,

@@ -12,6 +12,7 @@ from covey.errors import Refused, Unavailable
 from covey.feature_level import needed_by_managers
 from covey.io.registry import ResolvedImage
 from covey.model import reference
+from covey.model.address import port_of
 from covey.model.objects import Cluster, Service
 from covey.model.specs import RegistryAuth, ServiceSpec
 from covey.v1 import specs_pb2
@@ -52,7 +53,8 @@ class SpecChecker:
     def check(self, spec: ServiceSpec) -> None:
         """Check a spec, except for what depends on other objects."""
         vxlan_ports = (cluster.spec.vxlan_port for cluster in self._store.all(Cluster))
-        validate.check_service(spec, next(vxlan_ports, limits.vxlan_port))
+        control_port = port_of(self._store.leader_status.address) or limits.control_port
+        validate.check_service(spec, next(vxlan_ports, limits.vxlan_port), control_port)
         self._require_feature(*needed_by_managers(spec))
 
     async def checked(

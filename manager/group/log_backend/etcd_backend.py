@@ -10,10 +10,8 @@ import asyncio
 import logging
 from collections.abc import Mapping
 
-from covey import limits
 from covey.errors import FailedPrecondition
 from covey.model import store_access
-from covey.model.address import join_host_port
 from covey.model.node_config import NodeConfig
 from covey.model.objects import Node
 from covey.model.states import NodeRole
@@ -106,7 +104,7 @@ async def open_etcd_backend(config: NodeConfig, access: StoreAccess) -> EtcdBack
         access,
         config.cluster_id,
         node_id=config.node_id,
-        address=join_host_port(config.advertise_address, limits.control_port),
+        address=config.control_address,
         bootstrap=isinstance(mode, StartNewCluster),
     )
     log.info("the state of cluster %s is in etcd at %s", config.cluster_id, ", ".join(access.endpoints))

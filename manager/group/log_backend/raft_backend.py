@@ -6,12 +6,14 @@ import asyncio
 import logging
 import time
 from collections.abc import Mapping
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
+from covey.io.interfaces import address_to_dial
 from covey.model import node_config
-from covey.model.address import join_host_port
 from covey.model.node_config import NodeConfig
 from covey.wire.method import Binding
 from covey.wire.tls import LoadIdentity
@@ -31,6 +33,7 @@ from manager.store.log.replicated_log import ReplicatedLog, open_replicated
 from manager.store.store import Store
 
 LEADER_CHECK_MS = 500  # how often a manager records when it last heard from the leader
+MOVED_MEMBERS_CHECK_S = 1.0
 
 log = logging.getLogger(__name__)
 
@@ -79,11 +82,28 @@ class RaftBackend:
         if self.group.membership.get(own.raft_id) is None:
             await self._join(own)
             await self._wait_while_leader_heard()
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._find_moved_members(), name="moved members")
+            while True:
+                await announce_address(
+                    self.group, own, self._other_managers, lambda address: self._ask_again(address, own)
+                )
+                await self._wait_while_leader_heard()
+
+    async def _find_moved_members(self) -> None:
+        """While no leader is heard, ask who answers at the addresses that coveyd has, and connect to them there.
+
+        If most managers have moved, the log has only their old addresses, and cannot be changed until they have met.
+        """
+
+        async def ask(address: str) -> None:
+            with suppress(CoveyError):  # the transport logs which members it cannot reach
+                self._transport.found_at((await self._fetch_status(address)).answered_by, address)
+
         while True:
-            await announce_address(
-                self.group, own, self._other_managers, lambda address: self._ask_again(address, own)
-            )
+            await asyncio.sleep(MOVED_MEMBERS_CHECK_S)
             await self._wait_while_leader_heard()
+            await asyncio.gather(*map(ask, self._other_managers()))
 
     async def _join(self, own: JoiningManager) -> None:
         if not self._other_managers():
@@ -104,6 +124,7 @@ class RaftBackend:
         """Ask a manager, possibly this one, to take note of this manager's address."""
         if address == own.address and not self.log.leader_status.leader:
             raise Unavailable("this manager knows no leader")
+        address = address_to_dial(self._config, address)
         self.group.set_known_members(await ask_to_join(address, self._identity(), own))
 
     def _other_managers(self) -> tuple[str, ...]:
@@ -150,9 +171,10 @@ class RaftBackend:
     # --- the other managers ---
 
     def manager_addresses(self) -> tuple[str, ...]:
-        """The control addresses of all managers, the leader's first."""
-        leader = self.log.leader_status.address
-        others = sorted({member.address for member in self.group.membership.members} - {leader, ""})
+        """The control addresses of all managers, the leader's first. The log may still have an old one of this."""
+        leader, own = self.log.leader_status.address, self.group.own
+        known = {own.address if each.id == own.id else each.address for each in self.group.membership.members}
+        others = sorted(known - {leader, ""})
         return (leader, *others) if leader else tuple(others)
 
     def live_managers(self) -> Mapping[str, str]:
@@ -162,14 +184,15 @@ class RaftBackend:
     def bindings(self) -> list[Binding]:
         """The Raft service: members' streams and snapshots, and requests to join."""
         assert self._store is not None, "call `start` first"
-        joining = JoinServer(self._store, self.group, self._config.cluster_id, dial_back(self._identity))
+        dial = dial_back(self._identity, partial(address_to_dial, self._config))
+        joining = JoinServer(self._store, self.group, self._config.cluster_id, dial)
         return RaftServer(self._transport, joining.join).bindings()
 
 
 async def open_raft_backend(config: NodeConfig, identity: LoadIdentity) -> RaftBackend:
     """Open the log on this manager's disk; raises what keeps this manager from starting, with the remedy."""
     directory = config.state / "manager"
-    address = join_host_port(config.advertise_address, limits.control_port)
+    address = config.control_address
     mode = start_mode(config, await asyncio.to_thread(_has_log, directory, config.cluster_id))
     if isinstance(mode, ForceNewCluster):
         await asyncio.to_thread(

@@ -87,12 +87,12 @@ class JoinServer:
             await asyncio.sleep(MEMBERSHIP_CHANGE_RETRY_MS / 1000)
 
 
-def dial_back(identity: Callable[[], NodeIdentity]) -> DialBack:
-    """Make the function that connects by mutual TLS and asks who answers."""
+def dial_back(identity: Callable[[], NodeIdentity], to_dial: Callable[[str], str] = str) -> DialBack:
+    """Make the function that connects by mutual TLS and asks who answers. `to_dial` gives the way to an address."""
 
     async def dial(address: str, node_id: str) -> None:
         request = control_pb2.GetClusterStatusRequest(local=True)
-        async with connect_control(address, identity()) as channel:
+        async with connect_control(to_dial(address), identity()) as channel:
             try:
                 told = await channel.call(
                     ControlService.get_cluster_status, request, limits.join_dial_timeout_s

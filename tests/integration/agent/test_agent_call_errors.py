@@ -12,6 +12,7 @@ from agent.logs import log_publisher
 from agent.session import manager_streams
 from agent.session.messages import IncomingCall, LogSubscription
 from agent.tasks.node_tasks import NodeTasks
+from covey.errors import FailedPrecondition
 from covey.io import call_errors
 from covey.v1 import dispatcher_pb2
 from covey.wire.channel import Channel, connect_unix
@@ -80,6 +81,15 @@ def test_a_bug_in_describing_the_host_is_the_answer_of_the_audit(tmp_path: Path)
             failed = await channel.call(NodeAgentService.audit, dispatcher_pb2.AuditQuestion(file_bytes=100))
             assert (failed.refusal, call_errors.count()) == ("internal error", before + 1)
             assert not (await channel.call(NodeAgentService.audit, dispatcher_pb2.AuditQuestion())).refusal
+
+    play(tmp_path, story)
+
+
+def test_an_agent_whose_host_lacks_the_data_address_registers(tmp_path: Path) -> None:
+    async def story(node: Node, manager: FakeManager) -> None:
+        node.networks.fail[""] = FailedPrecondition("no interface of this host has the data address")
+        async with node.agent():
+            await registered(manager)
 
     play(tmp_path, story)
 

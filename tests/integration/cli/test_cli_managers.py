@@ -156,7 +156,12 @@ def test_a_forced_new_cluster_keeps_all_settings(fake_cluster: FakeCluster) -> N
 
 
 def test_an_address_is_changed(fake_cluster: FakeCluster) -> None:
-    assert "192.0.2.1" in covey(fake_cluster, "node", "set-address", "--advertise-addr", "192.0.2.1")[0]
+    said = covey(fake_cluster, "node", "set-address", "--advertise-addr", "192.0.2.1")[0]
+    assert (
+        "cannot learn it. Run this on them:\n\n    covey node set-address --manager-addr 192.0.2.1:2377\n"
+        in said
+    )
+    assert "accepts this node" in covey(fake_cluster, "node", "set-address", "--manager-addr", "192.0.2.2")[0]
     covey(fake_cluster, "node", "set-address", "--advertise-addr", "eth0:2377", "--data-path-addr", "eth1")
     assert "use --advertise-addr" in covey(fake_cluster, "node", "set-address", code=2)[1]
 

@@ -1,6 +1,7 @@
 """Tests over real sockets what nodes are told whose certificates or clocks are wrong, and how they return."""
 
 import dataclasses
+import socket
 import time
 from pathlib import Path
 from types import SimpleNamespace
@@ -8,12 +9,12 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from covey.errors import FailedPrecondition, Unauthenticated, Unavailable
+from covey.errors import FailedPrecondition, InvalidArgument, Unauthenticated, Unavailable
 from covey.identity import NodeIdentity, RootAuthority, create_request, new_key, sign_request
 from covey.model.objects import Node
 from covey.model.states import Availability, NodeRole
-from covey.wire.server import serve_control
-from manager.ca import join_token
+from covey.wire.server import serve_bootstrap, serve_control
+from manager.ca import AuthorityServer, join_token
 from manager.ca.admission import get_cluster
 from node import manager_client
 from tests.integration.identity.test_joining import Authority, founded, with_authority
@@ -61,6 +62,36 @@ def test_another_key_token_or_cluster_is_refused(tmp_path: Path) -> None:
         with pytest.raises(FailedPrecondition, match=r"already node .* belongs to cluster"):
             await manager_client.rejoin(token, authority.address, pki.Authority().expired())
         assert len(list(authority.store.all(Node))) == 2
+
+    with_authority(tmp_path, body)
+
+
+def test_a_managers_new_address_is_refused_unless_it_is_another_of_this_cluster(tmp_path: Path) -> None:
+    async def body(authority: Authority) -> None:
+        with pytest.raises(FailedPrecondition, match=r"already node .* belongs to cluster"):
+            await manager_client.check_manager(authority.address, pki.Authority().node(NodeRole.WORKER))
+        own = authority.new_cluster.identity
+        with pytest.raises(InvalidArgument, match="this node's own address"):
+            await manager_client.check_manager(authority.address, own)
+        with socket.socket() as closed:
+            closed.bind(("127.0.0.1", 0))
+            with pytest.raises(Unavailable, match="is it the address of a manager"):
+                await manager_client.check_manager(f"127.0.0.1:{closed.getsockname()[1] - 1}", own)
+
+    with_authority(tmp_path, body)
+
+
+def test_a_cluster_of_one_says_why_no_host_can_join(tmp_path: Path) -> None:
+    async def body(authority: Authority) -> None:
+        closed = AuthorityServer(authority.store, list, join_refusal="no host can join")
+        own = authority.new_cluster.identity
+        server = await serve_bootstrap("127.0.0.1:0", closed.bootstrap_bindings(), lambda: own)
+        try:
+            with pytest.raises(FailedPrecondition, match="no host can join"):
+                await dataclasses.replace(authority, bootstrap=server).join()
+        finally:
+            await server.stop(0)
+        assert len(list(authority.store.all(Node))) == 1
 
     with_authority(tmp_path, body)
 

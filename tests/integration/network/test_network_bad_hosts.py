@@ -176,7 +176,7 @@ def test_a_route_of_the_host_into_a_subnet_is_reported(bed: Bed) -> None:
     assert "overlaps" not in host.ask("remarks")
 
 
-def test_a_too_small_mtu_is_refused_and_a_lowered_one_reported(bed: Bed) -> None:
+def test_a_too_small_mtu_is_refused_and_a_lowered_one_followed(bed: Bed) -> None:
     host, second, _ = bed.hosts
     run_in(host.path, "ip", "link", "set", "eth0", "mtu", "600")
     host.call("reconcile", networks=[], tables=[], sandboxes=[])
@@ -194,13 +194,7 @@ def test_a_too_small_mtu_is_refused_and_a_lowered_one_reported(bed: Bed) -> None
     host.call("attach", sandbox=Sandbox("t8", (other,)))
     new = replace(NET, id="m" * 25, vni=5007)
     host.call("learn", networks=[new])  # who looks, does so at once when there is something new
-    wait_until(
-        "a remark about the MTU",
-        lambda: "an MTU of 1300, and networks here were built for 1400" in host.ask("remarks"),
-    )
-    host.reconcile()
-    assert links(host.task_path("t1"))["eth0"].get("mtu") == 1250, "read anew at a start"
-    assert "were built for" not in host.ask("remarks")
+    wait_until("the task's MTU to follow", lambda: links(host.task_path("t1"))["eth0"].get("mtu") == 1250)
     bed.attach(second, "t2", None, published=False)
 
 

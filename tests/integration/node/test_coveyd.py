@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
+from covey.model import node_config
 from covey.v1 import node_pb2
 from covey.wire.services import NodeDaemonService
 from tests.support.coveyd_host import ADDRESS, Host
@@ -66,6 +67,32 @@ def test_invalid_requests_change_nothing_on_disk(host: Host) -> None:
     assert isinstance(host.attempt(NodeDaemonService.leave, node_pb2.LeaveRequest()), FailedPrecondition)
     assert not (host.state / "node.json").exists()
     assert not (host.state / "identity" / "certificate.pem").exists()
+
+
+def test_coveyd_follows_its_interface_while_it_runs_and_at_its_start(host: Host) -> None:
+    def move(address: str) -> None:
+        host.shell(f"ip -4 address flush dev eth0; ip address add {address}/24 dev eth0")
+
+    def configured() -> tuple[str, tuple[str, ...]]:
+        config = node_config.load(host.run / "node.json")
+        return config.data_address, config.managers
+
+    host.shell("ip link add eth0 up type veth peer name far")
+    move("192.0.2.1")
+    host.start()
+    host.ask(NodeDaemonService.init, node_pb2.InitRequest())
+    host.until(lambda: host.running() == ALL)
+    move("198.51.100.2")
+    host.until(lambda: host.notes("agent") == ["start n1", "end", "start n1"])
+    assert configured() == ("198.51.100.2", ("198.51.100.2:2377",))
+    assert host.notes("dns") == ["start n1"]
+    host.shell("ip -4 address flush dev eth0")
+    assert "does not have the node's address 198.51.100.2" in host.info().address_problem
+    host.end()
+    move("192.0.2.3")
+    host.start()
+    host.until(lambda: host.notes("agent").count("start n1") == 3)
+    assert configured() == ("192.0.2.3", ("192.0.2.3:2377",))
 
 
 def test_a_damaged_record_is_reported_until_the_host_has_left(host: Host) -> None:

@@ -190,6 +190,22 @@ def test_a_member_that_moved_is_found_again() -> None:
     run(test())
 
 
+def test_members_that_have_all_moved_meet_once_one_is_told_of_the_other() -> None:
+    async def test() -> None:
+        async with ring() as made:
+            await made.form(1, 2)
+            old = list(made.members.values())
+            one, two = [await made.listen(id) for id in (1, 2)]  # first, so that they get other ports
+            for wired in old:
+                await wired.stop()
+            replicas = [await wired.start(FakeDisk(made.memories[id])) for id, wired in ((1, one), (2, two))]
+            assert one.transport is not None
+            one.transport.found_at(two.node_id, two.address)
+            await wait_until_async("a leader", lambda: all(each.soft_state.leader for each in replicas))
+
+    run(test())
+
+
 def test_a_member_removed_while_it_was_away_is_told_when_it_comes_back() -> None:
     async def test() -> None:
         async with ring() as made:

@@ -1,3 +1,4 @@
+import json
 import os
 from pathlib import Path
 from random import Random
@@ -126,7 +127,10 @@ def test_older_versions_can_read_the_record_unless_it_has_a_listen_address(tmp_p
     state = tmp_path / "state"
     record, _ = joined(state)
     assert "listen_address" not in (state / "node.json").read_text()
-    changed = replace(record, listen_address="10.0.0.1")
+    released = {"format", "cluster_id", "advertise_address", "data_address", "managers", "vxlan_port"}
+    membership.save(state, replace(record, advertise_interface="eth0", advertise_is_local=True))
+    assert json.loads((state / "node.json").read_text()).keys() == released
+    changed = replace(record, listen_address="10.0.0.1", data_interface="eth1", control_port=5000)
     membership.save(state, changed)
     found = membership.load(state)
     assert found is not None

@@ -67,13 +67,6 @@ def test_an_address_is_given_as_docker_takes_it(text: str, expected: str) -> Non
     assert addresses.choose_advertise_address(text, INTERFACES) == expected
 
 
-def test_managers_have_one_port() -> None:
-    with pytest.raises(
-        InvalidArgument, match=r"10\.0\.0\.1:2378: managers listen on port 2377 and no other; write 10"
-    ):
-        addresses.choose_advertise_address("10.0.0.1:2378", {})
-
-
 @pytest.mark.parametrize("text", ["0.0.0.0", "127.0.0.1", "224.0.0.1", "eth7", "10.0.0", "fe80::1%eth0"])
 def test_unreachable_addresses_are_not_advertised(text: str) -> None:
     with pytest.raises(InvalidArgument, match="--advertise-addr"):
@@ -90,17 +83,7 @@ def test_the_data_address_is_given_as_an_address_or_an_interface() -> None:
         addresses.choose_data_address("eth9", INTERFACES)
 
 
-def test_the_data_address_must_belong_to_this_host() -> None:
-    addresses.require_local("127.0.0.1", "--data-path-addr")
-    with pytest.raises(InvalidArgument, match="--data-path-addr"):
-        addresses.require_local("203.0.113.77", "--data-path-addr")
-
-
 def test_overlay_packets_use_ipv4() -> None:
-    with pytest.raises(
-        InvalidArgument, match="fd00::1 is an IPv6 address, but nodes exchange overlay traffic over IPv4"
-    ):
-        addresses.require_local("fd00::1", "--data-path-addr")
     assert addresses.default_data_address("10.0.0.1", {}) == "10.0.0.1"
     assert addresses.default_data_address("fd00::1", {"eth0": "10.0.0.1"}) == "10.0.0.1"
     with pytest.raises(InvalidArgument, match=r"several addresses: .*choose one with --data-path-addr"):
@@ -124,5 +107,3 @@ def test_a_manager_can_listen_on_one_address() -> None:
     assert addresses.choose_listen_address("mine:2377", {"mine": "127.0.0.1"}) == "127.0.0.1"
     with pytest.raises(InvalidArgument, match="not an address of this host"):
         addresses.choose_listen_address("192.0.2.1", {})
-    with pytest.raises(InvalidArgument, match="listen on port 2377 and no other"):
-        addresses.choose_listen_address("0.0.0.0:5000", {})

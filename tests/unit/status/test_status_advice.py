@@ -4,7 +4,9 @@ import pytest
 from msgspec.structs import replace
 
 from covey.client.views import Reachability
-from manager.api.status.advice import advise
+from covey.model.objects import Node, NodeStatus
+from covey.model.states import NodeState
+from manager.api.status.advice import advise, notes_on_moved_manager
 from manager.api.status.cluster_facts import ClusterFacts, ManagerInfo
 
 YES, NO, UNKNOWN = Reachability.REACHABLE, Reachability.UNREACHABLE, Reachability.UNKNOWN
@@ -44,7 +46,17 @@ def test_a_lost_majority_names_the_missing_managers_and_what_to_do() -> None:
         "2 of 3 managers do not answer: m2 (10.0.0.2:2377) for 40 s, m3 (10.0.0.3:2377)."
     )
     assert "Start one of them again" in sentence
+    assert "`covey node set-address --manager-addr ADDRESS`" in sentence
     assert "`covey init --force-new-cluster` on this host, and never start the lost ones again" in sentence
+
+
+def test_the_only_manager_names_its_address_if_no_node_finds_it() -> None:
+    def notes(*states: NodeState) -> list[str]:
+        nodes = [Node(id=f"n{number}", status=NodeStatus(state)) for number, state in enumerate(states, 1)]
+        return list(notes_on_moved_manager(nodes, facts(manager(1))))
+
+    assert "--manager-addr 10.0.0.1:2377` on each" in notes(NodeState.READY, NodeState.DOWN)[0]
+    assert notes(NodeState.READY) == notes(NodeState.READY, NodeState.READY, NodeState.DOWN) == []
 
 
 def test_of_five_two_must_come_back() -> None:
