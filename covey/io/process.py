@@ -134,7 +134,8 @@ async def _wait_advancing(
         with suppress(TimeoutError):
             async with asyncio.timeout(timeout_s / looks):
                 return await wait_ended(child)
-        idle = 0 if advances and await asyncio.to_thread(advances, child.pid) else idle + 1
+        advanced = advances is not None and await asyncio.to_thread(advances, child.pid)
+        idle = 0 if advanced else idle + 1
     raise TimeoutError
 
 

@@ -236,9 +236,7 @@ async def check_login(
             with skopeo_options(registry, registries, auth) as (options, fds):
 
                 async def ask(command: Sequence[str], about: str) -> ProcessResult:
-                    return await run(
-                        [skopeo(), *command, *options, about], timeout_s=2 * timeout_s, pass_fds=fds
-                    )
+                    return await run([skopeo(), *command, *options, about], timeout_s=timeout_s, pass_fds=fds)
 
                 done = await ask(("--debug", "login"), registry)
                 if done.code == 0:
@@ -246,7 +244,7 @@ async def check_login(
                 _check_ping(registry, done.stderr.decode(errors="replace").lower())
                 image = f"{registry}/covey/login"
                 done = await ask(("inspect", "--raw"), f"docker://{image}")
-    except TimeoutError as error:
+    except (TimeoutError, ProcessTimeout) as error:
         raise Unavailable(
             f"registry {registry} did not answer within {timeout_s:g} s; check its address and the network"
         ) from error
