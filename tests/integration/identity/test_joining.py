@@ -120,7 +120,7 @@ def test_a_host_that_joins_twice_is_the_same_node(tmp_path: Path) -> None:
         assert joined.identity.identity.role is NodeRole.WORKER
         assert joined.managers == ("192.0.2.1:2377",)
         assert joined.vxlan_port == limits.vxlan_port
-        assert joined.local_address == "127.0.0.1"
+        assert await manager_client.source_address(authority.address) == "127.0.0.1"
         again = await authority.join(key=key)
         assert again.identity.identity == joined.identity.identity
         other = await authority.join()
