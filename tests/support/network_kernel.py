@@ -168,6 +168,9 @@ class _HostMonitor:
     def start(self, in_turn: object) -> None:
         """It checks only when a test asks for it."""
 
+    def note_applied(self, steps: object) -> None:
+        """No other program changes its firewall."""
+
     def check_soon(self) -> None:
         """It checks only when a test asks for it."""
 
