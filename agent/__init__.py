@@ -9,7 +9,8 @@ agent sends back the status of each task, and which tables are in force.
 * `session`: the connection to a manager.
 * `tasks`: decides the next step of each task. Start reading here.
 * `images`, `network`, `tunnels`, `runtime`: pull images, build networks, encrypt them, run containers.
-* `paths`: probes the paths to other nodes. `condition_reporter.py` tells the managers what is wrong with the node.
+* `paths`, `disk_watcher.py`: probe the paths to other nodes, and the disks. `condition_reporter.py` tells the managers
+  what is wrong with the node.
 * `dns`: the DNS server of the containers, a process of its own.
 * `health`, `health_ports`: health checks of containers; answers for load balancers outside the cluster.
 * `logs`: streams the containers' output to managers.

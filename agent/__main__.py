@@ -21,6 +21,7 @@ from random import SystemRandom
 
 import covey.wire  # noqa: F401  before grpc is imported by anything: it sets what TLS versions grpc takes
 from agent.agent import Agent, Parts
+from agent.disk_watcher import DiskWatcher
 from agent.dns.feed_client import DnsFeed
 from agent.host_changes import AddressWatch, read_capacity, read_resources
 from agent.images.collection import CollectionPolicy
@@ -51,7 +52,7 @@ from agent.tunnels.io.wireguard_probe import find_wireguard as find_wireguard
 from agent.tunnels.node_tunnels import NodeTunnels
 from agent.tunnels.node_tunnels import TunnelSettings as TunnelSettings
 from agent.tunnels.tunnels import Tunnels
-from covey import identity
+from covey import identity, limits
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.ids import new_id
 from covey.io import host_key, logs
@@ -168,7 +169,7 @@ def _gateway_sockets(config: NodeConfig) -> GatewaySockets:
 
 async def _serve(config: NodeConfig) -> None:
     rng, local = SystemRandom(), LocalServer()
-    database = Database(config.state / "agent" / "tasks.db", config.cluster_id)
+    database = Database(config.state / "agent" / "tasks.db", config.cluster_id, limits.agent_reserved_bytes)
     try:
         stored = database.load()
         networking, tunnels = await asyncio.to_thread(_probe_networking, config)
@@ -195,6 +196,7 @@ async def _serve(config: NodeConfig) -> None:
                 Path(config.resolv_conf),
                 partial(describe_host, config.run),
                 _collector_settings(config),
+                disks=DiskWatcher(config.state, config.run, lambda: database.error),
                 condition_sources=(AddressWatch(config), prober),
                 read_resources=partial(read_resources, config),
                 note_clone=partial(_note_clone, config.run / CLONE_FILE),

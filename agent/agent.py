@@ -24,6 +24,7 @@ from agent.calls.node_parts import NodeParts
 from agent.calls.operations import all_operations
 from agent.calls.received_call import Operations
 from agent.condition_reporter import ConditionSource, KnownConditions, report_conditions
+from agent.disk_watcher import DiskWatcher
 from agent.dns.names import Names
 from agent.health.health_checks import Probe
 from agent.health_ports.active_tasks import ActiveTasks
@@ -75,7 +76,7 @@ class Parts:
     managers want it, and raises the error that coveyd answers. `local` serves the socket by which root on this host
     reaches the agent. `resolv_conf` names the servers that tasks ask for names outside the cluster. `describe_host`
     returns files for a report of a problem, with at most so many bytes. `collection` says which images are removed.
-    `condition_sources` find out what is wrong with the node, and `read_resources` what it offers now.
+    `disks` and `condition_sources` find out what is wrong with the node, and `read_resources` what it offers now.
     `note_clone` tells coveyd why the managers refuse this host as a clone, or with "" that they accept it.
     """
 
@@ -94,6 +95,7 @@ class Parts:
     condition_sources: Sequence[ConditionSource] = ()
     read_resources: Callable[[], Resources] | None = None
     note_clone: Callable[[str], None] = lambda _reason: None
+    disks: DiskWatcher | None = None
 
 
 _CANCELLABLE: dict[type[task_events.Effect], ActionKind] = {
@@ -146,7 +148,7 @@ class Agent:
             parts.collection,
             lambda: known_tasks(tasks.records.values(), tasks.assignments.revisions).images,
         )
-        parts.images.make_room = self.collector.make_room
+        parts.images.make_room = self._make_room
         self._events = NodeEvents()
         self._observer = ContainerObserver(tasks, self._events)
         self._health_ports, self._active_tasks = HealthPortServer(), ActiveTasks(tasks.node.node_id)
@@ -167,7 +169,8 @@ class Agent:
             self._spawn(self.auditor.run_periodically(self.session.rng, self._report_audit), "audits")
             self._spawn(self.collector.run(self.session.rng), "collection of images")
             self._spawn(self._report_remarks(), "remarks")
-            sources = (KnownConditions(self.session.clock.conditions), *self._parts.condition_sources)
+            disks = () if self._parts.disks is None else (self._parts.disks,)
+            sources = (KnownConditions(self.session.clock.conditions), *disks, *self._parts.condition_sources)
             for source in sources:
                 self._spawn(source.run(self._is_connected), type(source).__name__)
             self._spawn(report_conditions(sources, self._inbox.put_nowait), "conditions")
@@ -180,6 +183,13 @@ class Agent:
             self._spawn(self._follow_resolv_conf(), "resolv.conf")
             while True:
                 await self._process_events()
+
+    async def _make_room(self) -> bool:
+        """Remove images because there is no space for another one. Returns whether there is more now."""
+        freed = await self.collector.make_room()
+        if not freed and self._parts.disks is not None:
+            self._parts.disks.note_image_did_not_fit()
+        return freed
 
     def _operations(self) -> Operations:
         parts, database = self._parts, self._parts.database

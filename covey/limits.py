@@ -30,6 +30,7 @@ feed_commits_kept = 4096  # by each manager, for readers that connect again
 log_entries_between_snapshots = 10_000
 log_entries_kept_for_followers = 500
 log_bytes_between_snapshots = 64 * 1024 * 1024  # a restart reads at most about twice this much
+log_reserved_bytes = 8 * 1024 * 1024  # on a manager's disk, for each of the log's two files
 snapshots_kept = 2  # if the newest one is corrupt, the one before is used
 wait_applied_timeout_s = 10.0  # how long a read waits for this manager to catch up
 
@@ -90,6 +91,10 @@ node_description_bytes_max = 8 * 1024  # without its conditions
 node_conditions_max = 16  # that a node reports
 node_condition_chars_max = 250  # of a cause, and of a remedy
 conditions_shown_max = 6  # by `covey cluster status` and `covey service why`
+disk_free_bytes_min = 1024 * 1024  # a node's disk is full if the agent cannot take this much of it
+disk_free_again_bytes = 2 * 1024 * 1024  # and stays so until it can take this much
+image_store_reserved_bytes = 4 * 1024 * 1024  # on the disk with the images, to remove some when it is full
+agent_reserved_bytes = 2 * 1024 * 1024  # on a node's disk, for each of the two files of the agent's database
 
 # --- membership of managers --------------------------------------------------------------------------
 member_silent_ms_max = 1_500  # without a message for longer, a member counts as unreachable

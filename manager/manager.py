@@ -47,6 +47,7 @@ from manager.api.remote_access.remote_access_server import RemoteAccessServer
 from manager.api.root_rotation.rotation_server import RotationServer
 from manager.api.status.cluster_facts import ManagerInfo, describe_managers
 from manager.api.status.feature_levels import FeatureLevels
+from manager.api.status.log_room import keeping_log_room
 from manager.api.status.status_server import StatusServer, status_client
 from manager.ca import AuthorityServer, join_token, rotate_token
 from manager.ca.admission import get_cluster
@@ -178,7 +179,8 @@ class _Manager:
             lambda network_id: self._dispatcher.applied_versions(network_id) if self._dispatcher else None,
             self._features.require,
         )
-        bindings = [*control.bindings(), *status.bindings(), *BackupServer(self._store).bindings()]
+        bindings = keeping_log_room(control.bindings(), self._store, self._backend.group)
+        bindings += [*status.bindings(), *BackupServer(self._store).bindings()]
         bindings += [*self._audit.bindings(), *self._files.bindings(), *self._feed.bindings()]
         bindings += [*self._logins.bindings(), *self._rotation.bindings()]
         bindings += UnlockKeyServer(self._store, self._key_reporter).bindings()

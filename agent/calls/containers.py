@@ -149,15 +149,19 @@ class ContainerOperations:
             )
         if container.state is ContainerState.RUNNING and not call.request.remove_container.force:
             raise FailedPrecondition(f"container {container.id} is running; stop it first, or use force")
-        await self._finish(self._remove(container))
+        await self._finish(self._remove(container, force=call.request.remove_container.force))
         yield NodeCallResponse()
 
-    async def _remove(self, container: ObservedContainer) -> None:
-        """Remove a container once it is on disk how it ended: nothing else shows that."""
+    async def _remove(self, container: ObservedContainer, *, force: bool = False) -> None:
+        """Remove a container once it is on disk how it ended: nothing else shows that. With `force`, in any case."""
         if container.state is ContainerState.RUNNING:
             await self._kill(container.id)
         await self._noticed(container.id)
-        await self._node.wait_saved()
+        try:
+            await self._node.wait_saved()
+        except Unavailable:
+            if not force:
+                raise
         await self._node.runtime.remove(container.id)
         self._node.container_removed(container.id)
         self._node.events.removed(container.id)

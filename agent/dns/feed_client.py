@@ -169,7 +169,7 @@ class DnsFeed:
             try:
                 reader, writer = await asyncio.open_unix_connection(self._socket)
             except OSError as error:
-                log.debug("the DNS server does not answer at %s: %s", self._socket, error)
+                log.debug("the DNS server does not answer at %s: %r", self._socket, error)
             else:
                 pause_ms = limits.reconnect_backoff_ms_min
                 await self._serve_connection(reader, writer)

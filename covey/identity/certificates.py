@@ -244,7 +244,8 @@ def _load_request(request_pem: bytes) -> x509.CertificateSigningRequest:
         key = request.public_key()
         signed = request.is_signature_valid
     except (ValueError, x509.InvalidVersion, UnsupportedAlgorithm, InvalidSignature) as error:
-        raise InvalidArgument(f"not a signing request in PEM (PKCS #10): {error}") from error
+        reason = str(error) or "its signature is wrong"
+        raise InvalidArgument(f"not a signing request in PEM (PKCS #10): {reason}") from error
     if not isinstance(key, ec.EllipticCurvePublicKey) or not isinstance(key.curve, _CURVE):
         raise InvalidArgument("the key of the signing request is not EC P-256; no other kind is accepted")
     if not signed:

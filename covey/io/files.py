@@ -5,6 +5,7 @@ file next to the old one, fsync it, rename it, then fsync the directory. After a
 the old or the new content.
 """
 
+import errno
 import os
 import tempfile
 from collections.abc import Iterator
@@ -14,6 +15,8 @@ from typing import BinaryIO
 
 PRIVATE_FILE = 0o600
 PRIVATE_DIRECTORY = 0o700
+
+_NOT_OF_THE_DISK = frozenset({errno.ENOENT, errno.EMFILE, errno.ENFILE, errno.ENOMEM})
 
 
 def make_private_directory(path: Path) -> None:
@@ -52,6 +55,19 @@ def write_atomic(path: Path, data: bytes, mode: int = PRIVATE_FILE) -> None:
     """
     with replace_file(path, mode) as file:
         file.write(data)
+
+
+def try_writing(directory: Path, size: int, *, sync: bool = False) -> OSError | None:
+    """Take `size` bytes of a directory's disk for a moment, and write to them. Returns the disk's error, if any."""
+    try:
+        with tempfile.TemporaryFile(dir=directory, buffering=0) as file:
+            os.posix_fallocate(file.fileno(), 0, size)
+            file.write(b"covey")
+            if sync:
+                os.fsync(file.fileno())
+    except OSError as error:
+        return None if error.errno in _NOT_OF_THE_DISK else error
+    return None
 
 
 def remove(path: Path) -> None:

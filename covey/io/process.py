@@ -48,6 +48,12 @@ class ProcessResult(Struct, frozen=True, gc=False):
         """The last lines of its stderr, for an error message."""
         return self.stderr.decode(errors="replace").strip()[-limits.program_error_chars_max :]
 
+    @property
+    def reason(self) -> str:
+        """Why it failed, for an error message. Never empty: on a full disk, or when killed, a program may say nothing."""
+        ended = f"was killed by signal {-self.code}" if self.code < 0 else f"exited with code {self.code}"
+        return self.stderr_tail or f"it {ended} without a message"
+
 
 class ProcessTimeout(Unavailable):
     """A program took too long and was killed. `stderr` is what it had written until then."""

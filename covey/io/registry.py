@@ -394,7 +394,7 @@ def is_disk_full(done: ProcessResult) -> bool:
 
 def skopeo_error(reference: Reference, done: ProcessResult) -> CoveyError:
     """Turn a failure of skopeo into one of Covey's errors, with the name of the image, the cause and the remedy."""
-    last = _message(done.stderr_tail)
+    last = _message(done.reason)
     if cause := _find_cause(reference.registry, _complaints(done, reference.name), _CAUSES):
         return cause.kind(f"image {reference}: {cause.remedy} ({last})")
     return Unavailable(f"image {reference}: skopeo failed with code {done.code}: {last}")

@@ -11,6 +11,7 @@ from typing import Any
 
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434  # on every architecture
 _MFD_CLOEXEC = 1
+_FALLOC_FL_KEEP_SIZE = 1
 _PR_SET_DUMPABLE = 4
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -28,6 +29,13 @@ def pidfd_open(pid: int) -> int:
 def pidfd_send_signal(pidfd: int, number: int) -> None:
     """Send a signal to a process. Raises `ProcessLookupError` if it has ended."""
     _checked(_libc.syscall(_PIDFD_SEND_SIGNAL, pidfd, int(number), None, 0))
+
+
+def allocate(descriptor: int, offset: int, size: int) -> None:
+    """Allocate blocks for a part of a file, also beyond its end. Its size and content stay as they are."""
+    _checked(
+        _libc.fallocate64(descriptor, _FALLOC_FL_KEEP_SIZE, ctypes.c_int64(offset), ctypes.c_int64(size))
+    )
 
 
 def forbid_core_dumps() -> None:

@@ -85,7 +85,7 @@ class _PageServer:
                 writer.close()
                 await writer.wait_closed()
         except (OSError, TimeoutError) as error:
-            log.debug("a scrape ended early: %s", error)
+            log.debug("a scrape ended early: %r", error)
         except asyncio.CancelledError:
             pass  # only `stop` cancels this; asyncio's own callback would report it as an error
         except Exception as error:  # noqa: BLE001

@@ -6,7 +6,7 @@ strings and carry their effect, so that managers and commands treat those of new
 
 | Effect | For a node | New tasks | Its running tasks |
 |---|---|---|---|
-| none | with a broken path: it is unknown which end is at fault | as usual | stay |
+| none | whose tasks are not concerned, or with a broken path | as usual | stay |
 | `EFFECT_RANK_LAST` | on which tasks work, or that may not be at fault | only if no other node fits | stay |
 | `EFFECT_EXCLUDE` | on which a new task cannot work | none | stay |
 | `EFFECT_UNREACHABLE` | whose running tasks get no requests either | none | are replaced, unless they have data there |
@@ -24,6 +24,10 @@ from covey.model.names import node_name
 from covey.model.objects import Node, NodeCondition, NodeDescription
 from covey.model.states import NodeState
 
+DISK_FULL = "disk-full"
+DISK_LOW = "disk-low"
+DISK_UNWRITABLE = "disk-unwritable"
+LOG_DISK_FULL = "log-disk-full"
 PATH_BLOCKED = "path-blocked"
 PATH_MTU = "path-mtu"
 TUNNEL_BLOCKED = "tunnel-blocked"

@@ -72,3 +72,4 @@ class Status(Struct, frozen=True):
     commit: int
     last_index: int
     peers: tuple[PeerStatus, ...] = ()  # a leader's only
+    write_error: str = ""  # why its disk refuses writes at the moment

@@ -6,6 +6,8 @@ import asyncio
 from collections.abc import AsyncIterator, Iterable, Sequence
 from random import Random, SystemRandom
 
+from msgspec.structs import replace
+
 from covey import errors, limits
 from covey.errors import NotLeader
 from covey.metrics.timings import Timings
@@ -124,7 +126,8 @@ class Replica:
 
     def status(self) -> Status:
         """What this member knows of itself and, if it leads, of the others."""
-        return self._loop.raft.status()
+        status, error = self._loop.raft.status(), self._loop.disk_full
+        return status if error is None else replace(status, write_error=str(error))
 
     async def changed(self) -> None:
         """Wait until something of the above may have changed. Check, wait, check again."""

@@ -1,8 +1,6 @@
 """Mistakes of users and problems of hosts: each is reported where users look, and harms nothing else."""
 
-import shutil
 import socket
-import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -12,9 +10,9 @@ import pytest
 from covey.errors import CoveyError
 from covey.io import netns
 from devcluster import members, namespaces, nodes, queries
-from devcluster.fabric import Fabric
 from devcluster.paths import address_of
 from tests.support.dev_cluster import SHORT_DELAYS, DevCluster
+from tests.support.small_disk import empty, fill, small_disk
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
@@ -117,58 +115,21 @@ def test_leaving_and_joining_with_tokens_of_all_kinds(dev: DevCluster) -> None:
     dev.until("tasks on w2", lambda: dev.spread("web")["w2"] == 1)
 
 
-@contextmanager
-def small_disk(dev: DevCluster, node: str, size: str) -> Iterator[None]:
-    """A node whose state is on a small disk for a while. What it had pulled is left behind."""
-    place, kept = dev.paths, dev.paths.home(node) / "kept"
-    nodes.power_loss(place, node)
-    Fabric(place).plug(node)
-    members.start(place, node, ["sleep", "600"])  # so that boot finds a host that is on
-    place.state(node).rename(kept)
-    place.state(node).mkdir()
-    try:
-        argv = ["mount", "-t", "tmpfs", "-o", f"size={size}", "none", str(place.state(node))]
-        subprocess.run(argv, check=True, timeout=30)
-        heavy = shutil.ignore_patterns("images", "containers", "volumes")
-        shutil.copytree(kept, place.state(node), dirs_exist_ok=True, ignore=heavy)
-        dev.power_on()
-        yield
-    finally:
-        nodes.power_loss(place, node)
-        shutil.rmtree(place.state(node))
-        kept.rename(place.state(node))
-
-
-def fill(dev: DevCluster, node: str) -> None:
-    """Take the rest of the disk."""
-    with (dev.paths.state(node) / "much").open("wb", buffering=0) as much:
-        for size in (1 << 20, 1 << 12):
-            try:
-                while much.write(bytes(size)) == size:
-                    pass
-            except OSError:
-                continue
-
-
-def empty(dev: DevCluster, node: str) -> None:
-    (dev.paths.state(node) / "much").unlink()
-
-
 def test_a_full_disk_of_an_agent(dev: DevCluster) -> None:
     here = ("--constraint", "node.hostname==w2")
     with small_disk(dev, "w2", "40m"):
         dev.create("before", *here, f"{dev.web}:1")
-        fill(dev, "w2")
+        fill(dev.paths.state("w2"))
         dev.covey("service", "create", "-d", "--name", "web", *SHORT_DELAYS, *here, f"{dev.web}:1")
         dev.covey("service", "create", "-d", "--name", "other", *SHORT_DELAYS, *here, f"{dev.web}:2")
-        dev.until("the reason", lambda: error_of(dev, "No space left on device"))
-        dev.until("the reason", lambda: error_of(dev, "the disk for images is full", "other"))
+        dev.until("the reason", lambda: error_of(dev, "no space left on the disk of"))
+        dev.until("the reason", lambda: error_of(dev, "no space left on the disk of", "other"))
         nodes.kill_process(dev.paths, "w2", "agent")
         dev.until("the agent", lambda: members.processes_of_module(dev.paths, "w2", "agent"))
         assert len(dev.running("before")) == 1
         dev.covey("service", "rm", "before")  # must work on a full disk, as it frees space
         dev.until("its end", lambda: "before" not in queries.services(dev.paths))
-        empty(dev, "w2")
+        empty(dev.paths.state("w2"))
         for service in ("web", "other"):
             dev.until(service, lambda service=service: len(dev.running(service)) == 1)  # type: ignore[misc]
         dev.covey("service", "rm", "web", "other")
@@ -179,7 +140,7 @@ def test_a_full_disk_of_a_manager(dev: DevCluster) -> None:
     with small_disk(dev, "m1", "40m"):
         # Only then is its old task known to have ended. Later, no manager could record it.
         dev.until("the new task of m1", lambda: from_m1(dev))
-        fill(dev, "m1")
+        fill(dev.paths.state("m1"))
         made, unknown, refusal = {"web"}, set[str](), ""
         for number in range(50):
             name, much = f"s{number}", "x" * 50_000
@@ -204,7 +165,7 @@ def test_a_full_disk_of_a_manager(dev: DevCluster) -> None:
         nodes.kill_process(dev.paths, "m1", "manager")
         dev.until("the next manager", lambda: managers(dev) not in ([], before))
         dev.until("an answer, also now", lambda: dev.answers("w1", 8080))
-        empty(dev, "m1")  # to lead, it must write; whether there was room for so little is chance
+        empty(dev.paths.state("m1"))  # to lead, it must write; whether there was room for so little is chance
         dev.until("the manager", lambda: queries.ready(dev.paths))
         assert queries.services(dev.paths) - unknown == made
         last = ("service", "create", "-d", "--name", "last", "--replicas", "0", f"{dev.web}:1")

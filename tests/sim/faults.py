@@ -5,7 +5,10 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from agent.session.events import ConditionsChanged
 from covey import errors
+from covey.model import conditions
+from covey.model.objects import NodeCondition
 from tests.sim.profiles import ORCHESTRATION, configure_orchestration
 
 if TYPE_CHECKING:
@@ -56,6 +59,8 @@ class Faults:
 
         if world.profile in ORCHESTRATION:
             configure_orchestration(self)
+        self._conditions_rng = Random(f"{world.seed} conditions")
+        self._has_conditions = world.profile in ORCHESTRATION and self._conditions_rng.random() < 0.25
 
     def on_elected(self, manager: "Manager") -> None:
         """In the profile "elections", crash most leaders soon after their election."""
@@ -86,6 +91,8 @@ class Faults:
         self.started = True
         if not self.world.faults_stopped:
             self.rng.choice(self.kinds)()
+            if self._has_conditions:
+                self.change_condition()
             self.world.clock.after(self.rng.uniform(0.2, 1.8) * self.interval_ms, self.inject)
 
     def heal_all(self) -> None:
@@ -98,6 +105,8 @@ class Faults:
         for agent in self.world.agents:
             if not agent.running:
                 agent.boot()
+            if self._has_conditions:
+                agent.feed(ConditionsChanged(()))
 
     def _victim(self) -> "Manager":
         leader = self.world.leader()
@@ -202,6 +211,13 @@ class Faults:
         host = self.rng.choice(self.world.agents).host
         if running := sorted(host.containers.keys() & self.world.containers.running.keys()):
             host.containers[self.rng.choice(running)].has_conmon = False
+
+    def change_condition(self) -> None:
+        """Have a node report a condition with some effect, as for a full disk, or none."""
+        rng = self._conditions_rng
+        effects = (conditions.EFFECT_EXCLUDE, conditions.EFFECT_UNREACHABLE, conditions.EFFECT_RANK_LAST)
+        reported = (NodeCondition("trouble", "cause", "remedy", effect=rng.choice(effects)),)
+        rng.choice(self.world.agents).feed(ConditionsChanged(rng.choice((reported, reported, ()))))
 
     def _restart_after(self, pauses_ms: tuple[int, ...], agent: "Agent") -> None:
         self.world.clock.after(

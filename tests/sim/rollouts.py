@@ -10,7 +10,8 @@ until a replacement exits, loses its node or misses the start deadline: from the
 * Without a rollout, no task is taken down.
 * Drained node: until the drain's deadline, a replicated service's task is not taken down before its replacement is
   ready (start-first: healthy). If a rollout takes it down earlier, that counts towards the rollout's limit. A
-  replacement that waits for its data is not waited for.
+  replacement that waits for its data is not waited for. The same holds, without a deadline, for a node whose tasks
+  cannot be reached.
 * A plan is checked against the state that it was made from, not against changes committed while it was in flight.
 * Scaling down leaves as many slots as desired.
 * The commit that tells a task to stop also deactivates its endpoints.
@@ -19,10 +20,12 @@ until a replacement exits, loses its node or misses the start deadline: from the
 * No task is told to start while its service waits for a dependency.
 """
 
+import math
 from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from covey.model.conditions import is_unreachable
 from covey.model.constraint import parse_all
 from covey.model.objects import Endpoint, Node, Revision, Service, Task
 from covey.model.specs import UpdateConfig
@@ -113,6 +116,8 @@ class RolloutChecker:
             self.drained_ms[after.id] = self.world.clock.now_ms
         elif not draining and self.drained_ms.pop(after.id, None) is not None:
             self.ended_at[after.id] = index
+        if is_unreachable(before) and not is_unreachable(after):
+            self.ended_at[after.id] = index
         if before.status.state is NodeState.DOWN and after.status.state is not NodeState.DOWN:
             self.ended_at[after.id] = index
 
@@ -183,7 +188,7 @@ class RolloutChecker:
 
     def _is_leaving(self, task: Task, tables: Tables) -> bool:
         node = tables.get(Node, task.node_id)
-        return node is not None and node.spec.availability is Availability.DRAIN
+        return node is not None and _hands_over(node)
 
     def _ended(self, tasks: list[Task]) -> set[str]:
         """Return the tasks that ended without being stopped, or were lost with their node."""
@@ -251,7 +256,7 @@ class RolloutChecker:
         others = self._others_in_slot(task, tables)
         if any(is_healthy(other) for other in others) or self._just_ended(task, tables):
             return False
-        if node.spec.availability is Availability.DRAIN or self._planned_before_end(node.id, task):
+        if _hands_over(node) or self._planned_before_end(node.id, task):
             return not revision.spec.mode.kind.everywhere and self._left_early(
                 task, node, others, service, config
             )
@@ -264,7 +269,8 @@ class RolloutChecker:
 
         Only a rollout may do that, and a slot that waits for its data.
         """
-        deadline_ms = node.spec.drain_deadline_ns / 1e6
+        endless = is_unreachable(node) and node.spec.availability is Availability.ACTIVE
+        deadline_ms = math.inf if endless else node.spec.drain_deadline_ns / 1e6
         waited_ms = self.world.clock.now_ms - self.drained_ms.get(node.id, 0.0)
         enough = TaskState.RUNNING if config.order is UpdateOrder.START_FIRST else TaskState.READY
         if waited_ms >= deadline_ms or any(other.status.state >= enough for other in others):
@@ -328,3 +334,8 @@ def is_healthy(task: Task) -> bool:
         and task.status.health is not HealthState.UNHEALTHY
         and not task.silence
     )
+
+
+def _hands_over(node: Node) -> bool:
+    """Whether the tasks of a node run only until others take over."""
+    return node.spec.availability is Availability.DRAIN or is_unreachable(node)

@@ -17,6 +17,7 @@ from covey.errors import CoveyError, InvalidArgument, NotFound, Unavailable
 from covey.io.architecture import architecture
 from covey.io.process import ProcessResult, ProcessTimeout, require_program, run
 from covey.io.registry import is_disk_full, skopeo, skopeo_error, skopeo_options, timeout_error
+from covey.io.reserved_room import keep_ballast
 from covey.model.reference import Reference, parse
 from covey.model.registries import DEFAULTS, RegistrySettings
 from covey.model.specs import RegistryAuth
@@ -50,6 +51,7 @@ class SkopeoImages:
         self._downloads = (
             root / "pulls"
         )  # on the disk that is measured and collected, unlike skopeo's /var/tmp
+        self._ballast = root / "reserved"
         self._run = run_dir / "images"
         self._store = StoreCommands(str(self._root), str(self._run))
         self._architecture = architecture()
@@ -115,7 +117,7 @@ class SkopeoImages:
         """See `Images.configuration`."""
         done = await self._answer("get-image-data", image_id, f"sha256:{image_id}")
         if done.code != 0:
-            raise NotFound(f"there is no image {image_id} on this node ({done.stderr_tail})")
+            raise NotFound(f"there is no image {image_id} on this node ({done.reason})")
         return done.stdout
 
     async def remove(self, image: PresentImage, name: str = "") -> bool:
@@ -251,13 +253,25 @@ class SkopeoImages:
         return LocalImage(image.id, lowerdirs(layers.stdout, image.layer, str(self._root)), settings)
 
     async def _storage(self, *arguments: str) -> ProcessResult:
-        return self._checked(await self._answer(*arguments))
+        """Run a command on the store. Even a removal writes its index anew: on a full disk, the ballast makes room."""
+        done = await self._answer(*arguments)
+        if is_disk_full(done):
+            await asyncio.to_thread(self._ballast.unlink, missing_ok=True)
+            done = await self._answer(*arguments)
+            await asyncio.to_thread(keep_ballast, self._ballast, limits.image_store_reserved_bytes)
+        if is_disk_full(done):
+            raise Unavailable(
+                f"no space left to change the image store {self._root}; if a container keeps filling the disk, remove "
+                "that first: `covey system df` shows what takes the space"
+            )
+        return self._checked(done)
 
     def _prepare(self) -> str:
         """Make the directories. Returns the signature policy for skopeo; empty for the host's own."""
         try:
             for folder in (self._root, self._run):
                 folder.mkdir(parents=True, exist_ok=True, mode=0o700)
+            keep_ballast(self._ballast, limits.image_store_reserved_bytes)
             if _SYSTEM_POLICY.exists():
                 return ""
             _log.warning("%s is missing: signatures of images are not checked", _SYSTEM_POLICY)
@@ -275,7 +289,7 @@ class SkopeoImages:
 
     def _checked(self, done: ProcessResult) -> ProcessResult:
         if done.code != 0:
-            raise Unavailable(f"the image store {self._root} has failed: {done.stderr_tail}; check its disk")
+            raise Unavailable(f"the image store {self._root} has failed: {done.reason}; check its disk")
         return done
 
 

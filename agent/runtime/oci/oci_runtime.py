@@ -41,7 +41,7 @@ from .garbage import ContainerPaths, LiveContainer, Rootfs, audit_garbage, find_
 from .host_info import HostInfo, probe_host, process_start
 from .interpreter import require_interpreter
 from .io.bind_sources import BindSources
-from .io.conmon import conmon_argv, explain, launch
+from .io.conmon import conmon_argv, explain, launch, not_created
 from .io.container_exit import container_exit, open_process, outlives_conmon
 from .io.container_facts import read_facts
 from .io.container_files import files_of_ended, files_of_running
@@ -200,10 +200,9 @@ class OciRuntime:
                 pid = await launch(argv, bundle.directory, self._place_conmon)
                 record = await asyncio.to_thread(_record_created, bundle, record, container, pid)
             except (CoveyError, OSError) as error:
+                failure = await asyncio.to_thread(not_created, bundle.directory, error)
                 await self._clean_up(bundle)
-                if isinstance(error, CoveyError):
-                    raise
-                raise Unavailable(f"container {container.id} cannot be created: {error}") from error
+                raise failure from None
         self._watch(bundle, record, container)
         return pid
 

@@ -10,6 +10,7 @@ import asyncio
 import logging
 import sqlite3
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +21,7 @@ from agent.tasks.events import SavedTaskState
 from agent.tasks.kept_volumes import VolumesToKeep
 from covey import limits
 from covey.errors import Corrupt, FailedPrecondition, Unavailable
+from covey.io.reserved_room import ReservedRoom
 from covey.io.sqlite_wal import lost_frame
 from covey.model.assignments import AssignmentSet
 from covey.model.objects import ClusterVersion
@@ -33,6 +35,8 @@ AGENT_WRITE_BATCH_MS = 5
 log = logging.getLogger(__name__)
 
 FORMAT = "1"
+_NO_INDEX_FILE = (sqlite3.SQLITE_IOERR_SHMOPEN, sqlite3.SQLITE_IOERR_SHMSIZE, sqlite3.SQLITE_CANTOPEN)
+_NO_ROOM = (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR_WRITE)  # the latter for a quota
 _Row = tuple[str, str]
 KEPT_VOLUMES = ("meta", "kept volumes")
 """The row of `VolumesToKeep`. Earlier releases refuse rows of kinds that they do not know, but pass over this one."""
@@ -67,14 +71,16 @@ _TYPES: dict[str, type[msgspec.Struct]] = {
 class Database:
     """Rows by kind and id, in the file `path`. `load` them once, then `run` the writer while the database is used."""
 
-    def __init__(self, path: Path, cluster_id: str) -> None:
-        """Open the file, or create it.
+    def __init__(self, path: Path, cluster_id: str, reserved_bytes: int = 0) -> None:
+        """Open the file, or create it. It and its write-ahead file each keep `reserved_bytes` for when the disk is full.
 
         Raises:
             Corrupt: the file is damaged, or no database.
             FailedPrecondition: it belongs to another cluster, or has a format that this version does not know.
             Unavailable: it cannot be read or written.
         """
+        self.error = ""
+        """Why the last write has failed; empty if it has not."""
         self._path = path
         self._dirty: dict[_Row, msgspec.Struct | None] = {}
         self.tables = TableJournal(self)
@@ -85,7 +91,7 @@ class Database:
         self._thread = ThreadPoolExecutor(max_workers=1, thread_name_prefix="agent-db")
         try:
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            self._sqlite = self._open(cluster_id)
+            self._sqlite = self._open_on_any_disk(cluster_id)
         except sqlite3.OperationalError as error:
             if getattr(error, "sqlite_errorcode", 0) == sqlite3.SQLITE_ERROR:  # its tables are damaged
                 raise self._corrupt(str(error)) from error
@@ -95,14 +101,25 @@ class Database:
             UnicodeDecodeError,
         ) as error:  # the latter: sqlite quotes damaged bytes
             raise self._corrupt(str(error)) from error
+        self._room = ReservedRoom(path, reserved_bytes) if reserved_bytes else None
 
-    def _open(self, cluster_id: str) -> sqlite3.Connection:
+    def _open_on_any_disk(self, cluster_id: str) -> sqlite3.Connection:
+        """Open the file. If sqlite has no room for its index of the write-ahead file, it keeps that in memory."""
+        try:
+            return self._open(cluster_id, "NORMAL")
+        except sqlite3.OperationalError as error:
+            if getattr(error, "sqlite_errorcode", 0) not in _NO_INDEX_FILE:
+                raise
+        return self._open(cluster_id, "EXCLUSIVE")
+
+    def _open(self, cluster_id: str, locking_mode: str) -> sqlite3.Connection:
         # First, because sqlite drops everything after a damaged frame.
         if lost_frame(self._path.with_name(f"{self._path.name}-wal")) is not None:
             raise self._corrupt("its write-ahead file is damaged")
         sqlite = sqlite3.connect(self._path, check_same_thread=False, isolation_level=None)
         sqlite.text_factory = lambda text: text.decode(errors="replace")  # the checksum finds damaged text
         try:
+            sqlite.execute(f"PRAGMA locking_mode={locking_mode}")
             if damage := checksum.find_damage(sqlite):
                 raise self._corrupt(damage)
             sqlite.execute("PRAGMA journal_mode=WAL")
@@ -191,7 +208,9 @@ class Database:
         if self._dirty:
             await self._flush()
         self._thread.shutdown(wait=True)
-        self._sqlite.close()
+        room, self._room = self._room, None
+        with nullcontext() if room is None else room.closing():
+            self._sqlite.close()
         for _, future in self._waiting:
             future.cancel()
 
@@ -203,10 +222,11 @@ class Database:
         except sqlite3.Error as error:
             self._dirty = {**batch, **self._dirty}
             refusal = self._write_error(error)
+            self.error = f"the agent cannot write {self._path}: {error}"
             log.error("%s", refusal)
             self._resolve_waiting(self._last_ticket, refusal)
             return False
-        self._durable_ticket = ticket
+        self._durable_ticket, self.error = ticket, ""
         self._resolve_waiting(ticket, None)
         return True
 
@@ -226,6 +246,18 @@ class Database:
     def _write(self, batch: dict[_Row, msgspec.Struct | None]) -> None:
         encode = msgspec.msgpack.encode
         rows = [(row, None if value is None else encode(value)) for row, value in batch.items()]
+        try:
+            self._commit(rows)
+        except sqlite3.OperationalError as error:
+            if getattr(error, "sqlite_errorcode", 0) not in _NO_ROOM:
+                raise
+            # The write-ahead file then begins again, in the blocks that it has.
+            self._sqlite.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchall()
+            self._commit(rows)
+        if self._room is not None:
+            self._room.keep()
+
+    def _commit(self, rows: list[tuple[_Row, bytes | None]]) -> None:
         self._sqlite.execute("BEGIN IMMEDIATE")
         try:
             checksum.write_rows(self._sqlite, rows)

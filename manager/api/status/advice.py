@@ -20,7 +20,7 @@ def advise(facts: ClusterFacts, join_error: str = "") -> tuple[str, ...]:
         return (f"this manager could not join the others yet, and keeps trying: {join_error}",)
     if facts.store != "raft":
         return tuple(_on_etcd(facts))
-    return (*_on_quorum(facts), *_on_members(facts), *_on_numbers(facts))
+    return (*_on_disk(facts), *_on_quorum(facts), *_on_members(facts), *_on_numbers(facts))
 
 
 def on_silent_nodes(nodes: Iterable[Node]) -> tuple[str, ...]:
@@ -75,6 +75,16 @@ def notes_on_autolock(cluster: Cluster | None, facts: ClusterFacts) -> Iterator[
         yield f"nobody has been shown the new unlock key yet, and until then managers {until}; run `covey unlock-key`"
 
 
+def _on_disk(facts: ClusterFacts) -> Iterator[str]:
+    if facts.write_error:
+        effect = (
+            "Containers keep running, but nothing can be changed"
+            if len(facts.voters) <= 2
+            else "It takes no part"
+        )
+        yield f"this manager cannot write its log: {facts.write_error}. {effect} until it can; then it goes on by itself"
+
+
 def _on_quorum(facts: ClusterFacts) -> Iterator[str]:
     voters, needed = facts.voters, len(facts.voters) // 2 + 1
     missing = [manager for manager in voters if manager.reachability is not Reachability.REACHABLE]
@@ -89,7 +99,7 @@ def _on_quorum(facts: ClusterFacts) -> Iterator[str]:
             f"`{tell_manager_command('ADDRESS')}`. If they are lost for good, run "
             "`covey init --force-new-cluster` on this host, and never start the lost ones again"
         )
-    elif facts.leader is None:
+    elif facts.leader is None and not facts.write_error:
         yield "the managers are electing a leader; try again in a few seconds"
     elif missing:
         spare = len(voters) - len(missing) - needed

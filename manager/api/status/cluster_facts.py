@@ -38,11 +38,15 @@ class ManagerInfo(Struct, frozen=True):
 
 
 class ClusterFacts(Struct, frozen=True):
-    """What one manager knows of all of them. `answered_by` is its node id; `store` is "raft" or "etcd"."""
+    """What one manager knows of all of them. `answered_by` is its node id; `store` is "raft" or "etcd".
+
+    `write_error` is why it cannot write its own log.
+    """
 
     managers: tuple[ManagerInfo, ...]
     answered_by: str
     store: str = "raft"
+    write_error: str = ""
 
     @property
     def voters(self) -> tuple[ManagerInfo, ...]:

@@ -198,7 +198,7 @@ async def open_raft_backend(config: NodeConfig, identity: LoadIdentity) -> RaftB
         await asyncio.to_thread(
             force_single_member, directory, config.cluster_id, node_id=config.node_id, address=address
         )
-    disk = await SqliteDisk.open(directory, config.cluster_id)
+    disk = await SqliteDisk.open(directory, config.cluster_id, reserved_bytes=limits.log_reserved_bytes)
     transport = GrpcTransport(config.cluster_id, identity)
     replicated_log = await open_replicated(
         disk,

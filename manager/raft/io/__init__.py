@@ -13,6 +13,7 @@ What makes it durable, and why each setting is there:
 * `locking_mode=EXCLUSIVE`: no shared-memory file, and a second manager on the same state is refused. So it is by a
   lock on the directory, before anything in it is touched.
 * `wal_autocheckpoint=0`: sqlite ignores errors of its automatic checkpoints; ours are not ignored.
+* Both files have room reserved (`covey.io.reserved_room`), so that what fills the disk can still be removed.
 * After a failed fsync the kernel may have dropped the pages, and report success next time. So the disk stops for
   good, and only reading it again tells what is there.
 * New files count only once their directory is fsynced, and so do the directories we make.

@@ -4,9 +4,10 @@ import os
 import sqlite3
 from pathlib import Path
 
-from covey import errors
+from covey import errors, limits
 from covey.errors import LogFailed
 from covey.io.files import sync_directory
+from covey.io.reserved_room import keeping_room
 from covey.io.sqlite_wal import lost_frame
 
 from .files import make_directory, refusal, rejoin, sync_file
@@ -62,7 +63,8 @@ def probe(path: Path, cluster_id: str) -> int | None:
     except SQLITE_ERRORS as error:
         raise unopened(path, error) from error
     finally:
-        database.close()
+        with keeping_room(path, limits.log_reserved_bytes):
+            database.close()
     if found is None:
         _refuse_if_lost(path)
     return found

@@ -27,7 +27,9 @@ class MemberFiles(Struct, frozen=True):
         self.lock.release()
 
 
-def open_files(directory: Path, cluster_id: str, key: DataKey | None = None) -> MemberFiles:
+def open_files(
+    directory: Path, cluster_id: str, key: DataKey | None = None, reserved_bytes: int = 0
+) -> MemberFiles:
     """Open the files, or create them; see `SqliteDisk.open`."""
     try:
         make_directory(directory)
@@ -35,7 +37,7 @@ def open_files(directory: Path, cluster_id: str, key: DataKey | None = None) -> 
     except OSError as error:
         raise refusal(directory, error) from error
     try:
-        return _open(lock, directory, cluster_id, key)
+        return _open(lock, directory, cluster_id, key, reserved_bytes)
     except OSError as error:
         lock.release()
         raise refusal(directory, error) from error
@@ -44,7 +46,9 @@ def open_files(directory: Path, cluster_id: str, key: DataKey | None = None) -> 
         raise
 
 
-def _open(lock: DirectoryLock, directory: Path, cluster_id: str, key: DataKey | None) -> MemberFiles:
+def _open(
+    lock: DirectoryLock, directory: Path, cluster_id: str, key: DataKey | None, reserved_bytes: int
+) -> MemberFiles:
     path, folder = directory / "log.db", directory / "snapshots"
     found = probe(path, cluster_id)
     if found is None and (orphans := list(folder.glob("*.snapshot"))):
@@ -58,6 +62,8 @@ def _open(lock: DirectoryLock, directory: Path, cluster_id: str, key: DataKey | 
     log = SqliteLog(path, cluster_id, key)
     try:
         note_created(path)
+        if reserved_bytes:
+            log.reserve(reserved_bytes)
         snapshots = SnapshotFiles(folder, cluster_id, key)
         snapshots.recover(log.state.installed)
         return MemberFiles(lock, log, snapshots)

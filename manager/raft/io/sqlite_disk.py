@@ -62,13 +62,16 @@ class SqliteDisk:
         self._thread.start()
 
     @classmethod
-    async def open(cls, directory: Path, cluster_id: str, key: DataKey | None = None) -> "SqliteDisk":
+    async def open(
+        cls, directory: Path, cluster_id: str, key: DataKey | None = None, reserved_bytes: int = 0
+    ) -> "SqliteDisk":
         """Open a member's files in `directory` (STATE/manager), or create them.
 
-        Without `key`, it is read from the directory, or drawn at random if there is nothing yet.
+        Without `key`, it is read from the directory, or drawn at random if there is nothing yet. Each of the log's
+        two files keeps `reserved_bytes` of the disk for when that is full.
         Raises the reason if the files belong to another cluster, have another format, are in use, or are damaged.
         """
-        return cls(directory, await asyncio.to_thread(open_files, directory, cluster_id, key))
+        return cls(directory, await asyncio.to_thread(open_files, directory, cluster_id, key, reserved_bytes))
 
     @property
     def id(self) -> int:

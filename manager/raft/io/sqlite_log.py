@@ -19,6 +19,7 @@ from msgspec import Struct
 
 from covey import errors
 from covey.errors import LogFailed
+from covey.io.reserved_room import ReservedRoom
 
 from ..entry import EntryKind, HardState, RaftEntry, SnapshotMark
 from .database import FORMAT, SQLITE_ERRORS, connect, format_of, refused_write, unopened
@@ -66,6 +67,8 @@ class SqliteLog:
         self.path = path
         self._key = key
         self._unchecked_bytes = 0
+        self._written = False  # since the last checkpoint was tried
+        self._room: ReservedRoom | None = None
         self._ciphers: dict[int, CounterCipher] = {}
         self._session = 0  # whose cipher encrypts; 0 until the first write
         self.database = connect(path)
@@ -99,6 +102,10 @@ class SqliteLog:
             )
         self._checkpoint_if_room()
         self.state = self._read_state()
+
+    def reserve(self, size: int) -> None:
+        """From now on keep room for a full disk: `size` bytes for each of the two files. Raises `OSError`."""
+        self._room = ReservedRoom(self.path, size)
 
     def _create(self, cluster_id: str) -> None:
         meta = {"format": FORMAT, "cluster_id": cluster_id, "id": self.id, "key": self._key.fingerprint}
@@ -191,6 +198,15 @@ class SqliteLog:
         Raises `ResourceExhausted` if the disk or a quota is full: then nothing was written. Raises `LogFailed` if it is
         unknown what is on disk: then the log must not be used again.
         """
+        try:
+            self._write(group)
+        except errors.ResourceExhausted:
+            if not self._written:
+                raise
+            self.checkpoint()  # the write-ahead file then begins again, in the blocks that it has
+            self._write(group)
+
+    def _write(self, group: Sequence[LogWrite]) -> None:
         state, rows, size = self.state, list[tuple[object, ...]](), 0
         with self._transaction() as cipher:
             for write in group:
@@ -270,6 +286,12 @@ class SqliteLog:
             if isinstance(error, SQLITE_ERRORS):
                 raise self._failure(error) from error
             raise
+        self._written = True
+        self._keep_room()
+
+    def _keep_room(self) -> None:
+        if self._room is not None:
+            self._room.keep()
 
     def _begin_session(self) -> None:
         newest = self.database.execute("SELECT coalesce(max(number), 0) FROM session").fetchone()[0]
@@ -304,12 +326,16 @@ class SqliteLog:
 
     def checkpoint(self) -> None:
         """Copy sqlite's write-ahead file into the database, so that its space is used again."""
+        self._written = False
         try:
             busy, _, _ = self.database.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()
         except SQLITE_ERRORS as error:
             raise self._failure(error) from error
         assert not busy, "nobody else has the log open"
+        self._keep_room()
 
     def close(self) -> None:
         """Close the file."""
-        self.database.close()
+        room, self._room = self._room, None
+        with contextlib.nullcontext() if room is None else room.closing():
+            self.database.close()

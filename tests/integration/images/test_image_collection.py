@@ -16,6 +16,7 @@ from agent.images.store.skopeo_images import SkopeoImages
 from covey.errors import Unavailable
 from devcluster.images.oci_layout import Image, text
 from tests.support.registry import Registry, registry
+from tests.support.small_disk import fill
 
 pytestmark = pytest.mark.root
 
@@ -70,4 +71,19 @@ def test_a_full_disk_gets_room_for_the_next_image_but_not_at_the_cost_of_what_is
     with registry(tmp_path / "registry") as server:
         for number in range(3):
             server.push(large(number), f"large:{number}")
+        asyncio.run(case(server))
+
+
+def test_an_image_is_removed_from_a_disk_without_a_free_block(tmp_path: Path, small_disk: Path) -> None:
+    async def case(server: Registry) -> None:
+        store = SkopeoImages(small_disk / "images", tmp_path / "run")
+        await store.ensure(f"{server.address}/large:0")
+        (image,) = (await store.list()).images
+        fill(small_disk)
+        assert await store.remove(image)
+        assert (await store.list()).images == ()
+        await store.close()
+
+    with registry(tmp_path / "registry") as server:
+        server.push(large(0), "large:0")
         asyncio.run(case(server))

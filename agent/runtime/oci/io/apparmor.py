@@ -13,7 +13,7 @@ import subprocess
 from pathlib import Path
 
 from covey.errors import InvalidArgument
-from covey.io.process import find_program
+from covey.io.process import ProcessResult, find_program
 
 _log = logging.getLogger(__name__)
 NAME = "covey-default"
@@ -89,7 +89,9 @@ class AppArmor:
         except (OSError, subprocess.TimeoutExpired) as error:
             self._report(str(error))
         else:
-            self._report(done.stderr.decode(errors="replace").strip() if done.returncode else "")
+            self._report(
+                ProcessResult(done.returncode, done.stdout, done.stderr).reason if done.returncode else ""
+            )
 
     def _report(self, problem: str) -> None:
         """Log a problem once."""

@@ -19,6 +19,7 @@ from agent.runtime.oci.bundle import Bundle, ContainerRecord
 from agent.runtime.oci.runtime_errors import error_message
 from covey import limits
 from covey.errors import CoveyError, InvalidArgument, Unavailable
+from covey.io.files import try_writing
 from covey.io.process import wait_ended, wait_readable
 
 _REOPEN_LOG = b"2 0 0\n"
@@ -122,6 +123,16 @@ def explain(container_id: str, output: str) -> CoveyError:
     if any(phrase in lowered for phrase in _OF_THE_USER):
         return InvalidArgument(f"container {container_id} cannot be created: {text}")
     return Unavailable(f"container {container_id}: the OCI runtime failed: {text or 'no error message'}")
+
+
+def not_created(directory: Path, error: CoveyError | OSError) -> CoveyError:
+    """The error for a container that could not be created. On a full disk, conmon ends without a word."""
+    reason = str(error) or repr(error)
+    if (of_disk := try_writing(directory, limits.disk_free_bytes_min)) is not None:
+        reason = f"the node's disk cannot be written: {of_disk.strerror} ({reason})"
+    elif isinstance(error, CoveyError):
+        return error
+    return Unavailable(f"container {directory.name} cannot be created: {reason}")
 
 
 _OF_THE_HOST = (

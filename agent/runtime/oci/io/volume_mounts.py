@@ -151,7 +151,7 @@ async def _mount(volume: Mount, target: Path, options: Mapping[str, str]) -> Non
     else:
         if done.code == 0:
             return
-        number, reason = json.loads(done.stdout) if done.stdout else (0, done.stderr_tail)
+        number, reason = json.loads(done.stdout) if done.stdout else (0, done.reason)
     kind, device = volume.volume_options["type"], volume.volume_options["device"]
     raise InvalidArgument(
         f"volume {volume.source or volume.target} ({kind} {device}) cannot be mounted: {reason}; "

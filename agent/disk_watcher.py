@@ -1,0 +1,155 @@
+"""Finds out whether the node's disks can be written, by writing to them, and reports conditions if not.
+
+Free space alone does not tell: a quota may be used up, the disk may be read-only or failing, and some blocks are only for
+root. A slow disk is no condition.
+"""
+
+# shell: writes a file without a name to each directory, at intervals
+
+import asyncio
+import errno
+import itertools
+import os
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from covey import limits
+from covey.io.files import try_writing
+from covey.model import conditions
+from covey.model.conditions import EFFECT_EXCLUDE, EFFECT_RANK_LAST
+from covey.model.objects import NodeCondition
+
+DISK_CHECK_S = 2.0
+DISK_CHECKS_PER_SYNC = 3  # only an fsync shows I/O errors, but it wears the disk
+IMAGE_MISFIT_S = 600.0  # how long a node is ranked last after an image did not fit, unless space is freed
+
+_FULL = {
+    errno.ENOSPC: "no space left on the disk of {}",
+    errno.EDQUOT: "the disk quota for {} is used up",
+}
+_FREE_SOME = (
+    "see `covey system df`, and free space with `covey service rm SERVICE` or `covey system prune -a`"
+)
+_REPAIR = "read `dmesg` on that host; repair or replace the disk, or make it writable"
+
+
+class DiskWatcher:
+    """A `ConditionSource`. `database_error` says why the last write of the agent's database failed, if it did."""
+
+    def __init__(self, state: Path, run: Path, database_error: Callable[[], str]) -> None:
+        # Each may be a file system of its own. Without the last two, some tasks still work.
+        self._effects = {
+            state / "agent": EFFECT_EXCLUDE,
+            state / "containers": EFFECT_EXCLUDE,
+            run: EFFECT_EXCLUDE,
+            state / "images": EFFECT_RANK_LAST,
+            state / "volumes": EFFECT_RANK_LAST,
+        }
+        self._images, self._log = state / "images", state / "manager" / "log.db"
+        self._database_error = database_error
+        self._misfit: tuple[float, int] | None = None  # when an image did not fit, and what was free then
+        self._failing: frozenset[Path] = frozenset()
+        self._conditions: tuple[NodeCondition, ...] = ()
+
+    def conditions(self) -> tuple[NodeCondition, ...]:
+        """What the last check has found."""
+        return self._conditions
+
+    async def run(self, is_connected: Callable[[], bool]) -> None:
+        """Check until cancelled."""
+        for number in itertools.count():
+            await asyncio.to_thread(self.check, sync=number % DISK_CHECKS_PER_SYNC == 0)
+            await asyncio.sleep(DISK_CHECK_S)
+
+    def note_image_did_not_fit(self) -> None:
+        """Take note that a pull has found the disk full. It leaves nothing behind, so no check would see that."""
+        self._misfit = time.monotonic(), _free_bytes(self._images)
+
+    def check(self, *, sync: bool = True) -> None:
+        """Try each directory once. It blocks."""
+        errors = dict(self._try_all(sync))
+        self._failing = frozenset(errors)
+        found: dict[int, NodeCondition] = {}  # the worst of each file system
+        for directory, effect in self._effects.items():
+            if directory in errors:
+                found.setdefault(_device(directory), _failed(directory, errors[directory], effect))
+        for directory in self._effects:
+            if (low := self._low(directory)) is not None:
+                found.setdefault(_device(directory), low)
+        listed = list(found.values())
+        if not any(each.effect == EFFECT_EXCLUDE for each in listed) and (cause := self._database_error()):
+            listed.append(NodeCondition(conditions.DISK_UNWRITABLE, cause, _REPAIR, effect=EFFECT_EXCLUDE))
+        if (error := errors.get(self._log.parent)) is not None:
+            listed.append(_log_failed(self._log, error))
+        self._conditions = tuple(listed)
+
+    def _try_all(self, sync: bool) -> Iterator[tuple[Path, OSError]]:
+        synced = set[int]()
+        for directory in [*self._effects, *([self._log.parent] if os.path.exists(self._log) else [])]:
+            failed, device = directory in self._failing, _device(directory)
+            size = limits.disk_free_again_bytes if failed else limits.disk_free_bytes_min
+            error = try_writing(directory, size, sync=failed or (sync and device not in synced))
+            if error is None:
+                synced.add(device)
+            else:
+                yield directory, error
+
+    def _low(self, directory: Path) -> NodeCondition | None:
+        """Describe a disk that can be written, but not by every task."""
+        free = _free_bytes(directory)
+        if free == 0:
+            cause = f"only root can still write to the disk of {directory}"
+        elif directory == self._images and self._image_would_not_fit(free):
+            cause = f"an image did not fit on the disk of {directory}"
+        else:
+            return None
+        return NodeCondition(conditions.DISK_LOW, cause, _FREE_SOME, effect=EFFECT_RANK_LAST)
+
+    def _image_would_not_fit(self, free: int) -> bool:
+        if (misfit := self._misfit) is None:
+            return False
+        since_s, free_then = misfit
+        if time.monotonic() - since_s > IMAGE_MISFIT_S or free > 2 * free_then:
+            self._misfit = None
+        return self._misfit is not None
+
+
+def _failed(directory: Path, error: OSError, effect: str) -> NodeCondition:
+    if error.errno not in _FULL:
+        cause = f"cannot write to {directory}: {os.strerror(error.errno or errno.EIO)}"
+        return NodeCondition(conditions.DISK_UNWRITABLE, cause, _REPAIR, effect=effect)
+    cause = "no inodes left on the disk of {}" if _has_no_inodes(directory) else _FULL[error.errno]
+    return NodeCondition(conditions.DISK_FULL, cause.format(directory), _FREE_SOME, effect=effect)
+
+
+def _log_failed(path: Path, error: OSError) -> NodeCondition:
+    """Describe the disk of a manager's log. Tasks do not need it."""
+    if error.errno not in _FULL:
+        return _failed(path.parent, error, "")
+    cause = f"no space left for {path}: the manager has only the room that it has reserved"
+    return NodeCondition(conditions.LOG_DISK_FULL, cause, _FREE_SOME)
+
+
+def _device(directory: Path) -> int:
+    try:
+        return directory.stat().st_dev
+    except OSError:
+        return -1
+
+
+def _free_bytes(directory: Path) -> int:
+    """What every user may still write; -1 if the file system does not say."""
+    try:
+        disk = os.statvfs(directory)
+    except OSError:
+        return -1
+    return disk.f_bavail * disk.f_frsize if disk.f_blocks else -1
+
+
+def _has_no_inodes(directory: Path) -> bool:
+    try:
+        disk = os.statvfs(directory)
+    except OSError:
+        return False
+    return disk.f_files > 0 and disk.f_ffree == 0
