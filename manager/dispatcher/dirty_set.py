@@ -7,9 +7,9 @@ from msgspec.structs import replace
 from covey.model import network_options
 from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Service, Task
 from covey.model.states import TaskState
-from manager.dispatcher.network_table import is_probed
+from manager.dispatcher.network_table import awaits_health, is_probed
 from manager.store.transaction import Change, Commit
-from manager.store.view import BY_NETWORK, BY_NODE, View
+from manager.store.view import BY_NETWORK, BY_NODE, BY_TASK, View
 
 
 @dataclass(slots=True)
@@ -25,6 +25,8 @@ class DirtySet:
     def add(self, view: View, commit: Commit) -> None:
         """Add what a commit affects. It has been applied to `view`."""
         for change in commit.changes:
+            if awaits_health(change.before) != awaits_health(change.after) and _has_hostname(view, change):
+                self.networks.update(e.network_id for e in view.find(Endpoint, BY_TASK, change.id))
             for item in (change.before, change.after):
                 match item:
                     case Task(node_id=node_id) if node_id and not _is_own_report(change):
@@ -61,6 +63,12 @@ def _is_own_report(change: Change) -> bool:
     if before.status.state < TaskState.ASSIGNED or after.status.state is TaskState.ORPHANED:
         return False
     return replace(before, status=after.status, timeline=after.timeline, meta=after.meta) == after
+
+
+def _has_hostname(view: View, change: Change) -> bool:
+    """Tell whether a task's service gives it a hostname. Then its start may change who gets that name's traffic."""
+    revision = view.get(Revision, change.after.revision_id) if isinstance(change.after, Task) else None
+    return revision is not None and bool(revision.spec.task.container.hostname)
 
 
 def _visible_to_others(item: object) -> object:

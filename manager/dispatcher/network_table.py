@@ -7,6 +7,8 @@ from collections import deque
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
+from msgspec.structs import replace
+
 from covey.errors import InvalidArgument
 from covey.model import network_options
 from covey.model.addressing import is_ipv6
@@ -14,7 +16,7 @@ from covey.model.expansion import hostname_of
 from covey.model.names import task_name
 from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node, Revision, Service, Task
 from covey.model.specs import PortConfig, ServiceSpec
-from covey.model.states import EndpointMode, NodeState, PublishMode
+from covey.model.states import EndpointMode, EndpointState, HealthState, NodeState, PublishMode, TaskState
 from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, PeerRow, ServiceRow
 from covey.model.tunnels import tunnel_address
 from manager.store.view import BY_NETWORK, View
@@ -36,13 +38,42 @@ def network_table(view: View, network: Network, version: ClusterVersion) -> Netw
         revision = view.get(Revision, service.revision_id)
         assert revision is not None, f"service {service.id} has no revision {service.revision_id}"
         specs[service.id] = revision.spec
+    services = tuple(_service_row(view, id, spec, network) for id, spec in specs.items())
     return NetworkTable(
         network_id=network.id,
         version=version,
-        endpoints=tuple(endpoints),
-        services=tuple(_service_row(view, id, spec, network) for id, spec in specs.items()),
+        endpoints=tuple(endpoints if network.spec.ingress else _with_namesakes(view, endpoints, services)),
+        services=services,
         peers=_peers(view, endpoints, cluster) if cluster is not None else (),
     )
+
+
+def _with_namesakes(view: View, rows: list[EndpointRow], services: Iterable[ServiceRow]) -> list[EndpointRow]:
+    """Let a service without active tasks send to those that are not healthy yet, if it has their hostname as its name.
+
+    That name leads to the service, so nobody could reach these tasks by it. But members of a clustered store only get
+    healthy once they reach each other. The name keeps its virtual address, which clients remember for long.
+    """
+    named = [row for row in rows if row.hostname and row.state is EndpointState.JOINING]
+    if not named:
+        return rows
+    served = {row.service_id for row in rows if row.state is EndpointState.ACTIVE}
+    names = {(each.service_id, name.lower()) for each in services for name in (each.name, *each.aliases)}
+    reached = {
+        row.endpoint_id
+        for row in named
+        if row.service_id not in served
+        and (row.service_id, row.hostname.lower()) in names
+        and awaits_health(view.get(Task, row.task_id))
+    }
+    return [replace(row, state=EndpointState.ACTIVE) if row.endpoint_id in reached else row for row in rows]
+
+
+def awaits_health(task: object) -> bool:
+    """Tell whether this is a task that has started, and has not passed its health check yet."""
+    if not isinstance(task, Task):
+        return False
+    return task.status.state is TaskState.STARTING and task.status.health is HealthState.STARTING
 
 
 def _peers(view: View, endpoints: Iterable[EndpointRow], cluster: Cluster) -> tuple[PeerRow, ...]:

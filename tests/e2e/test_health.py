@@ -111,3 +111,22 @@ def test_the_images_own_check_counts_unless_it_is_left_out(dev: DevCluster, chec
     second = process(dev, but=(it,))
     dev.until("the second one to run", lambda: len(dev.running("web")) == 1)
     assert "No such file" in inside(second, "ls", "/well")
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize(
+    "hostname", ["member-{}", "{}"], ids=["a name of its own", "the name of its service"]
+)
+def test_tasks_that_check_each_other_by_their_hostnames_become_healthy(
+    dev: DevCluster, hostname: str
+) -> None:
+    dev.covey("network", "create", "net1")
+    for name, node, other in (("one", "w1", "two"), ("two", "w2", "one")):
+        check = f"wget -q -O /dev/null http://{hostname.format(other)}/"
+        dev.covey(
+            "service", "create", "--detach", "--name", name, "--hostname", hostname.format(name), "--network=net1",
+            f"--constraint=node.hostname=={node}", "--health-cmd", check, *QUICK, *START_PERIOD, f"{dev.web}:1",
+        )  # fmt: skip
+    dev.until_ready("one")
+    dev.until_ready("two")
+    dev.until_audit_is_clean()
