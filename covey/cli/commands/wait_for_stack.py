@@ -1,7 +1,7 @@
 """Waits for all services of a stack at once, and says at the end what runs."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 import click
 from click import echo
@@ -11,6 +11,7 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.views import ServiceDetail, StackAction, StackStep
 from covey.errors import CoveyError
+from covey.model.lingering import rollout_lingering_ns
 
 from ..app import INTERRUPTED, run
 from ..converge import converge
@@ -29,11 +30,13 @@ def wait_for_stack(host: Host, name: str, steps: Sequence[StackStep], *, quiet: 
 
     async def work() -> tuple[list[ServiceDetail], dict[str, str]]:
         async with connect(host) as cluster:
-            stuck = set[str]()
+            stuck, ids = set[str](), {step.id for step in waited}
+            timeouts_s = timeouts_of([item for item in await cluster.services() if item.service.id in ids])
             with choose_stack_display(quiet) as display:
-                errors = await asyncio.gather(*(_error_of(cluster, step, display, stuck) for step in waited))
+                errors = await asyncio.gather(
+                    *(_error_of(cluster, step, display, stuck, timeouts_s) for step in waited)
+                )
             missing = {step.name: why for step, why in zip(waited, errors, strict=True) if why}
-            ids = {step.id for step in waited}
             return [item for item in await cluster.services() if item.service.id in ids], missing
 
     try:
@@ -49,7 +52,20 @@ def wait_for_stack(host: Host, name: str, steps: Sequence[StackStep], *, quiet: 
     return not missing
 
 
-async def _error_of(cluster: ClusterClient, step: StackStep, display: StackDisplay, stuck: set[str]) -> str:
+def timeouts_of(services: Sequence[ServiceDetail]) -> dict[str, float]:
+    """Return longer timeouts, by id, for the services that may have to wait while the tasks of others linger."""
+    lingering_s = sum(rollout_lingering_ns(each.revision.spec, each.desired) for each in services) / 1e9
+    dependents = (each.service.id for each in services if each.revision.spec.depends_on)
+    return dict.fromkeys(dependents, limits.converge_timeout_s + lingering_s)
+
+
+async def _error_of(
+    cluster: ClusterClient,
+    step: StackStep,
+    display: StackDisplay,
+    stuck: set[str],
+    timeouts_s: Mapping[str, float],
+) -> str:
     """Wait for a service. Returns why it does not run as it should; empty if it does.
 
     It joins `stuck` if it waits for its data, so that those which depend on it are not waited for either.
@@ -57,7 +73,8 @@ async def _error_of(cluster: ClusterClient, step: StackStep, display: StackDispl
     goal = ConvergeGoal.UPDATE if step.replaces_tasks else ConvergeGoal.TASKS
     try:
         line = ServiceLine(display, step.name)
-        await converge(cluster, step.id, goal, line, limits.converge_timeout_s, step.revision_before, stuck)
+        timeout_s = timeouts_s.get(step.id, limits.converge_timeout_s)
+        await converge(cluster, step.id, goal, line, timeout_s, step.revision_before, stuck)
     except CoveyError as error:
         if isinstance(error, DataAwaitedError):
             stuck.add(step.name)

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from covey import docker_json
 from covey.cli.commands.wait_for import stop_target
+from covey.cli.commands.wait_for_stack import timeouts_of
 from covey.cli.converge import allowed_s
 from covey.cli.show.plan import plan_text
 from covey.client.views import Plan, PlanAction, PlanStep, Progress, ServiceDetail
@@ -252,3 +253,4 @@ def test_the_waits_of_commands_grow_by_the_lingering() -> None:
     assert stop_target(behind).timeout_s - stop_target(plain).timeout_s == 20
     assert allowed_s(Progress(plain), 900) == allowed_s(None, 900) == 900
     assert allowed_s(Progress(behind), 900) >= 900 + 60 * 20
+    assert timeouts_of([behind, detail("depends=db")]) == {WEB: allowed_s(Progress(behind), 900)}
