@@ -26,7 +26,8 @@ def test_requests_lost(table: Benchmark) -> None:
     )
     total = "requests lost"
     table.headlines[total] = (
-        "requests lost in updates, a rollback, scaling, a drain and a restart (an "
+        "requests lost in updates, a rollback, scaling, a drain and a restart, sent to published ports, virtual "
+        "addresses and `tasks.NAME` ([behind Traefik](docs/how-to/use-docker-clients.md#updates-behind-traefik); an "
         "[overloaded machine](docs/reference/performance.md#requests-lost) can lose some)"
     )
     with dev_cluster(CLUSTER) as paths:

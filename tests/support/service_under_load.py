@@ -26,7 +26,7 @@ _STALE_ADDRESSES_MAX = 2
 
 
 @contextmanager
-def _cpu_priority(paths: ClusterPaths) -> Iterator[None]:
+def cpu_priority(paths: ClusterPaths) -> Iterator[None]:
     """Give the cluster ten times its CPU weight.
 
     No request is lost only if each node confirms a change within `withdrawal_wait_ms`. All nodes are in one cgroup,
@@ -116,7 +116,7 @@ class ServiceUnderLoad:
         inside = Settings(["web:80", "tasks.web:80"], each, pause_ms=pause_ms)
         clients = {f"a container on {node}": (self.client(node), inside) for node in asked}
         sources = {"outside": (self.dev.paths.netns(OUTSIDE), outside), **clients}
-        with _cpu_priority(self.dev.paths), Load(sources) as load:
+        with cpu_priority(self.dev.paths), Load(sources) as load:
             yield load
 
     def client(self, node: str) -> Path:
