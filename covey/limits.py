@@ -116,6 +116,9 @@ manager_calls_max = 4_000  # held by one manager
 node_call_data_bytes = 64 * 1024  # in one message; small enough for two terminals to take turns
 node_call_requests_waiting = 8  # messages between a connection and who reads them
 node_call_answer_s = 2.0  # for an agent to dial the manager that holds a call; then it is asked again
+agent_starting_wait_s = (
+    15.0  # how long a call waits for an agent to listen, and then to take over its containers
+)
 node_call_attempts = 5  # until the caller is told that the node does not answer
 
 # --- images on nodes ---------------------------------------------------------------------------------
@@ -290,7 +293,6 @@ stop_tasks_timeout_s = 600  # tasks choose their own grace periods
 
 # --- the gateway -------------------------------------------------------------------------------------
 gateway_read_timeout_s = 8.0  # above `failover_timeout_s`, so that Docker's clients outlive an election, too
-gateway_agent_wait_s = 15.0  # how long a request about containers waits for an agent that is starting
 gateway_query_bytes_max = 256 * 1024  # clients put the ids of all services that they ask for into one line
 gateway_body_bytes_max = 4 * 1024 * 1024  # the data of a config is a third larger in JSON
 gateway_body_timeout_s = 30.0

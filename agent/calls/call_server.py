@@ -2,6 +2,7 @@
 
 # shell: runs operations for as long as their calls last
 
+import asyncio
 import logging
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing
@@ -25,11 +26,22 @@ _OFTEN_ASKED = (
 
 
 class CallServer:
-    """Serves calls. It refuses them until the agent has taken over its containers and sets `operations`."""
+    """Serves calls. They wait until the agent has taken over its containers and sets `operations`."""
 
     def __init__(self) -> None:
-        self.operations: Operations = {}
+        self._operations: Operations = {}
+        self._ready = asyncio.Event()
         self._running = 0
+
+    @property
+    def operations(self) -> Operations:
+        """What calls can ask for. It is empty until the agent is ready."""
+        return self._operations
+
+    @operations.setter
+    def operations(self, operations: Operations) -> None:
+        self._operations = operations
+        self._ready.set()
 
     async def answer(
         self, requests: AsyncIterator[NodeCallRequest]
@@ -42,8 +54,13 @@ class CallServer:
                 "the call asks for nothing that this agent knows; if the caller runs a newer release of Covey, upgrade "
                 "this host"
             )
-        if not self.operations:
-            raise Unavailable("the agent has just started and is still taking over its containers; try again")
+        try:
+            async with asyncio.timeout(limits.agent_starting_wait_s):
+                await self._ready.wait()
+        except TimeoutError:
+            raise Unavailable(
+                "the agent has just started and is still taking over its containers; try again"
+            ) from None
         if name not in self.operations:
             raise InvalidArgument(f"a call cannot begin with {name}")
         if self._running >= limits.node_calls_max:

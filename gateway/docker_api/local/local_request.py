@@ -123,7 +123,7 @@ async def list_containers(
 async def until_agent_listens(host: Host) -> None:
     """Wait for an agent that is starting, as after `init`. If it takes too long, the call that follows says so."""
     with suppress(TimeoutError):
-        async with asyncio.timeout(limits.gateway_agent_wait_s):
+        async with asyncio.timeout(limits.agent_starting_wait_s):
             while not is_served(host.agent_socket) and await is_node(host):  # noqa: ASYNC110  it is another process
                 await asyncio.sleep(_AGENT_CHECK_S)
 
