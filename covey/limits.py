@@ -46,7 +46,7 @@ raft_removed_ids_max = 256  # how many removed managers are remembered, so that 
 # --- the log in etcd ---------------------------------------------------------------------------------
 etcd_lease_ttl_s = 3  # longer than most elections of etcd; with its defaults, etcd grants at least 2 s
 etcd_request_timeout_s = 2.0
-etcd_open_timeout_s = 15.0  # for a manager that starts; after that it exits and is restarted
+etcd_open_timeout_s = 15.0  # for a manager that starts; then it reads its settings again, and goes on trying
 store_credential_bytes_max = 1024 * 1024
 store_endpoints_max = 16
 

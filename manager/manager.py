@@ -96,7 +96,9 @@ async def _run(config: NodeConfig, stop: asyncio.Event) -> None:
             raise Bug(f"{config.identity_dir} has no certificate, but a manager was started")
         return found
 
-    backend = await open_backend(config, identity)
+    backend = await open_backend(config, identity, stop)
+    if backend is None:
+        return
     store = await Store.start(backend.log)
     try:
         certificate = OwnCertificate(store, config.identity_dir, identity)
@@ -118,7 +120,7 @@ class _Manager:
         self._rng = SystemRandom()
         self._dispatcher: Dispatcher | None = None  # while this manager leads
         self._authority = AuthorityServer(
-            store, backend.manager_addresses, backend.store_access, join_refusal=config.join_refusal
+            store, backend.manager_addresses, lambda: backend.store_access, join_refusal=config.join_refusal
         )
         self._logs = LogsServer(store, self._send_to_node, self._session_id_of, self._rng)
         self._leader = LeaderConnection(

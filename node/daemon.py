@@ -266,6 +266,8 @@ class Daemon:
         cluster_id = made.identity.identity.cluster_id
         self.become_node(replace(record, cluster_id=cluster_id, vxlan_port=spec.vxlan_port), made.identity)
         await local_manager.wait_answering(self.run, self.processes)
+        if access is not None:
+            await local_manager.wait_log_open(self.run, self.processes)
         cluster = made.bootstrap.cluster
         return str(make_token(cluster.root_ca.digest, cluster.join_secrets.worker))
 

@@ -12,7 +12,7 @@ from covey.v1 import node_pb2, types_pb2
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import NodeDaemonService
 
-from . import lock_operations, manager_operations, moves, rejoin
+from . import lock_operations, manager_operations, moves, rejoin, store_operations
 from .daemon import Daemon
 from .host_addresses import Wanted
 from .membership import clone_problem, node_config
@@ -41,6 +41,7 @@ class DaemonServer:
             bind(NodeDaemonService.restore, self.restore),
             bind(NodeDaemonService.set_address, self.set_address),
             bind(NodeDaemonService.follow_membership, self.follow_membership),
+            bind(NodeDaemonService.set_store, self.set_store),
             bind(NodeDaemonService.unlock, self.unlock),
             bind(NodeDaemonService.follow_unlock_key, self.follow_unlock_key),
         ]
@@ -136,6 +137,7 @@ class DaemonServer:
 
     async def restore(self, request: node_pb2.RestoreRequest, caller: Caller) -> node_pb2.RestoreResponse:
         """Restore a cluster from a backup, with this host as its only manager."""
+        access = store_access_from(request.store) if request.HasField("store") else None
         await self._daemon.exclusively(
             "`covey cluster restore`",
             lambda: manager_operations.restore(
@@ -144,6 +146,7 @@ class DaemonServer:
                 request.passphrase,
                 request.advertise_address,
                 request.data_address,
+                access,
             ),
         )
         node_id, cluster_id, _ = self._ids()
@@ -171,6 +174,14 @@ class DaemonServer:
             lambda: manager_operations.follow_membership(self._daemon, role, managers, request.trust.roots),
         )
         return node_pb2.FollowMembershipResponse(trust=request.trust)
+
+    async def set_store(self, request: node_pb2.SetStoreRequest, caller: Caller) -> node_pb2.SetStoreResponse:
+        """Change the endpoints and credentials of etcd."""
+        changed = await self._daemon.exclusively(
+            "`covey cluster set-store`",
+            lambda: store_operations.set_store(self._daemon, request.store, request.force),
+        )
+        return node_pb2.SetStoreResponse(updated=changed.updated, warnings=changed.warnings)
 
     async def unlock(self, request: node_pb2.UnlockRequest, caller: Caller) -> node_pb2.UnlockResponse:
         """Unlock this manager."""

@@ -37,6 +37,16 @@ async def wait_answering(run: Path, processes: Processes) -> None:
     await _until(lambda: _listens(run), what, processes, *bounds_ms)
 
 
+async def wait_log_open(run: Path, processes: Processes) -> None:
+    """Wait until the manager has opened its log in etcd: before that it may listen only to say why it cannot."""
+
+    async def serves() -> bool:
+        return bool((await status(run, local=True)).answered_by)
+
+    what = "the cluster was created, but its manager cannot use etcd"
+    await _until(serves, what, processes, limits.manager_joined_ms)
+
+
 async def wait_voting(run: Path, processes: Processes, node_id: str) -> None:
     """Wait until a manager that has just joined can vote."""
     seen = "it does not answer yet"

@@ -22,6 +22,9 @@ from covey.io import files
 from covey.model import bootstrap, recovery, store_access
 from covey.model.recovery import RecoveryOrder
 from covey.model.states import NodeRole
+from covey.model.store_access import StoreAccess
+from manager.store.log.etcd import ping
+from manager.store.log.etcd.io.shared_access import require_unused
 
 from . import addresses, autolock, local_manager, manager_client, membership, moves, new_cluster, root_trust
 from .daemon import Daemon
@@ -133,7 +136,7 @@ async def force_new_cluster(daemon: Daemon, advertise_address: str) -> None:
     if store_access.load(daemon.state) is not None:
         raise FailedPrecondition(
             "the state of this cluster is in etcd, so a single manager is enough once it can connect to etcd; repair "
-            "etcd (see its disaster recovery guide), or restore a backup on a host that is not in a cluster"
+            "etcd, run `covey cluster set-store` if it has moved, or restore a backup on a host that is not in a cluster"
         )
     log_file = daemon.state / "manager" / "log.db"
     if not log_file.exists() or not log_file.stat().st_size:
@@ -174,18 +177,29 @@ async def _require_no_majority(run: Path) -> None:
 
 
 async def restore(
-    daemon: Daemon, path: Path, passphrase: str, advertise_address: str, data_address: str
+    daemon: Daemon,
+    path: Path,
+    passphrase: str,
+    advertise_address: str,
+    data_address: str,
+    access: StoreAccess | None = None,
 ) -> None:
-    """Restore a cluster from a backup, with this host as its only manager. The host must not be in a cluster."""
+    """Restore a cluster from a backup, with this host as its only manager. The host must not be in a cluster.
+
+    With `access`, its state is stored in etcd.
+    """
     daemon.require_no_cluster()
     record = daemon.manager_addresses(Wanted(advertise_address, data_address))
     autolock.prepare(daemon.state, "")
-    daemon.save_store_access(None)
     key = node_identity.load_or_create_key(membership.identity_dir(daemon.state))
     made = await asyncio.to_thread(
         new_cluster.restore_cluster, path, passphrase, key, daemon.settings.node_name, time.time_ns()
     )
+    if access is not None:
+        await ping(access)
+        await require_unused(access, made.content.cluster.id)
     autolock.prepare(daemon.state, made.content.cluster.unlock_keys.current)
+    daemon.save_store_access(access)
     bootstrap.save(daemon.state, made.content)
     first = bootstrap.path_in(daemon.state)
     cluster = made.content.cluster

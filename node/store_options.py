@@ -1,4 +1,4 @@
-"""Checks the options of `covey init` for storing the cluster state in etcd."""
+"""Checks the options for storing the cluster state in etcd."""
 
 # shell: draws the key of what is kept in etcd
 
@@ -12,7 +12,7 @@ _KEY_BYTES = 32  # for AES-256; created once, on the first manager
 
 
 def store_access_from(options: node_pb2.StoreOptions) -> StoreAccess:
-    """Check the options of `covey init`, read the files, and create the key that encrypts the data in etcd."""
+    """Check the options, read the files, and create the key that encrypts the data in etcd."""
     prefix = options.prefix or "/covey"
     if not prefix.startswith("/") or len(prefix) > 256:
         raise InvalidArgument(

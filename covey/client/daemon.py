@@ -43,6 +43,13 @@ class StoreOptions(Part, frozen=True):
     prefix: str = ""
 
 
+class StoreChanged(Part, frozen=True):
+    """The addresses of the managers that use the new endpoints and credentials, and a warning for each other one."""
+
+    updated: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
 class Joined(Part, frozen=True):
     """This host as a node. Its role depends on the token, unless it has `rejoined` as the node that it was."""
 
@@ -129,7 +136,7 @@ class DaemonClient:
             subnet_prefix_length=subnet_prefix_length,
             vxlan_port=vxlan_port,
             availability=types_pb2.Availability.Name(availability),
-            store=None if store is None else pb.StoreOptions(**msgspec.structs.asdict(store)),
+            store=_store_message(store),
             task_history_per_slot=task_history_per_slot,
             heartbeat_period_ms=heartbeat_period_ms,
             node_certificate_ns=node_certificate_ns,
@@ -172,17 +179,24 @@ class DaemonClient:
         return from_message(answer, NodeOfCluster)
 
     async def restore(
-        self, path: Path, *, advertise_address: str = "", data_address: str = "", passphrase: str = ""
+        self,
+        path: Path,
+        *,
+        advertise_address: str = "",
+        data_address: str = "",
+        passphrase: str = "",
+        store: StoreOptions | None = None,
     ) -> NodeOfCluster:
         """Restore a cluster from the backup at `path`, with this host as its only manager.
 
-        An encrypted backup needs its `passphrase`.
+        An encrypted backup needs its `passphrase`. With `store`, the state is kept in that etcd.
         """
         request = pb.RestoreRequest(
             path=str(path),
             advertise_address=advertise_address,
             data_address=data_address,
             passphrase=passphrase,
+            store=_store_message(store),
         )
         answer = await self._channel.call(
             NodeDaemonService.restore, request, timeout_s=limits.membership_timeout_s
@@ -213,6 +227,17 @@ class DaemonClient:
         )
         return not answer.without_majority
 
+    async def set_store(self, store: StoreOptions, *, force: bool = False) -> StoreChanged:
+        """Change the endpoints and credentials of the etcd that has the state, for all managers that reach it.
+
+        If the old etcd is gone, `force` accepts an older state, and managers that do not answer.
+        """
+        request = pb.SetStoreRequest(store=_store_message(store), force=force)
+        answer = await self._channel.call(
+            NodeDaemonService.set_store, request, timeout_s=limits.membership_timeout_s
+        )
+        return from_message(answer, StoreChanged)
+
     async def unlock(self, key: str) -> None:
         """Start a locked manager.
 
@@ -231,6 +256,10 @@ class DaemonClient:
         """Return the state of coveyd and of this node."""
         answer = await self._channel.call(NodeDaemonService.info, pb.InfoRequest())
         return from_message(answer, DaemonInfo)
+
+
+def _store_message(store: StoreOptions | None) -> pb.StoreOptions | None:
+    return None if store is None else pb.StoreOptions(**msgspec.structs.asdict(store))
 
 
 @asynccontextmanager

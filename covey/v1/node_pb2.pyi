@@ -25,16 +25,18 @@ class ForceNewClusterResponse(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[str] = ...) -> None: ...
 
 class RestoreRequest(_message.Message):
-    __slots__ = ("path", "advertise_address", "data_address", "passphrase")
+    __slots__ = ("path", "advertise_address", "data_address", "passphrase", "store")
     PATH_FIELD_NUMBER: _ClassVar[int]
     ADVERTISE_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     DATA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     PASSPHRASE_FIELD_NUMBER: _ClassVar[int]
+    STORE_FIELD_NUMBER: _ClassVar[int]
     path: str
     advertise_address: str
     data_address: str
     passphrase: str
-    def __init__(self, path: _Optional[str] = ..., advertise_address: _Optional[str] = ..., data_address: _Optional[str] = ..., passphrase: _Optional[str] = ...) -> None: ...
+    store: StoreOptions
+    def __init__(self, path: _Optional[str] = ..., advertise_address: _Optional[str] = ..., data_address: _Optional[str] = ..., passphrase: _Optional[str] = ..., store: _Optional[_Union[StoreOptions, _Mapping]] = ...) -> None: ...
 
 class RestoreResponse(_message.Message):
     __slots__ = ("cluster_id", "node_id")
@@ -145,6 +147,22 @@ class StoreOptions(_message.Message):
     password_file: str
     prefix: str
     def __init__(self, url: _Optional[str] = ..., ca_file: _Optional[str] = ..., certificate_file: _Optional[str] = ..., key_file: _Optional[str] = ..., username: _Optional[str] = ..., password_file: _Optional[str] = ..., prefix: _Optional[str] = ...) -> None: ...
+
+class SetStoreRequest(_message.Message):
+    __slots__ = ("store", "force")
+    STORE_FIELD_NUMBER: _ClassVar[int]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
+    store: StoreOptions
+    force: bool
+    def __init__(self, store: _Optional[_Union[StoreOptions, _Mapping]] = ..., force: _Optional[bool] = ...) -> None: ...
+
+class SetStoreResponse(_message.Message):
+    __slots__ = ("updated", "warnings")
+    UPDATED_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    updated: _containers.RepeatedScalarFieldContainer[str]
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, updated: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class InitResponse(_message.Message):
     __slots__ = ("cluster_id", "node_id", "worker_token", "unlock_key")

@@ -51,6 +51,9 @@ class NodeDaemonService:
     set_address = Unary(
         name, "SetAddress", node_pb2.SetAddressRequest, node_pb2.SetAddressResponse, LOCAL, ServedBy.ANY
     )
+    set_store = Unary(
+        name, "SetStore", node_pb2.SetStoreRequest, node_pb2.SetStoreResponse, LOCAL, ServedBy.ANY
+    )
     unlock = Unary(name, "Unlock", node_pb2.UnlockRequest, node_pb2.UnlockResponse, LOCAL, ServedBy.ANY)
     follow_unlock_key = Unary(
         name,

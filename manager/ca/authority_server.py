@@ -52,7 +52,7 @@ class AuthorityStore(View, Protocol):
 class AuthorityServer:
     """Signs certificates with the root key in `store`.
 
-    `managers` returns the control addresses that a joining host is told. `store_access` is what a new manager needs to
+    `managers` returns the control addresses that a joining host is told. `store_access` gives what a new manager needs to
     reach the state if that is in etcd. `clock_s` is the clock of the rate limit. With `join_refusal`, no host may join.
     """
 
@@ -60,7 +60,7 @@ class AuthorityServer:
         self,
         store: AuthorityStore,
         managers: Callable[[], Sequence[str]],
-        store_access: bytes = b"",
+        store_access: Callable[[], bytes] = bytes,
         clock_s: Callable[[], float] = time.monotonic,
         join_refusal: str = "",
     ) -> None:
@@ -189,10 +189,10 @@ class AuthorityServer:
         self, request: ca_pb2.GetStoreAccessRequest, caller: Caller
     ) -> ca_pb2.GetStoreAccessResponse:
         """Send a manager what it needs to reach the state in etcd, and to encrypt its files."""
-        if self._store_access:
+        if access := self._store_access():
             log.info("node %s gets the credentials for etcd", caller.node_id)
         unlock_key = get_cluster(self._store).unlock_keys.current
-        return ca_pb2.GetStoreAccessResponse(access=self._store_access, unlock_key=unlock_key)
+        return ca_pb2.GetStoreAccessResponse(access=access, unlock_key=unlock_key)
 
     async def _record(self, certificate: str) -> None:
         """Store when a certificate expires. The node gets it even if that fails, as on a full disk."""

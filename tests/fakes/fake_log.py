@@ -70,9 +70,11 @@ class FakeLog:
         """Become a follower of another manager."""
         self._become(LeaderStatus(self._status.term + 1, leader, address))
 
-    def lose_majority(self) -> None:
+    def lose_majority(self, problem: str = "") -> None:
         """Lose contact with the majority: this manager knows no leader."""
-        self._become(replace(self._status, leader="", address="", leads=False, ready_index=0))
+        self._become(
+            replace(self._status, leader="", address="", leads=False, ready_index=0, problem=problem)
+        )
 
     def install(self, index: int, chunks: Iterable[bytes]) -> None:
         """Deliver a whole snapshot to the reader, as to a manager that has fallen far behind."""

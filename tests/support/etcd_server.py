@@ -12,6 +12,7 @@ import tempfile
 from collections.abc import Awaitable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -95,10 +96,24 @@ class Server:
 
 
 @contextmanager
-def running(*options: str, tls: "Tls | None" = None) -> Iterator[Server]:
-    """Run one until the end of a test."""
+def copy_of(original: Server) -> Iterator[Server]:
+    """Run a second etcd with the data that one has now, and with its cluster id."""
+    original.pause()
+    try:
+        with running(data=original.directory / "data") as copy:
+            original.resume()
+            yield copy
+    finally:
+        original.resume()
+
+
+@contextmanager
+def running(*options: str, tls: "Tls | None" = None, data: Path | None = None) -> Iterator[Server]:
+    """Run one until the end of a test; from a copy of `data`, if that is given."""
     with tempfile.TemporaryDirectory(prefix=f"{prefix()}-etcd-") as directory:
         server = Server(Path(directory), "--unsafe-no-fsync", *options, tls=tls)
+        if data is not None:
+            shutil.copytree(data, server.directory / "data")
         try:
             server.start()
             yield server
@@ -130,7 +145,8 @@ def three() -> Iterator[list[Server]]:
 class Tls:
     """A certificate authority, and certificate files for a server and a client."""
 
-    def __init__(self, directory: Path, client_name: str = "covey") -> None:
+    def __init__(self, directory: Path, client_name: str = "covey", address: str = "127.0.0.1") -> None:
+        self._address = address
         self._key = ec.generate_private_key(ec.SECP256R1())
         self._name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "etcd test authority")])
         self.ca = directory / "ca.pem"
@@ -154,7 +170,7 @@ class Tls:
 
     def _sign(self, name: str, key: ec.EllipticCurvePrivateKey, authority: bool = False) -> x509.Certificate:
         now = datetime.datetime.now(datetime.UTC)
-        local = x509.IPAddress(ipaddress.ip_address("127.0.0.1"))
+        local = x509.IPAddress(ipaddress.ip_address(self._address))
         return (
             x509.CertificateBuilder()
             .subject_name(x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)]))
@@ -219,3 +235,22 @@ async def keys_of(access: StoreAccess) -> dict[bytes, bytes]:
         return {kv.key: kv.value for kv in found.kvs}
     finally:
         await etcd.close()
+
+
+async def make_users(access: StoreAccess) -> None:
+    """Turn logins on, for root and for the user `covey` with the password `pass word`."""
+    etcd = EtcdClient(access)
+    rpc = etcd.rpc
+
+    async def call(method: str, request: Any) -> None:
+        await etcd.call("Auth", method, request)
+
+    for user, password in (("root", "r"), ("covey", "pass word")):
+        await call("UserAdd", rpc.AuthUserAddRequest(name=user, password=password))
+    for role in ("root", "covey"):
+        await call("RoleAdd", rpc.AuthRoleAddRequest(name=role))
+        await call("UserGrantRole", rpc.AuthUserGrantRoleRequest(user=role, role=role))
+    permission = rpc.Permission(permType=rpc.Permission.READWRITE, key=b"/covey/", range_end=b"/covey0")
+    await call("RoleGrantPermission", rpc.AuthRoleGrantPermissionRequest(name="covey", perm=permission))
+    await call("AuthEnable", rpc.AuthEnableRequest())
+    await etcd.close()

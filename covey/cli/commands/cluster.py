@@ -31,6 +31,9 @@ from .autolock import hand_over_key
 _LAZY = {
     "backup": LazyCommand("cluster_backup", "Back up the whole cluster to FILE."),
     "restore": LazyCommand("cluster_backup", "Restore a cluster from the backup FILE."),
+    "set-store": LazyCommand(
+        "cluster_store", "Change the endpoints and credentials of the etcd that has the cluster state."
+    ),
     "ca": LazyCommand("cluster_ca", "Show the root certificate of the cluster, or rotate it."),
     "client-certificate": LazyCommand(
         "client_certificate",

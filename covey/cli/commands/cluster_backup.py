@@ -20,6 +20,7 @@ from covey.model.quantity import size_text
 from ..address_options import advertise, data_path
 from ..app import print_warnings, run
 from ..options import ParsedType, example, given_options, stale
+from ..store_options import etcd_options, store_options
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -91,22 +92,29 @@ async def _encrypted(pieces: AsyncIterator[bytes], passphrase: str | None) -> As
         yield encryptor.finish()
 
 
-@click.command(epilog=example("covey cluster restore /root/covey-backup"))
+@click.command(
+    epilog=example(
+        "covey cluster restore /root/covey-backup",
+        "covey cluster restore --store etcd://10.0.0.5 /root/covey-backup",
+    )
+)
 @click.argument("file", type=FILE)
 @_passphrase(
     "File with the passphrase of an encrypted backup. Without it, a terminal asks for the passphrase."
 )
 @advertise
 @data_path
+@etcd_options
 @click.pass_obj
 def restore(host: Host, /, file: Path, **options: Any) -> None:
     """Restore a cluster from the backup FILE. This host must not be in a cluster.
 
     This host becomes the only manager. Other nodes reconnect if they find it at an address they know;
     otherwise run `covey join` on them. Never restore a backup while managers of that cluster are still
-    running.
+    running. With --store, the state is kept in etcd from now on, wherever it was before.
     """
     path = file.absolute()
+    options["store"] = store_options(options)
     if not options["passphrase"]:
         options["passphrase"] = _ask_passphrase(path)
 
@@ -114,7 +122,7 @@ def restore(host: Host, /, file: Path, **options: Any) -> None:
         async with connect_daemon(host) as daemon:
             made = await daemon.restore(path, **given_options(options))
         echo(f"Cluster {made.cluster_id} is restored. This node ({made.node_id}) is its only manager.\n")
-        await _say_what_next(host)
+        await _say_what_next(host, in_etcd=options["store"] is not None)
 
     run(work)
 
@@ -128,10 +136,15 @@ def _ask_passphrase(path: Path) -> str | None:
     return click.prompt(f"Passphrase of {path}", hide_input=True, err=True) if needed else None
 
 
-async def _say_what_next(host: Host) -> None:
+async def _say_what_next(host: Host, in_etcd: bool) -> None:
     try:
         async with connect(host) as manager:
-            for sentence in (await manager.status()).advice:
+            status = await manager.status()
+            if in_etcd and status.store != "etcd":
+                print_warnings(
+                    ["the state is not in etcd: coveyd ignored --store; restart it, and restore again"]
+                )
+            for sentence in status.advice:
                 echo(f"- {sentence}")
             if (await manager.cluster()).spec.autolock:
                 echo(

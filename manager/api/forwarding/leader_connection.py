@@ -68,6 +68,10 @@ class LeaderConnection:
             silent = self._silent_ms() > FORWARD_SILENCE_MS
             if status.address and not status.leads and not silent:
                 return self._channel(status.address).with_metadata(Metadata(on_behalf_of(caller)))
+            if status.problem:
+                deadline.reason = (
+                    f"no manager leads at the moment, so nothing can be changed: {status.problem}"
+                )
             wait_s = deadline.left_s(time.monotonic())
             if status.leads or silent:
                 # Nothing tells when this manager starts to serve, or when the leader is heard again: look again soon.

@@ -13,6 +13,8 @@ from covey.model.states import NodeState
 
 from .cluster_facts import ClusterFacts, ManagerInfo
 
+_ELECTING = "the managers are electing a leader; try again in a few seconds"
+
 
 def advise(facts: ClusterFacts, join_error: str = "") -> tuple[str, ...]:
     """Return what is wrong; nothing if all is well. `join_error` is why this manager could not join the others yet."""
@@ -100,7 +102,7 @@ def _on_quorum(facts: ClusterFacts) -> Iterator[str]:
             "`covey init --force-new-cluster` on this host, and never start the lost ones again"
         )
     elif facts.leader is None and not facts.write_error:
-        yield "the managers are electing a leader; try again in a few seconds"
+        yield _ELECTING
     elif missing:
         spare = len(voters) - len(missing) - needed
         yield (
@@ -141,10 +143,7 @@ def _on_numbers(facts: ClusterFacts) -> Iterator[str]:
 
 def _on_etcd(facts: ClusterFacts) -> Iterator[str]:
     if facts.leader is None:
-        yield (
-            "no manager leads, because none of them can reach etcd; "
-            "check that the endpoints given with --store are up and reachable"
-        )
+        yield f"no manager leads: {facts.problem}" if facts.problem else _ELECTING
 
 
 def _list(managers: Sequence[ManagerInfo]) -> str:

@@ -40,13 +40,14 @@ class ManagerInfo(Struct, frozen=True):
 class ClusterFacts(Struct, frozen=True):
     """What one manager knows of all of them. `answered_by` is its node id; `store` is "raft" or "etcd".
 
-    `write_error` is why it cannot write its own log.
+    `write_error` is why it cannot write its own log, and `problem` why it knows no leader in etcd.
     """
 
     managers: tuple[ManagerInfo, ...]
     answered_by: str
     store: str = "raft"
     write_error: str = ""
+    problem: str = ""
 
     @property
     def voters(self) -> tuple[ManagerInfo, ...]:

@@ -13,9 +13,9 @@ def on_lost_log(view: View) -> tuple[str, ...]:
     if not names:
         return ()
     return (
-        f"the managers have lost their latest changes, as after a start from an old disk: {listed(names)} "
-        f"{'has' if len(names) == 1 else 'have'} seen newer ones. Services may be missing or outdated here. Those nodes "
-        f"keep their tasks, and follow no changes. {LOSS_REMEDIES}",
+        f"the managers have lost their latest changes, as after a start from an old disk or a restore of etcd: "
+        f"{listed(names)} {'has' if len(names) == 1 else 'have'} seen newer ones. Services may be missing or outdated "
+        f"here. Those nodes keep their tasks, and follow no changes. {LOSS_REMEDIES}",
     )
 
 

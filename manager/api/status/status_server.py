@@ -74,7 +74,7 @@ class StatusServer:
         audit = to_message(self._last_audit(), objects_pb2.AuditSummary) if leader.leads else None
         if not request.local and self._group is not None and not leader.leads:
             managers, audit = await self._with_others(managers, leader.address)
-        facts = ClusterFacts(managers, self._node_id, "etcd")
+        facts = ClusterFacts(managers, self._node_id, "etcd", problem=leader.problem)
         if group is not None:
             facts = ClusterFacts(managers, self._node_id, "raft", group.status.write_error)
         cluster = next(iter(self._store.all(Cluster)), None)

@@ -7,6 +7,7 @@ state is.
 * `raft_backend`: managers replicate the log with Raft. A new one asks to join; the members' addresses are the
   managers'.
 * `etcd_backend`: etcd replicates the log. There is nothing to join: managers are the nodes with that role.
+  `access_follower` applies other endpoints; `refusing_socket` says why etcd cannot be opened.
 
 Nothing is decided here: `manager.group.bootstrap` says how a manager starts, `manager.group.roles` who is a member.
 """

@@ -90,9 +90,8 @@ class LogBackend(Protocol):
         ...
 
 
-async def open_backend(config: NodeConfig, identity: LoadIdentity) -> LogBackend:
-    """Open the log; raises what keeps this manager from starting, with the remedy."""
-    access = await asyncio.to_thread(store_access.load, config.state)
-    if access is not None:
-        return await open_etcd_backend(config, access)
+async def open_backend(config: NodeConfig, identity: LoadIdentity, stop: asyncio.Event) -> LogBackend | None:
+    """Open the log; raises what keeps this manager from starting, with the remedy. None: stopped while it waited."""
+    if store_access.path_in(config.state).exists():
+        return await open_etcd_backend(config, stop)
     return await open_raft_backend(config, identity)

@@ -10,12 +10,12 @@ import asyncio
 import logging
 from collections.abc import Mapping
 
-from covey.errors import FailedPrecondition
+from covey.errors import CoveyError, FailedPrecondition
+from covey.io.logs import RepeatFilter
 from covey.model import store_access
 from covey.model.node_config import NodeConfig
 from covey.model.objects import Node
 from covey.model.states import NodeRole
-from covey.model.store_access import StoreAccess
 from covey.wire.method import Binding
 from manager.group.bootstrap import ForceNewCluster, StartMode, StartNewCluster, start_mode
 from manager.group.roles.role_manager import ROLES_CHECK_MS
@@ -24,29 +24,44 @@ from manager.store.log.log import Log
 from manager.store.store import Store
 from manager.store.view import View
 
+from .access_follower import AccessFollower
+from .refusing_socket import RefusingSocket
+
+ETCD_REOPEN_S = 1.0
+
 log = logging.getLogger(__name__)
 
 
 class EtcdBackend:
     """A `LogBackend` on etcd."""
 
-    def __init__(self, node_id: str, mode: StartMode, access: StoreAccess, etcd_log: EtcdLog) -> None:
-        self._node_id = node_id
+    def __init__(self, config: NodeConfig, mode: StartMode, etcd_log: EtcdLog) -> None:
+        self._node_id = config.node_id
+        self._follower = AccessFollower(config, etcd_log)
         self._etcd_log = etcd_log
         self._elector = etcd_log.elector
         self._nodes: View | None = None  # where nodes' roles are looked up; from `start` on
         self.mode = mode
         self.log: Log = etcd_log
         self.group: None = None
-        self.store_access = store_access.encode(access)
         self.join_error = ""  # there is nothing to join
+
+    @property
+    def store_access(self) -> bytes:
+        """The endpoints, credentials and key that this manager uses now."""
+        return store_access.encode(self._etcd_log.etcd.access)
 
     async def start(self, store: Store) -> None:
         """Take the store, to look up who is a manager. With one etcd the cluster cannot go on without this manager."""
         self._nodes = store
 
     async def run(self) -> None:
-        """Stand for election for as long as this node is a manager."""
+        """Stand for election, now that this manager can serve, for as long as this node is a manager."""
+        async with asyncio.TaskGroup() as parts:
+            parts.create_task(self._follower.run(), name="access to etcd")
+            await self._follow_role()
+
+    async def _follow_role(self) -> None:
         while True:
             # A node the store does not know yet is a new cluster's first: somebody has to write that it exists.
             self._elector.set_eligible(self._role_of(self._node_id) in (None, NodeRole.MANAGER))
@@ -92,20 +107,55 @@ class EtcdBackend:
         return []
 
 
-async def open_etcd_backend(config: NodeConfig, access: StoreAccess) -> EtcdBackend:
-    """Open the log in etcd; raises what keeps this manager from starting, with the remedy."""
+async def open_etcd_backend(config: NodeConfig, stop: asyncio.Event) -> EtcdBackend | None:
+    """Open the log in etcd, however long that takes; None if `stop` is set first. Calls are told why it fails."""
     mode = start_mode(config, has_log=True)
     if isinstance(mode, ForceNewCluster):
         raise FailedPrecondition(
             f"{config.state}/manager/recovery.msgpack asks for a new cluster with this manager alone, but the state is "
             "in etcd, where any manager can go on alone; remove that file"
         )
-    etcd_log = await open_etcd(
-        access,
-        config.cluster_id,
-        node_id=config.node_id,
-        address=config.control_address,
-        bootstrap=isinstance(mode, StartNewCluster),
-    )
-    log.info("the state of cluster %s is in etcd at %s", config.cluster_id, ", ".join(access.endpoints))
-    return EtcdBackend(config.node_id, mode, access, etcd_log)
+    socket = RefusingSocket(config.manager_socket)
+    opening = asyncio.create_task(_keep_opening(config, isinstance(mode, StartNewCluster), socket))
+    stopping = asyncio.create_task(stop.wait())
+    try:
+        await asyncio.wait((opening, stopping), return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in (opening, stopping):
+            task.cancel()
+        await asyncio.wait((opening, stopping))
+        await socket.close()
+    return None if opening.cancelled() else EtcdBackend(config, mode, opening.result())
+
+
+async def _keep_opening(config: NodeConfig, bootstrap: bool, socket: RefusingSocket) -> EtcdLog:
+    errors = RepeatFilter()
+
+    async def failed(error: CoveyError) -> None:
+        if errors.is_new(str(error)):
+            log.error("cannot open the state in etcd, trying again: %s", error)
+        await socket.refuse(error)
+
+    while True:
+        if (access := store_access.load(config.state)) is None:
+            raise FailedPrecondition(
+                f"{store_access.path_in(config.state)} is gone; copy it from another manager"
+            )
+        try:
+            etcd_log = await open_etcd(
+                access,
+                config.cluster_id,
+                node_id=config.node_id,
+                address=config.control_address,
+                bootstrap=bootstrap,
+                eligible=False,
+                waiting=failed,
+            )
+        except CoveyError as error:
+            await failed(error)
+            await asyncio.sleep(ETCD_REOPEN_S)
+        else:
+            log.info(
+                "the state of cluster %s is in etcd at %s", config.cluster_id, ", ".join(access.endpoints)
+            )
+            return etcd_log

@@ -25,7 +25,7 @@ class LeaderStatus(Struct, frozen=True):
 
     `leader` is the leader's node id and `address` its control address; both are empty if no leader is known. `leads`:
     this manager is the leader, and may decide once it has applied everything up to `ready_index`. `term` rises with
-    every new leader.
+    every new leader. `problem` is why no leader is known, if the log can tell.
     """
 
     term: int = 0
@@ -33,6 +33,7 @@ class LeaderStatus(Struct, frozen=True):
     address: str = ""
     leads: bool = False
     ready_index: int = 0
+    problem: str = ""
 
 
 class Log(Protocol):

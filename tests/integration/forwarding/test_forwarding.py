@@ -234,6 +234,9 @@ def test_a_call_fails_if_there_is_no_leader_for_too_long(monkeypatch: pytest.Mon
         here.lead(None)
         with pytest.raises(Unavailable, match="`covey cluster status`"):
             await here.dial(here.managers[1]).call(NodeCaService.renew_certificate, REQUEST)
+        here.managers[1].log.lose_majority("etcd is full")
+        with pytest.raises(Unavailable, match="nothing can be changed: etcd is full"):
+            await here.dial(here.managers[1]).call(NodeCaService.renew_certificate, REQUEST)
 
     between(scenario)
 

@@ -17,7 +17,7 @@ from manager.store.log.etcd.io.etcd_client import EtcdClient
 from manager.store.log.etcd.layout import ETCD_VALUE_BYTES_MAX, EtcdKeys, LogHead, ManagerAddress
 from manager.store.log.etcd.value_cipher import ValueCipher
 from manager.store.log.log import CommittedRecord
-from tests.support.etcd_server import KEY, Server
+from tests.support.etcd_server import KEY, Server, open_leading
 from tests.support.waiting import wait_until_async
 from tests.unit.store.test_log_contract import run
 
@@ -98,6 +98,7 @@ class Manager:
 def test_managers_agree_on_one_order_with_nothing_lost_and_nothing_twice(server: Server, seed: int) -> None:
     async def test() -> None:
         rng, numbers = Random(seed), itertools.count()
+        await (await open_leading(server.access(), f"chaos{seed}")).close()
         managers = [Manager(server, f"chaos{seed}", f"n{n}", rng) for n in range(3)]
 
         def is_enough() -> bool:

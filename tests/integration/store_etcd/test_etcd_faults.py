@@ -4,6 +4,7 @@ import asyncio
 import socket
 import ssl
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from threading import Thread
 from typing import Any
@@ -25,6 +26,7 @@ from tests.support.etcd_server import (
     Server,
     Tls,
     keys_of,
+    make_users,
     open_leading,
     run,
     running,
@@ -32,6 +34,7 @@ from tests.support.etcd_server import (
     until_leads,
     until_lost,
 )
+from tests.support.waiting import until
 from tests.unit.store.test_log_contract import take
 
 pytestmark = pytest.mark.root
@@ -306,8 +309,17 @@ def test_tls_and_a_password_are_asked_for(tmp_path: Path) -> None:
             await log.close()
             with pytest.raises(Unavailable, match="does not answer"):
                 await ping(plain)
-            with pytest.raises(Unavailable, match="does not answer"):
-                await ping(replace(known, certificate=None, key=None))
+            (tmp_path / "foreign").mkdir()
+            foreign = Tls(tmp_path / "foreign")
+            certificate, key = (Credential(str(path)) for path in foreign.client)
+            for refused, reason in (
+                (replace(known, certificate=None, key=None), "wants a client certificate"),
+                (replace(known, certificate=certificate, key=key), f"client certificate {certificate.path}"),
+                (replace(known, key=key), "the key is not that of the certificate"),
+                (replace(known, ca=Credential(str(foreign.ca))), f"--store-ca {foreign.ca}"),
+            ):
+                # A server that refuses a certificate also closes the connection, and either may be seen first.
+                await until(partial(_refuses, refused, reason))
             wrong = replace(known, password=Credential("", b"wrong"))
             with pytest.raises(FailedPrecondition, match="refuses user covey"):
                 await ping(wrong)
@@ -315,6 +327,12 @@ def test_tls_and_a_password_are_asked_for(tmp_path: Path) -> None:
                 await ping(replace(known, prefix="/other"))
 
     run(test())
+
+
+async def _refuses(access: StoreAccess, reason: str) -> bool:
+    with pytest.raises(Unavailable) as refused:
+        await ping(access)
+    return reason in str(refused.value)
 
 
 def test_after_a_change_of_users_managers_log_in_again(tmp_path: Path) -> None:
@@ -361,24 +379,6 @@ def test_an_etcd_that_speaks_only_tls_1_2_is_told_what_it_needs(tmp_path: Path) 
         with pytest.raises(Unavailable, match=r"does not speak TLS 1\.3.*3\.5\.8"):
             run(ping(access))
         listener.shutdown(socket.SHUT_RDWR)
-
-
-async def make_users(access: StoreAccess) -> None:
-    etcd = EtcdClient(access)
-    rpc = etcd.rpc
-
-    async def call(method: str, request: Any) -> None:
-        await etcd.call("Auth", method, request)
-
-    for user, password in (("root", "r"), ("covey", "pass word")):
-        await call("UserAdd", rpc.AuthUserAddRequest(name=user, password=password))
-    for role in ("root", "covey"):
-        await call("RoleAdd", rpc.AuthRoleAddRequest(name=role))
-        await call("UserGrantRole", rpc.AuthUserGrantRoleRequest(user=role, role=role))
-    permission = rpc.Permission(permType=rpc.Permission.READWRITE, key=b"/covey/", range_end=b"/covey0")
-    await call("RoleGrantPermission", rpc.AuthRoleGrantPermissionRequest(name="covey", perm=permission))
-    await call("AuthEnable", rpc.AuthEnableRequest())
-    await etcd.close()
 
 
 def test_an_etcd_out_of_space_refuses_and_still_reads() -> None:

@@ -10,6 +10,7 @@ from click.testing import CliRunner
 from covey.cli.store_options import etcd_options, store_options
 from covey.client.daemon import StoreOptions
 from covey.errors import FailedPrecondition
+from covey.model.store_access import credential
 from manager.store.log.etcd.io.etcd_client import load_rpc
 
 
@@ -45,6 +46,20 @@ def test_files_are_named_by_their_absolute_paths(tmp_path: Path, monkeypatch: py
         prefix="/p",
     )
     assert "s3cret" not in repr(found)
+
+
+def test_a_symbolic_link_is_kept_so_that_it_can_be_changed(tmp_path: Path) -> None:
+    link = tmp_path / "live.pem"
+    for name in ("first", "renewed"):
+        (tmp_path / name).write_text(name)
+    link.symlink_to("first")
+    found = parsed("--store", "etcd://h", "--store-ca", str(link))
+    assert isinstance(found, StoreOptions)
+    stored = credential(found.ca_file, "--store-ca")
+    link.unlink()
+    link.symlink_to("renewed")
+    assert stored is not None
+    assert stored.read() == b"renewed"
 
 
 def test_etcd_options_without_an_etcd_cluster_are_refused() -> None:

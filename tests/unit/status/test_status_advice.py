@@ -128,4 +128,6 @@ def test_with_etcd_only_the_leader_counts() -> None:
     assert advise(facts(manager(1), manager(2, UNKNOWN), store="etcd")) == ()
     leaderless = facts(manager(1, leader=False), store="etcd")
     assert not leaderless.has_quorum
-    assert "none of them can reach etcd" in advise(leaderless)[0]
+    assert "electing a leader" in advise(leaderless)[0]
+    full = "etcd at 192.0.2.5:2379 says: database space exceeded"
+    assert advise(replace(leaderless, problem=full)) == (f"no manager leads: {full}",)

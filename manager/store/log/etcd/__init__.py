@@ -12,6 +12,9 @@ These keys are below PREFIX/CLUSTER/ (`layout`):
     who/leader            who leads; deleted with its holder's lease
     who/managers/NODE     the addresses of all managers
     who/alive/NODE        the same, deleted with the manager's lease
+    access                the endpoints and credentials that were last set for all managers (`io/shared_access`)
+    access/NODE           whether that manager uses them
+    probe/NODE            for a moment, while endpoints are checked
 
 An append is a transaction of etcd: if `head` is as this leader left it, and `who/leader` is still the key that it
 created, put the entries and the new head. A manager that no longer leads created its key at another revision, so it
@@ -21,7 +24,8 @@ succeed only once, and if it fails, it returns what is stored, which shows what 
 A manager leads while it holds `who/leader`, which is bound to its lease (`io/leader_elector`). The term is the
 revision at which the key was created. A leader that gets no answer stops leading, by its own clock, before etcd could
 end its lease. Managers watch for new entries from where they last read (`io/log_reader`). If etcd has compacted that
-part of its history, they read the entries again.
+part of its history, they read the entries again. Before a manager reads on, answers a read or leads, it checks that
+etcd still has the log that it has read: it may have been restored or deleted (`history`, `io/log_guard`).
 
 All of the cluster's data is encrypted with a key that etcd never gets, and bound to the etcd key that it is stored at
 (`value_cipher`). Whoever can write to etcd can still destroy the log, or replace all of it by an earlier state.

@@ -67,6 +67,8 @@ class EtcdKeys:
         self.leader = self.who + b"leader"
         self.managers = self.who + b"managers/"
         self.alive = self.who + b"alive/"
+        self.access = self.root + b"access"
+        self.answers = self.root + b"access/"
 
     def entry(self, index: int) -> bytes:
         """The key of an entry. As bytes the keys are in the order of the indexes."""
@@ -91,6 +93,10 @@ class EtcdKeys:
     def alive_key(self, node_id: str) -> bytes:
         """The key that exists while a manager is alive."""
         return self.alive + node_id.encode()
+
+    def probe(self, node_id: str) -> bytes:
+        """The key that a node writes to find out whether two endpoints belong to one etcd."""
+        return self.root + b"probe/" + node_id.encode()
 
     def context(self, key: bytes) -> bytes:
         """What an encrypted value is bound to: cluster and key, without the prefix, so that everything can be moved."""
@@ -118,6 +124,14 @@ def head(data: bytes | None, where: bytes) -> LogHead:
         return LogHead()
     try:
         return msgspec.msgpack.decode(data, type=LogHead)
+    except msgspec.DecodeError as error:
+        raise damaged(where, error) from error
+
+
+def manager_address(data: bytes, where: bytes) -> ManagerAddress:
+    """Decode a value below who/."""
+    try:
+        return msgspec.msgpack.decode(data, type=ManagerAddress)
     except msgspec.DecodeError as error:
         raise damaged(where, error) from error
 

@@ -20,6 +20,11 @@ _HEAD = struct.Struct(f">BQ{SALT_BYTES}s")
 _SALTS_KEPT = 16
 
 
+def nonce_of(value: bytes) -> bytes:
+    """Give the beginning of an encrypted value, which no other value has."""
+    return value[: _HEAD.size]
+
+
 class ValueCipher:
     """Encrypts and decrypts one cluster's values. Only for one thread: two could use the same number."""
 

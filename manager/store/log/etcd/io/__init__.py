@@ -4,6 +4,8 @@
 * `leader_elector`: holds this manager's lease, and leads if nobody else does.
 * `term_writer`: writes entries while this manager leads.
 * `log_reader`: reads entries. `etcd_snapshots`: snapshots.
+* `log_guard`: notices a log that was deleted or restored.
+* `shared_access`, `position_file`: what a change of endpoints needs.
 * `etcd_log`: the `Log` made of these parts.
 """
 

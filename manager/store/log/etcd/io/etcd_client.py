@@ -9,23 +9,21 @@ import contextlib
 import importlib
 import logging
 import sys
+import time
 from collections.abc import AsyncGenerator, Iterable, Sequence
 from typing import Any
+from weakref import WeakSet
 
 import grpc
 from google.protobuf.message import Message
 from msgspec import Struct
 
 from covey import limits
-from covey.errors import (
-    CoveyError,
-    FailedPrecondition,
-    Interrupted,
-    InvalidArgument,
-    ResourceExhausted,
-    Unavailable,
-)
+from covey.errors import CoveyError, FailedPrecondition, Interrupted
 from covey.model.store_access import StoreAccess
+
+from ..failures import Compacted, error_of, logins_are_off, needs_login
+from ..paging import ETCD_PAGE_TIMEOUT_S_MAX
 
 ETCD_RETRY_MS_MIN = 50
 ETCD_RETRY_MS_MAX = 1_000
@@ -40,18 +38,7 @@ _OPTIONS = [
     ("grpc.use_local_subchannel_pool", 1),  # so that a new channel does not get a connection that hangs
     ("grpc.enable_http_proxy", 0),
 ]
-_STALE_TOKEN = ("invalid auth token", "revision of auth store is old", "auth: revision in header is old")
-# What a server answers that does not speak TLS 1.3. Covey accepts nothing older (see `covey.wire`).
-_OLD_TLS = ("ALERT_HANDSHAKE_FAILURE", "ALERT_PROTOCOL_VERSION")
 _NEEDS_LEADER = ("hasleader", "true")  # a member without a majority ends the stream
-
-
-class Compacted(Unavailable):
-    """etcd has compacted the history that was asked for. The present state can be read."""
-
-
-class TooLarge(ResourceExhausted):
-    """The request is larger than etcd allows."""
 
 
 class TxnResult(Struct, frozen=True):
@@ -74,12 +61,15 @@ def load_rpc() -> Any:
 
 
 class _Connection:
-    """A channel to one member, and its authentication token."""
+    """A channel to one member, and its authentication token. That is empty if etcd wants none."""
 
     def __init__(self, rpc: Any, access: StoreAccess, endpoint: str) -> None:
         self.endpoint = endpoint
+        self.access = access
         self.channel = _channel(access, endpoint)
         self.token = ""
+        self.needs_login = bool(access.username)
+        self.streams = WeakSet["EtcdStream"]()
         self.stubs = {
             name: getattr(rpc, f"{name}Stub")(self.channel) for name in ("KV", "Lease", "Watch", "Auth")
         }
@@ -113,6 +103,17 @@ class EtcdClient:
         """The member that is used at the moment."""
         return self._access.endpoints[self._position % len(self._access.endpoints)]
 
+    @property
+    def access(self) -> StoreAccess:
+        """The endpoints and credentials that are used."""
+        return self._access
+
+    def use(self, access: StoreAccess) -> None:
+        """Use other endpoints or credentials of the same etcd from now on."""
+        if self._connection is not None:
+            self.switch_endpoint(self._connection)
+        self._access, self._position = access, 0
+
     # --- requests ---
 
     async def call(
@@ -125,11 +126,10 @@ class EtcdClient:
             try:
                 return await stub(request, timeout=timeout_s, metadata=connection.metadata())
             except grpc.aio.AioRpcError as error:
-                if again and _is_stale_token(error):
-                    connection.token = ""
+                failure = self._failed(connection, error)
+                if again and connection.needs_login:
                     continue
-                self._switch_if_silent(connection, error)
-                raise _error(connection.endpoint, error) from error
+                raise failure from error
             except grpc.aio.UsageError:
                 raise Interrupted(_closed(connection)) from None
             except asyncio.CancelledError:
@@ -146,6 +146,13 @@ class EtcdClient:
         found = [each.response_range for each in answer.responses if each.HasField("response_range")]
         return TxnResult(answer.succeeded, answer.header.revision, [list(each.kvs) for each in found])
 
+    async def read(self, compares: Sequence[Any], gets: Sequence[Any]) -> TxnResult:
+        """Compare and read at one revision; again at another member if the first does not answer."""
+        for _ in self._access.endpoints:
+            with contextlib.suppress(Interrupted):
+                return await self.txn(compares, gets, gets)
+        return await self.txn(compares, gets, gets)
+
     async def range(self, request: Any) -> Any:
         """Read keys, linearizably; again at another member if the first does not answer."""
         for _ in self._access.endpoints:
@@ -161,6 +168,8 @@ class EtcdClient:
     async def stream(self, service: str, method: str) -> "EtcdStream":
         """Open a stream; close it when done."""
         connection = await self._connected()
+        if connection is not self._connection:  # left during the login: nothing would end this stream
+            raise Interrupted(_closed(connection))
         stub = getattr(connection.stubs[service], method)
         try:
             return EtcdStream(self, connection, stub(metadata=connection.metadata(_NEEDS_LEADER)))
@@ -181,13 +190,21 @@ class EtcdClient:
             return self.created_at(key, 0)
         return compare(result=compare.EQUAL, target=compare.VALUE, key=key, value=value)
 
+    def begins_with(self, key: bytes, prefix: bytes) -> list[Any]:
+        """Compares: the key holds a value that goes on after `prefix` with encrypted bytes."""
+        compare = self.rpc.Compare
+        bounds = ((compare.GREATER, prefix), (compare.LESS, prefix + b"\xff" * 32))
+        return [
+            compare(result=result, target=compare.VALUE, key=key, value=value) for result, value in bounds
+        ]
+
     def put(self, key: bytes, value: bytes, lease: int = 0) -> Any:
         """Put a value."""
         return self.rpc.RequestOp(request_put=self.rpc.PutRequest(key=key, value=value, lease=lease))
 
-    def get(self, key: bytes, end: bytes = b"", limit: int = 0) -> Any:
+    def get(self, key: bytes, end: bytes = b"", limit: int = 0, *, keys_only: bool = False) -> Any:
         """Get a key, or all from it up to `end`."""
-        request = self.rpc.RangeRequest(key=key, range_end=end, limit=limit)
+        request = self.rpc.RangeRequest(key=key, range_end=end, limit=limit, keys_only=keys_only)
         return self.rpc.RequestOp(request_range=request)
 
     def delete(self, key: bytes, end: bytes = b"") -> Any:
@@ -198,36 +215,53 @@ class EtcdClient:
 
     async def _connected(self) -> _Connection:
         connection = self._connection
-        if connection is not None and (connection.token or not self._access.username):
+        if connection is not None and not connection.needs_login:
             return connection
         async with self._authenticating:
-            if self._connection is None:
-                self._connection = _Connection(self.rpc, self._access, self.endpoint)
-            if self._access.username and not self._connection.token:
-                await self._authenticate(self._connection)
-            return self._connection
+            # Not `self._connection` from here on: others may switch to the next member during the login.
+            connection = self._connection or _Connection(self.rpc, self._access, self.endpoint)
+            self._connection = connection
+            if connection.needs_login:
+                await self._authenticate(connection)
+            return connection
 
     async def _authenticate(self, connection: _Connection) -> None:
-        assert self._access.password is not None, "checked when it was written"
-        password = self._access.password.read().decode(errors="replace").strip("\r\n")
-        request = self.rpc.AuthenticateRequest(name=self._access.username, password=password)
+        access = connection.access
+        assert access.password is not None, "checked when it was written"
+        password = access.password.read().decode(errors="replace").strip("\r\n")
+        request = self.rpc.AuthenticateRequest(name=access.username, password=password)
         try:
             answer = await connection.stubs["Auth"].Authenticate(
                 request, timeout=limits.etcd_request_timeout_s
             )
+            connection.token = answer.token
         except grpc.aio.AioRpcError as error:
-            self._switch_if_silent(connection, error)
-            if error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED):
-                raise _error(connection.endpoint, error) from error
-            raise FailedPrecondition(
-                f"etcd at {connection.endpoint} refuses user {self._access.username} ({error.details()}); check "
-                "--store-user and the password file"
-            ) from error
-        connection.token = answer.token
+            if isinstance(failure := self._failed(connection, error), Interrupted):
+                raise failure from error
+            if not logins_are_off(error.details() or ""):
+                raise FailedPrecondition(
+                    f"etcd at {connection.endpoint} refuses user {access.username} ({error.details()}); correct the "
+                    f"password file {access.password.path}, or run `covey cluster set-store`"
+                ) from error
+            connection.token = ""
+        except (grpc.aio.UsageError, asyncio.CancelledError):
+            _raise_if_cancelled()
+            raise Interrupted(_closed(connection)) from None
+        connection.needs_login = False
 
-    def _switch_if_silent(self, connection: _Connection, error: Any) -> None:
-        if error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED):
+    def _failed(self, connection: _Connection, error: Any) -> CoveyError:
+        """Give the meaning of gRPC's error. Log in again, or use another member, if that may help the next request."""
+        code, access = error.code().name, connection.access
+        details = error.details() or code
+        # If logins are turned on again, etcd takes the name in the client certificate for the user.
+        if access.username and (
+            needs_login(details) or (code == "PERMISSION_DENIED" and not connection.token)
+        ):
+            connection.needs_login = True
+        failure = error_of(connection.endpoint, code, details, access, time.time_ns())
+        if isinstance(failure, Interrupted):
             self.switch_endpoint(connection)
+        return failure
 
     def switch_endpoint(self, connection: _Connection) -> None:
         """Use the next member from now on: this one did not answer."""
@@ -237,7 +271,10 @@ class EtcdClient:
             self._close(connection)
 
     def _close(self, connection: _Connection) -> None:
-        closing = asyncio.create_task(connection.channel.close(limits.etcd_request_timeout_s))
+        """End the streams, which would wait for ever. Requests have deadlines, and a slow one may still succeed."""
+        for stream in connection.streams:
+            stream.cancel()
+        closing = asyncio.create_task(connection.channel.close(ETCD_PAGE_TIMEOUT_S_MAX))
         self._closing.add(closing)
         closing.add_done_callback(self._closing.discard)
 
@@ -258,6 +295,7 @@ class EtcdStream:
         self._etcd = etcd
         self._connection = connection
         self._call = call
+        connection.streams.add(self)
 
     async def ask(self, request: Any) -> None:
         """Send a request; raises `Interrupted`."""
@@ -278,9 +316,7 @@ class EtcdStream:
             self._etcd.switch_endpoint(self._connection)
             raise Interrupted(f"etcd at {self._connection.endpoint} does not answer") from None
         except grpc.aio.AioRpcError as error:
-            self._connection.token = "" if _is_stale_token(error) else self._connection.token
-            self._etcd._switch_if_silent(self._connection, error)
-            raise _error(self._connection.endpoint, error) from error
+            raise self._etcd._failed(self._connection, error) from error
         except (grpc.aio.UsageError, asyncio.InvalidStateError) as error:
             raise Interrupted(f"etcd at {self._connection.endpoint} ended a stream ({error})") from error
         except asyncio.CancelledError:
@@ -303,7 +339,7 @@ async def watch_range(
     rpc = etcd.rpc
     stream: EtcdStream = await etcd.stream("Watch", "Watch")
     try:
-        create = rpc.WatchCreateRequest(key=key, range_end=end, start_revision=revision)
+        create = rpc.WatchCreateRequest(key=key, range_end=end, start_revision=revision, fragment=True)
         if not deletions:
             create.filters.append(rpc.WatchCreateRequest.NODELETE)
         await stream.ask(rpc.WatchRequest(create_request=create))
@@ -328,43 +364,6 @@ def _raise_if_cancelled() -> None:
     task = asyncio.current_task()
     if task is not None and task.cancelling():
         raise asyncio.CancelledError
-
-
-def _is_stale_token(error: Any) -> bool:
-    """Whether a new login helps: the token has expired, or etcd's users or roles have changed since."""
-    return any(each in (error.details() or "") for each in _STALE_TOKEN)
-
-
-def _error(endpoint: str, error: Any) -> CoveyError:
-    """Make an error with a remedy from etcd's answer."""
-    code, details = error.code(), error.details() or error.code().name
-    status = grpc.StatusCode
-    said = f"etcd at {endpoint} says: {details}"
-    if "database space exceeded" in details:
-        return ResourceExhausted(
-            f"{said}; compact and defragment it, and disarm its alarm, or raise its --quota-backend-bytes"
-        )
-    if "too large" in details or "larger than max" in details:
-        return TooLarge(f"{said}; raise its --max-request-bytes to 1.5 MiB or more")
-    if "too many operations" in details:
-        return TooLarge(f"{said}; raise its --max-txn-ops to 128 or more")
-    if "required revision has been compacted" in details:
-        return Compacted(said)
-    if code is status.PERMISSION_DENIED or "permission denied" in details or "user name is empty" in details:
-        return FailedPrecondition(f"{said}; give Covey's user read and write access to its prefix")
-    if code in (status.UNAUTHENTICATED, status.FAILED_PRECONDITION):
-        return FailedPrecondition(said)
-    if code is status.INVALID_ARGUMENT:
-        return InvalidArgument(said)
-    if any(alert in details for alert in _OLD_TLS):
-        return Interrupted(
-            f"etcd at {endpoint} does not speak TLS 1.3, which Covey needs; update etcd to 3.5.8 or newer (or 3.4.19)"
-        )
-    if code in (status.UNAVAILABLE, status.DEADLINE_EXCEEDED, status.CANCELLED):
-        return Interrupted(
-            f"etcd at {endpoint} does not answer ({details}); check that it is running and has a majority"
-        )
-    return Unavailable(said)
 
 
 def first(found: Iterable[Any]) -> Any | None:

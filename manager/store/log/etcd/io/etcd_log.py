@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import logging
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 
 import msgspec
 
@@ -13,11 +13,13 @@ from covey.model.store_access import StoreAccess
 
 from ...log import CommittedRecord, LeaderStatus, Snapshot
 from .. import layout
+from ..history import LogPosition
 from ..layout import FORMAT, EtcdFormat, EtcdKeys, LogHead, ManagerAddress
 from ..value_cipher import ValueCipher
 from .etcd_client import ETCD_RETRY_MS_MAX, EtcdClient
 from .etcd_snapshots import EtcdSnapshots
 from .leader_elector import LeaderElector, WonTerm
+from .log_guard import LogGuard
 from .log_reader import EtcdLogReader
 from .term_writer import TermWriter
 
@@ -27,19 +29,29 @@ log = logging.getLogger(__name__)
 
 
 async def open_etcd(
-    access: StoreAccess, cluster_id: str, *, node_id: str, address: str, bootstrap: bool = False
+    access: StoreAccess,
+    cluster_id: str,
+    *,
+    node_id: str,
+    address: str,
+    bootstrap: bool = False,
+    eligible: bool = True,
+    waiting: Callable[[CoveyError], Awaitable[None]] | None = None,
 ) -> "EtcdLog":
-    """Open the log of a cluster; create it if `bootstrap`.
+    """Open the log of a cluster; create it if `bootstrap`. Unless `eligible`, this manager does not campaign yet.
 
-    It may take a moment until there is a leader: see `leader_status_after`. Raises `Unavailable` if etcd does not answer,
-    `FailedPrecondition` if the log is missing, belongs to another cluster, or has another format or key.
+    It may take a moment until there is a leader: see `leader_status_after`. While etcd does not answer, `waiting` is
+    told why. Raises `Unavailable` if that lasts, and `FailedPrecondition` if the log is missing, belongs to another
+    cluster, or has another format or key.
     """
     keys = EtcdKeys(access.prefix, cluster_id)
     cipher = ValueCipher(access.data_key, keys)
     etcd = EtcdClient(access)
     try:
-        head = await _read_head(etcd, keys, cipher, bootstrap)
-        return EtcdLog(etcd, keys, cipher, ManagerAddress(node_id, address), head)
+        head = await _read_head(etcd, keys, cipher, bootstrap, waiting)
+        opened = EtcdLog(etcd, keys, cipher, ManagerAddress(node_id, address), head)
+        opened.elector.set_eligible(eligible)
+        return opened
     except BaseException:
         await etcd.close()
         raise
@@ -63,7 +75,13 @@ async def ping(access: StoreAccess) -> None:
         await etcd.close()
 
 
-async def _read_head(etcd: EtcdClient, keys: EtcdKeys, cipher: ValueCipher, bootstrap: bool) -> LogHead:
+async def _read_head(
+    etcd: EtcdClient,
+    keys: EtcdKeys,
+    cipher: ValueCipher,
+    bootstrap: bool,
+    waiting: Callable[[CoveyError], Awaitable[None]] | None,
+) -> LogHead:
     """Check the log's format, and read where it ends. If etcd does not answer, wait for it, but not for long."""
     said = "etcd does not answer"
     try:
@@ -78,6 +96,8 @@ async def _read_head(etcd: EtcdClient, keys: EtcdKeys, cipher: ValueCipher, boot
                     return layout.head(await etcd.value(keys.head), keys.head)
                 except Interrupted as error:
                     said = str(error)
+                    if waiting is not None:
+                        await waiting(error)
                     await asyncio.sleep(ETCD_RETRY_MS_MAX / 1000)
     except TimeoutError:
         raise Unavailable(said) from None
@@ -88,7 +108,8 @@ def _check_format(found: bytes | None, cipher: ValueCipher, keys: EtcdKeys) -> N
     if found is None:
         raise FailedPrecondition(
             f"the key {where} is missing in etcd, so the cluster's state is not there; it was deleted, or this is "
-            "another etcd. Restore a backup of etcd, or run `covey leave --force`"
+            "another etcd. On a manager that still runs, `covey cluster backup --stale FILE` saves it from memory. "
+            "Restore that or a backup of etcd, or run `covey leave --force`"
         )
     if found == cipher.format:
         return
@@ -114,7 +135,7 @@ class EtcdLog:
     ) -> None:
         self._etcd, self._keys, self._cipher = etcd, keys, cipher
         self._own = own
-        self._last = head.record
+        self._guard = LogGuard(etcd, keys, cipher.format, head.record, self._on_diverged)
         self._acknowledged = 0
         self._changed = asyncio.Event()
         self._closing = asyncio.Event()
@@ -122,8 +143,13 @@ class EtcdLog:
         self._writer: TermWriter | None = None
         self._writer_tasks: set[asyncio.Task[None]] = set()
         self._snapshots = EtcdSnapshots(etcd, keys, cipher)
-        self.elector = LeaderElector(etcd, keys, own, self)
+        self.elector = LeaderElector(etcd, keys, own, self._guard, self)
         self.elector.start()
+
+    @property
+    def etcd(self) -> EtcdClient:
+        """The client that all parts of this log use."""
+        return self._etcd
 
     # --- who leads ---
 
@@ -136,7 +162,7 @@ class EtcdLog:
         leader = elector.leader
         was_own = leader is not None and leader.node_id == own.node_id  # of this node before its restart
         if leader is None or was_own:
-            return LeaderStatus(elector.term)
+            return LeaderStatus(elector.term, problem=elector.problem)
         return LeaderStatus(elector.term, leader.node_id, leader.address)
 
     async def leader_status_after(self, known: LeaderStatus) -> LeaderStatus:
@@ -152,7 +178,6 @@ class EtcdLog:
 
     def on_started_leading(self, won: WonTerm) -> None:
         """Start to write: this manager leads."""
-        self._last = max(self._last, won.head.record)
         writer = TermWriter(
             self._etcd,
             self._keys,
@@ -183,19 +208,26 @@ class EtcdLog:
         self._changed.set()
         self._changed = asyncio.Event()
 
+    def _on_diverged(self) -> None:
+        self.elector.set_eligible(False)
+        self.on_change()
+
     # --- entries ---
+
+    @property
+    def position(self) -> LogPosition:
+        """How far this manager has read."""
+        return self._guard.position
 
     @property
     def last_index(self) -> int:
         """The index of the last record this manager knows of."""
-        return self._last
+        return self._guard.last
 
     async def confirm(self) -> int:
         """Read the last index from etcd, which asks a majority of its members."""
         self._refuse_if_closed()
-        head = layout.head(await self._etcd.value(self._keys.head), self._keys.head)
-        self._note(head)
-        return head.record
+        return (await self._guard.check()).head.record
 
     async def append(self, batch: Sequence[bytes]) -> None:
         """Write entries."""
@@ -215,26 +247,25 @@ class EtcdLog:
             self._closing,
             lambda: self._acknowledged,
             self._snapshots.newest,
-            self._note,
+            self._guard,
+            self.elector.set_behind,
         )
         finished = asyncio.Event()
         self._reading.add(finished)
         giving = reader.records(after)
         try:
             async for records in giving:
-                last = records.index if isinstance(records, Snapshot) else records[-1].index
-                self._last = max(self._last, last)
+                self._guard.note(records.index if isinstance(records, Snapshot) else records[-1].index)
                 yield records
         finally:
             await giving.aclose()
+            if not self._closing.is_set():
+                self.elector.set_behind("")
             finished.set()
             self._reading.discard(finished)
 
-    def _note(self, head: LogHead) -> None:
-        self._last = max(self._last, head.record)
-
     def _note_written(self, head: LogHead) -> None:
-        self._note(head)
+        self._guard.note(head.record)
         self._acknowledged = max(self._acknowledged, head.record)
 
     # --- snapshots ---
@@ -255,7 +286,7 @@ class EtcdLog:
         if (won := self.elector.leading) is not None:
             oldest = await self._snapshots.forget_old(won.term)
             if oldest is not None:
-                await self._snapshots.forget_entries(min(oldest, self._last - kept), won.term)
+                await self._snapshots.forget_entries(min(oldest, self.last_index - kept), won.term)
 
     # --- closing ---
 
@@ -280,5 +311,7 @@ class EtcdLog:
         self.on_change()
 
     def _refuse_if_closed(self) -> None:
+        if self._guard.failure is not None:
+            raise self._guard.failure
         if self._closing.is_set():
             raise LogFailed("the log is closed: the manager is stopping")

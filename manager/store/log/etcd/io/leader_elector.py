@@ -10,26 +10,20 @@ import time
 from collections.abc import Callable
 from typing import Any, Protocol
 
-import msgspec
 from msgspec import Struct
 
 from covey import limits
-from covey.errors import CoveyError
+from covey.errors import CoveyError, FailedPrecondition
 
 from .. import layout
+from ..failures import Compacted
 from ..layout import EtcdKeys, LogHead, ManagerAddress
-from .etcd_client import (
-    ETCD_RETRY_MS_MAX,
-    ETCD_RETRY_MS_MIN,
-    Compacted,
-    EtcdClient,
-    EtcdStream,
-    first,
-    watch_range,
-)
+from .etcd_client import ETCD_RETRY_MS_MAX, ETCD_RETRY_MS_MIN, EtcdClient, EtcdStream, first, watch_range
+from .log_guard import LogGuard, LogMissing
 
 ETCD_LEASE_MARGIN_MS = 500  # the holder stops leading this long before etcd could end its lease
 ETCD_KEEPALIVE_MS = 200  # below `FORWARD_SILENCE_MS`, after which a follower forwards no requests
+ETCD_LOG_CHECK_S = 1.0
 
 log = logging.getLogger(__name__)
 
@@ -48,6 +42,9 @@ class ManagerKey(Struct, frozen=True):
     created: int
     changed: int
     lease: int
+
+
+_UNKNOWN = ManagerKey(None, 0, 0, 0)
 
 
 class ElectionListener(Protocol):
@@ -70,11 +67,17 @@ class LeaderElector:
     """Registers this manager, campaigns, and knows who leads."""
 
     def __init__(
-        self, etcd: EtcdClient, keys: EtcdKeys, own: ManagerAddress, listener: ElectionListener
+        self,
+        etcd: EtcdClient,
+        keys: EtcdKeys,
+        own: ManagerAddress,
+        guard: LogGuard,
+        listener: ElectionListener,
     ) -> None:
         self._etcd = etcd
         self._keys = keys
         self._own = own
+        self._guard = guard
         self._listener = listener
         self._manager_keys: dict[bytes, ManagerKey] = {}
         self._lease = 0
@@ -83,6 +86,7 @@ class LeaderElector:
         self._won: WonTerm | None = None
         self._term = 0
         self._eligible = True
+        self._behind = ""
         self._campaigning = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
         self._logged: dict[str, str] = {}
@@ -108,7 +112,7 @@ class LeaderElector:
 
     @property
     def term(self) -> int:
-        """The newest term known."""
+        """The term of the last leader known."""
         return self._term
 
     @property
@@ -132,6 +136,11 @@ class LeaderElector:
         """How long ago etcd last answered; -1: never."""
         return -1 if self._answered_at_s is None else round((time.monotonic() - self._answered_at_s) * 1000)
 
+    @property
+    def problem(self) -> str:
+        """What keeps this manager from leading or from knowing the leader: etcd's last error, as a rule."""
+        return next(reversed(self._logged.values()), self._behind)
+
     def lease_left_s(self) -> float:
         """How long the lease is still valid, if etcd does not answer again."""
         return self._lease_until_s - time.monotonic()
@@ -144,6 +153,7 @@ class LeaderElector:
             ("lease", self._keep_lease),
             ("who", self._watch_managers),
             ("campaign", self._campaign),
+            ("log", self._keep_checking),
         ):
             self._tasks.append(
                 asyncio.create_task(_run_forever(name, run, self._log_once), name=f"covey-etcd-{name}")
@@ -164,6 +174,12 @@ class LeaderElector:
         if not eligible:
             self.resign()
 
+    def set_behind(self, reason: str) -> None:
+        """Do not campaign while there is a reason why this manager lacks entries: it would lead without serving."""
+        self._behind = reason
+        self._campaigning.set()
+        self._listener.on_change()
+
     def resign(self) -> None:
         """Stop leading in this term: a write has shown that another manager leads, or may."""
         if self._won is not None:
@@ -183,7 +199,9 @@ class LeaderElector:
             value = layout.encode(self._own)
             named = self._etcd.put(self._keys.manager(self._own.node_id), value)
             alive = self._etcd.put(self._keys.alive_key(self._own.node_id), value, self._lease)
-            await self._etcd.txn([], [named, alive])
+            if not (await self._etcd.txn([self._log_exists()], [named, alive])).succeeded:
+                await self._guard.check()  # raises why
+                return
             self._extend_lease(sent_s, granted.TTL)
             self._campaigning.set()
             await self._renew(self._lease)
@@ -192,6 +210,10 @@ class LeaderElector:
             self._lease_until_s = 0.0
             self._stop_leading()
             await self._revoke_lease()
+
+    def _log_exists(self) -> Any:
+        """Compare: the log has not been deleted. Otherwise nothing is written, so that a backup can be restored there."""
+        return self._etcd.holds(self._keys.format, self._guard.format)
 
     def _end_lease(self) -> None:
         """Have the lease revoked soon, and with it the leader's key, which is bound to it."""
@@ -230,8 +252,7 @@ class LeaderElector:
         self._answered_at_s = sent_s
         was = self.lease_valid
         self._lease_until_s = sent_s + ttl_s - ETCD_LEASE_MARGIN_MS / 1000
-        self._logged.pop("lease", None)
-        if not was:
+        if self._logged.pop("lease", None) or not was:
             self._listener.on_change()
 
     async def _revoke_lease(self) -> None:
@@ -243,13 +264,32 @@ class LeaderElector:
         except CoveyError as error:
             log.debug("the lease was not revoked, and expires by itself: %s", error)
 
+    async def _keep_checking(self) -> None:
+        """Give up the lease if the log cannot be used: etcd renews leases for anybody, also after a refused login."""
+        while True:
+            await asyncio.sleep(ETCD_LOG_CHECK_S)
+            try:
+                await self._guard.check()
+            except (FailedPrecondition, LogMissing):
+                self._end_lease()
+                self._stop_leading()
+                raise
+            if self._logged.pop("log", None):
+                self._listener.on_change()
+
     # --- the managers ---
 
     async def _watch_managers(self) -> None:
         keys, rpc = self._keys, self._etcd.rpc
         end = layout.after(keys.who)
         while True:
+            before = dict(self._manager_keys)
             found = await self._etcd.range(rpc.RangeRequest(key=keys.who, range_end=end))
+            self._logged.pop("who", None)
+            # The answer is newer than all that was known before, also if a restore has lowered etcd's revisions.
+            for key, known in before.items():
+                if self._manager_keys[key] is known:
+                    self._manager_keys[key] = _UNKNOWN
             present = {kv.key for kv in found.kvs}
             for key in [key for key in self._manager_keys if key not in present]:
                 self._update_key(key, ManagerKey(None, 0, found.header.revision, 0))
@@ -278,7 +318,8 @@ class LeaderElector:
     def _check_leader(self) -> None:
         holder = self._manager_keys.get(self._keys.leader)
         held = holder is not None and holder.value is not None
-        self._term = max(self._term, holder.created if holder is not None else 0)
+        if holder is not None and held:
+            self._term = holder.created
         if self._won is not None and (holder is None or holder.created != self._won.term):
             self._stop_leading()
         if not held or (holder is not None and holder.lease == self._lease):
@@ -296,27 +337,26 @@ class LeaderElector:
             if not self.lease_valid or self._won is not None or not self._lease:
                 continue
             if holder is None or holder.value is None:
-                if self._eligible:
+                if self._eligible and not self._behind:
                     await self._try_to_lead(self._lease)
             elif holder.lease == self._lease:
-                # We hold the key already: the answer to our request was lost.
-                head = layout.head(await self._etcd.value(self._keys.head), self._keys.head)
-                self._start_leading(WonTerm(holder.created, head), holder.lease)
+                head = (await self._guard.check()).head
+                if self._manager_keys.get(self._keys.leader) == holder:
+                    self._start_leading(WonTerm(holder.created, head), holder.lease)
+            self._logged.pop("campaign", None)
 
     async def _try_to_lead(self, lease: int) -> None:
+        """Create the leader's key, unless another manager has. The campaign goes on from what the key is then."""
         etcd, keys = self._etcd, self._keys
         put = etcd.put(keys.leader, layout.encode(self._own), lease)
-        answer = await etcd.txn(
-            [etcd.created_at(keys.leader, 0)], [put, etcd.get(keys.head)], [etcd.get(keys.leader)]
-        )
-        if answer.succeeded:
-            self._update_key(keys.leader, ManagerKey(self._own, answer.revision, answer.revision, lease))
-            kv = first(answer.found[0])
-            head = layout.head(None if kv is None else kv.value, keys.head)
-            self._start_leading(WonTerm(answer.revision, head), lease)
-        elif (kv := first(answer.found[0])) is not None:
+        get = etcd.get(keys.leader)
+        answer = await etcd.txn([etcd.created_at(keys.leader, 0), self._log_exists()], [put, get], [get])
+        if (kv := first(answer.found[0])) is None:
+            await self._guard.check()  # raises why
+            self._campaigning.set()
+        else:
             self._update_key(keys.leader, _manager_key(kv))
-            self._listener.on_change()
+            self._check_leader()
 
     def _start_leading(self, won: WonTerm, lease: int) -> None:
         if lease != self._lease or not self.lease_valid:
@@ -338,16 +378,15 @@ class LeaderElector:
     def _log_once(self, what: str, error: CoveyError) -> None:
         """Log an error, but not the same one again and again."""
         if self._logged.get(what) != str(error):
+            self._logged.pop(what, None)  # the newest comes last
             self._logged[what] = str(error)
             log.warning("%s", error)
+            self._listener.on_change()
         self._campaigning.set()
 
 
 def _manager_key(kv: Any) -> ManagerKey:
-    try:
-        who = msgspec.msgpack.decode(kv.value, type=ManagerAddress)
-    except msgspec.DecodeError as error:
-        raise layout.damaged(kv.key, error) from error
+    who = layout.manager_address(kv.value, kv.key)
     return ManagerKey(who, kv.create_revision, kv.mod_revision, kv.lease)
 
 

@@ -17,6 +17,7 @@ from covey import limits
 from covey.errors import CoveyError, Interrupted, NotLeader, ResourceExhausted, Unavailable
 
 from .. import layout
+from ..failures import NoSpace
 from ..layout import EntryPart, EtcdKeys, LogHead
 from ..value_cipher import ValueCipher
 from .etcd_client import ETCD_RETRY_MS_MAX, ETCD_RETRY_MS_MIN, EtcdClient, first
@@ -59,7 +60,6 @@ class _Outcome(Enum):
     WRITTEN = auto()
     DEPOSED = auto()
     UNKNOWN = auto()
-    MOVED = auto()  # the log ends elsewhere than we thought; nothing was written
 
 
 class TermWriter:
@@ -79,7 +79,6 @@ class TermWriter:
         self._alive = alive
         self._written = written
         self._head = won.head
-        self._has_head = won.head != LogHead()  # whether there is a head in etcd at all
         self._waiting: deque[_PendingPart] = deque()
         self._waiting_bytes = 0
         self._wakeup = asyncio.Event()
@@ -146,27 +145,26 @@ class TermWriter:
 
     async def _write(self, parts: list[_PendingPart]) -> CoveyError | None:
         """Write parts, or fail them; gives the reason if this manager no longer leads."""
-        while True:
-            puts, head = self._encrypted(parts)
-            try:
-                outcome = await self._try_until_known(puts, head)
-            except asyncio.CancelledError:
-                self._fail(parts, Unavailable(f"the manager is stopping; {UNKNOWN_OUTCOME}"))
-                raise
-            except CoveyError as error:  # etcd refused it, and nothing of it was written
-                self._fail(parts, error)
-                return None
-            if outcome is _Outcome.WRITTEN:
-                self._acknowledge(parts, head)
-                return None
-            if outcome is _Outcome.DEPOSED:
-                gone = NotLeader("this manager no longer leads; another one does, or will in a moment")
-                self._fail(parts, gone)
-                return gone
-            if outcome is _Outcome.UNKNOWN:
-                lost = Unavailable(f"this manager lost the lead, or etcd, while it wrote; {UNKNOWN_OUTCOME}")
-                self._fail(parts, lost)
-                return NotLeader("this manager no longer leads, as far as it knows")
+        puts, head = self._encrypted(parts)
+        try:
+            outcome = await self._try_until_known(puts, head)
+        except asyncio.CancelledError:
+            self._fail(parts, Unavailable(f"the manager is stopping; {UNKNOWN_OUTCOME}"))
+            raise
+        except CoveyError as error:  # etcd refused it, and nothing of it was written
+            self._fail(parts, error)
+            return None
+        if outcome is _Outcome.WRITTEN:
+            self._acknowledge(parts, head)
+            return None
+        if outcome is _Outcome.DEPOSED:
+            gone = NotLeader("this manager no longer leads; another one does, or will in a moment")
+            self._fail(parts, gone)
+            return gone
+        self._fail(
+            parts, Unavailable(f"this manager lost the lead, or etcd, while it wrote; {UNKNOWN_OUTCOME}")
+        )
+        return NotLeader("this manager no longer leads, as far as it knows")
 
     def _encrypted(self, parts: Sequence[_PendingPart]) -> tuple[list[tuple[bytes, bytes]], LogHead]:
         puts: list[tuple[bytes, bytes]] = []
@@ -185,10 +183,14 @@ class TermWriter:
         etcd's error if it was refused, and no earlier attempt can have succeeded.
         """
         etcd, keys = self._etcd, self._keys
-        before = layout.encode(self._head) if self._has_head else None
-        compares = [etcd.created_at(keys.leader, self.won.term), etcd.holds(keys.head, before)]
+        before = None if self._head == LogHead() else layout.encode(self._head)
+        compares = [
+            etcd.created_at(keys.leader, self.won.term),
+            etcd.holds(keys.head, before),
+            etcd.holds(keys.format, self._cipher.format),
+        ]
         then = [*(etcd.put(key, value) for key, value in puts), etcd.put(keys.head, layout.encode(head))]
-        otherwise = [etcd.get(keys.leader), etcd.get(keys.head), etcd.get(puts[0][0])]
+        otherwise = [etcd.get(keys.head), etcd.get(puts[0][0])]
         in_doubt, pause_ms = False, ETCD_RETRY_MS_MIN
         while True:
             try:
@@ -197,9 +199,9 @@ class TermWriter:
                 in_doubt = True
                 log.info("%s; trying again", error)
             except CoveyError as error:
-                if not in_doubt:
+                if not in_doubt and not isinstance(error, NoSpace):
                     raise
-                log.info("%s; trying again", error)
+                return await self._after_refusal(error, *puts[0], in_doubt)
             else:
                 if answer.succeeded:
                     return _Outcome.WRITTEN
@@ -209,20 +211,33 @@ class TermWriter:
             await asyncio.sleep(pause_ms / 1000)
             pause_ms = min(2 * pause_ms, ETCD_RETRY_MS_MAX)
 
+    async def _after_refusal(self, refusal: CoveyError, key: bytes, own: bytes, in_doubt: bool) -> _Outcome:
+        """Look whether a transaction was carried out although etcd refused it. Raises `refusal` if it never will be."""
+        try:
+            if await self._etcd.value(key) == own:
+                return _Outcome.WRITTEN
+        except CoveyError as error:
+            log.warning("%s", error)
+            return _Outcome.UNKNOWN
+        if not in_doubt:
+            raise refusal
+        log.warning("%s", refusal)
+        return _Outcome.UNKNOWN  # the earlier attempt may still arrive
+
     def _read_back(self, found: Sequence[Any], own: bytes, wanted: LogHead, in_doubt: bool) -> _Outcome:
-        """Find out from what is stored why the transaction's conditions were not met."""
-        leader, head, entry = (first(kvs) for kvs in found)
+        """Find out from what is stored why the transaction's conditions were not met.
+
+        Only the leader moves the head. If it is elsewhere, etcd was restored, and this term cannot go on either.
+        """
+        head, entry = (first(kvs) for kvs in found)
         now = layout.head(None if head is None else head.value, self._keys.head)
         if entry is not None and entry.value == own:
             return _Outcome.WRITTEN  # by an attempt whose answer was lost
-        if leader is None or leader.create_revision != self.won.term:
-            gone = entry is None and now.index >= wanted.index  # another leader has compacted it
-            return _Outcome.UNKNOWN if in_doubt and gone else _Outcome.DEPOSED
-        self._head, self._has_head = now, head is not None
-        return _Outcome.MOVED
+        gone = entry is None and now.index >= wanted.index  # another leader has compacted it
+        return _Outcome.UNKNOWN if in_doubt and gone else _Outcome.DEPOSED
 
     def _acknowledge(self, parts: Sequence[_PendingPart], head: LogHead) -> None:
-        self._head, self._has_head = head, True
+        self._head = head
         self._written(head)
         for pending in parts:
             if pending.part.flags & layout.ENDS:
