@@ -4,7 +4,6 @@ import os
 import shutil
 import signal
 import stat
-import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,70 +11,24 @@ from pathlib import Path
 import pytest
 
 from covey.model.states import NodeRole
-from devcluster import cgroups, cluster, cluster_config, members, namespaces, nodes, queries, registry
-from devcluster.cluster_config import DevClusterConfig
-from devcluster.fabric import Fabric
-from devcluster.paths import OUTSIDE, REGISTRY, ClusterPaths, address_of
+from devcluster import members, nodes, queries
 from tests.support import traces
 from tests.support.docker_command import docker
 from tests.support.expiry import boot, off_for_100_days, root_of
 from tests.support.locked_managers import files_with, key_in, restart, unlock
-from tests.support.managers import SeveralManagers
+from tests.support.managers_on_etcd import ENDPOINT, ManagersOnEtcd, first_host, form_cluster
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
-
-ENDPOINT = f"{address_of(REGISTRY)}:31379"  # a port that the fabric lets through
-
-
-class ManagersOnEtcd(SeveralManagers):
-    """A dev cluster, and the etcd that keeps its state, beside the registry."""
-
-    etcd: "subprocess.Popen[bytes] | None" = None
-
-    def start_etcd(self) -> None:
-        home = self.paths.home(REGISTRY)
-        url, peer = f"http://{ENDPOINT}", f"http://{address_of(REGISTRY)}:31380"
-        argv = ["etcd", "--data-dir", str(home / "etcd"), "--log-level", "error", "--logger", "zap"]
-        argv += ["--listen-client-urls", url, "--advertise-client-urls", url, "--listen-peer-urls", peer]
-        argv += ["--initial-advertise-peer-urls", peer, "--initial-cluster", f"default={peer}"]
-        with (home / "etcd.log").open("ab") as log:
-            inside = namespaces.command(self.paths.netns(REGISTRY), argv)
-            self.etcd = subprocess.Popen(inside, stdout=log, stderr=log)
-        group = f"{self.paths.cluster_cgroup}/etcd"  # so that it ends with the cluster, whoever removes that
-        cgroups.create(group)
-        for tree in cgroups.cgroup_trees():
-            (tree.root / group / "cgroup.procs").write_text(str(self.etcd.pid))
-
-    def kill_etcd(self) -> None:
-        if self.etcd is not None:
-            self.etcd.kill()
-            self.etcd.wait()
 
 
 @pytest.fixture(scope="module")
 def dev() -> Iterator[ManagersOnEtcd]:
-    paths = ClusterPaths(f"et{os.getpid()}"[:20])
-    config = DevClusterConfig(managers=2, workers=1)
-    dev = ManagersOnEtcd(paths, config)
-    try:
-        fabric = Fabric(paths)
-        fabric.build(config.publish)
-        fabric.plug(OUTSIDE)
-        cluster_config.save(paths, config)
-        registry.start(paths)
-        nodes.boot(paths, "m1")
-        nodes.wait_for_answer(paths, "m1")
+    with first_host("et") as dev:
         refused = dev.refused("init", "--store", f"etcd://{ENDPOINT}", node="m1")
         assert "etcd" in refused
         assert "does not answer" in refused
-        dev.start_etcd()
-        first = address_of("m1")
-        cluster.covey(paths, "m1", "init", "--advertise-addr", first, "--store", f"etcd://{ENDPOINT}")
-        cluster.up(paths, config, lambda _step: None)
+        form_cluster(dev)
         yield dev
-    finally:
-        dev.kill_etcd()
-        cluster.down(paths)
 
 
 def test_managers_share_a_state_in_etcd(dev: ManagersOnEtcd) -> None:
@@ -160,7 +113,7 @@ def test_without_etcd_nothing_changes_and_with_it_all_goes_on(dev: ManagersOnEtc
 
 @pytest.mark.campaign
 def test_nodes_keep_their_tasks_after_a_restore_of_etcd(dev: ManagersOnEtcd, tmp_path: Path) -> None:
-    data = dev.paths.home(REGISTRY) / "etcd"
+    data = dev.etcd_data()
     dev.kill_etcd()
     shutil.copytree(data, tmp_path / "old")
     dev.start_etcd()
