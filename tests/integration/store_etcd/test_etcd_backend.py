@@ -3,7 +3,6 @@
 import asyncio
 import tempfile
 from collections.abc import Iterator
-from functools import partial
 
 import pytest
 from msgspec.structs import replace
@@ -12,6 +11,7 @@ from covey.errors import Unavailable
 from covey.model import store_access
 from covey.model.node_config import NodeConfig
 from covey.model.objects import Task
+from covey.model.store_access import StoreAccess
 from covey.v1 import control_pb2
 from covey.wire.channel import connect_unix
 from covey.wire.services import ControlService
@@ -62,6 +62,18 @@ def test_a_manager_that_cannot_open_the_log_says_why_until_it_is_stopped(
     run(test())
 
 
+async def answers(wanted: StoreAccess, config: NodeConfig, why_not: str) -> None:
+    """Publish an access, and wait for the manager's answer."""
+    async with open_shared_access(wanted, config.cluster_id) as shared:
+        revision = await shared.publish()
+
+        async def has_answered() -> bool:
+            said = (await shared.answers(revision)).get(config.node_id)
+            return said is not None and said.partition(" does not answer")[0] == why_not
+
+        await until(has_answered)
+
+
 def test_a_manager_follows_endpoints_that_work_and_names_those_that_do_not(
     server: Server, config: NodeConfig
 ) -> None:
@@ -80,16 +92,12 @@ def test_a_manager_follows_endpoints_that_work_and_names_those_that_do_not(
         await until(lambda: store.leader_status.leads and load_position(config.state).index == index)
 
         alias = replace(server.access(), endpoints=(f"localhost:{server.client}",))
-        for wanted, answer in (
-            (alias, ""),
-            (replace(alias, endpoints=(server.endpoint, "127.0.0.1:1")), ":1 does"),
-        ):
-            async with open_shared_access(wanted, config.cluster_id) as shared:
-                revision = await shared.publish()
-                said = (await until(partial(shared.answers, revision)))["n2"]
-            assert answer in said if answer else not said
-            assert store_access.load(config.state) == alias
-            assert backend.store_access == store_access.encode(alias)
+        await answers(alias, config, "")
+        await answers(
+            replace(alias, endpoints=(server.endpoint, "127.0.0.1:1")), config, "etcd at 127.0.0.1:1"
+        )
+        assert store_access.load(config.state) == alias
+        assert backend.store_access == store_access.encode(alias)
 
         store_access.save(config.state, server.access())  # as coveyd does
         await until(lambda: backend.store_access == store_access.encode(server.access()))

@@ -314,14 +314,16 @@ def test_a_login_survives_a_switch_of_members_and_logins_turned_on_and_off(copy:
 
 
 async def _survives_a_wrong_password(access: StoreAccess) -> None:
-    log = await open_leading(access, "password")
+    await write(access, "password")
+    log = await follower(access, "password")
     async with reading(log) as read:
+        await until(lambda: log.elector.lease_valid)
         log.etcd.use(replace(access, username="", password=None))  # that is enough to renew the lease
-        await until(lambda: "user name is empty" in log.leader_status.problem)
+        await until(lambda: "user name is empty" in log.leader_status.problem and not log.elector.lease_valid)
         log.etcd.use(replace(access, password=Credential("", b"wrong")))
         await until(lambda: "refuses user covey" in log.leader_status.problem)
         log.etcd.use(access)
-        await until(lambda: _appended(log, b"after"))
+        await write(access, "password", b"after")
         await until(lambda: read)
 
 
