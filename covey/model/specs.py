@@ -102,7 +102,7 @@ class TmpfsOptions(Spec, frozen=True):
 
     size_bytes: Annotated[int, Option(bounds=not_negative("0 means the default"))] = 0
     mode: Annotated[int, Option(bounds=_FILE_MODE)] = 0o1777
-    executable: Annotated[bool, Option(since=3)] = False
+    executable: Annotated[bool, Option(since=3, in_stack_files=False)] = False
 
 
 class Mount(Spec, frozen=True):

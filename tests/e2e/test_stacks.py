@@ -170,7 +170,7 @@ def test_a_container_name_and_the_host_network(dev: DevCluster, shop: StackFolde
     assert "--allow host-network" in deploy("network_mode: host")
     tasks = [task.id for task in dev.running("shop_web")]
     deploy("network_mode: host, container_name: front")
-    fetch = ("exec", "shop_client", "sh", "-c", "wget -qO- -T 3 http://front:8000 || true")
+    fetch = ("exec", "shop_client", "sh", "-c", "timeout 5 wget -qO- http://front:8000/ || true")
     dev.until("an answer by the alias", lambda: "I am here" in dev.covey(*fetch))
     assert [task.id for task in dev.running("shop_web")] == tasks, "nothing restarts"
     assert not on_its_node()

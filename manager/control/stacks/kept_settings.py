@@ -10,13 +10,14 @@ from typing import Any, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.model.specs import PortConfig, ServiceSpec
+from covey.model.specs import Mount, PortConfig, ServiceSpec
 from covey.option import DeclaredField, Option, fields_of
 
 S = TypeVar("S", bound=Struct)
 
 _KEYS: Mapping[type, Callable[[Any], Hashable]] = {
     PortConfig: lambda port: (port.protocol, port.target_port, port.published_port, port.publish_mode),
+    Mount: lambda mount: (mount.kind, mount.target),
 }
 """What identifies an entry of a list, for the lists whose entries have fields that are kept."""
 
