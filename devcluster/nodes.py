@@ -2,6 +2,7 @@
 
 import json
 import os
+import select
 import shutil
 import signal
 import socket
@@ -12,6 +13,7 @@ from pathlib import Path
 
 from covey.errors import FailedPrecondition, Unavailable
 from covey.io import netns
+from covey.io.process import open_pidfd
 
 from . import cluster_config, members
 from .fabric import Fabric
@@ -114,12 +116,11 @@ def kill_process(paths: ClusterPaths, node: str, role: str) -> None:
     if not pids:
         raise FailedPrecondition(f"{node} has no running {role}")
     for pid in pids:
-        os.kill(pid, signal.SIGKILL)
-    members.wait_until(
-        lambda: not set(pids) & set(members.processes_of_module(paths, node, modules[role])),
-        f"the end of {node}'s {role}",
-        _killed_timeout_s,
-    )
+        # A process loses its command line before it closes its sockets; its pidfd tells when it has done both.
+        with suppress(ProcessLookupError), open(open_pidfd(pid), "rb", buffering=0) as pidfd:
+            os.kill(pid, signal.SIGKILL)
+            if not select.select([pidfd], [], [], _killed_timeout_s)[0]:
+                raise Unavailable(f"the {role} of {node} has not ended {_killed_timeout_s:g} s after SIGKILL")
 
 
 def pause(paths: ClusterPaths, node: str, role: str | None = None) -> None:

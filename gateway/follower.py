@@ -115,7 +115,8 @@ class Follower:
             await asyncio.wait([earlier])
         self._asking, self._next = self._next, None
         try:
-            async with asyncio.timeout(limits.gateway_read_timeout_s), connect(self._host) as cluster:
+            # `connect` has its own bound, which is longer while coveyd starts the manager.
+            async with connect(self._host) as cluster, asyncio.timeout(limits.gateway_read_timeout_s):
                 found = await cluster.cluster()  # answered once this manager knows all that was acknowledged
                 status = await self._ask_status(cluster)
                 await self._reached(found.id, ClusterVersion(status.epoch, status.applied_index))
