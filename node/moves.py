@@ -78,8 +78,10 @@ async def follow_host(daemon: Daemon, read_node_name: Callable[[], str]) -> None
             continue
         try:
             if (present := socket.gethostname()) != hostname:
+                hostname = (
+                    present  # first: a name that is not valid must not keep addresses from being followed
+                )
                 _rename(daemon, read_node_name())
-                hostname = present
             if _has_moved(daemon) and not membership.clone_problem(daemon.run):
                 await daemon.exclusively("an address change", lambda: _follow(daemon))
             logged = ""
@@ -93,7 +95,15 @@ def _has_moved(daemon: Daemon) -> bool:
     if daemon.member is None:
         return False
     known = daemon.member[0]
-    return host_addresses.followed(known, addresses.addresses_by_interface()) != known
+    pairs = (
+        (known.advertise_address, known.advertise_interface),
+        (known.source_address, known.data_interface),
+    )
+    is_lost = any(interface and not addresses.is_local(address) for address, interface in pairs)
+    interfaces = (
+        addresses.addresses_by_interface() if is_lost else {}
+    )  # each task has one, so this takes time
+    return host_addresses.followed(known, interfaces) != known
 
 
 async def _follow(daemon: Daemon) -> None:

@@ -1,6 +1,10 @@
 """What a node says when its host is no longer as it has told, and why no host can join a cluster of one."""
 
 import asyncio
+from itertools import chain, repeat
+from pathlib import Path
+from random import Random
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -9,11 +13,17 @@ from agent import host_changes
 from agent.host_changes import ADDRESS_GRACE_S, AddressWatch, report_resources
 from agent.network.host_problems import gateway_overlaps
 from agent.session.events import ResourcesChanged
+from covey.model import node_config
 from covey.model.address_conditions import address_conditions
 from covey.model.conditions import EFFECT_RANK_LAST, EFFECT_UNREACHABLE
 from covey.model.node_config import NodeConfig
 from covey.model.specs import Resources
 from covey.model.states import NodeRole
+from node import moves
+from node.daemon import Daemon
+from node.processes import Processes
+from node.settings import DaemonSettings, load
+from tests.support.waiting import until
 
 A, B, PUBLIC = "192.0.2.1", "198.51.100.1", "203.0.113.7"
 
@@ -64,6 +74,25 @@ def test_resources_are_reported_when_they_really_change(monkeypatch: pytest.Monk
     with pytest.raises(IndexError):
         asyncio.run(report_resources(Resources(nano_cpus=2, memory_bytes=1000), left.pop, posted.append))
     assert [each.resources for each in posted] == read[1:]
+
+
+def test_a_node_takes_the_new_name_of_its_host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    names = chain(("old", "not valid"), repeat("new"))
+    monkeypatch.setattr("node.moves.socket", SimpleNamespace(gethostname=lambda: next(names)))
+    monkeypatch.setattr(moves, "HOST_CHECK_S", 0.001)
+    left = ["new", "not valid"]
+
+    def read_node_name() -> str:
+        return load(Path("/dev/null"), {"node_name": left.pop()}).node_name
+
+    async def main() -> None:
+        settings = DaemonSettings(state_dir=str(tmp_path), run_dir=str(tmp_path), node_name="old")
+        daemon = Daemon(settings, Processes({}, {}), [], {}, Random(1))
+        following = asyncio.create_task(moves.follow_host(daemon, read_node_name))
+        await until(lambda: node_config.load(tmp_path / "host.json").node_name == "new")
+        following.cancel()
+
+    asyncio.run(main())
 
 
 def test_no_host_can_join_a_manager_on_loopback_or_another_port() -> None:
