@@ -100,6 +100,15 @@ groups:
           summary: The loss of one more manager would leave the cluster without a majority
           runbook: docs/how-to/answer-alerts.md#coveyquorumatrisk
 
+      # A manager that cannot write may not be able to store a condition either.
+      - alert: CoveyManagerCannotWrite
+        expr: (covey_raft_disk_refuses_writes > 0) * on (instance) group_left (node) covey_node_info
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The manager {{ $labels.node }} cannot write its log: free space on its disk, or repair it"
+          runbook: docs/how-to/answer-alerts.md#coveymanagercannotwrite
+
       - alert: CoveyManagerLocked
         expr: (covey_node_locked > 0) * on (instance) group_left (node) covey_node_info
         for: 1m

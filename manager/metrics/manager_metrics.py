@@ -178,6 +178,11 @@ def _raft_families(facts: ManagerFacts) -> Iterator[MetricFamily]:
         "Newest entry that a majority of the managers has.",
         raft.commit if raft else 0,
     )
+    yield gauge(
+        "covey_raft_disk_refuses_writes",
+        "Whether this manager cannot write its log at the moment.",
+        bool(raft and raft.write_error),
+    )
     behind, silent_s = dict[str, float](), dict[str, float]()
     for peer in raft.peers if raft else ():
         node_id = members.get(peer.id, "")

@@ -141,6 +141,17 @@ tests:
       - {expr: *firing, eval_time: 16m, exp_samples: [{labels: '{alertname="CoveyAuditFinding"}', value: 1}]}
       - {expr: *firing, eval_time: 30m}
 
+  - name: The disk of a manager refuses writes for ten minutes.
+    interval: 1m
+    input_series:
+      - {series: 'covey_manager_has_leader{instance="m1"}', values: 1x30}
+      - {series: 'covey_node_info{node="m1", instance="m1"}', values: 1x30}
+      - {series: 'covey_raft_disk_refuses_writes{instance="m1"}', values: 1x10 0x20}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 0m}
+      - {expr: *firing, eval_time: 2m, exp_samples: [{labels: '{alertname="CoveyManagerCannotWrite"}', value: 1}]}
+      - {expr: *firing, eval_time: 12m}
+
   - name: A manager has restarted, and is unlocked after ten minutes.
     interval: 1m
     input_series:
