@@ -52,7 +52,7 @@ class TlsPort:
         self._runner: web.ServerRunner | None = None
         self._root = b""
         self._names: tuple[str, ...] = ()
-        self._validity_ns = 0, 0
+        self._certificate = b""
 
     async def run(self) -> None:
         """Listen once there is a certificate, and renew it in time, and when the host's names or its cluster change."""
@@ -82,10 +82,8 @@ class TlsPort:
         names = server_names(self._config, addresses_by_interface().values())
         async with connect(self._host) as manager:
             root = (await manager.cluster()).root_ca.certificate_pem.encode()
-            # By the wall clock, as clients check it. If this or the leader's was ahead, it may not be valid yet.
-            begin_ns, end_ns = self._validity_ns
-            is_fresh = begin_ns <= time.time_ns() < (begin_ns + end_ns) // 2
-            if (root, names) == (self._root, self._names) and is_fresh:
+            fresh = self._certificate and is_fresh(self._certificate, time.time_ns())
+            if (root, names) == (self._root, self._names) and fresh:
                 return
             key = new_key()
             certificate, root = await manager.issue_server_certificate(create_request(key), names)
@@ -94,7 +92,7 @@ class TlsPort:
         else:
             load_pair(self._context, key + certificate)  # for new connections
         self._root, self._names = root, names
-        self._validity_ns = validity_of(certificate)
+        self._certificate = certificate
 
     async def _listen(self, root: bytes, pair: bytes) -> None:
         """Listen for clients of the cluster with this root certificate."""
@@ -137,3 +135,9 @@ def server_names(config: NodeConfig, addresses: Iterable[str]) -> tuple[str, ...
     own = (config.node_name, socket.gethostname(), *_LOCAL, *sorted(addresses))
     names = dict.fromkeys((*config.docker_names, *(name for name in own if is_server_name(name))))
     return tuple(names)[: limits.server_names_max]
+
+
+def is_fresh(certificate_pem: bytes, now_ns: int) -> bool:
+    """Tell whether a certificate is in the first half of its time. One from a clock that was ahead is not valid yet."""
+    begin_ns, end_ns = validity_of(certificate_pem)
+    return begin_ns <= now_ns < (begin_ns + end_ns) // 2
