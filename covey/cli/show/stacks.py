@@ -15,6 +15,7 @@ from .text import first_few, table
 
 _DONE = {StackAction.CREATE: "Created", StackAction.UPDATE: "Updated", StackAction.REMOVE: "Removed"}
 _PLANNED = {StackAction.CREATE: "create", StackAction.UPDATE: "update", StackAction.REMOVE: "remove"}
+_FREE_TEXTS = ("env", "entrypoint", "args", "health-cmd", "label", "container-label", "mount")
 
 
 def left_over(deployment: StackDeployment, specs: StackSpecs) -> list[StackStep]:
@@ -34,11 +35,13 @@ def done_lines(name: str, deployment: StackDeployment) -> list[str]:
 
 
 def without_values(deployment: StackDeployment, values: Sequence[str]) -> StackDeployment:
-    """Hide both sides of the changes that bring in one of these values, which can be passwords. Images stay."""
+    """Hide both sides of the changes that bring in one of these values, where it can be a password."""
 
     def shown(change: FieldChange) -> FieldChange:
         after = change.after.replace("'\"'\"'", "'")  # commands are quoted for a shell
-        if change.path == "image" or not any(value and value in after for value in values):
+        if change.path.partition(" ")[0] not in _FREE_TEXTS or not any(
+            value and value in after for value in values
+        ):
             return change
         return replace(change, before=change.before and "(hidden)", after="(hidden, corrected)")
 
