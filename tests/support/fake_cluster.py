@@ -205,6 +205,7 @@ def daemon_bindings() -> list[Binding]:
         bind(NodeDaemonService.force_new_cluster, _force_new_cluster),
         bind(NodeDaemonService.restore, _restore),
         bind(NodeDaemonService.set_address, _set_address),
+        bind(NodeDaemonService.set_store, _set_store),
         bind(NodeDaemonService.follow_membership, _follow_membership),
         bind(NodeDaemonService.unlock, _unlock),
         bind(NodeDaemonService.follow_unlock_key, _follow_unlock_key),
@@ -244,6 +245,10 @@ async def _follow_unlock_key(
     request: node_pb2.FollowUnlockKeyRequest, caller: Caller
 ) -> node_pb2.FollowUnlockKeyResponse:
     return node_pb2.FollowUnlockKeyResponse()
+
+
+async def _set_store(request: node_pb2.SetStoreRequest, caller: Caller) -> node_pb2.SetStoreResponse:
+    return node_pb2.SetStoreResponse()
 
 
 async def _set_address(request: node_pb2.SetAddressRequest, caller: Caller) -> node_pb2.SetAddressResponse:
