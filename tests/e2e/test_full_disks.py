@@ -1,5 +1,6 @@
 """Disks that cannot be written, on workers and managers. The remedies are those of docs/how-to/free-disk-space.md."""
 
+import itertools
 import os
 import shutil
 import signal
@@ -95,12 +96,13 @@ def test_prune_and_docker_rm_work_on_the_full_disk_of_the_only_manager(dev: DevC
         dev.until_gateways_answer()
         dev.create("old", "--constraint", "node.hostname==m1", f"{dev.web}:2")
         dev.covey("service", "rm", "old")
-        dev.until_none("remains of its task", dev.remains)
+        dev.until_none("containers", lambda: list((state / "containers").iterdir()))
         fill(state)
         until_condition(dev, "m1", "disk-full")
         dev.covey("system", "prune", "-a", "-f")
         assert not shown(dev.paths.docker_socket("m1"), "images", "-q")
         empty(state)
+        until_well(dev)
         start_filler(dev, "m1")
         socket = dev.paths.docker_socket("m1")
         (container,) = shown(socket, "ps", "-q")
@@ -155,26 +157,20 @@ def test_the_only_manager_says_that_it_cannot_write_and_goes_on_by_itself(dev: D
         dev.scale("web", 3)
 
 
-def test_a_manager_with_a_full_disk_does_not_stop_the_others() -> None:
+def test_a_manager_with_a_full_disk_does_not_stop_the_others(tmp_path: Path) -> None:
     with several_managers("disks") as dev, small_disk(dev, "m2", "192m", "ext4") as state:
         while (leader := dev.leader()) != "m2":  # the test's timeout is the bound
             restart(dev, leader, "manager", signal.SIGTERM)
         start_filler(dev, "m2")
-        values = (f"--env={name}={'x' * 100_000}" for name in "ABC")
-        much = ("--replicas", "0", *values, f"{dev.web}:1")
-        for number in range(60):  # more than it has reserved
-            dev.until("a change", lambda: created(dev, f"s{number}", *much))  # noqa: B023
+        (much := tmp_path / "much").write_bytes(bytes(450_000))
+        names = (f"c{number}" for number in itertools.count())
+        for _ in range(50):  # more than it has reserved; a change is repeated if it meets the handover
+            dev.until("a change", lambda: dev.covey("config", "create", next(names), str(much), node="m1"))
+        dev.covey("service", "create", "-d", "--name", "last", "--replicas", "0", f"{dev.web}:1", node="m1")
         assert dev.leader() != "m2"
         assert "cannot write its log" in advice(dev, "m2")
         assert "m2: no space left" in advice(dev, "m1")
         dev.covey("service", "rm", "filler", node="m1")
         dev.until("the space", lambda: shutil.disk_usage(state).free > 16 << 20)
-        dev.until("m2 to catch up", lambda: "s59" in queries.services(dev.paths, "m2"))
+        dev.until("m2 to catch up", lambda: "last" in queries.services(dev.paths, "m2"))
         until_well(dev)
-
-
-def created(dev: DevCluster, name: str, *arguments: str) -> bool:
-    """Create a service, unless an attempt whose outcome was unknown has done that."""
-    return name in queries.services(dev.paths, "m1") or bool(
-        dev.covey("service", "create", "-d", "--name", name, *arguments, node="m1")
-    )
