@@ -22,9 +22,8 @@ from covey.model.specs import Resources
 ADDRESS_CHECK_S = 0.5
 ADDRESS_GRACE_S = 4.0  # for a DHCP client to put an address back, and for coveyd to follow another one
 RESOURCES_CHECK_S = 5.0
-MEMORY_CHANGE_MIN = (
-    0.02  # a hypervisor's balloon changes it all the time, and each report is a write to the log
-)
+# A hypervisor's balloon changes the memory all the time, and each report is a write to the log.
+MEMORY_CHANGE_MIN = 0.02
 
 
 class AddressWatch:

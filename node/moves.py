@@ -78,9 +78,8 @@ async def follow_host(daemon: Daemon, read_node_name: Callable[[], str]) -> None
             continue
         try:
             if (present := socket.gethostname()) != hostname:
-                hostname = (
-                    present  # first: a name that is not valid must not keep addresses from being followed
-                )
+                # Remember it first: a name that is not valid must not keep addresses from being followed.
+                hostname = present
                 _rename(daemon, read_node_name())
             if _has_moved(daemon) and not membership.clone_problem(daemon.run):
                 await daemon.exclusively("an address change", lambda: _follow(daemon))
@@ -100,9 +99,8 @@ def _has_moved(daemon: Daemon) -> bool:
         (known.source_address, known.data_interface),
     )
     is_lost = any(interface and not addresses.is_local(address) for address, interface in pairs)
-    interfaces = (
-        addresses.addresses_by_interface() if is_lost else {}
-    )  # each task has one, so this takes time
+    # Each task has an interface, so listing them takes time.
+    interfaces = addresses.addresses_by_interface() if is_lost else {}
     return host_addresses.followed(known, interfaces) != known
 
 

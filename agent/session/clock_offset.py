@@ -17,9 +17,8 @@ from covey.model.objects import NodeCondition
 from .messages import Alive, Heartbeat
 
 CLOCK_ROUND_TRIP_MS_MAX = 1_000
-CLOCK_SAMPLES = (
-    4  # that must agree. After the leader's clock has changed, it takes two until all nodes have said so
-)
+# Samples that must agree. After the leader's clock has changed, it takes two until all nodes have said so.
+CLOCK_SAMPLES = 4
 
 _SECOND_NS = 1_000_000_000
 _OFF_NS = limits.clock_offset_s_max * _SECOND_NS

@@ -86,9 +86,8 @@ def _is_confirmed(condition: NodeCondition, node: Node, peer: Node) -> bool:
     if condition.kind not in _SEEN_FROM_BOTH_ENDS:
         return True
     paths = [(each.kind, each.peer_id) for each in peer.description.conditions if each.peer_id]
-    return (condition.kind, node.id) in paths or len(
-        paths
-    ) >= limits.node_broken_paths_max  # it lists no more
+    lists_no_more = len(paths) >= limits.node_broken_paths_max
+    return (condition.kind, node.id) in paths or lists_no_more
 
 
 def first_texts(conditions: Sequence[ConditionInEffect]) -> list[str]:

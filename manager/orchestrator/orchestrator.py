@@ -55,9 +55,8 @@ class Orchestrator:
         self._due_ms: dict[str, int] = {}  # timers: when to look at a service again
         self._trackers: dict[str, ServiceTracker] = {}
         self._to_open: dict[str, SlotsToOpen] = {}  # by service
-        self._watched: set[str] = (
-            set()
-        )  # services in a rollout, a drain or the like: every new state of a task matters
+        # Services in a rollout, a drain or the like: every new state of a task matters.
+        self._watched: set[str] = set()
         self._global: set[str] = set()  # global services: every change of a node matters
         self._waiting = WaitingServices()  # every change of those that they wait for matters
         self._removed_services: dict[str, set[str]] = {}  # by name; their tasks are stopping

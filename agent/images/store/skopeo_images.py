@@ -48,9 +48,8 @@ class SkopeoImages:
 
     def __init__(self, root: Path, run_dir: Path, registries: RegistrySettings = DEFAULTS) -> None:
         self._root = root
-        self._downloads = (
-            root / "pulls"
-        )  # on the disk that is measured and collected, unlike skopeo's /var/tmp
+        # On the disk that is measured and collected, unlike skopeo's /var/tmp.
+        self._downloads = root / "pulls"
         self._ballast = root / "reserved"
         self._run = run_dir / "images"
         self._store = StoreCommands(str(self._root), str(self._run))

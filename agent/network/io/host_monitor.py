@@ -101,9 +101,7 @@ class HostMonitor:
         self._from_unknown, self._from_tasks = MonotonicCounter(), MonotonicCounter()  # dropped VXLAN packets
         self._bad_checksums, self._checksum_errors = MonotonicCounter(), ChecksumErrors()
         self._restored_s: dict[str, float] = {}  # kernel settings that another program changed, and when
-        self._generation = (
-            0  # of the host's firewall, if no other program has changed it since the last check
-        )
+        self._generation = 0  # of the host's firewall, unless another program has changed it
         self._soon = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         self._logged: set[HostProblem] = set()
