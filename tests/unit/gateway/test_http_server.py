@@ -81,7 +81,7 @@ def test_a_hijacked_connection_is_a_plain_stream_each_way() -> None:
     size = 2_000_000
 
     async def count(request: web.BaseRequest) -> web.StreamResponse:
-        stream, total = hijack(request, frames=False), 0
+        stream, total = await hijack(request, frames=False), 0
         while data := await stream.read():
             total += len(data)
         await stream.write(b"%d" % total)

@@ -60,6 +60,7 @@ def test_the_command_line_of_a_pull() -> None:
         parse(f"h:1/web:2@{digest}"),
         parse(f"h:1/web:2@{digest}"),
         policy="/p",
+        downloads="/d",
         options=["--src-authfile=/proc/self/fd/9"],
     )
     assert argv[-2:] == [
@@ -67,7 +68,7 @@ def test_the_command_line_of_a_pull() -> None:
         f"containers-storage:[overlay@/s+/r:overlay.skip_mount_home=true]h:1/web@{digest}",
     ]
     assert "--src-authfile=/proc/self/fd/9" in argv
-    assert argv[1:3] == ["--policy", "/p"]
+    assert argv[1:5] == ["--tmpdir", "/d", "--policy", "/p"]
 
 
 def healthcheck_of(health: object, **more: object) -> ImageConfig:
