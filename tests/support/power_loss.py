@@ -93,6 +93,8 @@ def _events(call: str, rest: str, root: str, offsets: dict[int, int]) -> Iterato
         number, path = int(descriptor.group(1)), _hex(descriptor.group(2)).decode()
         if path == root or path.startswith(root + "/"):
             yield from _on_file(call, rest, number, path, offsets)
+    elif call == "openat" and "O_TMPFILE" in rest:
+        return  # a file without a name is gone after a power loss
     elif call in {"openat", "creat"}:
         opened = _OPENED.search(rest)
         assert opened, rest
@@ -129,6 +131,8 @@ def _on_file(call: str, rest: str, number: int, path: str, offsets: dict[int, in
             yield Event("truncate", path, offset=numbers[-1])
         case "fsync" | "fdatasync":
             yield Event("sync", path)
+        case "fallocate" if ", FALLOC_FL_KEEP_SIZE, " in rest:
+            pass  # it changes neither the size nor the content
         case "mmap":
             raise AssertionError("mmap has its descriptor elsewhere")
         case _:

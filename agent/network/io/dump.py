@@ -97,15 +97,17 @@ def links(channel: NetlinkChannel, outside: Mapping[int, str] = _NO_NAMES) -> di
     return result
 
 
-def mtu_of(channel: NetlinkChannel, address: str) -> int:
-    """The MTU of the link that has this IPv4 address; 0 if none has.
+def mtu_for_tasks(channel: NetlinkChannel, data_address: str) -> int:
+    """The MTU below a node's networks. On a loopback address it is that of the way out, which packets of tasks take."""
+    if not is_loopback(data_address):
+        return mtu_of(channel, data_address)
+    way_out = uplink(channel)
+    links = (each for head, each in link_entries(channel) if way_out and head[2] == way_out.number)
+    return next((_u32(each[rt.IFLA_MTU]) for each in links), _ETHERNET_MTU)
 
-    A node on a loopback address gets that of the way out, which the packets of its tasks take.
-    """
-    if is_loopback(address):
-        way_out = uplink(channel)
-        links = (each for head, each in link_entries(channel) if way_out and head[2] == way_out.number)
-        return next((_u32(each[rt.IFLA_MTU]) for each in links), _ETHERNET_MTU)
+
+def mtu_of(channel: NetlinkChannel, address: str) -> int:
+    """The MTU of the link that has this IPv4 address; 0 if none has."""
     found = _link_entry(channel, address)
     return _u32(found[1][rt.IFLA_MTU]) if found is not None else 0
 

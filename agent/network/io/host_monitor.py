@@ -190,7 +190,7 @@ class HostMonitor:
         """
         needed = self._requirements()
         try:
-            link_mtu = dump.mtu_of(self._channels.rtnetlink(NODE), needed.vtep) if needed.mtu else 0
+            link_mtu = dump.mtu_for_tasks(self._channels.rtnetlink(NODE), needed.vtep) if needed.mtu else 0
         except OSError as error:
             _log.warning("cannot read the MTU of this host's interface: %s", error)
             return

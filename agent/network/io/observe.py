@@ -80,7 +80,7 @@ def with_sysctls(channels: NetnsChannels, name: str, have: Netns, want: Netns | 
 def observe_host(channels: NetnsChannels, vtep: str) -> HostConditions:
     """Read the state of the host. `vtep` is the address that VXLAN packets come from."""
     return HostConditions(
-        mtu=dump.mtu_of(channels.rtnetlink(NODE), vtep),
+        mtu=dump.mtu_for_tasks(channels.rtnetlink(NODE), vtep),
         ipv6=sysctl.has_ipv6(),
         has_br_netfilter=sysctl.present("net/bridge/bridge-nf-call-iptables"),
         interfaces=macvlan_parents(channels),

@@ -12,7 +12,7 @@ import pytest
 from agent.network import firewall as fw
 from agent.network import ops
 from agent.network.desired.return_path import return_path
-from agent.network.io import conntrack, sysctl
+from agent.network.io import conntrack, dump, sysctl
 from agent.network.io.apply_plan import apply_plan
 from agent.network.io.netns_channels import NetnsChannels
 from agent.network.io.observe import observe_host, observe_node
@@ -21,6 +21,7 @@ from agent.network.networks import NetworkFault
 from agent.network.plan import plan
 from agent.network.state import (
     LOCAL_TABLE,
+    NODE,
     Address,
     BridgePort,
     Link,
@@ -419,7 +420,7 @@ def test_flows_are_listed_and_deleted(channels: NetnsChannels) -> None:
 
 
 def test_the_mtu_below_is_that_of_the_data_address(channels: NetnsChannels) -> None:
-    assert observe_host(channels, "127.0.0.1").mtu == 65536
+    assert dump.mtu_of(channels.rtnetlink(NODE), "127.0.0.1") == 65536
     assert observe_host(channels, "203.0.113.77").mtu == 0
 
 

@@ -10,7 +10,6 @@ import pytest
 
 from agent.network.io import dump
 from agent.network.io.netlink import NetlinkChannel
-from agent.tunnels.io.underlay import mtu_of
 from covey.errors import InvalidArgument
 from covey.io import netns
 from covey.io.interfaces import address_to_dial
@@ -143,7 +142,12 @@ def test_a_cluster_of_one_takes_loopback_and_any_port(wired: Path) -> None:
     for wanted in (Wanted("127.0.0.1", listen="0.0.0.0:5000"), Wanted("lo:5000", listen="0.0.0.0:2377")):
         known = first(wired, wanted)
         assert (known.managers, known.data_address) == (("127.0.0.1:5000",), "127.0.0.1")
-    assert netns.call_inside(wired, lambda: mtu_of("127.0.0.1")) == 1400
+
+    def mtu() -> int:
+        with NetlinkChannel(socket.NETLINK_ROUTE) as channel:
+            return dump.mtu_for_tasks(channel, "127.0.0.1")
+
+    assert netns.call_inside(wired, mtu) == 1400
 
 
 def test_the_routes_of_all_tables_count(wired: Path) -> None:
