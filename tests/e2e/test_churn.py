@@ -4,7 +4,7 @@ After each round all nodes are started and connected again. Then audits find not
 container to exactly the running tasks, and these and the published ports can be reached. No address is ever in use
 twice: neither in the managers' log, read commit by commit, nor in two containers at once. At the end nothing is left.
 
-`make test` runs one round; `make campaign` runs for half an hour with a new seed.
+`make campaign` runs it for half an hour, with a new seed.
 """
 
 import os
@@ -25,16 +25,16 @@ from devcluster import queries
 from devcluster.paths import OUTSIDE, address_of, ipv6_of
 from manager.allocator.endpoints import overlay_ids
 from tests.support import traces
-from tests.support.campaign import LONG, SEED
+from tests.support.campaign import SEED
 from tests.support.churn import SERVICES, Churn
 from tests.support.commits import Addresses, Commits
 from tests.support.echoes import connects, resolved
 from tests.support.holders import Holders
 from tests.support.managers import SeveralManagers, several_managers
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(5400)]
+pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(5400)]
 
-LASTS_S = float(os.environ.get("COVEY_E2E_SECONDS", "1800")) if LONG else 0.0
+LASTS_S = float(os.environ.get("COVEY_E2E_SECONDS", "1800"))
 STEPS = 12
 RECOVERY_TIMEOUT_S = 120
 ID_LENGTH = 25

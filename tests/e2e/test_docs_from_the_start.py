@@ -13,8 +13,14 @@ from tests.support.pages import WITH_THEIR_OWN, check_output, run_commands
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
-# `make test` does what these pages say in `test_managers.py` and `test_managers_lost.py`.
-SLOW = ("recover-from-lost-quorum.md", "run-several-managers.md")
+# `make test` does what these pages say in `test_managers.py`, `test_managers_lost.py`, `test_dev_commands.py` and
+# `test_templates_and_resources.py`.
+SLOW = (
+    "recover-from-lost-quorum.md",
+    "run-several-managers.md",
+    "try-on-one-machine.md",
+    "reserve-generic-resources.md",
+)
 PAGES = [in_campaign(page) if page.name in SLOW else page for page in WITH_THEIR_OWN]
 
 

@@ -18,6 +18,7 @@ import pytest
 from devcluster import namespaces
 from devcluster.paths import OUTSIDE, address_of, ipv6_of
 from tests.support import kernel_view
+from tests.support.campaign import in_campaign
 from tests.support.echoes import KERNEL, Answer, Echoes, ask, resolved
 from tests.support.managers import SeveralManagers, several_managers
 
@@ -301,7 +302,7 @@ def refusing(dev: SeveralManagers, node: str, family: int) -> bool:
 
 
 @pytest.mark.parametrize("family", FAMILIES)
-@pytest.mark.parametrize("filtered", [True, False], ids=["frames_filtered", "frames_unseen"])
+@pytest.mark.parametrize("filtered", [True, in_campaign(False)], ids=["frames_filtered", "frames_unseen"])
 def test_every_path_leads_where_the_table_says(dev: SeveralManagers, family: int, filtered: bool) -> None:
     paths, table = Paths(dev, family), truth()
     table |= BRIDGED_FRAMES_FILTERED[family] if filtered else {}

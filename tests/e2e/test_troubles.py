@@ -135,6 +135,7 @@ def test_a_full_disk_of_an_agent(dev: DevCluster) -> None:
         dev.covey("service", "rm", "web", "other")
 
 
+@pytest.mark.campaign
 def test_a_full_disk_of_a_manager(dev: DevCluster) -> None:
     dev.create("web", "--publish", "8080:80", "--mode", "global", f"{dev.web}:1")
     with small_disk(dev, "m1", "40m"):

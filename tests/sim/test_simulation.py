@@ -1,4 +1,4 @@
-"""Sixty seeds of the simulation, and tests of the simulation itself. `make sim` runs tens of thousands."""
+"""Thirty seeds of the simulation, and tests of the simulation itself. `make sim` runs tens of thousands."""
 
 import logging
 from collections.abc import Callable, Iterator
@@ -14,7 +14,7 @@ from tests.sim.world import World
 
 OnCommit = Callable[[Commit, Tables], None]
 
-_RUNS, _RUNS_PER_TEST = 60, 10
+_RUNS, _RUNS_PER_TEST = 30, 10
 
 
 @pytest.fixture
