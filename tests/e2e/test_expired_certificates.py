@@ -1,5 +1,6 @@
 """Clusters that were off until their certificates had expired, mended by the commands of the how-to."""
 
+import json
 import shlex
 from collections.abc import Iterator
 from pathlib import Path
@@ -24,6 +25,11 @@ def join_command(dev: SeveralManagers) -> list[str]:
     printed = shlex.split(dev.covey(*PRINT_JOIN).strip().splitlines()[-1])[1:]
     assert (printed[:2], len(printed)) == (JOIN[:2], len(JOIN))
     return printed
+
+
+def has_started(dev: SeveralManagers, node: str) -> bool:
+    """Until then, coveyd refuses operations."""
+    return not json.loads(dev.covey(*INFO, "--format", "json", node=node))[0]["node"]["under_way"]
 
 
 def until_ready(dev: SeveralManagers, *names: str) -> None:
@@ -123,6 +129,7 @@ def test_several_managers_return_and_a_demoted_one_gains_nothing(
 
     off_for_100_days(dev, root, "m1", "m2")
     boot(dev, "m1")
+    dev.until("coveyd to have started", lambda: has_started(dev, "m1"))
     moved = address_of("m1").rpartition(".")[0] + ".201"
     dev.set_address("m1", moved, remove=address_of("m1"))
     dev.covey("init", "--force-new-cluster", "--advertise-addr", moved, node="m1", timeout_s=120)

@@ -5,6 +5,7 @@ import re
 import shlex
 import signal
 import socket
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -45,18 +46,15 @@ def until_off(dev: DevCluster, *names: str) -> None:
     dev.until(f"the clocks of {names} alone to be off", lambda: off() == list(names))
 
 
-def until_renewed(dev: DevCluster, *names: str) -> None:
-    """Wait until these nodes have certificates from more than a month in the future."""
+def until_renewed(dev: DevCluster, node: str) -> None:
+    """Set a node's clock ahead, and wait until it has a certificate from more than a month in the future."""
 
-    def begins_ns(node: str) -> int:
+    def is_from_the_future() -> bool:
         own = node_identity.load(dev.paths.state(node) / "identity")
-        assert own is not None
-        return own.not_before_ns
+        return own is not None and own.not_before_ns > time.time_ns() + 30 * DAY_S * 10**9
 
-    later_ns = begins_ns(names[0]) + 30 * DAY_S * 10**9
-    for node in names:
-        set_clock(dev, node, 75 * DAY_S)
-    dev.until("certificates from the future", lambda: min(map(begins_ns, names)) > later_ns, 180)
+    set_clock(dev, node, 75 * DAY_S)
+    dev.until(f"a certificate from the future on {node}", is_from_the_future, 180)
 
 
 def test_a_clock_that_is_off_ranks_its_node_last_until_it_is_corrected(clocks: SeveralManagers) -> None:
@@ -85,7 +83,13 @@ def test_a_cluster_goes_on_after_its_clocks_were_months_ahead(clocks: SeveralMan
     until_ready(dev, *NODES)
     assert dev.processes("web") == containers
 
-    until_renewed(dev, "m1", "w1")  # the worker takes such a certificate only if its clock is wrong too
+    # The worker takes such a certificate only if its clock is wrong too. TLS keeps the true time here, so it must have
+    # renewed before the coveyd of m1 does.
+    dev.kill("m1", "node", signal.SIGSTOP)
+    set_clock(dev, "m1", 75 * DAY_S)
+    until_renewed(dev, "w1")
+    dev.kill("m1", "node", signal.SIGCONT)
+    until_renewed(dev, "m1")
     for node in ("m1", "w1"):
         set_clock(dev, node, 0)
     nodes.power_loss(dev.paths, "w1")
