@@ -203,7 +203,10 @@ class ContainerChecker:
         for id, other in self.running.items():
             if other.node == container.node and other.task.service_id == container.task.service_id:
                 record = self.world.agent(container.node).tasks.records.get(id)
-                here += record is not None and record.goal < Goal.STOP
+                # Tasks that are to stop do not count, also those whose agent is told late because they linger.
+                here += (
+                    record is not None and record.goal < Goal.STOP and id not in self.world.lingering.began
+                )
         if here > most:
             raise InvariantViolation(
                 f"{here} tasks of {self.history.name_of(container.task.service_id)} run on {container.node}, and at most "

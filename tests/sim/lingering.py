@@ -24,9 +24,10 @@ if TYPE_CHECKING:
 
 @dataclass
 class LingerChecker:
-    """Knows until when tasks must linger."""
+    """Knows which tasks have begun to linger, and until when they must."""
 
     world: "World"
+    began: set[str] = field(default_factory=set)
     until_ms: dict[str, float] = field(default_factory=dict)
 
     def committed(self, commit: Commit, tables: Tables) -> None:
@@ -35,6 +36,7 @@ class LingerChecker:
         for change in commit.changes:
             before, after = change.before, change.after
             if isinstance(after, Task) and after.lingers and isinstance(before, Task) and not before.lingers:
+                self.began.add(after.id)
                 spec = self.world.history.revisions[after.revision_id].spec
                 self.until_ms[after.id] = now_ms + linger_of(spec).ns / 1e6
         for id, until_ms in list(self.until_ms.items()):

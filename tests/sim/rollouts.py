@@ -25,7 +25,7 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from covey.model.conditions import is_unreachable
+from covey.model.conditions import excluding, is_unreachable
 from covey.model.constraint import parse_all
 from covey.model.objects import Endpoint, Node, Revision, Service, Task
 from covey.model.specs import UpdateConfig
@@ -107,7 +107,8 @@ class RolloutChecker:
                 self._check_stops(service, stopped.get(id, []), tables)
 
     def _on_node_change(self, before: Node, after: Node, index: int) -> None:
-        if after.spec.availability is not Availability.ACTIVE or after.status.state is not NodeState.READY:
+        is_up = after.spec.availability is Availability.ACTIVE and after.status.state is NodeState.READY
+        if not is_up or excluding(after) is not None:
             for down in self.down.values():  # a global service has no slot there for now
                 for slot in [slot for slot in down if slot[2] == after.id]:
                     del down[slot]
