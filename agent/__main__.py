@@ -24,6 +24,7 @@ from agent.agent import Agent, Parts
 from agent.disk_watcher import DiskWatcher
 from agent.dns.feed_client import DnsFeed
 from agent.host_changes import AddressWatch, read_capacity, read_resources
+from agent.images.blobs import BlobStore
 from agent.images.collection import CollectionPolicy
 from agent.images.image_collector import CollectorSettings
 from agent.images.store.skopeo_images import SkopeoImages
@@ -200,6 +201,7 @@ async def _serve(config: NodeConfig) -> None:
                 condition_sources=(AddressWatch(config), prober),
                 read_resources=partial(read_resources, config),
                 note_clone=partial(_note_clone, config.run / CLONE_FILE),
+                blobs=BlobStore(config.state / "blobs"),
             )
             session = _session(config, networking, stored, rng)
             agent = Agent(parts, session, NodeTasks(_node_facts(config)), stored)

@@ -30,6 +30,7 @@ from agent.health.health_checks import Probe
 from agent.health_ports.active_tasks import ActiveTasks
 from agent.health_ports.health_port_server import HealthPortServer
 from agent.host_changes import report_resources
+from agent.images.blobs import BlobStore
 from agent.images.image_collector import CollectorSettings, ImageCollector
 from agent.images.images import Images
 from agent.local_server import LocalServer
@@ -96,6 +97,7 @@ class Parts:
     read_resources: Callable[[], Resources] | None = None
     note_clone: Callable[[str], None] = lambda _reason: None
     disks: DiskWatcher | None = None
+    blobs: BlobStore | None = None
 
 
 _CANCELLABLE: dict[type[task_events.Effect], ActionKind] = {
@@ -211,6 +213,7 @@ class Agent:
                 wait_saved=wait_saved,
                 container_removed=container_removed,
                 kept_volumes=lambda: self._kept_volumes,
+                blobs=parts.blobs,
             )
         )
 

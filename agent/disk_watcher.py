@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from covey import limits
-from covey.io.files import try_writing
+from covey.io.files import free_bytes, try_writing
 from covey.model import conditions
 from covey.model.conditions import EFFECT_EXCLUDE, EFFECT_RANK_LAST
 from covey.model.objects import NodeCondition
@@ -64,7 +64,7 @@ class DiskWatcher:
 
     def note_image_did_not_fit(self) -> None:
         """Take note that a pull has found the disk full. It leaves nothing behind, so no check would see that."""
-        self._misfit = time.monotonic(), _free_bytes(self._images)
+        self._misfit = time.monotonic(), free_bytes(self._images)
 
     def check(self, *, sync: bool = True) -> None:
         """Try each directory once. It blocks."""
@@ -97,7 +97,7 @@ class DiskWatcher:
 
     def _low(self, directory: Path) -> NodeCondition | None:
         """Describe a disk that can be written, but not by every task."""
-        free = _free_bytes(directory)
+        free = free_bytes(directory)
         if free == 0:
             cause = f"only root can still write to the disk of {directory}"
         elif directory == self._images and self._image_would_not_fit(free):
@@ -136,15 +136,6 @@ def _device(directory: Path) -> int:
         return directory.stat().st_dev
     except OSError:
         return -1
-
-
-def _free_bytes(directory: Path) -> int:
-    """What every user may still write; -1 if the file system does not say."""
-    try:
-        disk = os.statvfs(directory)
-    except OSError:
-        return -1
-    return disk.f_bavail * disk.f_frsize if disk.f_blocks else -1
 
 
 def _has_no_inodes(directory: Path) -> bool:

@@ -5,6 +5,7 @@
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
+from agent.images.blobs import BlobStore
 from agent.images.image_collector import ImageCollector
 from agent.images.images import Images
 from agent.network.networks import Networks
@@ -38,3 +39,4 @@ class NodeParts:
     wait_saved: Callable[[], Awaitable[None]] = _saved_at_once
     container_removed: Callable[[str], None] = lambda _id: None
     kept_volumes: Callable[[], VolumesToKeep] = VolumesToKeep
+    blobs: BlobStore | None = None

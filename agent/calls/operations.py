@@ -1,6 +1,7 @@
 """All operations that calls can ask for. Each part lists its own."""
 
 from .archive_operations import ArchiveOperations
+from .blob_operations import BlobOperations
 from .containers import ContainerOperations
 from .exec_operations import ExecOperations
 from .image_operations import ImageOperations
@@ -15,6 +16,7 @@ def all_operations(node: NodeParts) -> Operations:
     """Return the operations by the name of their field in `NodeCallRequest`."""
     return {
         **ArchiveOperations(node).operations(),
+        **(BlobOperations(node.blobs).operations() if node.blobs else {}),
         **ContainerOperations(node).operations(),
         **ImageOperations(node).operations(),
         **ExecOperations(node).operations(),

@@ -7,6 +7,8 @@ it at the same time.
 The implementations: `store/` uses skopeo and containers/storage below `STATE/images`. This store is our own, so that a
 `podman system prune` of a user does not reach it.
 
+`blobs.py` keeps the original layers of the images that were loaded into the cluster.
+
 Rules:
 
 * If a reference has a digest, exactly this manifest is pulled and looked up. A tag alone means what was pulled last by

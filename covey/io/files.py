@@ -70,6 +70,15 @@ def try_writing(directory: Path, size: int, *, sync: bool = False) -> OSError | 
     return None
 
 
+def free_bytes(directory: Path) -> int:
+    """What every user may still write; -1 if the file system does not say."""
+    try:
+        disk = os.statvfs(directory)
+    except OSError:
+        return -1
+    return disk.f_bavail * disk.f_frsize if disk.f_blocks else -1
+
+
 def remove(path: Path) -> None:
     """Remove a file durably. It may be missing."""
     with suppress(FileNotFoundError):

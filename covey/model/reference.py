@@ -83,6 +83,11 @@ def parse(text: str) -> Reference:
     return Reference(registry, repository, tag or ("" if digest else "latest"), digest)
 
 
+def is_digest(text: str) -> bool:
+    """Return whether this is `sha256:` and 64 hexadecimal digits."""
+    return _DIGEST.fullmatch(text) is not None
+
+
 def login_scope(key: str) -> str:
     """Return the registry or namespace for which a login is kept under `key`: a name, or a URL as Docker writes it.
 

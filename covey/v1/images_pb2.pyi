@@ -80,6 +80,36 @@ class RemoveImages(_message.Message):
     labels: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, references: _Optional[_Iterable[str]] = ..., tagged: _Optional[bool] = ..., unused_ns: _Optional[int] = ..., force: _Optional[bool] = ..., labels: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class Blob(_message.Message):
+    __slots__ = ("digest", "size")
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    SIZE_FIELD_NUMBER: _ClassVar[int]
+    digest: str
+    size: int
+    def __init__(self, digest: _Optional[str] = ..., size: _Optional[int] = ...) -> None: ...
+
+class BlobList(_message.Message):
+    __slots__ = ("blobs",)
+    BLOBS_FIELD_NUMBER: _ClassVar[int]
+    blobs: _containers.RepeatedCompositeFieldContainer[Blob]
+    def __init__(self, blobs: _Optional[_Iterable[_Union[Blob, _Mapping]]] = ...) -> None: ...
+
+class FindBlobs(_message.Message):
+    __slots__ = ("blobs", "need_room")
+    BLOBS_FIELD_NUMBER: _ClassVar[int]
+    NEED_ROOM_FIELD_NUMBER: _ClassVar[int]
+    blobs: _containers.RepeatedCompositeFieldContainer[Blob]
+    need_room: bool
+    def __init__(self, blobs: _Optional[_Iterable[_Union[Blob, _Mapping]]] = ..., need_room: _Optional[bool] = ...) -> None: ...
+
+class ReadBlob(_message.Message):
+    __slots__ = ("digest", "offset")
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    digest: str
+    offset: int
+    def __init__(self, digest: _Optional[str] = ..., offset: _Optional[int] = ...) -> None: ...
+
 class ReadDiskUsage(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...

@@ -26,7 +26,7 @@ class RequestAnswerResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class NodeCallRequest(_message.Message):
-    __slots__ = ("node_id", "task_id", "caller", "data", "end_of_input", "resize", "signal", "exec", "attach", "list_processes", "forward_port", "read_archive", "write_archive", "read_path_status", "list_containers", "stop_container", "signal_container", "read_container_log", "watch_containers", "read_usage", "wait_container", "remove_container", "list_volumes", "create_volume", "remove_volumes", "back_up_volume", "restore_volume", "digest_volume", "list_images", "pull_image", "remove_images", "read_disk_usage")
+    __slots__ = ("node_id", "task_id", "caller", "data", "end_of_input", "resize", "signal", "exec", "attach", "list_processes", "forward_port", "read_archive", "write_archive", "read_path_status", "list_containers", "stop_container", "signal_container", "read_container_log", "watch_containers", "read_usage", "wait_container", "remove_container", "list_volumes", "create_volume", "remove_volumes", "back_up_volume", "restore_volume", "digest_volume", "list_images", "pull_image", "remove_images", "read_disk_usage", "find_blobs", "write_blob", "read_blob")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     CALLER_FIELD_NUMBER: _ClassVar[int]
@@ -59,6 +59,9 @@ class NodeCallRequest(_message.Message):
     PULL_IMAGE_FIELD_NUMBER: _ClassVar[int]
     REMOVE_IMAGES_FIELD_NUMBER: _ClassVar[int]
     READ_DISK_USAGE_FIELD_NUMBER: _ClassVar[int]
+    FIND_BLOBS_FIELD_NUMBER: _ClassVar[int]
+    WRITE_BLOB_FIELD_NUMBER: _ClassVar[int]
+    READ_BLOB_FIELD_NUMBER: _ClassVar[int]
     node_id: str
     task_id: str
     caller: str
@@ -91,14 +94,17 @@ class NodeCallRequest(_message.Message):
     pull_image: _images_pb2.PullImage
     remove_images: _images_pb2.RemoveImages
     read_disk_usage: _images_pb2.ReadDiskUsage
-    def __init__(self, node_id: _Optional[str] = ..., task_id: _Optional[str] = ..., caller: _Optional[str] = ..., data: _Optional[bytes] = ..., end_of_input: _Optional[_Union[EndOfInput, _Mapping]] = ..., resize: _Optional[_Union[_exec_pb2.TerminalSize, _Mapping]] = ..., signal: _Optional[int] = ..., exec: _Optional[_Union[_exec_pb2.Exec, _Mapping]] = ..., attach: _Optional[_Union[_exec_pb2.Attach, _Mapping]] = ..., list_processes: _Optional[_Union[_exec_pb2.ListProcesses, _Mapping]] = ..., forward_port: _Optional[_Union[_port_forwarding_pb2.ForwardPort, _Mapping]] = ..., read_archive: _Optional[_Union[_archives_pb2.ReadArchive, _Mapping]] = ..., write_archive: _Optional[_Union[_archives_pb2.WriteArchive, _Mapping]] = ..., read_path_status: _Optional[_Union[_archives_pb2.ReadPathStatus, _Mapping]] = ..., list_containers: _Optional[_Union[_containers_pb2.ListContainers, _Mapping]] = ..., stop_container: _Optional[_Union[_containers_pb2.StopContainer, _Mapping]] = ..., signal_container: _Optional[_Union[_containers_pb2.SignalContainer, _Mapping]] = ..., read_container_log: _Optional[_Union[_containers_pb2.ReadContainerLog, _Mapping]] = ..., watch_containers: _Optional[_Union[_containers_pb2.WatchContainers, _Mapping]] = ..., read_usage: _Optional[_Union[_usage_pb2.ReadUsage, _Mapping]] = ..., wait_container: _Optional[_Union[_containers_pb2.WaitContainer, _Mapping]] = ..., remove_container: _Optional[_Union[_containers_pb2.RemoveContainer, _Mapping]] = ..., list_volumes: _Optional[_Union[_volumes_pb2.ListVolumes, _Mapping]] = ..., create_volume: _Optional[_Union[_volumes_pb2.CreateVolume, _Mapping]] = ..., remove_volumes: _Optional[_Union[_volumes_pb2.RemoveVolumes, _Mapping]] = ..., back_up_volume: _Optional[_Union[_volumes_pb2.BackUpVolume, _Mapping]] = ..., restore_volume: _Optional[_Union[_volumes_pb2.RestoreVolume, _Mapping]] = ..., digest_volume: _Optional[_Union[_volumes_pb2.DigestVolume, _Mapping]] = ..., list_images: _Optional[_Union[_images_pb2.ListImages, _Mapping]] = ..., pull_image: _Optional[_Union[_images_pb2.PullImage, _Mapping]] = ..., remove_images: _Optional[_Union[_images_pb2.RemoveImages, _Mapping]] = ..., read_disk_usage: _Optional[_Union[_images_pb2.ReadDiskUsage, _Mapping]] = ...) -> None: ...
+    find_blobs: _images_pb2.FindBlobs
+    write_blob: _images_pb2.Blob
+    read_blob: _images_pb2.ReadBlob
+    def __init__(self, node_id: _Optional[str] = ..., task_id: _Optional[str] = ..., caller: _Optional[str] = ..., data: _Optional[bytes] = ..., end_of_input: _Optional[_Union[EndOfInput, _Mapping]] = ..., resize: _Optional[_Union[_exec_pb2.TerminalSize, _Mapping]] = ..., signal: _Optional[int] = ..., exec: _Optional[_Union[_exec_pb2.Exec, _Mapping]] = ..., attach: _Optional[_Union[_exec_pb2.Attach, _Mapping]] = ..., list_processes: _Optional[_Union[_exec_pb2.ListProcesses, _Mapping]] = ..., forward_port: _Optional[_Union[_port_forwarding_pb2.ForwardPort, _Mapping]] = ..., read_archive: _Optional[_Union[_archives_pb2.ReadArchive, _Mapping]] = ..., write_archive: _Optional[_Union[_archives_pb2.WriteArchive, _Mapping]] = ..., read_path_status: _Optional[_Union[_archives_pb2.ReadPathStatus, _Mapping]] = ..., list_containers: _Optional[_Union[_containers_pb2.ListContainers, _Mapping]] = ..., stop_container: _Optional[_Union[_containers_pb2.StopContainer, _Mapping]] = ..., signal_container: _Optional[_Union[_containers_pb2.SignalContainer, _Mapping]] = ..., read_container_log: _Optional[_Union[_containers_pb2.ReadContainerLog, _Mapping]] = ..., watch_containers: _Optional[_Union[_containers_pb2.WatchContainers, _Mapping]] = ..., read_usage: _Optional[_Union[_usage_pb2.ReadUsage, _Mapping]] = ..., wait_container: _Optional[_Union[_containers_pb2.WaitContainer, _Mapping]] = ..., remove_container: _Optional[_Union[_containers_pb2.RemoveContainer, _Mapping]] = ..., list_volumes: _Optional[_Union[_volumes_pb2.ListVolumes, _Mapping]] = ..., create_volume: _Optional[_Union[_volumes_pb2.CreateVolume, _Mapping]] = ..., remove_volumes: _Optional[_Union[_volumes_pb2.RemoveVolumes, _Mapping]] = ..., back_up_volume: _Optional[_Union[_volumes_pb2.BackUpVolume, _Mapping]] = ..., restore_volume: _Optional[_Union[_volumes_pb2.RestoreVolume, _Mapping]] = ..., digest_volume: _Optional[_Union[_volumes_pb2.DigestVolume, _Mapping]] = ..., list_images: _Optional[_Union[_images_pb2.ListImages, _Mapping]] = ..., pull_image: _Optional[_Union[_images_pb2.PullImage, _Mapping]] = ..., remove_images: _Optional[_Union[_images_pb2.RemoveImages, _Mapping]] = ..., read_disk_usage: _Optional[_Union[_images_pb2.ReadDiskUsage, _Mapping]] = ..., find_blobs: _Optional[_Union[_images_pb2.FindBlobs, _Mapping]] = ..., write_blob: _Optional[_Union[_images_pb2.Blob, _Mapping]] = ..., read_blob: _Optional[_Union[_images_pb2.ReadBlob, _Mapping]] = ...) -> None: ...
 
 class EndOfInput(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class NodeCallResponse(_message.Message):
-    __slots__ = ("call_id", "data", "error_data", "end", "exec_started", "exited", "processes", "port_status", "path_status", "archive_written", "containers", "log_lines", "container_event", "usage", "volumes", "removed", "volume_digest", "images", "pull_progress", "disk_usage")
+    __slots__ = ("call_id", "data", "error_data", "end", "exec_started", "exited", "processes", "port_status", "path_status", "archive_written", "containers", "log_lines", "container_event", "usage", "volumes", "removed", "volume_digest", "images", "pull_progress", "disk_usage", "missing_blobs")
     CALL_ID_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
     ERROR_DATA_FIELD_NUMBER: _ClassVar[int]
@@ -119,6 +125,7 @@ class NodeCallResponse(_message.Message):
     IMAGES_FIELD_NUMBER: _ClassVar[int]
     PULL_PROGRESS_FIELD_NUMBER: _ClassVar[int]
     DISK_USAGE_FIELD_NUMBER: _ClassVar[int]
+    MISSING_BLOBS_FIELD_NUMBER: _ClassVar[int]
     call_id: str
     data: bytes
     error_data: bytes
@@ -139,7 +146,8 @@ class NodeCallResponse(_message.Message):
     images: _images_pb2.ImageList
     pull_progress: _images_pb2.PullProgress
     disk_usage: _images_pb2.DiskUsage
-    def __init__(self, call_id: _Optional[str] = ..., data: _Optional[bytes] = ..., error_data: _Optional[bytes] = ..., end: _Optional[_Union[CallEnd, _Mapping]] = ..., exec_started: _Optional[_Union[_exec_pb2.ExecStarted, _Mapping]] = ..., exited: _Optional[_Union[_exec_pb2.Exited, _Mapping]] = ..., processes: _Optional[_Union[_exec_pb2.ProcessList, _Mapping]] = ..., port_status: _Optional[_Union[_port_forwarding_pb2.PortStatus, _Mapping]] = ..., path_status: _Optional[_Union[_archives_pb2.PathStatus, _Mapping]] = ..., archive_written: _Optional[_Union[_archives_pb2.ArchiveWritten, _Mapping]] = ..., containers: _Optional[_Union[_containers_pb2.ContainerList, _Mapping]] = ..., log_lines: _Optional[_Union[_containers_pb2.LogLines, _Mapping]] = ..., container_event: _Optional[_Union[_containers_pb2.ContainerEvent, _Mapping]] = ..., usage: _Optional[_Union[_usage_pb2.UsageSamples, _Mapping]] = ..., volumes: _Optional[_Union[_volumes_pb2.VolumeList, _Mapping]] = ..., removed: _Optional[_Union[_volumes_pb2.Removed, _Mapping]] = ..., volume_digest: _Optional[_Union[_volumes_pb2.VolumeDigest, _Mapping]] = ..., images: _Optional[_Union[_images_pb2.ImageList, _Mapping]] = ..., pull_progress: _Optional[_Union[_images_pb2.PullProgress, _Mapping]] = ..., disk_usage: _Optional[_Union[_images_pb2.DiskUsage, _Mapping]] = ...) -> None: ...
+    missing_blobs: _images_pb2.BlobList
+    def __init__(self, call_id: _Optional[str] = ..., data: _Optional[bytes] = ..., error_data: _Optional[bytes] = ..., end: _Optional[_Union[CallEnd, _Mapping]] = ..., exec_started: _Optional[_Union[_exec_pb2.ExecStarted, _Mapping]] = ..., exited: _Optional[_Union[_exec_pb2.Exited, _Mapping]] = ..., processes: _Optional[_Union[_exec_pb2.ProcessList, _Mapping]] = ..., port_status: _Optional[_Union[_port_forwarding_pb2.PortStatus, _Mapping]] = ..., path_status: _Optional[_Union[_archives_pb2.PathStatus, _Mapping]] = ..., archive_written: _Optional[_Union[_archives_pb2.ArchiveWritten, _Mapping]] = ..., containers: _Optional[_Union[_containers_pb2.ContainerList, _Mapping]] = ..., log_lines: _Optional[_Union[_containers_pb2.LogLines, _Mapping]] = ..., container_event: _Optional[_Union[_containers_pb2.ContainerEvent, _Mapping]] = ..., usage: _Optional[_Union[_usage_pb2.UsageSamples, _Mapping]] = ..., volumes: _Optional[_Union[_volumes_pb2.VolumeList, _Mapping]] = ..., removed: _Optional[_Union[_volumes_pb2.Removed, _Mapping]] = ..., volume_digest: _Optional[_Union[_volumes_pb2.VolumeDigest, _Mapping]] = ..., images: _Optional[_Union[_images_pb2.ImageList, _Mapping]] = ..., pull_progress: _Optional[_Union[_images_pb2.PullProgress, _Mapping]] = ..., disk_usage: _Optional[_Union[_images_pb2.DiskUsage, _Mapping]] = ..., missing_blobs: _Optional[_Union[_images_pb2.BlobList, _Mapping]] = ...) -> None: ...
 
 class CallEnd(_message.Message):
     __slots__ = ("error", "message")
