@@ -273,6 +273,7 @@ bootstrap_host_burst = 20  # a join takes two requests
 bootstrap_host_requests_per_s = 2
 bootstrap_burst = 400
 bootstrap_requests_per_s = 100
+join_wait_s = 1_200.0  # how long a join waits for these; enough for 1,000 hosts behind one address
 bootstrap_request_bytes_max = 64 * 1024
 bootstrap_streams_max = 8  # per connection
 bootstrap_idle_ms = 10_000

@@ -6,7 +6,9 @@ import asyncio
 import logging
 import ssl
 import time
+from collections.abc import Callable
 from contextlib import suppress
+from random import SystemRandom
 
 from msgspec import Struct
 
@@ -28,7 +30,9 @@ from covey.model.address import join_host_port
 from covey.model.states import Availability, NodeRole
 from covey.v1 import bootstrap_pb2, ca_pb2, control_pb2, dispatcher_pb2, types_pb2
 from covey.wire.channel import connect_bootstrap, connect_control
+from covey.wire.method import RequestT, ResponseT, Unary
 from covey.wire.services import (
+    TOO_MANY_JOINS,
     BootstrapService,
     ControlService,
     DispatcherService,
@@ -40,6 +44,7 @@ from .addresses import manager_address
 
 ASK_TIMEOUT_S = 5.0  # for a manager to show that it is there
 FORMER_ADDRESS_TIMEOUT_S = 1.5  # usually nothing answers there, and the node is silent meanwhile
+JOIN_PAUSE_S_MAX = 30.0
 
 log = logging.getLogger(__name__)
 
@@ -59,27 +64,32 @@ async def join(
 
     The bootstrap port is the one after the control port. First this fetches the root certificate, over a connection
     that is not authenticated, and compares it with the digest in the token. The token itself is only sent
-    over a connection that this root certificate authenticates.
+    over a connection that this root certificate authenticates. It waits out the manager's rate limit.
     """
     token = parse_token(token_text)
     host, control_port = manager_address(address, limits.control_port)
     target = join_host_port(host, control_port + 1)
     shown = await _shown_certificate(host, control_port + 1)
-    root_pem = await _root_of_token(token, host, target, shown)
-    request = bootstrap_pb2.IssueNodeCertificateRequest(
-        signing_request_pem=create_request(key_pem).decode(),
-        token=str(token),
-        hostname=node_name,
-        availability=types_pb2.Availability.Name(availability),
-        feature_level=FEATURE_LEVEL,
-        now_ns=time.time_ns(),
-    )
-    async with connect_bootstrap(target, root_pem) as verified:
-        try:
-            issued = await verified.call(BootstrapService.issue_node_certificate, request)
-        except Unavailable:  # only the answer may be lost
-            await cancel_join(token_text, address, key_pem, root_pem)
-            raise
+    began_s = time.monotonic()
+    root_pem = await _root_of_token(token, host, target, shown, began_s)
+
+    def request() -> bootstrap_pb2.IssueNodeCertificateRequest:
+        return bootstrap_pb2.IssueNodeCertificateRequest(
+            signing_request_pem=create_request(key_pem).decode(),
+            token=str(token),
+            hostname=node_name,
+            availability=types_pb2.Availability.Name(availability),
+            feature_level=FEATURE_LEVEL,
+            now_ns=time.time_ns(),
+        )
+
+    try:
+        issued = await _ask_in_turn(
+            target, root_pem, BootstrapService.issue_node_certificate, request, began_s
+        )
+    except Unavailable:  # only the answer may be lost
+        await cancel_join(token_text, address, key_pem, root_pem)
+        raise
     try:
         identity = _issued(
             target, key_pem, issued.certificate_pem, root_pem + issued.other_roots_pem.encode()
@@ -112,17 +122,20 @@ async def rejoin(token_text: str, address: str, own: NodeIdentity) -> tuple[Node
     host, control_port = manager_address(address, limits.control_port)
     target = join_host_port(host, control_port + 1)
     shown = await _shown_certificate(host, control_port + 1)
-    root_pem = await _root_of_token(token, host, target, shown)
+    began_s = time.monotonic()
+    root_pem = await _root_of_token(token, host, target, shown, began_s)
     node_id, cluster_id = own.identity.node_id, own.identity.cluster_id
     _require_own_cluster(own, host, shown)
-    request = bootstrap_pb2.ReissueNodeCertificateRequest(
-        signing_request_pem=create_request(own.key_pem).decode(),
-        token=str(token),
-        node_id=node_id,
-        now_ns=time.time_ns(),
-    )
-    async with connect_bootstrap(target, root_pem) as verified:
-        issued = await verified.call(BootstrapService.reissue_node_certificate, request)
+
+    def request() -> bootstrap_pb2.ReissueNodeCertificateRequest:
+        return bootstrap_pb2.ReissueNodeCertificateRequest(
+            signing_request_pem=create_request(own.key_pem).decode(),
+            token=str(token),
+            node_id=node_id,
+            now_ns=time.time_ns(),
+        )
+
+    issued = await _ask_in_turn(target, root_pem, BootstrapService.reissue_node_certificate, request, began_s)
     renewed = _issued(target, own.key_pem, issued.certificate_pem, root_pem + issued.other_roots_pem.encode())
     if (renewed.identity.node_id, renewed.identity.cluster_id) != (node_id, cluster_id):
         raise Unauthenticated(f"{target} sent the certificate of another node: {renewed.identity}")
@@ -170,13 +183,38 @@ async def is_own_manager(identity: NodeIdentity, address: str) -> bool:
     return told.answered_by == identity.identity.node_id
 
 
-async def _root_of_token(token: JoinToken, host: str, target: str, shown: bytes) -> bytes:
+async def _ask_in_turn(
+    target: str,
+    trusted_pem: bytes,
+    method: Unary[RequestT, ResponseT],
+    request: Callable[[], RequestT],
+    began_s: float,
+) -> ResponseT:
+    """Ask on the bootstrap port, and again while the rate limit refuses: hosts behind one address share it.
+
+    The longer a host has waited, the more others are waiting, and the longer it pauses.
+    """
+    while True:
+        try:
+            async with connect_bootstrap(target, trusted_pem) as channel:
+                return await channel.call(method, request())
+        except ResourceExhausted as error:
+            if not str(error).startswith(TOO_MANY_JOINS):
+                raise
+            waited_s = time.monotonic() - began_s
+            if waited_s >= limits.join_wait_s:
+                raise ResourceExhausted(
+                    f"{target} has had {TOO_MANY_JOINS} for {waited_s:.0f} s; its log names the address from which "
+                    "they come; try again when fewer hosts are joining"
+                ) from error
+        await asyncio.sleep(SystemRandom().uniform(0, min(1 + waited_s / 2, JOIN_PAUSE_S_MAX)))
+
+
+async def _root_of_token(token: JoinToken, host: str, target: str, shown: bytes, began_s: float) -> bytes:
     """Fetch the root certificate from the server that has `shown` its own, and compare it with the token."""
     _require_valid_now(target, shown)
-    async with connect_bootstrap(target, shown) as unverified:
-        answer = await unverified.call(
-            BootstrapService.get_root_certificate, bootstrap_pb2.GetRootCertificateRequest()
-        )
+    method, request = BootstrapService.get_root_certificate, bootstrap_pb2.GetRootCertificateRequest
+    answer = await _ask_in_turn(target, shown, method, request, began_s)
     root_pem = answer.certificate_pem.encode()
     try:
         digest = root_digest(root_pem)

@@ -167,7 +167,7 @@ class DaemonClient:
             availability=types_pb2.Availability.Name(availability),
         )
         answer = await self._channel.call(
-            NodeDaemonService.join, request, timeout_s=limits.membership_timeout_s
+            NodeDaemonService.join, request, timeout_s=limits.membership_timeout_s + limits.join_wait_s
         )
         return from_message(answer, Joined)
 

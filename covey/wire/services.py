@@ -181,6 +181,10 @@ class RaftService:
     join_raft = Unary(name, "JoinRaft", raft_pb2.JoinRaftRequest, raft_pb2.JoinRaftResponse, MANAGERS)
 
 
+TOO_MANY_JOINS = "too many requests to join the cluster"
+"""How the bootstrap port's rate limit begins its refusal, in every release. Hosts that read it ask again."""
+
+
 class BootstrapService:
     """Issues certificates to hosts that join. It has its own port and a rate limit."""
 

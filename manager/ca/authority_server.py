@@ -10,12 +10,13 @@ from typing import Protocol, TypeVar
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, ResourceExhausted
 from covey.identity import Identity, RootAuthority, node_id_of, read_certificate, sign_request
+from covey.io.logs import RepeatFilter
 from covey.model.objects import Cluster
 from covey.model.root_rotation import certificates_pem, other_roots
 from covey.model.states import Availability
 from covey.v1 import bootstrap_pb2, ca_pb2, types_pb2
 from covey.wire.method import Binding, Caller, bind
-from covey.wire.services import BootstrapService, NodeCaService, StoreKeepingService
+from covey.wire.services import TOO_MANY_JOINS, BootstrapService, NodeCaService, StoreKeepingService
 from manager.store.draft import Draft
 from manager.store.view import View
 
@@ -69,6 +70,7 @@ class AuthorityServer:
         self._managers = managers
         self._store_access = store_access
         self._clock_s = clock_s
+        self._refusals = RepeatFilter()
         self._limit = RateLimit(
             host_burst=limits.bootstrap_host_burst,
             host_per_s=limits.bootstrap_host_requests_per_s,
@@ -207,8 +209,9 @@ class AuthorityServer:
     def limit_rate(self, caller: Caller) -> None:
         """Raise `ResourceExhausted` if the caller asks too often."""
         if not self._limit.admits(caller.host, int(self._clock_s() * 1000)):
-            log.warning("refused a request from %s: it asks for certificates too often", caller.host)
-            raise ResourceExhausted("too many requests to join the cluster; wait a few seconds and try again")
+            if self._refusals.is_new(TOO_MANY_JOINS):
+                log.warning("%s; hosts have to wait, among them %s", TOO_MANY_JOINS, caller.host)
+            raise ResourceExhausted(f"{TOO_MANY_JOINS}; wait a few seconds and try again")
 
 
 def _availability(number: int) -> Availability:

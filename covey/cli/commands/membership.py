@@ -150,6 +150,8 @@ def join(host: Host, /, manager: str, token: str, **options: Any) -> None:
 
     On a node whose certificate has expired, this gets a new one, and the managers' addresses. The node keeps its id,
     role, labels, availability and volumes.
+
+    If many hosts join at once, this waits for its turn: hosts behind one address join at about one a second.
     """
 
     async def work() -> None:

@@ -27,7 +27,7 @@ from covey.v1 import bootstrap_pb2
 from covey.wire.channel import connect_bootstrap
 from covey.wire.method import Caller, bind
 from covey.wire.server import Server, serve_bootstrap, serve_control
-from covey.wire.services import BootstrapService
+from covey.wire.services import TOO_MANY_JOINS, BootstrapService
 from manager.ca import AuthorityServer, join_token, rotate_token
 from manager.ca.admission import get_cluster
 from manager.store.draft import Draft
@@ -35,6 +35,7 @@ from manager.store.store import Store
 from node import manager_client
 from node.new_cluster import NewCluster, cluster_spec, create_cluster
 from tests.support.store_alone import open_alone
+from tests.support.waiting import until
 
 
 def founded(seed: int = 7) -> NewCluster:
@@ -254,6 +255,35 @@ def test_requests_from_one_address_are_limited(tmp_path: Path) -> None:
                 await channel.call(BootstrapService.get_root_certificate, request)
 
     with_authority(tmp_path, body, clock_s=lambda: sum(clock))
+
+
+def test_hosts_behind_one_address_wait_for_their_turn(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    clock = [100.0]
+    hosts = limits.bootstrap_host_burst // 2 + 3
+
+    async def body(authority: Authority) -> None:
+        joins = asyncio.gather(*(authority.join() for _ in range(hosts)))
+        await until(lambda: TOO_MANY_JOINS in caplog.text)
+        assert not joins.done()
+        clock.append(10.0)
+        assert len({joined.identity.identity.node_id for joined in await joins}) == hosts
+
+    with_authority(tmp_path, body, clock_s=lambda: sum(clock))
+    assert caplog.text.count(TOO_MANY_JOINS) == 1
+
+
+def test_a_join_does_not_wait_forever(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "bootstrap_host_burst", 1)
+    monkeypatch.setattr(limits, "join_wait_s", 0.0)
+
+    async def body(authority: Authority) -> None:
+        with pytest.raises(ResourceExhausted, match="try again when fewer hosts are joining"):
+            await authority.join()
+        assert len(list(authority.store.all(Node))) == 1
+
+    with_authority(tmp_path, body, clock_s=lambda: 0.0)
 
 
 def test_a_renewed_certificate_has_the_current_lifetime(tmp_path: Path) -> None:
