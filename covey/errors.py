@@ -66,6 +66,10 @@ class Interrupted(Unavailable):
     """The request was sent, but there was no response. It may or may not have been carried out."""
 
 
+class Unsupported(Unavailable):
+    """The other side does not know the request: it runs an older release."""
+
+
 class PeerFault(CoveyError):
     """A peer violated the protocol."""
 

@@ -11,7 +11,8 @@ field, member of an enumeration, kind of object, or format of the log:
 * 1: release 0.1.0.
 * 2: release 0.2.0. Besides the fields with `since=2`: secrets and configs, and managers read log entries that have new
   tasks as columns.
-* 3: not released yet. Besides the fields with `since=3`: the locations of volumes, which agents of this level report.
+* 3: not released yet. Besides the fields with `since=3`: the locations of volumes, which agents of this level report,
+  and the images that the cluster keeps.
 """
 
 from collections.abc import Iterable, Sequence
@@ -23,6 +24,7 @@ from msgspec.structs import replace
 from covey.model.objects import (
     ClientCertificate,
     Cluster,
+    ClusterImage,
     FileContent,
     Node,
     Revision,
@@ -39,7 +41,7 @@ S = TypeVar("S", bound=Struct)
 FEATURE_LEVEL = 3
 """The level of this release."""
 
-KINDS_SINCE: dict[type[Struct], int] = {StoredFile: 2, FileContent: 2, VolumeLocation: 3}
+KINDS_SINCE: dict[type[Struct], int] = {StoredFile: 2, FileContent: 2, VolumeLocation: 3, ClusterImage: 3}
 """The levels of the kinds of objects that the first release did not have."""
 
 
@@ -69,6 +71,7 @@ LINGERING = _feature(Task, "lingers", "tasks that linger")
 DOCKER_SETTINGS = _feature(ClusterSpec, "docker", "settings of the cluster that have no effect")
 DOCKER_WORDING = _feature(Revision, "docker_wording", "how Docker's clients wrote a spec")
 VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volumes")
+CLUSTER_IMAGES = Feature(KINDS_SINCE[ClusterImage], "images that the cluster keeps")
 
 
 def cluster_level(clusters: Iterable[Cluster]) -> int:

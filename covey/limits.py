@@ -121,6 +121,19 @@ agent_starting_wait_s = (
 )
 node_call_attempts = 5  # until the caller is told that the node does not answer
 
+# --- images that the cluster keeps -------------------------------------------------------------------
+cluster_image_copies = 3  # nodes that hold the blobs of an image
+cluster_image_copies_min = 2  # of them have it before a load is acknowledged
+cluster_image_grace_s = 60.0  # how long an image stays after nothing refers to it, or its load has died
+cluster_image_holder_down_s = 30.0  # how long a holder may be down before another node gets a copy
+cluster_image_check_s = 30.0  # how often holders check that they have their blobs, and remove the others
+cluster_image_stall_s = 30.0  # how long a holder may send nothing; then the next one is asked
+cluster_images_max = 2_000
+cluster_image_names_max = 100  # of one image
+cluster_image_record_bytes_max = (
+    256 * 1024
+)  # what the log has of one image: its labels and the digests of its layers
+
 # --- images on nodes ---------------------------------------------------------------------------------
 image_disk_high_percent = 85  # above this, unused images are removed; this and the next two as in Kubernetes
 image_disk_low_percent = 80

@@ -17,6 +17,7 @@ from covey.errors import Corrupt
 from covey.io import files, host_key
 from covey.model.objects import (
     Cluster,
+    ClusterImage,
     Endpoint,
     FileContent,
     Network,
@@ -60,6 +61,7 @@ class ClusterContent(Part, frozen=True):
     files: tuple[StoredFile, ...] = ()
     contents: tuple[FileContent, ...] = ()
     volumes: tuple[VolumeLocation, ...] = ()
+    images: tuple[ClusterImage, ...] = ()
 
     def objects(self) -> Iterator[Object]:
         """Give all objects, the cluster last."""
@@ -72,6 +74,7 @@ class ClusterContent(Part, frozen=True):
         yield from self.files
         yield from self.contents
         yield from self.volumes
+        yield from self.images
         yield self.cluster
 
 
@@ -101,6 +104,7 @@ def content_of(cluster: Cluster, objects: Sequence[Object]) -> ClusterContent:
         files=of(StoredFile),
         contents=of(FileContent),
         volumes=of(VolumeLocation),
+        images=of(ClusterImage),
     )
 
 

@@ -563,6 +563,51 @@ def location_id(node_id: str, name: str) -> str:
     return f"{node_id}.{name}"
 
 
+class ImageBlob(Part, frozen=True):
+    """A manifest, configuration or layer, as a registry would store it."""
+
+    digest: str = ""
+    size_bytes: int = 0
+
+
+class ClusterImage(Part, frozen=True):
+    """An image of one platform that the cluster keeps. Its id is the digest of its manifest.
+
+    `holders` are the nodes that have all of its blobs, and `receivers` those that are getting them. A load in progress
+    keeps raising `renewals`. A `nameless` one was loaded without a name, and stays until it gets one or is removed.
+    """
+
+    id: str = ""
+    meta: Meta = Meta()
+    names: tuple[str, ...] = ()
+    media_type: str = ""
+    manifest: ImageBlob = ImageBlob()
+    config: ImageBlob = ImageBlob()
+    layers: tuple[ImageBlob, ...] = ()
+    platform: Platform = Platform()
+    created_ns: int = 0
+    labels: dict[str, str] = {}
+    holders: tuple[str, ...] = ()
+    receivers: tuple[str, ...] = ()
+    renewals: int = 0
+    nameless: bool = False
+
+    @property
+    def blobs(self) -> tuple[ImageBlob, ...]:
+        """The manifest, the configuration and the layers, each once."""
+        return tuple(dict.fromkeys((self.manifest, self.config, *self.layers)))
+
+    @property
+    def size_bytes(self) -> int:
+        """The size of all blobs."""
+        return sum(blob.size_bytes for blob in self.blobs)
+
+    @property
+    def title(self) -> str:
+        """What messages call it: its first name, or else the beginning of its digest."""
+        return self.names[0] if self.names else self.id[: len("sha256:") + 12]
+
+
 Object = (
     Cluster
     | Node
@@ -574,6 +619,7 @@ Object = (
     | StoredFile
     | FileContent
     | VolumeLocation
+    | ClusterImage
 )
 
 KINDS: tuple[type[Object], ...] = (
@@ -587,4 +633,5 @@ KINDS: tuple[type[Object], ...] = (
     StoredFile,
     FileContent,
     VolumeLocation,
+    ClusterImage,
 )

@@ -61,10 +61,7 @@ def parse(text: str) -> Reference:
     rest, at, digest = text.partition("@")
     if at:
         _require(_DIGEST, digest, "digest", text)
-    first, slash, remainder = rest.partition("/")
-    registry = ""
-    if slash and ("." in first or ":" in first or first == "localhost" or first != first.lower()):
-        registry, rest = first, remainder
+    registry, rest = split_registry(rest)
     repository, colon, tag = rest.partition(":")
     if colon:
         _require(_TAG, tag, "tag", text)
@@ -86,6 +83,14 @@ def parse(text: str) -> Reference:
 def is_digest(text: str) -> bool:
     """Return whether this is `sha256:` and 64 hexadecimal digits."""
     return _DIGEST.fullmatch(text) is not None
+
+
+def split_registry(name: str) -> tuple[str, str]:
+    """Split a name without a digest into its registry, which is empty if none is written, and the rest."""
+    first, slash, rest = name.partition("/")
+    if slash and ("." in first or ":" in first or first == "localhost" or first != first.lower()):
+        return first, rest
+    return "", name
 
 
 def login_scope(key: str) -> str:

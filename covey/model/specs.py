@@ -216,7 +216,7 @@ class ContainerSpec(Spec, frozen=True):
     and `args` its command, as in `docker service create`. With `tty`, all output is stdout.
     `shm_bytes` is the size of /dev/shm, 0 the default of 64 MiB.
     `seccomp_profile` is the text of a profile (JSON), and `apparmor_profile` the name of one that the node has, or
-    `unconfined`; if empty, the default profile is used.
+    `unconfined`; if empty, the default profile is used. Managers set `image_from_cluster` if the cluster keeps the image.
     """
 
     image: str = ""
@@ -257,6 +257,7 @@ class ContainerSpec(Spec, frozen=True):
     seccomp_profile: Annotated[str, Option(since=2)] = ""
     apparmor_profile: Annotated[str, Option(since=2)] = ""
     pull: Annotated[PullPolicy, Option(since=2)] = PullPolicy.MISSING
+    image_from_cluster: Annotated[bool, Option(since=3, label="image-from-cluster")] = False
 
 
 class GenericResource(Spec, frozen=True):

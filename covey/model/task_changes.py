@@ -19,7 +19,9 @@ def needs_new_tasks(old: ServiceSpec, new: ServiceSpec) -> bool:
 
 
 def _container_part(task: TaskSpec) -> TaskSpec:
-    container: ContainerSpec = replace(task.container, registry_auth=None, pull=PullPolicy.MISSING)
+    container: ContainerSpec = replace(
+        task.container, registry_auth=None, pull=PullPolicy.MISSING, image_from_cluster=False
+    )
     networks = tuple(replace(each, aliases=()) for each in task.networks)
     return replace(
         task, container=container, networks=networks, placement=Placement(), restart=RestartPolicy()

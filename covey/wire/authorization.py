@@ -10,7 +10,7 @@ import re
 from google.protobuf.message import Message
 
 from covey.errors import PermissionDenied, Unauthenticated
-from covey.v1 import control_pb2, node_calls_pb2, types_pb2
+from covey.v1 import cluster_images_pb2, control_pb2, node_calls_pb2, types_pb2
 
 from .method import Caller, Method, Role
 
@@ -73,6 +73,8 @@ def _beyond_viewers(request: Message | None) -> str:
             return "" if kind in _VIEWER_NODE_CALLS else kind.replace("_", " ")
         case control_pb2.ListFilesRequest() | control_pb2.GetFileRequest():
             return "" if request.kind == types_pb2.FILE_KIND_CONFIG else "access to secrets"
+        case cluster_images_pb2.ReadImageBlobRequest():
+            return "reading the layers of an image" if request.blob_digest else ""
         case control_pb2.AuditClusterRequest():
             plain = request == control_pb2.AuditClusterRequest(nodes=request.nodes)
             return "" if plain else "an audit that repairs or describes hosts"

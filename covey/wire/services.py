@@ -8,6 +8,7 @@ from typing import Any
 from covey.v1 import (
     bootstrap_pb2,
     ca_pb2,
+    cluster_images_pb2,
     dispatcher_pb2,
     logs_pb2,
     node_calls_pb2,
@@ -21,6 +22,7 @@ from .method import (
     LOCAL,
     MANAGERS,
     NODES,
+    OPERATORS,
     READERS,
     Bidirectional,
     ClientStream,
@@ -150,6 +152,67 @@ class NodeCallBrokerService:
     )
 
 
+class ClusterImagesService:
+    """The images that the cluster keeps."""
+
+    name = "covey.v1.ClusterImages"
+    list_cluster_images = ServerStream(
+        name,
+        "ListClusterImages",
+        cluster_images_pb2.ListClusterImagesRequest,
+        cluster_images_pb2.ListClusterImagesResponse,
+        READERS,
+        ServedBy.UP_TO_DATE,
+    )
+    begin_image_load = Unary(
+        name,
+        "BeginImageLoad",
+        cluster_images_pb2.BeginImageLoadRequest,
+        cluster_images_pb2.BeginImageLoadResponse,
+        OPERATORS,
+    )
+    finish_image_load = Unary(
+        name,
+        "FinishImageLoad",
+        cluster_images_pb2.FinishImageLoadRequest,
+        cluster_images_pb2.FinishImageLoadResponse,
+        OPERATORS,
+    )
+    tag_image = Unary(
+        name, "TagImage", cluster_images_pb2.TagImageRequest, cluster_images_pb2.TagImageResponse, OPERATORS
+    )
+    untag_image = Unary(
+        name,
+        "UntagImage",
+        cluster_images_pb2.UntagImageRequest,
+        cluster_images_pb2.UntagImageResponse,
+        OPERATORS,
+    )
+    read_image_blob = ServerStream(
+        name,
+        "ReadImageBlob",
+        cluster_images_pb2.ReadImageBlobRequest,
+        cluster_images_pb2.ReadImageBlobResponse,
+        READERS | NODES,
+        ServedBy.ANY,
+    )
+    list_held_images = ServerStream(
+        name,
+        "ListHeldImages",
+        cluster_images_pb2.ListHeldImagesRequest,
+        cluster_images_pb2.ListHeldImagesResponse,
+        NODES,
+        ServedBy.UP_TO_DATE,
+    )
+    report_lost_images = Unary(
+        name,
+        "ReportLostImages",
+        cluster_images_pb2.ReportLostImagesRequest,
+        cluster_images_pb2.ReportLostImagesResponse,
+        NODES,
+    )
+
+
 class NodeCaService:
     """Renews the certificates of nodes."""
 
@@ -235,6 +298,7 @@ SERVICES = (
     LogBrokerService,
     NodeCallsService,
     NodeCallBrokerService,
+    ClusterImagesService,
     NodeCaService,
     StoreKeepingService,
     RaftService,

@@ -21,6 +21,7 @@ from covey.errors import (
     Unauthenticated,
     Unavailable,
     Unreachable,
+    Unsupported,
 )
 from covey.io import call_errors
 
@@ -96,7 +97,7 @@ def from_status(
     if code is StatusCode.CANCELLED:
         return Interrupted(f"{address} ended the call")
     if code is StatusCode.UNIMPLEMENTED:
-        return Unavailable(
+        return Unsupported(
             f"{address} does not support this request ({details}); if an older release of Covey runs there, upgrade it"
         )
     if code in _ERRORS and raised:

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from covey.model.objects import (
     Cluster,
+    ClusterImage,
     Endpoint,
     FileContent,
     JoinSecrets,
@@ -25,8 +26,8 @@ from covey.wire.codec import message_fields
 from manager.control.services.details import without_credentials
 from manager.store.transaction import Change
 
-HIDDEN_KINDS = (FileContent, VolumeLocation)
-"""What the feed leaves out: the data of secrets and configs, and a kind that released readers cannot skip."""
+HIDDEN_KINDS = (FileContent, VolumeLocation, ClusterImage)
+"""What the feed leaves out: the data of secrets and configs, and kinds that released readers cannot skip."""
 
 
 def visible_change(change: Change) -> dict[str, Any]:
@@ -63,7 +64,7 @@ def _visible_fields(item: Object) -> dict[str, Any]:
             return {"endpoint": message_fields(item)}
         case StoredFile():
             return {"file": message_fields(item)}
-        case FileContent() | VolumeLocation():
+        case FileContent() | VolumeLocation() | ClusterImage():
             raise AssertionError("the hidden kinds are left out")
 
 

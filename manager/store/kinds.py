@@ -4,6 +4,7 @@ from typing import Any, TypeVar
 
 from covey.model.objects import (
     Cluster,
+    ClusterImage,
     Endpoint,
     FileContent,
     Network,
@@ -31,6 +32,7 @@ TAGS: dict[ObjectKind, int] = {
     StoredFile: 8,
     FileContent: 9,
     VolumeLocation: 10,
+    ClusterImage: 11,
 }
 KIND_OF_TAG: dict[int, ObjectKind] = {tag: kind for kind, tag in TAGS.items()}
 

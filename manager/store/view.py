@@ -6,7 +6,9 @@ A new index is one constant here and one line per kind in `KEYS`.
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from typing import Any, Protocol
 
+from covey.model.cluster_images import cluster_image_of
 from covey.model.objects import (
+    ClusterImage,
     Endpoint,
     FileContent,
     Network,
@@ -52,6 +54,7 @@ BY_NETWORK = Index("network")
 BY_TASK = Index("task")
 BY_FILE = Index("file")
 BY_VOLUME = Index("volume")  # unlike other names, those of volumes differ by case
+BY_IMAGE = Index("image")  # a name of an image of the cluster; for revisions, its digest
 BY_SLOT = Index("slot")  # (the name of a service, a number)
 
 Keys = Callable[[Any], Iterable[Hashable]]
@@ -70,6 +73,7 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
             revision.spec.task.networks and {network.target for network in revision.spec.task.networks}
         ),
         BY_FILE: lambda revision: {file.file for file in files_of(revision.spec)},
+        BY_IMAGE: lambda revision: cluster_image_of(revision.spec),
     },
     Task: {
         BY_SERVICE: lambda task: (task.service_id,),
@@ -96,6 +100,10 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
         BY_SERVICE: lambda location: {claim.service for claim in location.claims},  # by its name
         BY_LEAVER: lambda location: location.left_by,
         BY_SLOT: lambda location: {(claim.service, claim.slot) for claim in location.claims},
+    },
+    ClusterImage: {
+        BY_IMAGE: lambda image: image.names,
+        BY_NODE: lambda image: {*image.holders, *image.receivers},
     },
 }
 

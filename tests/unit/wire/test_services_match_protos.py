@@ -13,7 +13,7 @@ KINDS = {
     (True, False): ClientStream,
     (True, True): Bidirectional,
 }
-FILES = ("control", "dispatcher", "logs", "ca", "bootstrap", "node", "node_calls", "raft")
+FILES = ("control", "dispatcher", "logs", "ca", "bootstrap", "node", "node_calls", "cluster_images", "raft")
 
 
 def declared() -> dict[str, tuple[type, str, str]]:

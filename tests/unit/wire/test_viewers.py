@@ -35,7 +35,7 @@ def test_the_methods_of_viewers() -> None:
     allowed = {m.name for m in all_methods() if Role.ANYONE not in m.roles and allows(authorize, m, None)}
     assert allowed == {
         *("GetCluster", "GetClusterStatus", "AuditCluster", "WatchChanges"),
-        *("ListNodes", "GetNode", "ListVolumeLocations", "CallNode"),
+        *("ListNodes", "GetNode", "ListVolumeLocations", "CallNode", "ListClusterImages", "ReadImageBlob"),
         *("ListServices", "GetService", "ExplainService", "ListRevisions", "WatchService"),
         *("ListTasks", "ReadLogs", "ListNetworks", "GetNetwork", "InspectNetwork", "ListFiles", "GetFile"),
     }

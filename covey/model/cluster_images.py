@@ -1,0 +1,92 @@
+"""Images that the cluster keeps itself, and the rules for their names. Pure. See ADR 35."""
+
+import re
+from collections.abc import Iterable
+
+from msgspec import Struct
+
+from covey.errors import InvalidArgument, NotFound
+
+from .objects import ClusterImage as ClusterImage
+from .objects import ImageBlob as ImageBlob
+from .reference import parse, split_registry
+from .specs import ServiceSpec
+
+_ID = re.compile(r"(?:sha256:)?([0-9a-f]{1,64})")
+
+
+class ImageHolder(Struct, frozen=True):
+    """A node that has the blobs of an image. It is not `available` while it is down."""
+
+    node_id: str = ""
+    name: str = ""
+    available: bool = False
+
+
+class ListedImage(Struct, frozen=True):
+    """An image as lists show it. `services` have revisions that refer to it; `problem` says that copies are missing."""
+
+    image: ClusterImage = ClusterImage()
+    holders: tuple[ImageHolder, ...] = ()
+    services: tuple[str, ...] = ()
+    problem: str = ""
+
+
+class RemovedNames(Struct, frozen=True):
+    """The names that the image `digest` has lost. It stays if it has `other_names`, or `services` refer to it."""
+
+    names: tuple[str, ...] = ()
+    digest: str = ""
+    services: tuple[str, ...] = ()
+    other_names: tuple[str, ...] = ()
+
+
+def cluster_image_of(spec: ServiceSpec) -> tuple[str, ...]:
+    """Return the digest of the cluster's image that a spec refers to, or nothing."""
+    container = spec.task.container
+    return (container.image_digest,) if container.image_from_cluster else ()
+
+
+def image_name(text: str) -> str:
+    """Return a name as the cluster stores it: `web:latest`. Raises `InvalidArgument` if it is none."""
+    reference = parse(text)
+    if reference.digest:
+        raise InvalidArgument(f"image {text!r}: a name cannot have a digest; write it like web:1.2")
+    return reference.familiar
+
+
+def is_pinned_name(text: str) -> bool:
+    """Tell whether the cluster's image of this name comes before a registry's: the name has no registry's host.
+
+    `localhost` without a port is none: podman and buildah put it before the names of what they build.
+    """
+    return split_registry(text.partition("@")[0])[0] in ("", "localhost")
+
+
+def find_image(images: Iterable[ClusterImage], wanted: str) -> tuple[ClusterImage, str]:
+    """Return the image that somebody means, and the name by which it was found; that is empty if a digest was given.
+
+    `wanted` is a name, NAME@DIGEST, or the beginning of the digest of the manifest or of the configuration (Docker's id).
+    Raises `NotFound`, or `InvalidArgument` if several are meant.
+    """
+    every = tuple(images)
+    try:
+        name = image_name(wanted)
+    except InvalidArgument:
+        name = ""  # it may still be a digest
+    for image in every:
+        if name in image.names:
+            return image, name
+    match = _ID.fullmatch(wanted.rpartition("@")[2])
+    begin = f"sha256:{match[1]}" if match else None
+    found = [
+        each
+        for each in every
+        if begin and (each.id.startswith(begin) or each.config.digest.startswith(begin))
+    ]
+    if not found:
+        raise NotFound(f"No such image: {wanted}")
+    if len(found) > 1:
+        digests = ", ".join(each.id for each in found[:3])
+        raise InvalidArgument(f"image {wanted} is ambiguous; use a name, or a whole digest: {digests}")
+    return found[0], ""
