@@ -4,18 +4,16 @@ import os
 import sys
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import replace
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
 import click
 
 from covey.client.host import DEFAULT_HOST, Host
 from covey.errors import CoveyError, InvalidArgument, Unavailable
 
-from .docker_compat import with_own_names
+from .docker_compat import normalized, with_own_names
 from .lazy_group import LazyCommand, LazyGroup, imported, summaries
-
-if TYPE_CHECKING:
-    from importlib.metadata import EntryPoint
+from .plugins import find_plugin, installed_plugins
 
 T = TypeVar("T")
 
@@ -44,6 +42,7 @@ _COMMANDS = {
     "config": LazyCommand("secrets_and_configs", "Manage configs, which services see as files."),
     "volume": LazyCommand("volume", "Manage volumes."),
     "stack": LazyCommand("stack", "Manage stacks, which are made from stack files (Compose)."),
+    "inspect": LazyCommand("inspect_anything", "Show the details of objects of any kind as JSON."),
     "exec": LazyCommand("containers", "Run a command in the container of a task."),
     "attach": LazyCommand("containers", "Show what a container writes from now on."),
     "top": LazyCommand("containers", "List the processes in a container."),
@@ -60,52 +59,37 @@ _COMMANDS = {
     "system": LazyCommand("system", "Check the cluster for problems, free disk space, and set up hosts."),
     "events": LazyCommand("events", "Print what happens in the cluster, as it happens."),
 }
-_PLUGINS = "covey.commands"
 
 
 class RootGroup(LazyGroup):
-    """The root of the command tree. Other packages add commands by entry points of the group `covey.commands`."""
+    """The root of the command tree. Other packages add commands (`plugins`)."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         """List Covey's commands and those of other packages."""
-        return [*_COMMANDS, *sorted(point.name for point in _plugins())]
+        return list(dict.fromkeys([*_COMMANDS, *installed_plugins()]))
 
     def find_command(self, ctx: click.Context, name: str) -> click.Command | None:
-        """Import and return one command."""
-        if name in _COMMANDS:
-            return imported(name, _COMMANDS[name])
-        return next((_loaded(point) for point in _plugins() if point.name == name), None)
+        """Import and return one command. Covey's own comes first: `covey container run` never means a plugin."""
+        return imported(name, _COMMANDS[name]) if name in _COMMANDS else find_plugin([name])
 
     def listed(self, ctx: click.Context) -> dict[str, click.Command]:
         """Return the commands as lists show them. Those of other packages are imported for that."""
-        return {**summaries(_COMMANDS), **{point.name: _loaded(point) for point in _plugins()}}
+        return {**summaries(_COMMANDS), **{name: load() for name, load in installed_plugins().items()}}
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """Find the command, by Covey's or Docker's name for it."""
+        """Find the command, by a plugin's, Covey's or Docker's name for it."""
+        if args[:1] == ["help"]:
+            args = [*args[1:], "--help"]
+        if plugin := find_plugin(args):
+            rest = args[1:] if isinstance(plugin, click.Group) else normalized(plugin, args[1:], "covey")
+            return args[0], plugin, rest
         args = with_own_names(args)
         if args == ["--help"]:
             click.echo(ctx.get_help())
             ctx.exit()
         return super().resolve_command(ctx, args)
-
-
-def _plugins() -> "Iterable[EntryPoint]":
-    from importlib.metadata import entry_points  # here, because most commands do not need it
-
-    return entry_points(group=_PLUGINS)
-
-
-def _loaded(point: "EntryPoint") -> click.Command:
-    try:
-        command = point.load()
-    except (ImportError, AttributeError) as error:
-        raise click.ClickException(
-            f"cannot load the command {point.name!r} from {point.value}: {error}; reinstall that package"
-        ) from error
-    assert isinstance(command, click.Command)
-    return command
 
 
 def _user() -> str:

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 
 import click
 
-from .docker_words import COMMANDS_HERE, FLAGS, INSTEAD
+from .docker_words import COMMANDS_HERE, FLAGS, INSTEAD, OF_CONTAINERS
 
 _ALSO = {"list": "ls", "remove": "rm", "up": "deploy", "down": "rm"}
 _TRUTH = {"true": True, "1": True, "t": True, "false": False, "0": False, "f": False}
@@ -42,6 +42,8 @@ def with_own_names(arguments: Sequence[str]) -> list[str]:
     """Rewrite `swarm init` to `init`, and `help service create` to `service create --help`."""
     if arguments[:1] == ["help"]:
         return [*with_own_names(arguments[1:]), "--help"]
+    if len(arguments) > 1 and arguments[0] == "container" and arguments[1] in OF_CONTAINERS:
+        return [OF_CONTAINERS[arguments[1]], *arguments[2:]]
     if arguments[:1] and arguments[0] in COMMANDS_HERE:
         return [*COMMANDS_HERE[arguments[0]].split(), *arguments[1:]]
     typed = " ".join(arguments[:2])

@@ -18,31 +18,62 @@ COMMANDS_HERE = {
     "images": "image ls",
     "pull": "image pull",
     "rmi": "image rm",
-    "container exec": "exec",
-    "container attach": "attach",
-    "container top": "top",
+    "system events": "events",
 }
 """Commands of the same meaning."""
+
+OF_CONTAINERS = {
+    **{
+        name: name for name in "attach commit cp create diff exec export inspect kill logs pause port".split()
+    },
+    **{name: name for name in "ps rename restart rm run start stats stop top unpause update wait".split()},
+    "ls": "ps",
+    "list": "ps",
+    "remove": "rm",
+}
+"""`docker container NAME`, and the short name of the same command."""
 
 _SERVICES = "containers belong to services, so use covey service"
 _PUSHED = (
     "covey builds and pushes no images; push them to a registry with skopeo copy or the tool that built them"
 )
-_HOSTS = "covey talks to the coveyd of its own host; set COVEY_HOST to the socket of another one"
+_HOSTS = "choose a cluster with -H or COVEY_HOST, such as ssh://HOST, tcp://HOST or the socket of a coveyd"
+_HISTORY = "use docker history on a node that has the image, or skopeo inspect --config docker://IMAGE"
+_IMPORT = "write a Dockerfile with the lines FROM scratch and ADD ARCHIVE /, and use covey build"
 
 INSTEAD = {
     "swarm": "use covey init, join, leave, join-token and cluster",
     "compose": "use covey stack deploy --compose-file FILE NAME, which reads the same files",
     "network connect": "use covey service update --network-add NETWORK SERVICE",
     "network disconnect": "use covey service update --network-rm NETWORK SERVICE",
-    "system events": "use covey events",
+    "volume update": "a volume keeps its options; copy its files to a new one with covey volume backup and restore",
+    "builder": "covey build uses buildah or Docker on this machine, and has no builder of its own",
+    "builder prune": "the build cache belongs to the builder; use buildah prune, or docker builder prune",
+    "buildx": "use covey build, which runs buildah or Docker on this machine",
+    "checkpoint": "Covey makes no checkpoints; keep the data in a volume, which covey volume backup saves",
+    "manifest": "use skopeo inspect --raw docker://IMAGE to see one, and buildah manifest to make one",
+    "plugin": "Covey runs no plugins of Docker; covey volume create --opt mounts NFS and other file systems",
+    "trust": "Covey checks no signatures; name an image by its digest, as IMAGE@sha256:DIGEST, to run exactly that one",
+    "search": "use the registry's web site, such as hub.docker.com, and skopeo list-tags docker://IMAGE for the tags",
+    "history": _HISTORY,
+    "image history": _HISTORY,
+    "import": _IMPORT,
+    "image import": _IMPORT,
+    "commit": "Covey makes no images of containers; write the changes in a Dockerfile, and use covey build",
+    "diff": "use covey exec TASK find / -xdev -mmin -60 for the files that changed in the last hour",
+    "export": "use covey cp TASK:/ - for a tar archive of its files",
+    "pause": "a paused container would still get requests; use covey service stop SERVICE, and covey service start later",
+    "unpause": "Covey pauses no containers; covey service start SERVICE starts a service that was stopped",
+    "port": "use covey service ls, which shows published ports, or covey port-forward TASK PORT for any other",
+    "rename": "names stay; for another one in DNS, use covey service update --network-add name=NET,alias=NAME",
+    "wait": "covey run without -d waits, and exits with the task's code; covey logs -f NAME waits for one that runs",
+    "container prune": "containers of services are removed automatically; use covey rm NAME for a one-off task",
     "context": _HOSTS,
     "ps": "use covey service ps SERVICE or covey node ps NODE",
-    "container": f"{_SERVICES} ps, logs and inspect",
+    "container": "leave out that word, as in covey run, logs, exec, inspect, stop and rm",
     "run": "containers always belong to a service; use covey service create (--mode replicated-job if it ends)",
     "create": "containers always belong to a service; use covey service create",
     "logs": "use covey service logs SERVICE, or the id of a task",
-    "inspect": "use covey service inspect, covey node inspect or covey network inspect",
     "start": f"{_SERVICES} start",
     "stop": f"{_SERVICES} stop",
     "restart": f"{_SERVICES} restart",

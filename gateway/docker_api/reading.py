@@ -19,7 +19,7 @@ from ..read_model import StateTables
 from .docker_request import TRUE, DockerRequest, previous_revision
 from .filters import DockerFilters, begins, check_values, contains, in_lower_case, labelled, one_of
 from .log_frames import LogFormat, log_format
-from .refusals import refusal
+from .refusals import unknown_path
 
 _MODES = ("replicated", "global", "replicated-job", "global-job")
 _STATES = tuple(state.name.lower() for state in TaskState)
@@ -281,19 +281,19 @@ _ANSWERS: tuple[tuple[str, Callable[[DockerRequest, str], object]], ...] = (
 
 
 def answer(path: str, request: DockerRequest) -> object:
-    """Return what a request asks for, as an object for JSON. Raises `NotFound`, or `NotServed` with what to use."""
+    """Return what a request asks for, as an object for JSON. Raises `NotFound`."""
     for pattern, respond in _ANSWERS:
         match = re.fullmatch(pattern, path)
         if match is not None:
             return respond(request, match[1] if match.re.groups else "")
-    raise refusal("GET", path)
+    raise unknown_path()
 
 
 def find_logs(path: str, request: DockerRequest) -> tuple[LogFormat, str]:
     """Return the form of the log lines that a request asks for, and the id of the task if it asks for one."""
     match = re.fullmatch("/(services|tasks)/([^/]+)/logs", path)
     if match is None:
-        raise NotFound("page not found")
+        raise unknown_path()
     if match[1] == "services":
         service, task_id = request.find_service(match[2]), ""
         revision: Revision | None = request.revision_of(service)

@@ -1,32 +1,80 @@
 """Requests that the gateway does not serve, and the command that does what they ask for. Pure."""
 
 import re
+from collections.abc import Mapping
 
 from covey.errors import CoveyError, NotFound
 
 from .errors import NotServed
 
-_COMMANDS = (
-    ("POST", "/networks/[^/]+/connect", "covey service update --network-add"),
-    ("POST", "/networks/[^/]+/disconnect", "covey service update --network-rm"),
-    ("POST", "/containers/create", "covey service create"),
-    ("POST", "/build", "buildah build"),
-    ("POST", "/commit", "buildah commit"),
-    ("POST", "/containers/[^/]+/update", "covey service update"),
+BUILD = "Covey's nodes build no images; `covey build`, with the same flags, builds one on this machine for the cluster"
+_COMPOSE = (
+    "Compose's own client cannot run a project on a cluster; in the same folder, `covey compose up` "
+    "(with -d, --build and so on) runs the same files"
+)
+_COMPOSE_LABEL = "com.docker.compose.project"
+
+_REFUSALS = (
+    (
+        "POST /networks/[^/]+/connect",
+        "a container keeps the networks that it was started with; use `docker run --network NETWORK`, "
+        "or for a service `docker service update --network-add NETWORK SERVICE`",
+    ),
+    (
+        "POST /networks/[^/]+/disconnect",
+        "a container keeps the networks that it was started with; run it again without, "
+        "or for a service use `docker service update --network-rm NETWORK SERVICE`",
+    ),
+    ("POST /containers/create", "containers belong to services; use `covey service create`"),
+    (
+        "POST /containers/[^/]+/update",
+        "a container keeps the settings that it was started with; run it again with others, "
+        "or for a service use `docker service update`",
+    ),
+    (
+        "GET /containers/[^/]+/changes",
+        "Covey does not list the changed files of a container; `docker export CONTAINER | tar -tv` lists all, "
+        "with their times",
+    ),
+    (
+        "(GET|POST|DELETE) /containers/[^/]+/checkpoints(/[^/]+)?",
+        "Covey makes no checkpoints of containers; keep their data in a volume, which `covey volume backup` saves",
+    ),
+    ("GET /containers/[^/]+/attach/ws", "Covey does not attach by WebSocket; use POST /containers/ID/attach"),
+    ("POST /(build|session|grpc)", BUILD),
+    (
+        "POST /commit",
+        "Covey makes no images of containers; write the changes in a Dockerfile, and use `covey build`",
+    ),
+    (
+        "GET /images/search",
+        "Covey does not search registries; use the registry's web site, such as hub.docker.com, "
+        "and `skopeo list-tags docker://IMAGE` for the tags of an image",
+    ),
+    (
+        "PUT /volumes/[^/]+",
+        "a volume keeps its options; create another one, and copy the files with `covey volume backup` and `restore`",
+    ),
+    (
+        "(GET /plugins/privileges|(POST|DELETE) /plugins/.+)",
+        "Covey runs no plugins of Docker; `docker info` lists its drivers for volumes, networks and logs",
+    ),
 )
 
 
-def refusal(method: str, path: str) -> CoveyError:
-    """Return the error for a request that nothing serves."""
-    command = command_for(method, path)
-    if command:
-        return NotServed(f"Covey's Docker API does not serve this; use `{command}` instead")
+def check_served(method: str, path: str, query: Mapping[str, str]) -> None:
+    """Raise `NotServed`, with what to use instead, for a request of Docker's API that no node serves."""
+    for pattern, advice in _REFUSALS:
+        if re.fullmatch(pattern, f"{method} {path}"):
+            raise NotServed(_COMPOSE if _COMPOSE_LABEL in query.get("labels", "") else advice)
+
+
+def check_not_of_compose(labels: Mapping[str, str]) -> None:
+    """Refuse what Compose's own client creates. Its networks and volumes would be in the way of `covey compose up`."""
+    if _COMPOSE_LABEL in labels:
+        raise NotServed(_COMPOSE)
+
+
+def unknown_path() -> CoveyError:
+    """Return the error for a request that Docker's API does not have."""
     return NotFound("page not found")
-
-
-def command_for(method: str, path: str) -> str:
-    """Return the `covey` command that does what the request asks for, or nothing."""
-    for each, pattern, command in _COMMANDS:
-        if method == each and re.fullmatch(pattern, path):
-            return command
-    return ""

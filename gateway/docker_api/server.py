@@ -37,6 +37,7 @@ from .local.hijack import Hijacked, HijackedStream
 from .log_frames import LogFormat
 from .read_only import check_read_only
 from .reading import answer, find_config, find_logs
+from .refusals import check_served
 from .registries import Registries
 from .streams import events, log_lines
 from .versions import split_version
@@ -111,6 +112,7 @@ class DockerServer:
         response = await self._handle_anywhere(request, path)
         if response is not None:
             return response
+        check_served(request.method, path, request.query)
         if route := local.find_route(request.method, path):
             return await route[0](local.LocalRequest(request, host, route[1]))
         problem = await membership.why_no_manager(self._host)

@@ -4,6 +4,22 @@ import os
 import subprocess
 from pathlib import Path
 
+_COMMANDS = {
+    "": "run exec ps build pull push images login logout search version info builder checkpoint container context "
+    "image manifest network plugin system trust volume config node secret service stack swarm attach commit cp "
+    "create diff events export history import inspect kill load logs pause port rename restart rm rmi save start "
+    "stats stop tag top unpause update wait compose buildx",
+    "container": "attach commit cp create diff exec export inspect kill logs ls pause port prune rename restart rm "
+    "run start stats stop top unpause update wait",
+    "image": "build history import inspect load ls prune pull push rm save tag",
+    "network": "connect create disconnect inspect ls prune rm",
+    "volume": "create inspect ls prune rm update",
+    "system": "df events info prune",
+    "builder": "build prune",
+}
+DOCKER_COMMANDS = [f"{group} {name}".strip() for group, names in _COMMANDS.items() for name in names.split()]
+"""What `docker --help` of Docker 28 lists, and the help of these groups."""
+
 
 def client_version() -> int:
     """The major version of the client: 20 on Debian 12, which lacks some commands and options."""

@@ -15,7 +15,7 @@ from covey.model.objects import Network
 from covey.parse.addresses import address, aux_address, subnet
 from covey.parse.pairs import key_value
 
-from ..app import as_usage_error, for_each, run
+from ..app import as_usage_error, for_each, print_notes, run
 from ..docker_compat import DockerCompatGroup
 from ..options import (
     Filters,
@@ -104,7 +104,7 @@ def _ipam_driver(_ctx: click.Context, _parameter: click.Parameter, value: str) -
 @click.option(
     "--attachable",
     is_flag=True,
-    help="Accepted for compatibility. It has no effect, since all containers belong to services.",
+    help="Accepted for compatibility. One-off tasks can join any network.",
 )
 @click.option("--internal", is_flag=True, help="Give the network no route out of the cluster.")
 @click.option(
@@ -141,11 +141,15 @@ def create(host: Host, /, name: str, **options: Any) -> None:
     """Create a network."""
     from ..spec.network import network_spec  # here, because `covey network ls` needs none of it
 
+    if is_bridge := options["driver"] == predefined.BRIDGE:
+        options["driver"] = "overlay"
     spec = as_usage_error(lambda: network_spec(name, **options))
 
     async def work() -> None:
         async with connect(host) as cluster:
             echo(await cluster.create_network(spec))
+        if is_bridge:
+            print_notes([f"{name} is an overlay network, which spans the cluster; leave out -d bridge"])
         if spec.attachable:
             echo(f"Note: {name}: {show.ATTACHABLE}", err=True)
 

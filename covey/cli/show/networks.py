@@ -11,7 +11,7 @@ from covey.model.objects import Network
 from ..options import enum_text
 from . import text
 
-ATTACHABLE = "attachable has no effect: only tasks of services can join networks"
+ATTACHABLE = "attachable has no effect: services and one-off tasks can join any network"
 
 HEADERS = ("NETWORK ID", "NAME", "DRIVER", "SCOPE", "SUBNET", "STATE")
 

@@ -1,13 +1,19 @@
 """The body of `POST /networks/create`."""
 
+import shlex
+from collections.abc import Iterator
+
 from msgspec import field
 
 from covey.errors import InvalidArgument
 from covey.model import network_options, predefined
 from covey.model.specs import IpamConfig, NetworkSpec
+from covey.model.stacks import NAMESPACE_LABEL
 
 from ..common import DockerPart
 from ..networks import DockerConfigSource, DockerIpam
+
+_BRIDGE_OPTIONS = "com.docker.network.bridge."
 
 
 class DockerNetworkCreate(DockerPart, frozen=True):
@@ -59,9 +65,40 @@ def _driver(wanted: DockerNetworkCreate) -> str:
     """Return the driver. The `docker` command names `bridge` unless its user chooses another one."""
     if wanted.ConfigOnly and wanted.Driver == predefined.BRIDGE:
         return network_options.OVERLAY
-    if wanted.Driver == predefined.BRIDGE:
+    if wanted.Driver != predefined.BRIDGE:
+        return wanted.Driver or network_options.OVERLAY
+    problem = "driver 'bridge': such a network is on one host only"
+    if NAMESPACE_LABEL in wanted.Labels:
         raise InvalidArgument(
-            f"driver 'bridge': such a network is on one host only; use `docker network create -d overlay {wanted.Name}`, "
-            "which spans the cluster"
+            f"{problem}; leave the driver out of the file, or use `covey stack deploy` with the same arguments, "
+            "which makes it an overlay network"
         )
-    return wanted.Driver or network_options.OVERLAY
+    command = shlex.join(["docker", "network", "create", "-d", "overlay", *_flags(wanted), wanted.Name])
+    dropped = [key for key in wanted.Options if key.startswith(_BRIDGE_OPTIONS)]
+    without = f" and has no option {', '.join(dropped)}" if dropped else ""
+    raise InvalidArgument(f"{problem}; use `{command}`, which spans the cluster{without}")
+
+
+def _flags(wanted: DockerNetworkCreate) -> Iterator[str]:
+    """Yield the flags of `docker network create` that ask for this network."""
+    switches = {
+        "--internal": wanted.Internal,
+        "--attachable": wanted.Attachable,
+        "--ingress": wanted.Ingress,
+        "--ipv6": wanted.EnableIPv6,
+        "--ipv4=false": not wanted.EnableIPv4,
+    }
+    yield from (flag for flag, is_set in switches.items() if is_set)
+    values = [("--config-from", wanted.ConfigFrom.Network)]
+    for each in wanted.IPAM.Config:
+        values += [("--subnet", each.Subnet), ("--ip-range", each.IPRange), ("--gateway", each.Gateway)]
+        values += [("--aux-address", "=".join(pair)) for pair in each.AuxiliaryAddresses.items()]
+    values += [
+        ("--opt", "=".join(pair))
+        for pair in wanted.Options.items()
+        if not pair[0].startswith(_BRIDGE_OPTIONS)
+    ]
+    values += [("--label", "=".join(pair)) for pair in wanted.Labels.items()]
+    for flag, value in values:
+        if value:
+            yield from (flag, value)

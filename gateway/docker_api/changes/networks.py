@@ -17,13 +17,16 @@ from covey.parse.amounts import since_ns
 
 from ..docker_request import DockerRequest
 from ..filters import labelled
+from ..refusals import check_not_of_compose
 from .request import ChangeRequest, DockerAnswer, Routes
 
 GATEWAY_RETRY_S = 0.2  # between attempts
 
 
 async def _create(request: ChangeRequest, _: str) -> DockerAnswer:
-    spec = network_spec(request.decode(DockerNetworkCreate))
+    wanted = request.decode(DockerNetworkCreate)
+    check_not_of_compose(wanted.Labels)
+    spec = network_spec(wanted)
     if predefined.find(spec.name):
         raise AlreadyExists(f"network with name {spec.name} already exists, on every node; use another name")
     return DockerAnswer(201, {"Id": await _create_after_removal(request.cluster, spec), "Warning": ""})

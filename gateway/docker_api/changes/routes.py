@@ -2,7 +2,7 @@
 
 import re
 
-from ..refusals import refusal
+from ..refusals import unknown_path
 from . import files, networks, nodes, services, swarm
 from .request import Handler, Routes
 
@@ -16,9 +16,9 @@ _ROUTES: Routes = (
 
 
 def find_handler(method: str, path: str) -> tuple[Handler, str]:
-    """Return the function for a request, with the object that the path names. Raises `NotFound` or `NotServed`."""
+    """Return the function for a request, with the object that the path names. Raises `NotFound`."""
     for each, pattern, handler in _ROUTES:
         match = re.fullmatch(pattern, path) if each == method else None
         if match is not None:
             return handler, match[1] if match.re.groups else ""
-    raise refusal(method, path)
+    raise unknown_path()

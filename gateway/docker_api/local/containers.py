@@ -34,7 +34,6 @@ from ..events import time_ns
 from ..filters import DockerFilters, labelled, parse_filters
 from ..http_answers import HEADERS, json_answer, stream_answer
 from ..log_frames import LogFormat, encode_line, log_format, log_options
-from ..refusals import refusal
 from .container_filters import FILTERS, select
 from .local_request import LocalRequest, LocalRoute, list_containers, name_of
 
@@ -239,11 +238,6 @@ async def _lines(
 # --- what services do ------------------------------------------------------------------------------
 
 
-async def _refuse(request: LocalRequest) -> web.StreamResponse:
-    """Name what to use instead, on workers as well."""
-    raise refusal(request.http.method, re.sub(r"^/v[\d.]+", "", request.http.path))
-
-
 async def _refuse_name(request: LocalRequest) -> web.StreamResponse:
     container = await request.find_container()
     raise NotServed(
@@ -259,6 +253,14 @@ async def _refuse_pause(request: LocalRequest) -> web.StreamResponse:
     )
 
 
+async def _refuse_unpause(request: LocalRequest) -> web.StreamResponse:
+    container = await request.find_container()
+    raise WrongState(
+        f"Container {name_of(container)} is not paused, as Covey pauses none; "
+        f"`covey service start {container.revision.spec.name}` starts its service if that is stopped"
+    )
+
+
 ROUTES: tuple[LocalRoute, ...] = (
     ("GET", "/containers/json", _list),
     ("GET", "/containers/([^/]+)/json", _inspect),
@@ -269,10 +271,8 @@ ROUTES: tuple[LocalRoute, ...] = (
     ("POST", "/containers/([^/]+)/kill", _kill),
     ("POST", "/containers/([^/]+)/wait", _wait),
     ("POST", "/containers/([^/]+)/rename", _refuse_name),
-    ("POST", "/containers/([^/]+)/(?:un)?pause", _refuse_pause),
+    ("POST", "/containers/([^/]+)/pause", _refuse_pause),
+    ("POST", "/containers/([^/]+)/unpause", _refuse_unpause),
     ("POST", "/containers/prune", _prune),
     ("DELETE", "/containers/([^/]+)", _remove),
-    ("POST", "/containers/create", _refuse),
-    ("POST", "/containers/[^/]+/update", _refuse),
-    ("POST", "/(?:build|commit)", _refuse),
 )

@@ -224,7 +224,9 @@ async def _attach(request: LocalRequest) -> web.StreamResponse:
             "containers of services have no stdin; use docker attach --no-stdin, or docker exec -i"
         )
     if container.phase != ContainerPhase.CONTAINER_PHASE_RUNNING:
-        return json_answer(409, {"message": f"container {container.id} is not running"})
+        # `docker start -a` attaches first, and prints no message of this request. Its start is refused with one.
+        await hijack(request.http, frames=True)
+        return Hijacked()
     wanted = NodeCallRequest(task_id=container.id, attach=Attach())
     stdout, stderr = (is_set(query, name) for name in ("stdout", "stderr"))
     async with request.call(wanted) as call:

@@ -17,6 +17,7 @@ from covey.v1.volumes_pb2 import CreateVolume, ListVolumes, RemoveVolumes
 from ..docker_request import TRUE, is_set
 from ..filters import DockerFilters, contains, labelled, one_of, parse_filters
 from ..http_answers import HEADERS, json_answer
+from ..refusals import check_not_of_compose
 from .local_request import LocalRequest, LocalRoute
 
 
@@ -68,6 +69,7 @@ async def _inspect(request: LocalRequest) -> web.Response:
 
 async def _create(request: LocalRequest) -> web.Response:
     wanted = decode(await request.body(), _VolumeWanted)
+    check_not_of_compose(wanted.Labels or {})
     message = CreateVolume(
         name=wanted.Name, driver=wanted.Driver, labels=wanted.Labels or {}, options=wanted.DriverOpts or {}
     )

@@ -68,6 +68,10 @@ def check_predefined(spec: ServiceSpec) -> None:
 
 
 def _check_kind(spec: NetworkSpec) -> None:
+    if spec.driver == predefined.BRIDGE:
+        raise invalid(
+            "driver", spec.driver, "is for networks of one host; use overlay, which spans the cluster"
+        )
     if spec.driver in predefined.NAMES:
         problem = (
             f"is a network that every node already has; use it without creating it: --network {spec.driver}"

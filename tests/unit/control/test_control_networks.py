@@ -58,9 +58,8 @@ def macvlan(**spec: Any) -> NetworkSpec:
 
 
 UNSOUND_NETWORKS = {
-    "driver: 'bridge' is a network that every node already has; use it without creating it: --network": NetworkSpec(
-        name="n", driver="bridge"
-    ),
+    "driver: 'host' is a network that every node already has": NetworkSpec("a", driver="host"),
+    "driver: 'bridge' is for networks of one host; use overlay": NetworkSpec(name="n", driver="bridge"),
     "driver: 'ipvlan' is not supported; use overlay or macvlan": NetworkSpec(name="n", driver="ipvlan"),
     "opt parent: '' is not set; give the nodes' interface for this network, such as parent=eth1": NetworkSpec(
         name="n", driver="macvlan"

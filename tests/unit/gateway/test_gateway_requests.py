@@ -22,7 +22,7 @@ from gateway.docker_api.errors import NotServed, http_status, message
 from gateway.docker_api.events import DockerActor, DockerEvent, events_of, time_ns
 from gateway.docker_api.log_frames import LogFormat, encode_line, log_format, log_options
 from gateway.docker_api.read_only import check_read_only
-from gateway.docker_api.refusals import command_for
+from gateway.docker_api.refusals import check_served
 from gateway.docker_api.versions import split_version
 
 
@@ -61,11 +61,15 @@ def test_an_outdated_update_is_refused_in_words_that_programs_know() -> None:
     assert message(NotFound("no web")) == "no web"
 
 
-def test_what_would_change_something_is_refused_by_name() -> None:
-    assert command_for("POST", "/containers/create") == "covey service create"
-    assert command_for("POST", "/networks/front/connect") == "covey service update --network-add"
-    assert not command_for("POST", "/nosuch")
-    assert not command_for("GET", "/containers/create")
+def test_what_no_node_serves_is_refused_with_a_command() -> None:
+    with pytest.raises(NotServed, match="docker service update --network-add"):
+        check_served("POST", "/networks/front/connect", {})
+    with pytest.raises(NotServed, match="`covey build`"):
+        check_served("POST", "/build", {"labels": '{"team":"blue"}'})
+    with pytest.raises(NotServed, match="`covey compose up`"):
+        check_served("POST", "/build", {"labels": '{"com.docker.compose.project":"app"}'})
+    check_served("POST", "/build/prune", {})
+    check_served("GET", "/plugins", {})
 
 
 def changed(before: StoredObject | None, after: StoredObject | None) -> StateChange:
