@@ -9,6 +9,7 @@ from covey import limits
 from covey.errors import CoveyError, NotFound, Unsupported
 from covey.model.cluster_images import ClusterImage, ListedImage, RemovedNames
 from covey.v1 import cluster_images_pb2 as pb
+from covey.v1 import objects_pb2
 from covey.wire.channel import Channel
 from covey.wire.codec import from_message, to_message
 from covey.wire.services import ClusterImagesService
@@ -74,7 +75,7 @@ class ClusterImages:
     @asynccontextmanager
     async def loading(self, image: ClusterImage, avoid: Sequence[str] = ()) -> AsyncIterator[ImageLoad]:
         """Begin a load, on a node that is not in `avoid`. During the block, no collection takes its blobs."""
-        request = pb.BeginImageLoadRequest(image=to_message(image, pb.ClusterImage), avoid=avoid)
+        request = pb.BeginImageLoadRequest(image=to_message(image, objects_pb2.ClusterImage), avoid=avoid)
         begun = await retry_unavailable(
             lambda: self._channel.call(ClusterImagesService.begin_image_load, request)
         )

@@ -23,60 +23,51 @@ _sym_db = _symbol_database.Default()
 
 
 from covey.v1 import objects_pb2 as covey_dot_v1_dot_objects__pb2
-from covey.v1 import specs_pb2 as covey_dot_v1_dot_specs__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1d\x63ovey/v1/cluster_images.proto\x12\x08\x63ovey.v1\x1a\x16\x63ovey/v1/objects.proto\x1a\x14\x63ovey/v1/specs.proto\"/\n\tImageBlob\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\x12\n\nsize_bytes\x18\x02 \x01(\x03\"\xb1\x03\n\x0c\x43lusterImage\x12\n\n\x02id\x18\x01 \x01(\t\x12\x1c\n\x04meta\x18\x02 \x01(\x0b\x32\x0e.covey.v1.Meta\x12\r\n\x05names\x18\x03 \x03(\t\x12\x12\n\nmedia_type\x18\x04 \x01(\t\x12%\n\x08manifest\x18\x05 \x01(\x0b\x32\x13.covey.v1.ImageBlob\x12#\n\x06\x63onfig\x18\x06 \x01(\x0b\x32\x13.covey.v1.ImageBlob\x12#\n\x06layers\x18\x07 \x03(\x0b\x32\x13.covey.v1.ImageBlob\x12$\n\x08platform\x18\x08 \x01(\x0b\x32\x12.covey.v1.Platform\x12\x12\n\ncreated_ns\x18\t \x01(\x03\x12\x32\n\x06labels\x18\n \x03(\x0b\x32\".covey.v1.ClusterImage.LabelsEntry\x12\x0f\n\x07holders\x18\x0b \x03(\t\x12\x11\n\treceivers\x18\x0c \x03(\t\x12\x10\n\x08renewals\x18\r \x01(\x03\x12\x10\n\x08nameless\x18\x0e \x01(\x08\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"?\n\x0bImageHolder\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x11\n\tavailable\x18\x03 \x01(\x08\"\x7f\n\x0bListedImage\x12%\n\x05image\x18\x01 \x01(\x0b\x32\x16.covey.v1.ClusterImage\x12&\n\x07holders\x18\x02 \x03(\x0b\x32\x15.covey.v1.ImageHolder\x12\x10\n\x08services\x18\x03 \x03(\t\x12\x0f\n\x07problem\x18\x04 \x01(\t\")\n\x18ListClusterImagesRequest\x12\r\n\x05image\x18\x01 \x01(\t\"A\n\x19ListClusterImagesResponse\x12$\n\x05image\x18\x01 \x01(\x0b\x32\x15.covey.v1.ListedImage\"^\n\x15\x42\x65ginImageLoadRequest\x12%\n\x05image\x18\x01 \x01(\x0b\x32\x16.covey.v1.ClusterImage\x12\r\n\x05\x61void\x18\x02 \x03(\t\x12\x0f\n\x07node_id\x18\x03 \x01(\t\")\n\x16\x42\x65ginImageLoadResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\"H\n\x16\x46inishImageLoadRequest\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\r\n\x05names\x18\x03 \x03(\t\"?\n\x17\x46inishImageLoadResponse\x12$\n\x05image\x18\x01 \x01(\x0b\x32\x15.covey.v1.ListedImage\".\n\x0fTagImageRequest\x12\r\n\x05image\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\"\x12\n\x10TagImageResponse\"1\n\x11UntagImageRequest\x12\r\n\x05image\x18\x01 \x01(\t\x12\r\n\x05\x66orce\x18\x02 \x01(\x08\"Z\n\x12UntagImageResponse\x12\r\n\x05names\x18\x01 \x03(\t\x12\x0e\n\x06\x64igest\x18\x02 \x01(\t\x12\x10\n\x08services\x18\x03 \x03(\t\x12\x13\n\x0bother_names\x18\x04 \x03(\t\"Q\n\x14ReadImageBlobRequest\x12\x14\n\x0cimage_digest\x18\x01 \x01(\t\x12\x13\n\x0b\x62lob_digest\x18\x02 \x01(\t\x12\x0e\n\x06offset\x18\x03 \x01(\x03\"%\n\x15ReadImageBlobResponse\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\"\x17\n\x15ListHeldImagesRequest\"?\n\x16ListHeldImagesResponse\x12%\n\x05image\x18\x01 \x01(\x0b\x32\x16.covey.v1.ClusterImage\"*\n\x17ReportLostImagesRequest\x12\x0f\n\x07\x64igests\x18\x01 \x03(\t\"\x1a\n\x18ReportLostImagesResponse2\xae\x05\n\rClusterImages\x12^\n\x11ListClusterImages\x12\".covey.v1.ListClusterImagesRequest\x1a#.covey.v1.ListClusterImagesResponse0\x01\x12S\n\x0e\x42\x65ginImageLoad\x12\x1f.covey.v1.BeginImageLoadRequest\x1a .covey.v1.BeginImageLoadResponse\x12V\n\x0f\x46inishImageLoad\x12 .covey.v1.FinishImageLoadRequest\x1a!.covey.v1.FinishImageLoadResponse\x12\x41\n\x08TagImage\x12\x19.covey.v1.TagImageRequest\x1a\x1a.covey.v1.TagImageResponse\x12G\n\nUntagImage\x12\x1b.covey.v1.UntagImageRequest\x1a\x1c.covey.v1.UntagImageResponse\x12R\n\rReadImageBlob\x12\x1e.covey.v1.ReadImageBlobRequest\x1a\x1f.covey.v1.ReadImageBlobResponse0\x01\x12U\n\x0eListHeldImages\x12\x1f.covey.v1.ListHeldImagesRequest\x1a .covey.v1.ListHeldImagesResponse0\x01\x12Y\n\x10ReportLostImages\x12!.covey.v1.ReportLostImagesRequest\x1a\".covey.v1.ReportLostImagesResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1d\x63ovey/v1/cluster_images.proto\x12\x08\x63ovey.v1\x1a\x16\x63ovey/v1/objects.proto\"?\n\x0bImageHolder\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x11\n\tavailable\x18\x03 \x01(\x08\"\x7f\n\x0bListedImage\x12%\n\x05image\x18\x01 \x01(\x0b\x32\x16.covey.v1.ClusterImage\x12&\n\x07holders\x18\x02 \x03(\x0b\x32\x15.covey.v1.ImageHolder\x12\x10\n\x08services\x18\x03 \x03(\t\x12\x0f\n\x07problem\x18\x04 \x01(\t\")\n\x18ListClusterImagesRequest\x12\r\n\x05image\x18\x01 \x01(\t\"A\n\x19ListClusterImagesResponse\x12$\n\x05image\x18\x01 \x01(\x0b\x32\x15.covey.v1.ListedImage\"^\n\x15\x42\x65ginImageLoadRequest\x12%\n\x05image\x18\x01 \x01(\x0b\x32\x16.covey.v1.ClusterImage\x12\r\n\x05\x61void\x18\x02 \x03(\t\x12\x0f\n\x07node_id\x18\x03 \x01(\t\")\n\x16\x42\x65ginImageLoadResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\"H\n\x16\x46inishImageLoadRequest\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\r\n\x05names\x18\x03 \x03(\t\"?\n\x17\x46inishImageLoadResponse\x12$\n\x05image\x18\x01 \x01(\x0b\x32\x15.covey.v1.ListedImage\".\n\x0fTagImageRequest\x12\r\n\x05image\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\"\x12\n\x10TagImageResponse\"1\n\x11UntagImageRequest\x12\r\n\x05image\x18\x01 \x01(\t\x12\r\n\x05\x66orce\x18\x02 \x01(\x08\"Z\n\x12UntagImageResponse\x12\r\n\x05names\x18\x01 \x03(\t\x12\x0e\n\x06\x64igest\x18\x02 \x01(\t\x12\x10\n\x08services\x18\x03 \x03(\t\x12\x13\n\x0bother_names\x18\x04 \x03(\t\"Q\n\x14ReadImageBlobRequest\x12\x14\n\x0cimage_digest\x18\x01 \x01(\t\x12\x13\n\x0b\x62lob_digest\x18\x02 \x01(\t\x12\x0e\n\x06offset\x18\x03 \x01(\x03\"%\n\x15ReadImageBlobResponse\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\"\x17\n\x15ListHeldImagesRequest\"?\n\x16ListHeldImagesResponse\x12%\n\x05image\x18\x01 \x01(\x0b\x32\x16.covey.v1.ClusterImage\"*\n\x17ReportLostImagesRequest\x12\x0f\n\x07\x64igests\x18\x01 \x03(\t\"\x1a\n\x18ReportLostImagesResponse2\xae\x05\n\rClusterImages\x12^\n\x11ListClusterImages\x12\".covey.v1.ListClusterImagesRequest\x1a#.covey.v1.ListClusterImagesResponse0\x01\x12S\n\x0e\x42\x65ginImageLoad\x12\x1f.covey.v1.BeginImageLoadRequest\x1a .covey.v1.BeginImageLoadResponse\x12V\n\x0f\x46inishImageLoad\x12 .covey.v1.FinishImageLoadRequest\x1a!.covey.v1.FinishImageLoadResponse\x12\x41\n\x08TagImage\x12\x19.covey.v1.TagImageRequest\x1a\x1a.covey.v1.TagImageResponse\x12G\n\nUntagImage\x12\x1b.covey.v1.UntagImageRequest\x1a\x1c.covey.v1.UntagImageResponse\x12R\n\rReadImageBlob\x12\x1e.covey.v1.ReadImageBlobRequest\x1a\x1f.covey.v1.ReadImageBlobResponse0\x01\x12U\n\x0eListHeldImages\x12\x1f.covey.v1.ListHeldImagesRequest\x1a .covey.v1.ListHeldImagesResponse0\x01\x12Y\n\x10ReportLostImages\x12!.covey.v1.ReportLostImagesRequest\x1a\".covey.v1.ReportLostImagesResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'covey.v1.cluster_images_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_CLUSTERIMAGE_LABELSENTRY']._loaded_options = None
-  _globals['_CLUSTERIMAGE_LABELSENTRY']._serialized_options = b'8\001'
-  _globals['_IMAGEBLOB']._serialized_start=89
-  _globals['_IMAGEBLOB']._serialized_end=136
-  _globals['_CLUSTERIMAGE']._serialized_start=139
-  _globals['_CLUSTERIMAGE']._serialized_end=572
-  _globals['_CLUSTERIMAGE_LABELSENTRY']._serialized_start=527
-  _globals['_CLUSTERIMAGE_LABELSENTRY']._serialized_end=572
-  _globals['_IMAGEHOLDER']._serialized_start=574
-  _globals['_IMAGEHOLDER']._serialized_end=637
-  _globals['_LISTEDIMAGE']._serialized_start=639
-  _globals['_LISTEDIMAGE']._serialized_end=766
-  _globals['_LISTCLUSTERIMAGESREQUEST']._serialized_start=768
-  _globals['_LISTCLUSTERIMAGESREQUEST']._serialized_end=809
-  _globals['_LISTCLUSTERIMAGESRESPONSE']._serialized_start=811
-  _globals['_LISTCLUSTERIMAGESRESPONSE']._serialized_end=876
-  _globals['_BEGINIMAGELOADREQUEST']._serialized_start=878
-  _globals['_BEGINIMAGELOADREQUEST']._serialized_end=972
-  _globals['_BEGINIMAGELOADRESPONSE']._serialized_start=974
-  _globals['_BEGINIMAGELOADRESPONSE']._serialized_end=1015
-  _globals['_FINISHIMAGELOADREQUEST']._serialized_start=1017
-  _globals['_FINISHIMAGELOADREQUEST']._serialized_end=1089
-  _globals['_FINISHIMAGELOADRESPONSE']._serialized_start=1091
-  _globals['_FINISHIMAGELOADRESPONSE']._serialized_end=1154
-  _globals['_TAGIMAGEREQUEST']._serialized_start=1156
-  _globals['_TAGIMAGEREQUEST']._serialized_end=1202
-  _globals['_TAGIMAGERESPONSE']._serialized_start=1204
-  _globals['_TAGIMAGERESPONSE']._serialized_end=1222
-  _globals['_UNTAGIMAGEREQUEST']._serialized_start=1224
-  _globals['_UNTAGIMAGEREQUEST']._serialized_end=1273
-  _globals['_UNTAGIMAGERESPONSE']._serialized_start=1275
-  _globals['_UNTAGIMAGERESPONSE']._serialized_end=1365
-  _globals['_READIMAGEBLOBREQUEST']._serialized_start=1367
-  _globals['_READIMAGEBLOBREQUEST']._serialized_end=1448
-  _globals['_READIMAGEBLOBRESPONSE']._serialized_start=1450
-  _globals['_READIMAGEBLOBRESPONSE']._serialized_end=1487
-  _globals['_LISTHELDIMAGESREQUEST']._serialized_start=1489
-  _globals['_LISTHELDIMAGESREQUEST']._serialized_end=1512
-  _globals['_LISTHELDIMAGESRESPONSE']._serialized_start=1514
-  _globals['_LISTHELDIMAGESRESPONSE']._serialized_end=1577
-  _globals['_REPORTLOSTIMAGESREQUEST']._serialized_start=1579
-  _globals['_REPORTLOSTIMAGESREQUEST']._serialized_end=1621
-  _globals['_REPORTLOSTIMAGESRESPONSE']._serialized_start=1623
-  _globals['_REPORTLOSTIMAGESRESPONSE']._serialized_end=1649
-  _globals['_CLUSTERIMAGES']._serialized_start=1652
-  _globals['_CLUSTERIMAGES']._serialized_end=2338
+  _globals['_IMAGEHOLDER']._serialized_start=67
+  _globals['_IMAGEHOLDER']._serialized_end=130
+  _globals['_LISTEDIMAGE']._serialized_start=132
+  _globals['_LISTEDIMAGE']._serialized_end=259
+  _globals['_LISTCLUSTERIMAGESREQUEST']._serialized_start=261
+  _globals['_LISTCLUSTERIMAGESREQUEST']._serialized_end=302
+  _globals['_LISTCLUSTERIMAGESRESPONSE']._serialized_start=304
+  _globals['_LISTCLUSTERIMAGESRESPONSE']._serialized_end=369
+  _globals['_BEGINIMAGELOADREQUEST']._serialized_start=371
+  _globals['_BEGINIMAGELOADREQUEST']._serialized_end=465
+  _globals['_BEGINIMAGELOADRESPONSE']._serialized_start=467
+  _globals['_BEGINIMAGELOADRESPONSE']._serialized_end=508
+  _globals['_FINISHIMAGELOADREQUEST']._serialized_start=510
+  _globals['_FINISHIMAGELOADREQUEST']._serialized_end=582
+  _globals['_FINISHIMAGELOADRESPONSE']._serialized_start=584
+  _globals['_FINISHIMAGELOADRESPONSE']._serialized_end=647
+  _globals['_TAGIMAGEREQUEST']._serialized_start=649
+  _globals['_TAGIMAGEREQUEST']._serialized_end=695
+  _globals['_TAGIMAGERESPONSE']._serialized_start=697
+  _globals['_TAGIMAGERESPONSE']._serialized_end=715
+  _globals['_UNTAGIMAGEREQUEST']._serialized_start=717
+  _globals['_UNTAGIMAGEREQUEST']._serialized_end=766
+  _globals['_UNTAGIMAGERESPONSE']._serialized_start=768
+  _globals['_UNTAGIMAGERESPONSE']._serialized_end=858
+  _globals['_READIMAGEBLOBREQUEST']._serialized_start=860
+  _globals['_READIMAGEBLOBREQUEST']._serialized_end=941
+  _globals['_READIMAGEBLOBRESPONSE']._serialized_start=943
+  _globals['_READIMAGEBLOBRESPONSE']._serialized_end=980
+  _globals['_LISTHELDIMAGESREQUEST']._serialized_start=982
+  _globals['_LISTHELDIMAGESREQUEST']._serialized_end=1005
+  _globals['_LISTHELDIMAGESRESPONSE']._serialized_start=1007
+  _globals['_LISTHELDIMAGESRESPONSE']._serialized_end=1070
+  _globals['_REPORTLOSTIMAGESREQUEST']._serialized_start=1072
+  _globals['_REPORTLOSTIMAGESREQUEST']._serialized_end=1114
+  _globals['_REPORTLOSTIMAGESRESPONSE']._serialized_start=1116
+  _globals['_REPORTLOSTIMAGESRESPONSE']._serialized_end=1142
+  _globals['_CLUSTERIMAGES']._serialized_start=1145
+  _globals['_CLUSTERIMAGES']._serialized_end=1831
 # @@protoc_insertion_point(module_scope)

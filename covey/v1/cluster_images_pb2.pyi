@@ -1,5 +1,4 @@
 from covey.v1 import objects_pb2 as _objects_pb2
-from covey.v1 import specs_pb2 as _specs_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
@@ -7,53 +6,6 @@ from collections.abc import Iterable as _Iterable, Mapping as _Mapping
 from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
-
-class ImageBlob(_message.Message):
-    __slots__ = ("digest", "size_bytes")
-    DIGEST_FIELD_NUMBER: _ClassVar[int]
-    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
-    digest: str
-    size_bytes: int
-    def __init__(self, digest: _Optional[str] = ..., size_bytes: _Optional[int] = ...) -> None: ...
-
-class ClusterImage(_message.Message):
-    __slots__ = ("id", "meta", "names", "media_type", "manifest", "config", "layers", "platform", "created_ns", "labels", "holders", "receivers", "renewals", "nameless")
-    class LabelsEntry(_message.Message):
-        __slots__ = ("key", "value")
-        KEY_FIELD_NUMBER: _ClassVar[int]
-        VALUE_FIELD_NUMBER: _ClassVar[int]
-        key: str
-        value: str
-        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
-    ID_FIELD_NUMBER: _ClassVar[int]
-    META_FIELD_NUMBER: _ClassVar[int]
-    NAMES_FIELD_NUMBER: _ClassVar[int]
-    MEDIA_TYPE_FIELD_NUMBER: _ClassVar[int]
-    MANIFEST_FIELD_NUMBER: _ClassVar[int]
-    CONFIG_FIELD_NUMBER: _ClassVar[int]
-    LAYERS_FIELD_NUMBER: _ClassVar[int]
-    PLATFORM_FIELD_NUMBER: _ClassVar[int]
-    CREATED_NS_FIELD_NUMBER: _ClassVar[int]
-    LABELS_FIELD_NUMBER: _ClassVar[int]
-    HOLDERS_FIELD_NUMBER: _ClassVar[int]
-    RECEIVERS_FIELD_NUMBER: _ClassVar[int]
-    RENEWALS_FIELD_NUMBER: _ClassVar[int]
-    NAMELESS_FIELD_NUMBER: _ClassVar[int]
-    id: str
-    meta: _objects_pb2.Meta
-    names: _containers.RepeatedScalarFieldContainer[str]
-    media_type: str
-    manifest: ImageBlob
-    config: ImageBlob
-    layers: _containers.RepeatedCompositeFieldContainer[ImageBlob]
-    platform: _specs_pb2.Platform
-    created_ns: int
-    labels: _containers.ScalarMap[str, str]
-    holders: _containers.RepeatedScalarFieldContainer[str]
-    receivers: _containers.RepeatedScalarFieldContainer[str]
-    renewals: int
-    nameless: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[_objects_pb2.Meta, _Mapping]] = ..., names: _Optional[_Iterable[str]] = ..., media_type: _Optional[str] = ..., manifest: _Optional[_Union[ImageBlob, _Mapping]] = ..., config: _Optional[_Union[ImageBlob, _Mapping]] = ..., layers: _Optional[_Iterable[_Union[ImageBlob, _Mapping]]] = ..., platform: _Optional[_Union[_specs_pb2.Platform, _Mapping]] = ..., created_ns: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., holders: _Optional[_Iterable[str]] = ..., receivers: _Optional[_Iterable[str]] = ..., renewals: _Optional[int] = ..., nameless: _Optional[bool] = ...) -> None: ...
 
 class ImageHolder(_message.Message):
     __slots__ = ("node_id", "name", "available")
@@ -71,11 +23,11 @@ class ListedImage(_message.Message):
     HOLDERS_FIELD_NUMBER: _ClassVar[int]
     SERVICES_FIELD_NUMBER: _ClassVar[int]
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
-    image: ClusterImage
+    image: _objects_pb2.ClusterImage
     holders: _containers.RepeatedCompositeFieldContainer[ImageHolder]
     services: _containers.RepeatedScalarFieldContainer[str]
     problem: str
-    def __init__(self, image: _Optional[_Union[ClusterImage, _Mapping]] = ..., holders: _Optional[_Iterable[_Union[ImageHolder, _Mapping]]] = ..., services: _Optional[_Iterable[str]] = ..., problem: _Optional[str] = ...) -> None: ...
+    def __init__(self, image: _Optional[_Union[_objects_pb2.ClusterImage, _Mapping]] = ..., holders: _Optional[_Iterable[_Union[ImageHolder, _Mapping]]] = ..., services: _Optional[_Iterable[str]] = ..., problem: _Optional[str] = ...) -> None: ...
 
 class ListClusterImagesRequest(_message.Message):
     __slots__ = ("image",)
@@ -94,10 +46,10 @@ class BeginImageLoadRequest(_message.Message):
     IMAGE_FIELD_NUMBER: _ClassVar[int]
     AVOID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
-    image: ClusterImage
+    image: _objects_pb2.ClusterImage
     avoid: _containers.RepeatedScalarFieldContainer[str]
     node_id: str
-    def __init__(self, image: _Optional[_Union[ClusterImage, _Mapping]] = ..., avoid: _Optional[_Iterable[str]] = ..., node_id: _Optional[str] = ...) -> None: ...
+    def __init__(self, image: _Optional[_Union[_objects_pb2.ClusterImage, _Mapping]] = ..., avoid: _Optional[_Iterable[str]] = ..., node_id: _Optional[str] = ...) -> None: ...
 
 class BeginImageLoadResponse(_message.Message):
     __slots__ = ("node_id",)
@@ -176,8 +128,8 @@ class ListHeldImagesRequest(_message.Message):
 class ListHeldImagesResponse(_message.Message):
     __slots__ = ("image",)
     IMAGE_FIELD_NUMBER: _ClassVar[int]
-    image: ClusterImage
-    def __init__(self, image: _Optional[_Union[ClusterImage, _Mapping]] = ...) -> None: ...
+    image: _objects_pb2.ClusterImage
+    def __init__(self, image: _Optional[_Union[_objects_pb2.ClusterImage, _Mapping]] = ...) -> None: ...
 
 class ReportLostImagesRequest(_message.Message):
     __slots__ = ("digests",)
