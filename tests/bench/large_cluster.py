@@ -7,11 +7,14 @@ The services are shaped as people's are: ten replicas each, ten services on an o
 
 import argparse
 import asyncio
+import re
 import subprocess
 import sys
+import threading
 import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TypeVar
@@ -34,7 +37,7 @@ from covey.model.specs import (
     TaskSpec,
 )
 from covey.model.states import NodeRole
-from devcluster import members, namespaces, nodes, queries
+from devcluster import cluster, members, namespaces, nodes, queries
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import OUTSIDE, ClusterPaths, address_of
 from tests.bench import stand_ins
@@ -53,6 +56,7 @@ CLIENTS = 8
 SOURCE_ADDRESSES = 1_000
 HEARTBEATS = "alive"  # the kind of message that answers one
 QUIET_S = 1.0
+LISTING_PAUSE_S = 1.0
 
 
 @dataclass
@@ -82,7 +86,7 @@ class LargeCluster:
     """The managers of a dev cluster, and the process of the stand-ins in its host `outside`."""
 
     def __init__(self, paths: ClusterPaths, managers: list[str], process: "subprocess.Popen[bytes]") -> None:
-        self.paths, self.managers = paths, managers
+        self.paths, self.managers, self._all_managers = paths, list(managers), managers
         self.leader = wait_until("a leader", lambda: queries.leader(paths))
         self.nodes = self.tasks = 0
         self._process = process
@@ -162,16 +166,45 @@ class LargeCluster:
             self.order(silence=count)
         return cost
 
+    def marked_down(self) -> set[str]:
+        """Return the stand-ins that any leader has ever marked as down."""
+        logs = "".join(self.paths.log(each).read_text() for each in self._all_managers)
+        return set(re.findall(r"node (s\d+) \(\w+\) is down", logs))
+
+    @contextmanager
+    def listing_nodes(self, manager: str) -> Iterator[list[float]]:
+        """Run `covey node ls` again and again. The list gets the seconds of each; one that fails is raised at the end."""
+        seconds, ended = list[float](), threading.Event()
+
+        def keep_listing() -> None:
+            while not ended.wait(LISTING_PAUSE_S):
+                began_s = time.monotonic()
+                cluster.covey(self.paths, manager, "node", "ls")
+                seconds.append(time.monotonic() - began_s)
+
+        with ThreadPoolExecutor(1) as thread:
+            listing = thread.submit(keep_listing)
+            try:
+                yield seconds
+            finally:
+                ended.set()
+            listing.result()
+
+    @property
+    def follower(self) -> str:
+        """A manager that does not lead, or else the only one."""
+        return next((each for each in self.managers if each != self.leader), self.leader)
+
     def _leader_but(self, dead: str) -> str:
         leader = queries.leader(self.paths, self.managers[0])
         return "" if leader == dead else leader
 
-    def _pids(self) -> dict[str, int]:
+    def pids(self) -> dict[str, int]:
         return {each: members.processes_of_module(self.paths, each, "manager")[0] for each in self.managers}
 
     @contextmanager
     def _step(self, is_done: Callable[[Counts], bool], settle: bool = True) -> Iterator[Cost]:
-        cost, pids, before = Cost(), self._pids(), self.order()
+        cost, pids, before = Cost(), self.pids(), self.order()
         cpu_s = {each: process_cpu_s(pid) for each, pid in pids.items()}
         began_s = time.monotonic()
         yield cost
@@ -180,7 +213,7 @@ class LargeCluster:
         if settle:
             wait_until("the cluster to be quiet", self._is_quiet, STEP_TIMEOUT_S)
         after = self.order()
-        assert self._pids() == pids, "a manager has been restarted"
+        assert self.pids() == pids, "a manager has been restarted"
         used_s = {each: process_cpu_s(pid) - cpu_s[each] for each, pid in pids.items()}
         cost.cpu_s, cost.leader_cpu_s = sum(used_s.values()), used_s[self.leader]
         cost.leader_mb, cost.stand_ins_cpu_s = pss_mb(pids[self.leader]), after.cpu_s - before.cpu_s
@@ -269,23 +302,24 @@ def main() -> None:
         "--faults", action="store_true", help="kill a tenth of the nodes, and one of several managers"
     )
     asked = parser.parse_args()
-    with large_cluster(asked.managers, asked.etcd) as cluster:
+    with large_cluster(asked.managers, asked.etcd) as large:
         print(
-            f"leader: pid {cluster._pids()[cluster.leader]}, log {cluster.paths.log(cluster.leader)}",
+            f"leader: pid {large.pids()[large.leader]}, log {large.paths.log(large.leader)}",
             flush=True,
         )
         steps = {
-            "join": lambda: cluster.join(asked.nodes),
-            "deploy": lambda: cluster.deploy(asked.tasks),
-            "rest": cluster.rest,
-            "update": cluster.update_published_service,
+            "join": lambda: large.join(asked.nodes),
+            "deploy": lambda: large.deploy(asked.tasks),
+            "rest": large.rest,
+            "update": large.update_published_service,
         }
         if asked.faults and asked.managers > 1:
-            steps["the leader dies"] = cluster.kill_leader
+            steps["the leader dies"] = large.kill_leader
         if asked.faults:
-            steps["a tenth of the nodes die"] = lambda: cluster.kill_nodes(asked.nodes // 10)
+            steps["a tenth of the nodes die"] = lambda: large.kill_nodes(asked.nodes // 10)
         for name, step in steps.items():
             print(f"{name}: {step()}", flush=True)
+        print(f"{len(large.marked_down())} nodes were marked down")
 
 
 if __name__ == "__main__":

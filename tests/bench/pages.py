@@ -36,6 +36,11 @@ SECTIONS = {
         "Placing tasks",
         "For other sizes: `.venv/bin/python -m tests.bench.placing real NODES TASKS`.",
     ),
+    "test_many_nodes.py": (
+        "Many nodes",
+        "[Scale](../explanation/scale.md) says what limits these. For other sizes: `.venv/bin/python -m "
+        "tests.bench.large_cluster NODES TASKS`.",
+    ),
     "test_network_speed.py": (
         "Networks",
         "Where `net.bridge.bridge-nf-call-iptables` is 1 (Docker sets it), frames of the routing mesh pass the host's "
