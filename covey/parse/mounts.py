@@ -46,6 +46,53 @@ def mount(text: str, absolute: Callable[[str], str] = str) -> Mount:
     return _checked_source(found, text)
 
 
+def volume(text: str, absolute: Callable[[str], str] = str) -> Mount:
+    """Parse `-v` of `docker run`: `TARGET`, or `SOURCE:TARGET[:OPTIONS]` with a volume's name or a path as the source."""
+    parts = text.split(":")
+    source, target, options = ("", text, "") if len(parts) == 1 else (*parts, "")[:3]
+    if "" in parts or len(parts) > 3 or not target.startswith("/"):
+        raise InvalidArgument(
+            f"{text!r} is not SOURCE:TARGET[:OPTIONS] with an absolute target; write it like data:/data:ro"
+        )
+    is_path = source.partition("/")[0] in (".", "..") or source.startswith("/")
+    source = absolute(source) if source.startswith(".") and is_path else source
+    found = Mount(kind=MountKind.BIND if is_path else MountKind.VOLUME, source=source, target=target)
+    for option in options.split(",") if options else ():
+        if option in ("ro", "rw"):
+            found = replace(found, read_only=option == "ro")
+        elif option in _PROPAGATIONS and is_path:
+            found = replace(found, propagation=option)
+        elif option == "nocopy" and not is_path:
+            found = replace(found, no_copy=True)
+        elif option not in ("z", "Z", *_WITHOUT_EFFECT["consistency"]):  # containers have no SELinux labels
+            others = ", ".join(_PROPAGATIONS) if is_path else "nocopy"
+            raise InvalidArgument(f"{text!r}: there is no option {option!r}; use ro, rw, {others}")
+    if "/" in source and not is_path:
+        raise InvalidArgument(f"{text!r}: {source!r} is no volume name; for a path, write ./{source}")
+    return _checked_source(found, text)
+
+
+def tmpfs(text: str) -> Mount:
+    """Parse `--tmpfs` of `docker run`: `TARGET[:OPTIONS]`, such as `/run:size=64m,mode=1777`."""
+    target, _, options = text.partition(":")
+    if not target.startswith("/"):
+        raise InvalidArgument(f"{text!r}: target {target!r} is no absolute path; write it like /run:size=64m")
+    found, read_only = TmpfsOptions(), False
+    for option in filter(None, options.split(",")):
+        key, _, value = option.partition("=")
+        if key in ("size", "mode"):
+            found = _tmpfs(found, f"tmpfs-{key}", value, text)
+        elif option in ("exec", "noexec"):
+            found = replace(found, executable=option == "exec")
+        elif option in ("ro", "rw"):
+            read_only = option == "ro"
+        elif option not in ("nosuid", "nodev"):  # which hold anyway
+            raise InvalidArgument(
+                f"{text!r}: the option {option!r} is not supported; use size, mode, exec and ro"
+            )
+    return Mount(kind=MountKind.TMPFS, target=target, read_only=read_only, tmpfs=found)
+
+
 def _with(found: Mount, key: str, value: str | None, text: str, only_for: dict[str, MountKind]) -> Mount:
     match key:
         case "readonly" | "ro":
