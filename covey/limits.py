@@ -141,6 +141,7 @@ image_age_min_ns = 120_000_000_000  # an image that was in use a moment ago may 
 image_collection_period_s = 300.0
 blob_disk_free_bytes = 64 * 1024 * 1024  # a load leaves this much of a disk free, for the log and for tasks
 blob_stall_s = 60.0  # a transfer of a layer between a client and a node fails if nothing moves for so long
+image_document_bytes_max = 4 * 1024 * 1024  # of a manifest or a configuration in an archive; as in registries
 registry_logins_max = 100
 registry_password_bytes_max = 16 * 1024  # identity tokens can have some thousands
 ca_file_bytes_max = 1024 * 1024

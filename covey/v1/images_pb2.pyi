@@ -110,6 +110,26 @@ class ReadBlob(_message.Message):
     offset: int
     def __init__(self, digest: _Optional[str] = ..., offset: _Optional[int] = ...) -> None: ...
 
+class PushImage(_message.Message):
+    __slots__ = ("digest", "reference", "auth")
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    REFERENCE_FIELD_NUMBER: _ClassVar[int]
+    AUTH_FIELD_NUMBER: _ClassVar[int]
+    digest: str
+    reference: str
+    auth: _specs_pb2.RegistryAuth
+    def __init__(self, digest: _Optional[str] = ..., reference: _Optional[str] = ..., auth: _Optional[_Union[_specs_pb2.RegistryAuth, _Mapping]] = ...) -> None: ...
+
+class PushProgress(_message.Message):
+    __slots__ = ("done_bytes", "total_bytes", "digest")
+    DONE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    TOTAL_BYTES_FIELD_NUMBER: _ClassVar[int]
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    done_bytes: int
+    total_bytes: int
+    digest: str
+    def __init__(self, done_bytes: _Optional[int] = ..., total_bytes: _Optional[int] = ..., digest: _Optional[str] = ...) -> None: ...
+
 class ReadDiskUsage(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...

@@ -1,13 +1,10 @@
 """`covey volume backup` and `covey volume restore`."""
 
 import asyncio
-import os
-import stat
 import sys
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import BinaryIO
 
 import click
 from click import echo
@@ -18,8 +15,7 @@ from covey.client.host import Host
 from covey.client.node_calls import call_node
 from covey.client.volumes import NodeVolume
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound
-from covey.io import files
-from covey.io.process import wait_readable
+from covey.io.file_pieces import read_pieces
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -27,6 +23,7 @@ from covey.v1.volumes_pb2 import BackUpVolume, RestoreVolume
 
 from ..app import print_notes, print_warnings, run
 from ..options import example
+from ..output_file import output_file
 from ..show.volumes import where
 from ..volume_copies import VolumeCopies
 from .after_restore import restore_notes
@@ -67,28 +64,11 @@ def backup(host: Host, name: str, output: Path | None, node: str) -> None:
                 print_notes([f"{listed(found.used_by)} may change files during the backup"])
             request = NodeCallRequest(node_id=found.node_id, back_up_volume=BackUpVolume(name=name))
             async with call_node(chosen.channel, request) as call:
-                with _written(output) as file:
+                with output_file(output) as file:
                     async for response in call.responses:
                         await asyncio.to_thread(file.write, response.data)
 
     run(work)
-
-
-@contextmanager
-def _written(path: Path | None) -> Iterator[BinaryIO]:
-    if path is None:
-        yield sys.stdout.buffer
-        sys.stdout.buffer.flush()
-        return
-    try:
-        if path.exists() and not path.is_file():  # a pipe or a device
-            with path.open("wb") as file:
-                yield file
-        else:
-            with files.replace_file(path.absolute()) as file:
-                yield file
-    except OSError as error:
-        raise FailedPrecondition(f"cannot write {path}: {error.strerror or error}") from error
 
 
 @click.command(
@@ -121,7 +101,7 @@ def restore(host: Host, name: str, file: Path | None, force: bool, node: str) ->
                 wanted = RestoreVolume(name=name, force=force)
                 request = NodeCallRequest(node_id=target.id, restore_volume=wanted)
                 async with call_node(chosen.channel, request) as call:
-                    restored = (await call.upload(_pieces(fd))).volumes
+                    restored = (await call.upload(read_pieces(fd, limits.node_call_data_bytes))).volumes
                 echo(name)
                 print_warnings(restored.warnings)
                 await _tell_outcome(chosen, copies, name, target)
@@ -144,17 +124,6 @@ def _read(path: Path | None) -> Iterator[int]:
             yield file.fileno()
     except OSError as error:
         raise InvalidArgument(f"cannot read {path}: {error.strerror or error}") from error
-
-
-async def _pieces(fd: int) -> AsyncIterator[bytes]:
-    is_file = stat.S_ISREG(os.fstat(fd).st_mode)
-    while True:
-        if not is_file:  # a thread that waits for input would keep the command from ending
-            await wait_readable(fd)
-        piece = await asyncio.to_thread(os.read, fd, limits.node_call_data_bytes)
-        if not piece:
-            return
-        yield piece
 
 
 async def _find(chosen: ChosenNodes, name: str) -> tuple[VolumeCopies, NodeVolume | None]:

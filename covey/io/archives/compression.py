@@ -97,6 +97,11 @@ def _plain(stream: _Decompressor, data: bytes) -> Generator[bytes, None, bytes]:
             return b""
 
 
+def is_compressed(head: bytes) -> bool:
+    """Return whether an archive with these first bytes is compressed. Raises `InvalidArgument` for zstd."""
+    return _decompressor(head) is not None
+
+
 def _decompressor(head: bytes) -> _Decompressor | None:
     if head.startswith(b"\x1f\x8b"):
         return zlib.decompressobj(zlib.MAX_WBITS | 16)
