@@ -367,6 +367,9 @@ volume_move_lease_ms = 20_000  # a move is called off if its command is silent f
 volume_node_answer_s = 15.0  # for one node to answer; the others do not wait for it
 
 # --- tasks -------------------------------------------------------------------------------------------
+one_off_lease_ms = 20_000  # a task of `covey run --rm` is removed if its caller is silent for so long
+one_off_placement_s = 5.0  # how long `covey run` waits while no node can take its task
+one_off_reconnect_s = 60.0  # how long `covey run` waits for a manager, or for the node of its task, to return
 task_retry_delay_ms = 1_000  # after a temporary error, as in Swarm's agent
 task_attempts_max = 10
 task_action_timeout_s = 120.0

@@ -54,6 +54,8 @@ from manager.ca.admission import get_cluster
 from manager.ca.own_certificate import OwnCertificate
 from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer
+from manager.control.one_offs.one_off_server import OneOffServer
+from manager.control.services.spec_checker import SpecChecker
 from manager.dispatcher.dispatcher import Dispatcher
 from manager.dispatcher.dispatcher_server import DispatcherServer
 from manager.group.bootstrap.archive_state import archive_state
@@ -133,6 +135,8 @@ class _Manager:
             store, config.node_id, self._describe_managers, status_client(identity)
         )
         self._files = FileServer(store, self._rng, self._features.require, config.node_id)
+        specs = SpecChecker(store, self._resolve_image, self._features.require)
+        self._one_offs = OneOffServer(store, self._rng, specs, config.node_id, self._features.require)
         self._remote_access = RemoteAccessServer(store, self._features.require, config.node_id)
         self._rotation = RotationServer(store, self._features.require, self._rng)
         self._tag_digests = TagDigests(config.registries)
@@ -181,7 +185,8 @@ class _Manager:
             lambda network_id: self._dispatcher.applied_versions(network_id) if self._dispatcher else None,
             self._features.require,
         )
-        bindings = keeping_log_room(control.bindings(), self._store, self._backend.group)
+        bindings = [*control.bindings(), *self._one_offs.bindings()]
+        bindings = keeping_log_room(bindings, self._store, self._backend.group)
         bindings += [*status.bindings(), *BackupServer(self._store).bindings()]
         bindings += [*self._audit.bindings(), *self._files.bindings(), *self._feed.bindings()]
         bindings += [*self._logins.bindings(), *self._rotation.bindings()]
@@ -277,6 +282,7 @@ class _Manager:
                 parts.create_task(rotate_keys(self._store), name="key rotation")
                 parts.create_task(self._rotation.run(), name="root rotation")
                 parts.create_task(self._audit.run_periodically(), name="audits")
+                parts.create_task(self._one_offs.expire_leases(), name="leases of one-off tasks")
                 parts.create_task(self._features.run(), name="feature levels")
                 parts.create_task(self._backend.watch_epoch(), name="epoch")
                 if self._traces is not None:

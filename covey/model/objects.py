@@ -323,6 +323,7 @@ class Service(Part, frozen=True):
     so: a service that has started once does not wait again when it is updated, scaled or restarted.
 
     With a `hold`, `update_status` says what the service waits for, and is paused while one of those has failed.
+    `unstarted` and `leased` are of one-off tasks: see `covey.model.one_offs`.
     """
 
     id: str = ""
@@ -339,6 +340,8 @@ class Service(Part, frozen=True):
     stopped: bool = False
     awaited: Annotated[tuple[Dependency, ...], Option(since=2)] = ()
     hold: Annotated[Hold | None, Option(since=3)] = None
+    unstarted: Annotated[bool, Option(since=3)] = False
+    leased: Annotated[bool, Option(since=3)] = False
 
 
 class Revision(Part, frozen=True):

@@ -257,6 +257,8 @@ class ContainerSpec(Spec, frozen=True):
     seccomp_profile: Annotated[str, Option(since=2)] = ""
     apparmor_profile: Annotated[str, Option(since=2)] = ""
     pull: Annotated[PullPolicy, Option(since=2)] = PullPolicy.MISSING
+    open_stdin: Annotated[bool, Option(since=3, in_stack_files=False)] = False  # only of one-off tasks
+    stdin_once: Annotated[bool, Option(since=3, in_stack_files=False)] = False  # closed after one caller
     image_from_cluster: Annotated[bool, Option(since=3, label="image-from-cluster")] = False
 
 
@@ -458,6 +460,12 @@ class Dependency(Spec, frozen=True):
     condition: DependencyCondition = DependencyCondition.SERVICE_STARTED
 
 
+class OneOff(Spec, frozen=True):
+    """Makes a service a one-off task (`covey.model.one_offs`). With `auto_remove`, it is removed when it has ended."""
+
+    auto_remove: bool = False
+
+
 class ServiceSpec(Spec, frozen=True):
     """Everything that a user sets for a service. `name` and the kind of mode can never change."""
 
@@ -471,6 +479,7 @@ class ServiceSpec(Spec, frozen=True):
     depends_on: Annotated[tuple[Dependency, ...], Option(since=2, managers_only=True)] = ()
     grants: Annotated[tuple[str, ...], Option(since=3, label="allow", managers_only=True)] = ()
     """What the service has by `covey stack deploy --allow`. Later deploys of its stack find the grants here."""
+    one_off: Annotated[OneOff | None, Option(since=3, in_stack_files=False)] = None
 
 
 def files_of(spec: ServiceSpec) -> tuple[FileReference, ...]:

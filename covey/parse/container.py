@@ -1,10 +1,11 @@
-"""What runs in a container: image, command, health check and ulimits."""
+"""What runs in a container: image, command, health check, restarts and ulimits."""
 
 import re
 
 from covey.errors import InvalidArgument
 from covey.model import reference
-from covey.model.specs import Ulimit
+from covey.model.specs import RestartPolicy, Ulimit
+from covey.model.states import RestartCondition
 
 _SPACES = " \t\r\n"
 _GAP = re.compile(r"(?:[ \t\r\n]|#[^\n]*)*")
@@ -52,6 +53,20 @@ def health_test(text: str) -> tuple[str, ...]:
     if not text.strip():
         raise InvalidArgument("the check is empty: write a command, or use --no-healthcheck to have none")
     return ("CMD-SHELL", text)
+
+
+def restart_policy(text: str) -> RestartPolicy | None:
+    """Parse `--restart` of `docker run`. None: the task is never restarted."""
+    if text == "no":
+        return None
+    if text in ("always", "unless-stopped"):
+        return RestartPolicy(RestartCondition.ANY)
+    form = re.fullmatch(r"on-failure(?::([0-9]{1,9}))?", text)
+    if form is None:
+        raise InvalidArgument(
+            f"{text!r} is not a restart policy; use no, on-failure, on-failure:ATTEMPTS, always or unless-stopped"
+        )
+    return RestartPolicy(RestartCondition.ON_FAILURE, max_attempts=int(form[1] or 0))
 
 
 def ulimit(text: str) -> Ulimit:

@@ -207,6 +207,18 @@ class ControlService:
         control_pb2.StartServiceEmptyResponse,
         OPERATORS,
     )
+    create_one_off = Unary(
+        name, "CreateOneOff", control_pb2.CreateOneOffRequest, control_pb2.CreateOneOffResponse, OPERATORS
+    )
+    prepare_one_off = Unary(
+        name, "PrepareOneOff", control_pb2.PrepareOneOffRequest, control_pb2.PrepareOneOffResponse, OPERATORS
+    )
+    start_one_off = Unary(
+        name, "StartOneOff", control_pb2.StartOneOffRequest, control_pb2.StartOneOffResponse, OPERATORS
+    )
+    lease_one_off = Unary(
+        name, "LeaseOneOff", control_pb2.LeaseOneOffRequest, control_pb2.LeaseOneOffResponse, OPERATORS
+    )
     plan_service = Unary(
         name,
         "PlanService",

@@ -20,6 +20,7 @@ from covey.model.stacks import GRANTS
 from covey.model.states import Affinity, EndpointMode, MeshMode, Protocol, PublishMode
 
 from .containers import check_container
+from .one_offs.validate import check_one_off
 from .placement import check_placement
 from .rollouts import check_mode, check_rollouts
 from .validation_errors import (
@@ -51,6 +52,7 @@ def check_service(
     _check_endpoint(spec.endpoint)
     _check_own_ports(spec.endpoint, vxlan_port, control_port)
     _check_dependencies(spec)
+    check_one_off(spec)
     for grant in spec.grants:
         if grant not in GRANTS:
             raise invalid("allow", grant, f"is not known; use {', '.join(GRANTS)}")

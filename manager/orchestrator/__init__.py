@@ -37,6 +37,7 @@ What is done for one service, in this order (`Orchestrator._reconcile`). Each st
 | | what becomes of tasks on nodes that are down | `silent_nodes` |
 | | which tasks must leave their node: it is lost, or they do not fit there any more | `eviction` |
 | 3 | which slots there should be | `wanted_slots` (of a job: `jobs`) |
+| | that a one-off task gets no other task, and when it is removed | `one_offs` |
 | 4 | what follows a task that ended, and how much later | `restart`, `backoff` |
 | 5 | which old tasks are replaced by new ones | `rollout` |
 | | which new tasks have failed, and what happens then | `monitor`, `rollout_outcome` |

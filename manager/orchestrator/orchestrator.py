@@ -24,6 +24,7 @@ from . import (
     holds,
     jobs,
     lingering,
+    one_offs,
     reaper,
     restart,
     rollout,
@@ -362,6 +363,8 @@ class Orchestrator:
         eviction.stop_unplaced_tasks(ctx)
         if ctx.service.stopped:
             _stop_service(ctx)
+        elif one_offs.is_left_to_people(ctx):
+            one_offs.note_ends(ctx)
         elif ctx.is_job:
             jobs.run_job(ctx)
         else:
@@ -371,8 +374,9 @@ class Orchestrator:
             rollout.step(ctx, slots)
             draining = drain.replace_tasks(ctx)
         silent_nodes.stop_replaced(ctx)
-        if not ctx.service.stopped:
+        if not (ctx.service.stopped or one_offs.is_left_to_people(ctx)):
             _start_ready_tasks(ctx)
+        one_offs.remove_ended(ctx)
         reaper.delete_old(ctx)
         if (to_open := slots_to_open(ctx)) is not None:
             self._to_open[id] = to_open

@@ -3,8 +3,9 @@
 *Does the task get traffic?* No, except in a mass silence (`manager.dispatcher.mass_silence`): then a service keeps its
 endpoints on silent nodes unless it has others.
 
-*Is it replaced?* Not in a mass silence, and not while it waits for its data (`data_wait`). Otherwise its slot gets a new
-task at once. But the old one is only told to stop once that has a node. So if its own node returns first, it goes on
+*Is it replaced?* Not in a mass silence, not while it waits for its data (`data_wait`), and not if it starts at most once
+(`one_offs`). Otherwise its slot gets a new task at once.
+But the old one is only told to stop once that has a node. So if its own node returns first, it goes on
 untouched, and the new task is deleted; unless the node has booted meanwhile.
 
 `Task.silence` stores both answers. Tasks that have not started, and all tasks below feature level 3, are stopped at once
@@ -15,6 +16,7 @@ from msgspec.structs import replace
 
 from covey.model.missing_data import awaited_data
 from covey.model.objects import Task
+from covey.model.one_offs import starts_once
 from covey.model.states import Availability, SilenceState, TaskState
 
 from . import drain, jobs
@@ -70,7 +72,7 @@ def _state_of(ctx: ServiceContext, task: Task, *, served: bool) -> SilenceState:
         return SilenceState.KEPT if served else SilenceState.NONE
     if task.status.state < TaskState.STARTING or (ctx.is_job and ctx.is_global):
         return SilenceState.NONE
-    return SilenceState.REPLACEABLE
+    return SilenceState.KEPT if starts_once(ctx.revision.spec) else SilenceState.REPLACEABLE
 
 
 def stop_replaced(ctx: ServiceContext) -> None:

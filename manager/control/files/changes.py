@@ -144,12 +144,13 @@ def roll_services(
 ) -> Iterator[str]:
     """Update the services that use an older version, except those with the ids `without`. Returns their names.
 
-    Jobs keep theirs: every revision of a job runs it anew.
+    Jobs and one-off tasks keep theirs: every revision of a job runs it anew.
     """
     newest = file.versions[-1].number
     for service in list(draft.all(Service)):
         current = current_revision(draft, service)
-        if service.pending_delete or service.id in without or current.spec.mode.kind.job:
+        keeps = current.spec.mode.kind.job or current.spec.one_off is not None
+        if service.pending_delete or service.id in without or keeps:
             continue
         spec = _with_version(current.spec, file.id, newest)
         if spec != current.spec:

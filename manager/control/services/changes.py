@@ -52,6 +52,21 @@ def create_service(
     docker_wording: str = "",
 ) -> Service:
     """Store a new service with its first revision. The spec has been validated."""
+    if spec.one_off is not None:
+        raise InvalidArgument("one-off: such a service is created together with its task; use `covey run`")
+    return put_service(draft, spec, rng, author, together=together, docker_wording=docker_wording)
+
+
+def put_service(
+    draft: Draft,
+    spec: ServiceSpec,
+    rng: Random,
+    author: str,
+    *,
+    together: Container[str] = (),
+    docker_wording: str = "",
+) -> Service:
+    """Store a new service of any kind."""
     check_feasible(draft, spec)
     check_ports(draft, spec, None, together)
     service_id = new_id(rng)
@@ -122,7 +137,7 @@ def requested_spec(draft: Draft, current: Revision, spec: ServiceSpec, *, force:
         raise InvalidArgument(
             f"name: {spec.name!r} cannot replace {name!r}; create a new service with that name"
         )
-    if spec.mode.kind is not current.spec.mode.kind:
+    if spec.mode.kind is not current.spec.mode.kind or spec.one_off != current.spec.one_off:
         raise InvalidArgument(
             "mode: the mode of a service cannot be changed; remove the service and create it again"
         )
@@ -205,6 +220,7 @@ def stop_service(draft: Draft, service_id: str) -> None:
 def start_service(draft: Draft, service_id: str) -> None:
     """Start the tasks of a stopped service again."""
     service = get_service(draft, service_id)
+    _refuse_one_off(draft, service)
     if service.stopped:
         awaited = current_revision(draft, service).spec.depends_on
         draft.put(replace(service, stopped=False, awaited=awaited))
@@ -219,12 +235,22 @@ def remove_service(draft: Draft, service_id: str) -> None:
 def _get_unchanged(draft: Draft, service_id: str, version: int) -> Service:
     """Return a service. Raises `Conflict` if it has changed since the caller read it."""
     service = get_service(draft, service_id)
+    _refuse_one_off(draft, service)
     if service.meta.version != version:
         raise Conflict(
             f"service {service.name} was changed by somebody else in the meantime (it is at version "
             f"{service.meta.version}, not {version}); repeat the command"
         )
     return service
+
+
+def _refuse_one_off(view: View, service: Service) -> None:
+    """Refuse to change a one-off task as a service, which would run its command again."""
+    if current_revision(view, service).spec.one_off is not None:
+        raise FailedPrecondition(
+            f"{service.name} is a one-off task; `covey start {service.name}` runs it again, and for other settings "
+            "use `covey rm` and `covey run`"
+        )
 
 
 def get_service(draft: Draft, service_id: str) -> Service:

@@ -78,12 +78,9 @@ def deploy_stack(draft: Draft, stack: WantedStack, rng: Random, now_ns: int, aut
 
 
 def services_of(view: View, stack: str) -> dict[str, Service]:
-    """Return the services of a stack by name, without those that are being removed."""
-    return {
-        service.name: service
-        for service in view.all(Service)
-        if not service.pending_delete and stack_of(current_revision(view, service).spec.labels) == stack
-    }
+    """Return the services of a stack by name, without those that are being removed, and without one-off tasks."""
+    specs = ((each, current_revision(view, each).spec) for each in view.all(Service) if not each.pending_delete)
+    return {each.name: each for each, spec in specs if stack_of(spec.labels) == stack and spec.one_off is None}
 
 
 class _StackWriter:
@@ -225,7 +222,10 @@ class _StackWriter:
     def _service(self, spec: ServiceSpec, service: Service | None) -> DeployedPart:
         if service is None:
             for other in self._draft.find(Service, BY_NAME, spec.name):
-                self._check_owner(current_revision(self._draft, other).spec.labels)
+                other_spec = current_revision(self._draft, other).spec
+                if other_spec.one_off is not None:
+                    raise AlreadyExists(f"a one-off task has this name; remove it with `covey rm {other.name}`")
+                self._check_owner(other_spec.labels)
             service = create_service(self._draft, spec, self._rng, self._author, together=self._stack.members)
             return DeployedPart(STACK_ACTION_CREATE, "service", service.id, spec.name)
         before = current_revision(self._draft, service)

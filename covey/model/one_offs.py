@@ -1,0 +1,154 @@
+"""One-off tasks, as `covey run` makes them: services with `spec.one_off`, whose single task is made by a request.
+
+The task is first prepared (`Service.unstarted`), so that its caller can attach to it, and then started. Without a restart
+policy, nothing but another request ever gives the service a task. One with `auto_remove` is removed when it has ended;
+if it is `Service.leased`, when its caller removes it or stops renewing the lease.
+"""
+
+from collections.abc import Iterable
+from enum import StrEnum
+from random import Random
+
+from msgspec.structs import replace
+
+from covey import limits
+from covey.ids import new_id
+
+from .objects import Service, Task
+from .specs import (
+    EndpointSpec,
+    HealthCheck,
+    OneOff,
+    Placement,
+    ResourceRequirements,
+    RestartPolicy,
+    ServiceMode,
+    ServiceSpec,
+    TaskSpec,
+)
+from .stacks import NAMESPACE_LABEL, stack_of
+from .states import RestartCondition, ServiceModeKind, TaskState
+
+NOT_RUN, NOT_EXECUTABLE, NO_COMMAND = 125, 126, 127
+"""Docker's exit codes for a fault that is not the command's, a command that cannot be run, and one that is not there."""
+
+_NEVER = RestartPolicy(RestartCondition.NONE)
+_SUFFIX_CHARS = 6
+# In the errors of runc, crun and the agent.
+_ABOUT_THE_COMMAND = ("exec:", "executable", "needs the ", "is not a regular file")
+_MISSING = ("not found", "no such file", "is not there")
+
+
+class OneOffState(StrEnum):
+    """The state of a one-off task, in Docker's words."""
+
+    CREATED = "created"
+    RUNNING = "running"
+    RESTARTING = "restarting"
+    EXITED = "exited"
+
+
+def mode_for(restart: RestartPolicy) -> ServiceMode:
+    """Return the mode of a one-off task: a job, unless it is restarted after a success, too."""
+    if restart.condition is RestartCondition.ANY:
+        return ServiceMode()
+    return ServiceMode(ServiceModeKind.REPLICATED_JOB)
+
+
+def as_one_off(
+    spec: ServiceSpec, *, auto_remove: bool = False, restart: RestartPolicy | None = None
+) -> ServiceSpec:
+    """Return the spec of a one-off task. Without `restart`, it starts at most once.
+
+    The image's health check is off: it is about the image's own command, and a task that fails it is stopped.
+    """
+    policy, container = restart or _NEVER, spec.task.container
+    container = replace(container, health=container.health or HealthCheck(test=("NONE",)))
+    return replace(
+        spec,
+        task=replace(spec.task, container=container, restart=policy),
+        mode=mode_for(policy),
+        endpoint=replace(spec.endpoint, drain_ns=0, linger_ns=0),
+        depends_on=(),
+        one_off=OneOff(auto_remove),
+    )
+
+
+def starts_once(spec: ServiceSpec) -> bool:
+    """Tell whether a spec is that of a one-off task which is never restarted."""
+    return spec.one_off is not None and spec.task.restart.condition is RestartCondition.NONE
+
+
+def on_node(spec: ServiceSpec, node_id: str) -> ServiceSpec:
+    """Return a spec whose tasks run on one node only."""
+    placement = spec.task.placement
+    placement = replace(placement, constraints=(*placement.constraints, f"node.id=={node_id}"))
+    return replace(spec, task=replace(spec.task, placement=placement))
+
+
+def like(spec: ServiceSpec, *, mounts: bool = False) -> ServiceSpec:
+    """Return a nameless spec whose container is like those of a service, on its networks and in its stack.
+
+    It has nothing by which requests find the service: no aliases, ports or labels, which proxies read. Nor does it
+    reserve what the service's own tasks occupy.
+    """
+    task, stack = spec.task, stack_of(spec.labels)
+    container = replace(task.container, labels={}, health=None, tty=False, open_stdin=False, stdin_once=False)
+    return ServiceSpec(
+        labels={NAMESPACE_LABEL: stack} if stack else {},
+        task=TaskSpec(
+            container=container if mounts else replace(container, mounts=()),
+            resources=ResourceRequirements(limits=task.resources.limits),
+            placement=Placement(constraints=task.placement.constraints, platforms=task.placement.platforms),
+            networks=tuple(replace(each, aliases=()) for each in task.networks),
+        ),
+        endpoint=EndpointSpec(mode=spec.endpoint.mode),
+    )
+
+
+def generated_name(base: str, rng: Random) -> str:
+    """Return a name for a one-off task that nobody has named: `alpine-k3x9qa`."""
+    return f"{base[: limits.name_length_chars_max - _SUFFIX_CHARS - 1]}-{new_id(rng)[:_SUFFIX_CHARS]}"
+
+
+def newest_task(tasks: Iterable[Task]) -> Task | None:
+    """Return the task of a one-off task's service that came last."""
+    return max(tasks, key=lambda task: (task.meta.created_at_ns, task.meta.version), default=None)
+
+
+def one_off_state(service: Service, task: Task) -> OneOffState:
+    """Return the state of a one-off task. `task` is its newest one."""
+    state = task.status.state
+    if state.terminal:
+        return OneOffState.EXITED
+    if service.unstarted:
+        return OneOffState.CREATED
+    waits = state < TaskState.STARTING and task.desired_state < TaskState.RUNNING
+    return OneOffState.RESTARTING if waits else OneOffState.RUNNING
+
+
+def has_run(task: Task) -> bool:
+    """Tell whether the command of a task is known to have been started."""
+    status = task.status
+    return status.state is TaskState.RUNNING or status.exit_code is not None
+
+
+def exit_code_of(task: Task) -> int:
+    """Return the exit code of an ended task's command; Docker's code for the reason if there is none."""
+    status = task.status
+    if status.exit_code is not None:
+        return status.exit_code
+    text = status.err.lower()
+    if "cannot be created" not in text or not any(each in text for each in _ABOUT_THE_COMMAND):
+        return NOT_RUN
+    return NO_COMMAND if any(each in text for each in _MISSING) else NOT_EXECUTABLE
+
+
+def why_ended(task: Task) -> str:
+    """Say what an ended task's exit code does not; empty if its command has simply exited."""
+    status = task.status
+    if status.exit_code is not None:
+        return "" if status.err.startswith("exit code") and ":" not in status.err else status.err
+    if status.state is TaskState.SHUTDOWN and not status.err:
+        return "it was stopped, or its node was drained, lost or restarted"
+    return status.err or status.message

@@ -1,0 +1,20 @@
+"""Checks what is special about the spec of a one-off task."""
+
+from covey.errors import InvalidArgument
+from covey.model.one_offs import mode_for, starts_once
+from covey.model.specs import ServiceSpec
+
+
+def check_one_off(spec: ServiceSpec) -> None:
+    """Refuse input for a service, and what a one-off task cannot have."""
+    container = spec.task.container
+    if spec.one_off is None:
+        if container.open_stdin or container.stdin_once:
+            raise InvalidArgument("open-stdin: services have no input; use `covey run -i`")
+        return
+    if spec.mode != mode_for(spec.task.restart):
+        raise InvalidArgument("mode: a one-off task is a single task; for more, use `covey service create`")
+    if spec.depends_on:
+        raise InvalidArgument("depends-on: a one-off task waits for no services; start those first")
+    if spec.one_off.auto_remove and not starts_once(spec):
+        raise InvalidArgument("--rm and --restart: a task cannot be removed and restarted; leave out one of them")
