@@ -4,6 +4,7 @@
 
 import asyncio
 from collections.abc import AsyncGenerator
+from contextlib import aclosing
 
 from agent.logs.log_files import LogFiles
 from agent.logs.log_reader import CONTAINER_LOG_FOLLOW_MS
@@ -29,7 +30,12 @@ class ExecOperations:
 
     def operations(self) -> Operations:
         """List the operations."""
-        return {"exec": self.exec, "attach": self.attach, "list_processes": self.list_processes}
+        return {
+            "exec": self.exec,
+            "attach": self.attach,
+            "attach_streams": self.attach_streams,
+            "list_processes": self.list_processes,
+        }
 
     async def exec(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Run a command. It ends with the call, unless it is detached."""
@@ -41,19 +47,13 @@ class ExecOperations:
                 yield NodeCallResponse(exec_started=ExecStarted(pid=started.pid))
                 yield NodeCallResponse(exited=_exited(await shielded("a detached command", started.end)))
                 return
-            async with runtime.open_command(call.task_id, command) as session:
-                yield NodeCallResponse(exec_started=ExecStarted(pid=session.pid))
-                feeding = asyncio.create_task(_feed(session, call))
-                try:
-                    output = session.output()
-                    while piece := await unless_failed([feeding], anext(output, None)):
-                        data, stderr = piece
-                        yield NodeCallResponse(error_data=data) if stderr else NodeCallResponse(data=data)
-                    ended = await unless_failed([feeding], session.wait())
-                finally:
-                    feeding.cancel()
-                    await asyncio.wait([feeding])
-            yield NodeCallResponse(exited=_exited(ended))
+            async with (
+                runtime.open_command(call.task_id, command) as session,
+                aclosing(_converse(session, call)) as responses,
+            ):
+                while not (response := await anext(responses)).HasField("exited"):
+                    yield response
+            yield response  # once nothing of the command is left
         except CommandNotStarted as error:
             yield NodeCallResponse(exited=Exited(code=error.code, reason=str(error)))
 
@@ -105,6 +105,22 @@ class ExecOperations:
             files.close()
             ending.cancel()
 
+    async def attach_streams(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Connect a call to the streams of a one-off task's container."""
+        task_id, wanted, tasks = self._task_id(call), call.request.attach_streams, self._node.tasks
+        revision = tasks.assignments.revisions.get(tasks.records[task_id].task.revision_id)
+        if revision is None or revision.spec.one_off is None:  # a slow caller would hold up a service
+            raise FailedPrecondition(f"task {task_id} is no one-off task; use `covey attach` or `covey exec`")
+        container = revision.spec.task.container
+        if wanted.stdin and not container.open_stdin:
+            raise FailedPrecondition(f"{revision.spec.name} has no input; run it with -i for that")
+        async with self._node.runtime.attach(task_id) as session:
+            if container.tty and wanted.HasField("terminal"):
+                session.resize(wanted.terminal.rows, wanted.terminal.columns)
+            async with aclosing(_converse(session, call, stdin=wanted.stdin)) as responses:
+                async for response in responses:
+                    yield response
+
     async def list_processes(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """List the processes in a container."""
         pids = await self._node.runtime.processes(self._task_id(call))
@@ -123,23 +139,41 @@ def _exited(ended: ExecResult) -> Exited:
     return Exited(code=ended.code, reason=ended.reason)
 
 
-async def _feed(session: CommandSession, call: ReceivedCall) -> None:
+async def _converse(
+    session: CommandSession, call: ReceivedCall, *, stdin: bool = True
+) -> AsyncGenerator[NodeCallResponse, None]:
+    """Pass on a call's input; yield that the command is there, then its output, and last how it ended."""
+    yield NodeCallResponse(exec_started=ExecStarted(pid=session.pid))
+    feeding = asyncio.create_task(_feed(session, call, stdin=stdin))
+    try:
+        output = session.output()
+        while piece := await unless_failed([feeding], anext(output, None)):
+            data, stderr = piece
+            yield NodeCallResponse(error_data=data) if stderr else NodeCallResponse(data=data)
+        ended = await unless_failed([feeding], session.wait())
+    finally:
+        feeding.cancel()
+        await asyncio.wait([feeding])
+    yield NodeCallResponse(exited=_exited(ended))
+
+
+async def _feed(session: CommandSession, call: ReceivedCall, *, stdin: bool) -> None:
     """Pass on input. Signals and sizes overtake a limited amount of data that the command has not read yet."""
     waiting: asyncio.Queue[bytes | None] = asyncio.Queue(EXEC_INPUT_WAITING)
     writing = asyncio.create_task(_write(session, waiting))
     try:
         while (request := await unless_failed([writing], anext(call.requests, None))) is not None:
             match request.WhichOneof("kind"):
-                case "data":
+                case "data" if stdin:
                     await unless_failed([writing], waiting.put(request.data))
-                case "end_of_input":
+                case "end_of_input" if stdin:
                     await unless_failed([writing], waiting.put(None))
                 case "resize":
                     session.resize(request.resize.rows, request.resize.columns)
                 case "signal":
                     session.signal(request.signal)
                 case _:
-                    pass  # of a newer release
+                    pass  # input that nobody has asked for, or something of a newer release
         await writing
     finally:
         writing.cancel()

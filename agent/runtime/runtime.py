@@ -312,6 +312,14 @@ class Runtime(Protocol):
         """
         ...
 
+    def attach(self, container_id: str) -> AbstractAsyncContextManager[CommandSession]:
+        """Connect to the streams of the container's own command for the time of the block, also before its start.
+
+        The container goes on afterwards; but with `stdin_once`, its stdin is closed. Raises `FailedPrecondition` if it
+        has ended.
+        """
+        ...
+
     async def detach_command(self, container_id: str, command: Command) -> DetachedCommand:
         """Start a command that goes on without us, until it or the container ends. It has no streams and no terminal.
 

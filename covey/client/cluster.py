@@ -5,7 +5,7 @@ from contextlib import aclosing, asynccontextmanager
 from typing import TYPE_CHECKING
 
 from covey import limits
-from covey.errors import Interrupted, Unavailable
+from covey.errors import Unavailable
 from covey.model.audit import AuditReport
 from covey.model.host_files import HostFile
 from covey.model.objects import (
@@ -33,7 +33,7 @@ from .host import Host
 from .log_stream import log_responses
 from .manager_connection import open_manager
 from .pages import joined
-from .retry import NOT_DONE, retry_unavailable
+from .retry import NOT_DONE, change_once, retry_unavailable  # noqa: F401  programs import NOT_DONE from here
 from .views import (
     AuditedNode,
     ClusterAudit,
@@ -63,16 +63,16 @@ class ClusterClient:
     def __init__(self, channel: "Channel") -> None:
         self._channel = channel
 
+    @property
+    def channel(self) -> "Channel":
+        """The connection, for the clients of other modules."""
+        return self._channel
+
     async def _read(self, method: Unary[RequestT, ResponseT], request: RequestT) -> ResponseT:
         return await retry_unavailable(lambda: self._channel.call(method, request))
 
     async def _change(self, method: Unary[RequestT, ResponseT], request: RequestT) -> ResponseT:
-        try:
-            return await retry_unavailable(lambda: self._channel.call(method, request), NOT_DONE)
-        except Interrupted as error:
-            raise Interrupted(
-                f"{error}; it is not known whether the change was made, so check before trying again"
-            ) from error
+        return await change_once(lambda: self._channel.call(method, request))
 
     async def _pages(self, method: ServerStream[RequestT, ResponseT], request: RequestT) -> list[ResponseT]:
         async def read() -> list[ResponseT]:

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Collection
 from typing import TypeVar
 
 from covey import limits
-from covey.errors import AlreadyExists, Conflict, NotLeader, Unavailable, Unreachable
+from covey.errors import AlreadyExists, Conflict, Interrupted, NotLeader, Unavailable, Unreachable
 from covey.model.names import unused_name
 
 _FAILOVER_RETRY_MS = 100
@@ -41,6 +41,16 @@ async def retry_unavailable(
                     ) from error
                 raise
         await asyncio.sleep(_FAILOVER_RETRY_MS / 1000)
+
+
+async def change_once(call: Callable[[], Awaitable[_Result]]) -> _Result:
+    """Make a change that is not safe to repeat. It is retried only if it was certainly not made."""
+    try:
+        return await retry_unavailable(call, NOT_DONE)
+    except Interrupted as error:
+        raise Interrupted(
+            f"{error}; it is not known whether the change was made, so check before trying again"
+        ) from error
 
 
 async def retry_on_conflict(act: Callable[[], Awaitable[_Result]]) -> _Result:

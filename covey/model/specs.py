@@ -257,9 +257,9 @@ class ContainerSpec(Spec, frozen=True):
     seccomp_profile: Annotated[str, Option(since=2)] = ""
     apparmor_profile: Annotated[str, Option(since=2)] = ""
     pull: Annotated[PullPolicy, Option(since=2)] = PullPolicy.MISSING
+    image_from_cluster: Annotated[bool, Option(since=3, label="image-from-cluster")] = False
     open_stdin: Annotated[bool, Option(since=3, in_stack_files=False)] = False  # only of one-off tasks
     stdin_once: Annotated[bool, Option(since=3, in_stack_files=False)] = False  # closed after one caller
-    image_from_cluster: Annotated[bool, Option(since=3, label="image-from-cluster")] = False
 
 
 class GenericResource(Spec, frozen=True):

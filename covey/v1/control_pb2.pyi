@@ -598,6 +598,64 @@ class StartServiceResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
+class CreateOneOffRequest(_message.Message):
+    __slots__ = ("spec", "resolve_image", "leased", "like_service_id")
+    SPEC_FIELD_NUMBER: _ClassVar[int]
+    RESOLVE_IMAGE_FIELD_NUMBER: _ClassVar[int]
+    LEASED_FIELD_NUMBER: _ClassVar[int]
+    LIKE_SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    spec: _specs_pb2.ServiceSpec
+    resolve_image: bool
+    leased: bool
+    like_service_id: str
+    def __init__(self, spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., leased: _Optional[bool] = ..., like_service_id: _Optional[str] = ...) -> None: ...
+
+class CreateOneOffResponse(_message.Message):
+    __slots__ = ("service_id", "task_id", "warnings")
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    service_id: str
+    task_id: str
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, service_id: _Optional[str] = ..., task_id: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class PrepareOneOffRequest(_message.Message):
+    __slots__ = ("service_id", "leased")
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    LEASED_FIELD_NUMBER: _ClassVar[int]
+    service_id: str
+    leased: bool
+    def __init__(self, service_id: _Optional[str] = ..., leased: _Optional[bool] = ...) -> None: ...
+
+class PrepareOneOffResponse(_message.Message):
+    __slots__ = ("task_id",)
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    task_id: str
+    def __init__(self, task_id: _Optional[str] = ...) -> None: ...
+
+class StartOneOffRequest(_message.Message):
+    __slots__ = ("task_id",)
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    task_id: str
+    def __init__(self, task_id: _Optional[str] = ...) -> None: ...
+
+class StartOneOffResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class LeaseOneOffRequest(_message.Message):
+    __slots__ = ("service_id", "release")
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    RELEASE_FIELD_NUMBER: _ClassVar[int]
+    service_id: str
+    release: bool
+    def __init__(self, service_id: _Optional[str] = ..., release: _Optional[bool] = ...) -> None: ...
+
+class LeaseOneOffResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
 class StartServiceEmptyRequest(_message.Message):
     __slots__ = ("service_id", "slot")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]

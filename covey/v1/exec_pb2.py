@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13\x63ovey/v1/exec.proto\x12\x08\x63ovey.v1\"\xab\x01\n\x04\x45xec\x12\x0c\n\x04\x61rgv\x18\x01 \x03(\t\x12\x0b\n\x03\x65nv\x18\x02 \x03(\t\x12\x0c\n\x04user\x18\x03 \x01(\t\x12\x0f\n\x07workdir\x18\x04 \x01(\t\x12(\n\x08terminal\x18\x05 \x01(\x0b\x32\x16.covey.v1.TerminalSize\x12\x13\n\x0binteractive\x18\x06 \x01(\x08\x12\x10\n\x08\x64\x65tached\x18\x07 \x01(\x08\x12\x18\n\x10keeps_background\x18\x08 \x01(\x08\"-\n\x0cTerminalSize\x12\x0c\n\x04rows\x18\x01 \x01(\r\x12\x0f\n\x07\x63olumns\x18\x02 \x01(\r\"\x1a\n\x0b\x45xecStarted\x12\x0b\n\x03pid\x18\x01 \x01(\x03\"4\n\x06\x45xited\x12\x11\n\x04\x63ode\x18\x01 \x01(\x03H\x00\x88\x01\x01\x12\x0e\n\x06reason\x18\x02 \x01(\tB\x07\n\x05_code\"\x08\n\x06\x41ttach\"#\n\rListProcesses\x12\x12\n\nps_options\x18\x01 \x03(\t\"C\n\x0bProcessList\x12\x0e\n\x06titles\x18\x01 \x03(\t\x12$\n\tprocesses\x18\x02 \x03(\x0b\x32\x11.covey.v1.Process\"\x1a\n\x07Process\x12\x0f\n\x07\x63olumns\x18\x01 \x03(\tb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13\x63ovey/v1/exec.proto\x12\x08\x63ovey.v1\"\xab\x01\n\x04\x45xec\x12\x0c\n\x04\x61rgv\x18\x01 \x03(\t\x12\x0b\n\x03\x65nv\x18\x02 \x03(\t\x12\x0c\n\x04user\x18\x03 \x01(\t\x12\x0f\n\x07workdir\x18\x04 \x01(\t\x12(\n\x08terminal\x18\x05 \x01(\x0b\x32\x16.covey.v1.TerminalSize\x12\x13\n\x0binteractive\x18\x06 \x01(\x08\x12\x10\n\x08\x64\x65tached\x18\x07 \x01(\x08\x12\x18\n\x10keeps_background\x18\x08 \x01(\x08\"-\n\x0cTerminalSize\x12\x0c\n\x04rows\x18\x01 \x01(\r\x12\x0f\n\x07\x63olumns\x18\x02 \x01(\r\"\x1a\n\x0b\x45xecStarted\x12\x0b\n\x03pid\x18\x01 \x01(\x03\"4\n\x06\x45xited\x12\x11\n\x04\x63ode\x18\x01 \x01(\x03H\x00\x88\x01\x01\x12\x0e\n\x06reason\x18\x02 \x01(\tB\x07\n\x05_code\"\x08\n\x06\x41ttach\"H\n\rAttachStreams\x12\r\n\x05stdin\x18\x01 \x01(\x08\x12(\n\x08terminal\x18\x02 \x01(\x0b\x32\x16.covey.v1.TerminalSize\"#\n\rListProcesses\x12\x12\n\nps_options\x18\x01 \x03(\t\"C\n\x0bProcessList\x12\x0e\n\x06titles\x18\x01 \x03(\t\x12$\n\tprocesses\x18\x02 \x03(\x0b\x32\x11.covey.v1.Process\"\x1a\n\x07Process\x12\x0f\n\x07\x63olumns\x18\x01 \x03(\tb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -41,10 +41,12 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_EXITED']._serialized_end=334
   _globals['_ATTACH']._serialized_start=336
   _globals['_ATTACH']._serialized_end=344
-  _globals['_LISTPROCESSES']._serialized_start=346
-  _globals['_LISTPROCESSES']._serialized_end=381
-  _globals['_PROCESSLIST']._serialized_start=383
-  _globals['_PROCESSLIST']._serialized_end=450
-  _globals['_PROCESS']._serialized_start=452
-  _globals['_PROCESS']._serialized_end=478
+  _globals['_ATTACHSTREAMS']._serialized_start=346
+  _globals['_ATTACHSTREAMS']._serialized_end=418
+  _globals['_LISTPROCESSES']._serialized_start=420
+  _globals['_LISTPROCESSES']._serialized_end=455
+  _globals['_PROCESSLIST']._serialized_start=457
+  _globals['_PROCESSLIST']._serialized_end=524
+  _globals['_PROCESS']._serialized_start=526
+  _globals['_PROCESS']._serialized_end=552
 # @@protoc_insertion_point(module_scope)

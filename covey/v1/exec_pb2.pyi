@@ -52,6 +52,14 @@ class Attach(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
+class AttachStreams(_message.Message):
+    __slots__ = ("stdin", "terminal")
+    STDIN_FIELD_NUMBER: _ClassVar[int]
+    TERMINAL_FIELD_NUMBER: _ClassVar[int]
+    stdin: bool
+    terminal: TerminalSize
+    def __init__(self, stdin: _Optional[bool] = ..., terminal: _Optional[_Union[TerminalSize, _Mapping]] = ...) -> None: ...
+
 class ListProcesses(_message.Message):
     __slots__ = ("ps_options",)
     PS_OPTIONS_FIELD_NUMBER: _ClassVar[int]

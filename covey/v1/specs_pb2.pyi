@@ -137,7 +137,7 @@ class LogConfig(_message.Message):
     def __init__(self, driver: _Optional[str] = ..., options: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class ContainerSpec(_message.Message):
-    __slots__ = ("image", "image_digest", "command", "args", "env", "labels", "user", "groups", "workdir", "hostname", "stop_signal", "stop_grace_ns", "mounts", "read_only", "init", "capability_add", "capability_drop", "seccomp_unconfined", "no_new_privileges", "sysctls", "ulimits", "oom_score_adj", "hosts", "dns", "registry_auth", "health", "secrets", "configs", "tty", "log", "shm_bytes", "seccomp_profile", "apparmor_profile", "pull", "image_from_cluster")
+    __slots__ = ("image", "image_digest", "command", "args", "env", "labels", "user", "groups", "workdir", "hostname", "stop_signal", "stop_grace_ns", "mounts", "read_only", "init", "capability_add", "capability_drop", "seccomp_unconfined", "no_new_privileges", "sysctls", "ulimits", "oom_score_adj", "hosts", "dns", "registry_auth", "health", "secrets", "configs", "tty", "log", "shm_bytes", "seccomp_profile", "apparmor_profile", "pull", "open_stdin", "stdin_once", "image_from_cluster")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -186,6 +186,8 @@ class ContainerSpec(_message.Message):
     SECCOMP_PROFILE_FIELD_NUMBER: _ClassVar[int]
     APPARMOR_PROFILE_FIELD_NUMBER: _ClassVar[int]
     PULL_FIELD_NUMBER: _ClassVar[int]
+    OPEN_STDIN_FIELD_NUMBER: _ClassVar[int]
+    STDIN_ONCE_FIELD_NUMBER: _ClassVar[int]
     IMAGE_FROM_CLUSTER_FIELD_NUMBER: _ClassVar[int]
     image: str
     image_digest: str
@@ -221,8 +223,10 @@ class ContainerSpec(_message.Message):
     seccomp_profile: str
     apparmor_profile: str
     pull: _types_pb2.PullPolicy
+    open_stdin: bool
+    stdin_once: bool
     image_from_cluster: bool
-    def __init__(self, image: _Optional[str] = ..., image_digest: _Optional[str] = ..., command: _Optional[_Iterable[str]] = ..., args: _Optional[_Iterable[str]] = ..., env: _Optional[_Iterable[str]] = ..., labels: _Optional[_Mapping[str, str]] = ..., user: _Optional[str] = ..., groups: _Optional[_Iterable[str]] = ..., workdir: _Optional[str] = ..., hostname: _Optional[str] = ..., stop_signal: _Optional[str] = ..., stop_grace_ns: _Optional[int] = ..., mounts: _Optional[_Iterable[_Union[Mount, _Mapping]]] = ..., read_only: _Optional[bool] = ..., init: _Optional[bool] = ..., capability_add: _Optional[_Iterable[str]] = ..., capability_drop: _Optional[_Iterable[str]] = ..., seccomp_unconfined: _Optional[bool] = ..., no_new_privileges: _Optional[bool] = ..., sysctls: _Optional[_Mapping[str, str]] = ..., ulimits: _Optional[_Iterable[_Union[Ulimit, _Mapping]]] = ..., oom_score_adj: _Optional[int] = ..., hosts: _Optional[_Iterable[str]] = ..., dns: _Optional[_Union[DnsConfig, _Mapping]] = ..., registry_auth: _Optional[_Union[RegistryAuth, _Mapping]] = ..., health: _Optional[_Union[HealthCheck, _Mapping]] = ..., secrets: _Optional[_Iterable[_Union[FileReference, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[FileReference, _Mapping]]] = ..., tty: _Optional[bool] = ..., log: _Optional[_Union[LogConfig, _Mapping]] = ..., shm_bytes: _Optional[int] = ..., seccomp_profile: _Optional[str] = ..., apparmor_profile: _Optional[str] = ..., pull: _Optional[_Union[_types_pb2.PullPolicy, str]] = ..., image_from_cluster: _Optional[bool] = ...) -> None: ...
+    def __init__(self, image: _Optional[str] = ..., image_digest: _Optional[str] = ..., command: _Optional[_Iterable[str]] = ..., args: _Optional[_Iterable[str]] = ..., env: _Optional[_Iterable[str]] = ..., labels: _Optional[_Mapping[str, str]] = ..., user: _Optional[str] = ..., groups: _Optional[_Iterable[str]] = ..., workdir: _Optional[str] = ..., hostname: _Optional[str] = ..., stop_signal: _Optional[str] = ..., stop_grace_ns: _Optional[int] = ..., mounts: _Optional[_Iterable[_Union[Mount, _Mapping]]] = ..., read_only: _Optional[bool] = ..., init: _Optional[bool] = ..., capability_add: _Optional[_Iterable[str]] = ..., capability_drop: _Optional[_Iterable[str]] = ..., seccomp_unconfined: _Optional[bool] = ..., no_new_privileges: _Optional[bool] = ..., sysctls: _Optional[_Mapping[str, str]] = ..., ulimits: _Optional[_Iterable[_Union[Ulimit, _Mapping]]] = ..., oom_score_adj: _Optional[int] = ..., hosts: _Optional[_Iterable[str]] = ..., dns: _Optional[_Union[DnsConfig, _Mapping]] = ..., registry_auth: _Optional[_Union[RegistryAuth, _Mapping]] = ..., health: _Optional[_Union[HealthCheck, _Mapping]] = ..., secrets: _Optional[_Iterable[_Union[FileReference, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[FileReference, _Mapping]]] = ..., tty: _Optional[bool] = ..., log: _Optional[_Union[LogConfig, _Mapping]] = ..., shm_bytes: _Optional[int] = ..., seccomp_profile: _Optional[str] = ..., apparmor_profile: _Optional[str] = ..., pull: _Optional[_Union[_types_pb2.PullPolicy, str]] = ..., open_stdin: _Optional[bool] = ..., stdin_once: _Optional[bool] = ..., image_from_cluster: _Optional[bool] = ...) -> None: ...
 
 class StoredFileSpec(_message.Message):
     __slots__ = ("kind", "name", "labels", "templated")
@@ -410,7 +414,7 @@ class Dependency(_message.Message):
     def __init__(self, service: _Optional[str] = ..., condition: _Optional[_Union[_types_pb2.DependencyCondition, str]] = ...) -> None: ...
 
 class ServiceSpec(_message.Message):
-    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "grants")
+    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "grants", "one_off")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -427,6 +431,7 @@ class ServiceSpec(_message.Message):
     ENDPOINT_FIELD_NUMBER: _ClassVar[int]
     DEPENDS_ON_FIELD_NUMBER: _ClassVar[int]
     GRANTS_FIELD_NUMBER: _ClassVar[int]
+    ONE_OFF_FIELD_NUMBER: _ClassVar[int]
     name: str
     labels: _containers.ScalarMap[str, str]
     task: TaskSpec
@@ -436,7 +441,14 @@ class ServiceSpec(_message.Message):
     endpoint: EndpointSpec
     depends_on: _containers.RepeatedCompositeFieldContainer[Dependency]
     grants: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., grants: _Optional[_Iterable[str]] = ...) -> None: ...
+    one_off: OneOff
+    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., grants: _Optional[_Iterable[str]] = ..., one_off: _Optional[_Union[OneOff, _Mapping]] = ...) -> None: ...
+
+class OneOff(_message.Message):
+    __slots__ = ("auto_remove",)
+    AUTO_REMOVE_FIELD_NUMBER: _ClassVar[int]
+    auto_remove: bool
+    def __init__(self, auto_remove: _Optional[bool] = ...) -> None: ...
 
 class NodeSpec(_message.Message):
     __slots__ = ("labels", "role", "availability", "drain_deadline_ns")

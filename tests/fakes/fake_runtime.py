@@ -294,6 +294,15 @@ class FakeRuntime:
         finally:
             container.execs.remove(command.args)
 
+    @asynccontextmanager
+    async def attach(self, container_id: str) -> AsyncIterator[CommandSession]:
+        """Do what the `Behaviour` of the container's command says, without waiting for its start."""
+        container = self._get(container_id)
+        if container.state is ContainerState.EXITED:
+            raise FailedPrecondition(f"container {container_id} has ended")
+        command = Command(args=container.spec.args, interactive=container.spec.spec.open_stdin)
+        yield FakeCommand(self._behaviour(command), command, container)
+
     async def detach_command(self, container_id: str, command: Command) -> DetachedCommand:
         """Do what the command's `Behaviour` says. It ends with the container."""
         container = self._ready_for_commands(container_id)

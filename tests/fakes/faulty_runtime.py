@@ -3,7 +3,7 @@
 import asyncio
 from collections import defaultdict, deque
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import AbstractContextManager, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager
 from pathlib import Path
 
 from agent.audit.audit_result import AuditResult
@@ -130,6 +130,10 @@ class FaultyRuntime:
             yield session
         if error:
             raise error
+
+    def attach(self, container_id: str) -> AbstractAsyncContextManager[CommandSession]:
+        """See `Runtime.attach`. It has no faults."""
+        return self.inner.attach(container_id)
 
     async def detach_command(self, container_id: str, command: Command) -> DetachedCommand:
         """See `Runtime.detach_command`."""

@@ -8,7 +8,7 @@ import os
 import shutil
 import signal as signals
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mapping, Sequence
-from contextlib import AbstractContextManager, asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
@@ -38,15 +38,16 @@ from .bundle import Bundle, ContainerRecord, RecordedPhase
 from .container_handle import ContainerHandle
 from .docker_socket import GatewaySockets
 from .garbage import ContainerPaths, LiveContainer, Rootfs, audit_garbage, find_garbage
-from .host_info import HostInfo, probe_host, process_start
-from .interpreter import require_interpreter
+from .host_info import HostInfo, probe_host
+from .io.attach_socket import attached
 from .io.bind_sources import BindSources
 from .io.conmon import conmon_argv, explain, launch, not_created
 from .io.container_exit import container_exit, open_process, outlives_conmon
 from .io.container_facts import read_facts
 from .io.container_files import files_of_ended, files_of_running
+from .io.created_record import record_created
 from .io.executor import Executor
-from .io.log_rotation import keep_current, rotate_logs
+from .io.log_rotation import rotate_logs
 from .io.programs import OciPrograms
 from .io.start_fifo import start_by_fifo
 from .io.volume_mounts import VolumeMounts
@@ -196,9 +197,11 @@ class OciRuntime:
                     record,
                     by_systemd=self._preparation.by_systemd,
                     tty=container.spec.tty,
+                    open_stdin=container.spec.open_stdin,
+                    stdin_once=container.spec.stdin_once,
                 )
                 pid = await launch(argv, bundle.directory, self._place_conmon)
-                record = await asyncio.to_thread(_record_created, bundle, record, container, pid)
+                record = await asyncio.to_thread(record_created, bundle, record, container, pid)
             except (CoveyError, OSError) as error:
                 failure = await asyncio.to_thread(not_created, bundle.directory, error)
                 await self._clean_up(bundle)
@@ -288,6 +291,10 @@ class OciRuntime:
         except (CommandNotStarted, Unavailable):
             await self._check_running(handle)
             raise
+
+    def attach(self, container_id: str) -> AbstractAsyncContextManager[CommandSession]:
+        """See `Runtime.attach`."""
+        return attached(self._get(container_id))
 
     async def detach_command(self, container_id: str, command: Command) -> DetachedCommand:
         """See `Runtime.detach_command`."""
@@ -565,25 +572,6 @@ class OciRuntime:
             cgroup = cgroups.location(handle.record.cgroup)
             live[id] = LiveContainer(cgroup, handle.rootfs, *self._executor.exec_cgroups(cgroup))
         return live
-
-
-def _record_created(
-    bundle: Bundle, record: ContainerRecord, container: Container, pid: int
-) -> ContainerRecord:
-    """Record the processes of a new container. It blocks: call it in a thread."""
-    require_interpreter(Path(f"/proc/{pid}/root"), container)
-    conmon_pid = bundle.read_pid(bundle.conmon_pid)
-    record = msgspec.structs.replace(
-        record,
-        phase=RecordedPhase.CREATED,
-        pid=pid,
-        pid_start=process_start(pid),
-        conmon_pid=conmon_pid,
-        conmon_start=process_start(conmon_pid),
-    )
-    bundle.write_record(record)
-    keep_current(bundle, record)
-    return record
 
 
 async def _run_all(steps: Iterable[Callable[[], Coroutine[None, None, None]]]) -> None:

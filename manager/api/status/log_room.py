@@ -14,7 +14,12 @@ from manager.group.roles.raft_group import RaftGroup
 from manager.raft.entry import RaftMembership
 from manager.store.view import View
 
-_CREATING = (ControlService.create_service, ControlService.create_network, ControlService.create_file)
+_CREATING = (
+    ControlService.create_service,
+    ControlService.create_one_off,
+    ControlService.create_network,
+    ControlService.create_file,
+)
 
 
 def require_room(view: View, membership: RaftMembership) -> None:

@@ -43,7 +43,9 @@ def prepare(
     if service.unstarted and last.desired_state.wants_up and not last.status.state.terminal:
         return last
     if not all(task.status.state.terminal for task in tasks):
-        raise FailedPrecondition(f"{service.name} has not ended; `covey service ps {service.name}` shows its state")
+        raise FailedPrecondition(
+            f"{service.name} has not ended; `covey service ps {service.name}` shows its state"
+        )
     # A plan that restarts it at this moment conflicts with these writes.
     for task in tasks:
         if task.desired_state.wants_up:
@@ -71,7 +73,9 @@ def set_leased(draft: Draft, service_id: str, *, leased: bool) -> None:
     """Begin or end the lease of a one-off task."""
     service, revision = _get(draft, service_id)
     if leased and not (revision.spec.one_off and revision.spec.one_off.auto_remove):
-        raise FailedPrecondition(f"{service.name} is kept after its end; only a task with --rm can have a lease")
+        raise FailedPrecondition(
+            f"{service.name} is kept after its end; only a task with --rm can have a lease"
+        )
     draft.put(replace(service, leased=leased))
 
 

@@ -53,7 +53,9 @@ class OneOffServer:
 
     async def _create(self, request: pb.CreateOneOffRequest, caller: Caller) -> pb.CreateOneOffResponse:
         self._require_feature(*ONE_OFFS)
-        spec, warnings = await self._specs.checked(request.spec, request.resolve_image, request.like_service_id)
+        spec, warnings = await self._specs.checked(
+            request.spec, request.resolve_image, request.like_service_id
+        )
         task = await self._store.update(
             lambda draft: changes.create(
                 draft, spec, self._rng, time.time_ns(), self._author(draft, caller), leased=request.leased

@@ -17,4 +17,6 @@ def check_one_off(spec: ServiceSpec) -> None:
     if spec.depends_on:
         raise InvalidArgument("depends-on: a one-off task waits for no services; start those first")
     if spec.one_off.auto_remove and not starts_once(spec):
-        raise InvalidArgument("--rm and --restart: a task cannot be removed and restarted; leave out one of them")
+        raise InvalidArgument(
+            "--rm and --restart: a task cannot be removed and restarted; leave out one of them"
+        )

@@ -79,8 +79,12 @@ def deploy_stack(draft: Draft, stack: WantedStack, rng: Random, now_ns: int, aut
 
 def services_of(view: View, stack: str) -> dict[str, Service]:
     """Return the services of a stack by name, without those that are being removed, and without one-off tasks."""
-    specs = ((each, current_revision(view, each).spec) for each in view.all(Service) if not each.pending_delete)
-    return {each.name: each for each, spec in specs if stack_of(spec.labels) == stack and spec.one_off is None}
+    specs = (
+        (each, current_revision(view, each).spec) for each in view.all(Service) if not each.pending_delete
+    )
+    return {
+        each.name: each for each, spec in specs if stack_of(spec.labels) == stack and spec.one_off is None
+    }
 
 
 class _StackWriter:
@@ -224,7 +228,9 @@ class _StackWriter:
             for other in self._draft.find(Service, BY_NAME, spec.name):
                 other_spec = current_revision(self._draft, other).spec
                 if other_spec.one_off is not None:
-                    raise AlreadyExists(f"a one-off task has this name; remove it with `covey rm {other.name}`")
+                    raise AlreadyExists(
+                        f"a one-off task has this name; remove it with `covey rm {other.name}`"
+                    )
                 self._check_owner(other_spec.labels)
             service = create_service(self._draft, spec, self._rng, self._author, together=self._stack.members)
             return DeployedPart(STACK_ACTION_CREATE, "service", service.id, spec.name)

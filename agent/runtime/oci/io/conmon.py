@@ -3,7 +3,7 @@
 The protocol (conmon 2.1, as podman and CRI-O use it): conmon waits for one byte on the pipe `_OCI_STARTPIPE`, so that
 its cgroup can be set first. Then it forks into the background, runs `RUNTIME create`, and writes one JSON line to
 `_OCI_SYNCPIPE`: `{"data": PID}` or `{"data": -1, "message": ...}`. It writes the log, `oom` and the exit code to files.
-A line `2 0 0` in the fifo `ctl` makes it begin a new log file.
+A line `2 0 0` in the fifo `ctl` makes it begin a new log file, and `1 ROWS COLUMNS` resize the terminal.
 """
 
 import asyncio
@@ -42,10 +42,13 @@ def conmon_argv(
     *,
     by_systemd: bool,
     tty: bool = False,
+    open_stdin: bool = False,
+    stdin_once: bool = False,
 ) -> Sequence[str]:
     """The command line of conmon for one container. `runtime` is the OCI runtime with its options.
 
-    With `tty`, conmon holds the terminal of the container's command, and logs what is written there.
+    With `tty`, conmon holds the terminal of the container's command, and logs what is written there. The other
+    two are as in `ContainerSpec`.
     """
     here = str(bundle.directory)
     argv = [conmon, "--api-version", "1", "-c", bundle.id, "-u", bundle.id, "-n", bundle.id]
@@ -59,6 +62,8 @@ def conmon_argv(
         argv.append("-s")
     if tty:
         argv.append("-t")
+    if open_stdin:
+        argv += ["--stdin"] if stdin_once and not tty else ["--stdin", "--leave-stdin-open"]
     for argument in runtime[1:]:
         argv += ["--runtime-arg", argument]
     return argv
@@ -102,12 +107,21 @@ async def launch(argv: Sequence[str], directory: Path, place: Callable[[int], No
 
 def reopen_log(control: str) -> bool:
     """Tell conmon to begin a new log file. Returns False if conmon is not running."""
+    return _tell(control, _REOPEN_LOG)
+
+
+def resize_terminal(control: str, rows: int, columns: int) -> None:
+    """Tell conmon the size of the container's terminal."""
+    _tell(control, b"1 %d %d\n" % (rows, columns))
+
+
+def _tell(control: str, line: bytes) -> bool:
     try:
         fd = os.open(control, os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     except OSError:  # ENXIO: nobody reads the fifo; ENOENT: conmon never started
         return False
     try:
-        os.write(fd, _REOPEN_LOG)
+        os.write(fd, line)
     finally:
         os.close(fd)
     return True

@@ -1,0 +1,347 @@
+"""Runs one-off tasks (`covey.model.one_offs`).
+
+runs = OneOffs(cluster)
+made = await runs.create(as_one_off(spec))
+await runs.wait_prepared(made.service_id, made.task_id)
+async with runs.attach(made.task_id) as call:
+    await runs.start(made.task_id)
+    async for response in call.responses: ...
+code = exit_code_of(await runs.wait_ended(made.service_id, made.task_id))
+"""
+
+import asyncio
+import builtins
+import signal
+import time
+from collections import defaultdict
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from contextlib import aclosing, asynccontextmanager, suppress
+from typing import NamedTuple
+
+from covey import limits
+from covey.errors import CoveyError, FailedPrecondition, NotFound, Refused, Unavailable
+from covey.model.objects import Task
+from covey.model.one_offs import (
+    NOT_RUN,
+    OneOffState,
+    exit_code_of,
+    has_run,
+    newest_task,
+    one_off_state,
+    why_ended,
+)
+from covey.model.specs import ServiceSpec
+from covey.model.states import HealthState, TaskState
+from covey.v1 import control_pb2 as pb
+from covey.v1 import specs_pb2
+from covey.v1.containers_pb2 import SignalContainer, StopContainer
+from covey.v1.exec_pb2 import AttachStreams, TerminalSize
+from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.wire.codec import to_message
+from covey.wire.services import ControlService
+
+from .cluster import ClusterClient
+from .node_calls import NodeCall, call_node
+from .retry import change_once, retry_unavailable
+from .views import Progress, ServiceDetail
+
+LEASE_RENEWAL_S = 2.0
+WATCH_ANEW_S = 5.0  # a watch says nothing when only a node changes
+RECONNECT_PAUSE_S = 0.2
+
+OnWait = Callable[[Task], None]
+"""Is told of a task whenever it has changed, and is not yet where it is awaited."""
+
+
+class NewOneOff(NamedTuple):
+    """A new one-off task. The id of its task is that of its container, too."""
+
+    service_id: str
+    task_id: str
+    warnings: Sequence[str]
+
+
+class OneOffTask(NamedTuple):
+    """The service of a one-off task, and its newest task."""
+
+    detail: ServiceDetail
+    task: Task
+
+    @property
+    def id(self) -> str:
+        """The id of the service, which stays when it is started again."""
+        return self.detail.service.id
+
+    @property
+    def name(self) -> str:
+        """Its name."""
+        return self.detail.service.name
+
+    @property
+    def spec(self) -> ServiceSpec:
+        """Its spec."""
+        return self.detail.revision.spec
+
+    @property
+    def state(self) -> OneOffState:
+        """Its state."""
+        return one_off_state(self.detail.service, self.task)
+
+
+class NotStarted(FailedPrecondition):
+    """The command of a task was not started. `code` is Docker's exit code for the reason: 125, 126 or 127."""
+
+    def __init__(self, reason: str, code: int = NOT_RUN) -> None:
+        super().__init__(reason)
+        self.code = code
+
+
+class IsService(FailedPrecondition):
+    """The name is that of an ordinary service."""
+
+
+def attach_request(
+    task_id: str, *, stdin: bool = False, terminal: tuple[int, int] | None = None
+) -> NodeCallRequest:
+    """Return the request that attaches to a task's container. `terminal` has rows and columns."""
+    size = None if terminal is None else TerminalSize(rows=terminal[0], columns=terminal[1])
+    return NodeCallRequest(task_id=task_id, attach_streams=AttachStreams(stdin=stdin, terminal=size))
+
+
+class OneOffs:
+    """Typed calls about one-off tasks. The waits outlast elections and restarts of the manager."""
+
+    def __init__(self, cluster: ClusterClient) -> None:
+        self._cluster = cluster
+        self._channel = cluster.channel
+
+    async def create(
+        self, spec: ServiceSpec, *, resolve_image: bool = True, held: bool = False, like_service_id: str = ""
+    ) -> NewOneOff:
+        """Create a one-off task, and have its container prepared. If it is `held`, go on with `holding`.
+
+        It gets the registry credentials of the service `like_service_id`.
+        """
+        request = pb.CreateOneOffRequest(
+            spec=to_message(spec, specs_pb2.ServiceSpec),
+            resolve_image=resolve_image,
+            leased=held,
+            like_service_id=like_service_id,
+        )
+        answer = await change_once(lambda: self._channel.call(ControlService.create_one_off, request))
+        return NewOneOff(answer.service_id, answer.task_id, tuple(answer.warnings))
+
+    async def prepare_again(self, service_id: str, *, held: bool = False) -> str:
+        """Return the id of the task that waits for its start. One that has ended gets a new task for that."""
+        request = pb.PrepareOneOffRequest(service_id=service_id, leased=held)
+        answer = await retry_unavailable(lambda: self._channel.call(ControlService.prepare_one_off, request))
+        return answer.task_id
+
+    async def start(self, task_id: str) -> None:
+        """Start a prepared task. This is safe to repeat."""
+        request = pb.StartOneOffRequest(task_id=task_id)
+        await retry_unavailable(
+            lambda: self._channel.call(ControlService.start_one_off, request),
+            timeout_s=limits.one_off_reconnect_s,
+        )
+
+    @asynccontextmanager
+    async def attach(
+        self, task_id: str, *, stdin: bool = False, terminal: tuple[int, int] | None = None
+    ) -> AsyncIterator[NodeCall]:
+        """Attach to a container that is prepared or runs. The responses have all that it writes from now on."""
+        async with call_node(self._channel, attach_request(task_id, stdin=stdin, terminal=terminal)) as call:
+            if await anext(call.responses, None) is None:
+                raise Unavailable("the node ended the call without an answer; run the command again")
+            yield call
+
+    # --- leases ---
+
+    @asynccontextmanager
+    async def holding(self, service_id: str) -> AsyncIterator[None]:
+        """Renew the lease of a task with `auto_remove` while the block lasts. Afterwards, `remove` or `release` it."""
+        await self._lease(service_id)
+        renewing = asyncio.create_task(self._renew(service_id))
+        try:
+            yield
+        finally:
+            renewing.cancel()
+            await asyncio.wait([renewing])
+
+    async def _renew(self, service_id: str) -> None:
+        with suppress(Refused):  # it was removed, and whoever waits for it learns that
+            while True:
+                await asyncio.sleep(LEASE_RENEWAL_S)
+                with suppress(Unavailable):  # the next leader counts anew
+                    await self._lease(service_id)
+
+    async def release(self, service_id: str) -> None:
+        """Give up the lease: the task goes on without its caller, and is removed when it has ended."""
+        await self._lease(service_id, release=True)
+
+    async def _lease(self, service_id: str, *, release: bool = False) -> None:
+        request = pb.LeaseOneOffRequest(service_id=service_id, release=release)
+        await retry_unavailable(lambda: self._channel.call(ControlService.lease_one_off, request))
+
+    # --- waiting ---
+
+    async def wait_prepared(self, service_id: str, task_id: str, on_wait: OnWait | None = None) -> Task:
+        """Wait until the container of a task is there. Raises `NotStarted` if it will not be."""
+        return await self._wait_for_start(service_id, task_id, _is_prepared, on_wait)
+
+    async def wait_started(self, service_id: str, task_id: str, on_wait: OnWait | None = None) -> Task:
+        """Wait until the command of a task runs, or has run. Raises `NotStarted` if it will not."""
+        return await self._wait_for_start(service_id, task_id, _is_started, on_wait)
+
+    async def _wait_for_start(
+        self, service_id: str, task_id: str, reached: Callable[[Task], bool], on_wait: OnWait | None
+    ) -> Task:
+        def is_decided(task: Task) -> bool:
+            return reached(task) or task.status.state.terminal or not task.desired_state.wants_up
+
+        task = await self._wait(service_id, task_id, is_decided, on_wait)
+        if task is None:
+            raise NotStarted("the task was removed before its start")
+        if reached(task):
+            return task
+        if task.status.state.terminal:
+            raise NotStarted(why_ended(task), exit_code_of(task))
+        raise NotStarted(task.status.err or "the task was stopped, or its node was drained or lost")
+
+    async def wait_ended(self, service_id: str, task_id: str) -> Task | None:
+        """Wait until a task has ended; None if it was removed. Raises `Unavailable` if its node stays down."""
+        return await self._wait(service_id, task_id, lambda task: task.status.state.terminal)
+
+    async def _wait(
+        self, service_id: str, task_id: str, done: Callable[[Task], bool], on_wait: OnWait | None = None
+    ) -> Task | None:
+        obstacle: _Obstacle | None = None
+        try:
+            async with asyncio.timeout(None) as limit, aclosing(self._watch(service_id)) as moments:
+                async for moment in moments:
+                    task = next((each for each in moment.tasks if each.id == task_id), None)
+                    if task is None or done(task):
+                        return task
+                    if on_wait is not None:
+                        on_wait(task)
+                    before, obstacle = obstacle, _obstacle(moment, task)
+                    if obstacle is None:
+                        limit.reschedule(None)
+                    elif before is None or before.patience_s != obstacle.patience_s:
+                        limit.reschedule(asyncio.get_running_loop().time() + obstacle.patience_s)
+        except TimeoutError:
+            assert obstacle is not None, "there is no limit without one"
+            raise obstacle.error from None
+        return None
+
+    async def _watch(self, service_id: str) -> AsyncGenerator[Progress, None]:
+        """Yield a service whenever it has changed, and now and then in between, until it is removed."""
+        heard_s = time.monotonic()
+        while True:
+            try:
+                async with aclosing(self._cluster.watch_service(service_id)) as moments:
+                    yield await anext(moments)
+                    while True:
+                        heard_s = time.monotonic()
+                        yield await asyncio.wait_for(anext(moments), WATCH_ANEW_S)
+            except (NotFound, StopAsyncIteration):
+                return
+            except TimeoutError:
+                continue
+            except Unavailable:
+                if time.monotonic() - heard_s > limits.one_off_reconnect_s:
+                    raise
+                await asyncio.sleep(RECONNECT_PAUSE_S)
+
+    # --- stopping and removing ---
+
+    async def stop(self, service_id: str, grace_ms: int | None = None) -> None:
+        """Stop a one-off task, also its restarts, and wait for its end. `grace_ms` replaces its grace period."""
+        tasks = await self._cluster.tasks(service_id=service_id)
+        await self._cluster.stop_service(service_id)
+        for task in filter(_may_run, tasks) if grace_ms is not None else ():
+            await self._on_node(
+                NodeCallRequest(task_id=task.id, stop_container=StopContainer(grace_ms=grace_ms))
+            )
+        for task in await self._cluster.tasks(service_id=service_id):
+            if not task.status.state.terminal:
+                await self.wait_ended(service_id, task.id)
+
+    async def signal(self, task_id: str, number: int) -> None:
+        """Send a signal to the command of a task, if it runs."""
+        await self._on_node(NodeCallRequest(task_id=task_id, signal_container=SignalContainer(signal=number)))
+
+    async def _on_node(self, request: NodeCallRequest) -> None:
+        with suppress(NotFound, FailedPrecondition):  # its container has ended meanwhile
+            async with call_node(self._channel, request) as call:
+                async for _ in call.responses:
+                    pass
+
+    async def remove(self, service_id: str, *, force: bool = False) -> None:
+        """Remove a one-off task with its container and log. One that runs is refused, or with `force` killed."""
+        found = await self.get(service_id)
+        if not force and found.state in (OneOffState.RUNNING, OneOffState.RESTARTING):
+            raise FailedPrecondition(f"{found.name} is {found.state}; stop it first, or use --force")
+        await self._cluster.remove_service(service_id)
+        if _may_run(found.task):
+            with suppress(Unavailable):  # its node stops it when it is back
+                await self.signal(found.task.id, signal.SIGKILL)
+
+    # --- reading ---
+
+    async def get(self, text: str) -> OneOffTask:
+        """Return a one-off task by name or id. Raises `IsService` for an ordinary service."""
+        missing = NotFound(f"there is no one-off task {text!r}; `covey ps --all` lists them")
+        try:
+            detail = await self._cluster.get_service(text)
+        except NotFound:
+            raise missing from None
+        if detail.revision.spec.one_off is None:
+            raise IsService(f"{detail.service.name} is a service, not a one-off task")
+        task = newest_task(await self._cluster.tasks(service_id=detail.service.id))
+        if task is None or detail.service.pending_delete:
+            raise missing
+        return OneOffTask(detail, task)
+
+    async def list(self) -> builtins.list[OneOffTask]:
+        """Return all one-off tasks, the newest first."""
+        details = [each for each in await self._cluster.services() if each.revision.spec.one_off is not None]
+        tasks = defaultdict[str, builtins.list[Task]](builtins.list)
+        for task in await self._cluster.tasks() if details else ():
+            tasks[task.service_id].append(task)
+        found = [OneOffTask(each, last) for each in details if (last := newest_task(tasks[each.service.id]))]
+        return sorted(found, key=lambda each: -each.detail.service.meta.created_at_ns)
+
+
+class _Obstacle(NamedTuple):
+    """Why a task does not get on, and for how long that may be so."""
+
+    error: CoveyError
+    patience_s: float
+
+
+def _obstacle(moment: Progress, task: Task) -> _Obstacle | None:
+    service = moment.detail.service
+    if task.node_id in moment.down_nodes:
+        text = (
+            f"node {moment.down_nodes[task.node_id]} is down, so nobody knows whether {service.name} still runs; "
+            "`covey ps --all` shows how it ended when the node is back"
+        )
+        return _Obstacle(Unavailable(text), limits.one_off_reconnect_s)
+    if not task.node_id and (why := service.allocation_error or task.status.err):
+        return _Obstacle(NotStarted(f"{service.name} cannot be placed: {why}"), limits.one_off_placement_s)
+    return None
+
+
+def _may_run(task: Task) -> bool:
+    return TaskState.STARTING <= task.status.state <= TaskState.RUNNING
+
+
+def _is_prepared(task: Task) -> bool:
+    return has_run(task) or (
+        task.desired_state.wants_up and TaskState.READY <= task.status.state <= TaskState.RUNNING
+    )
+
+
+def _is_started(task: Task) -> bool:
+    return has_run(task) or (_may_run(task) and task.status.health is not HealthState.NONE)
