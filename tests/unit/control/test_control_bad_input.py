@@ -23,6 +23,7 @@ from covey.model.specs import (
     Mount,
     NetworkAttachmentSpec,
     NodeSpec,
+    OneOff,
     Placement,
     Platform,
     PortConfig,
@@ -456,6 +457,9 @@ BAD: dict[str, object] = {
     "task.networks[].target": None,  # whether it is there, the store knows
     "task.networks[].aliases": ("a b",),
     "grants": ("everything",),
+    "one_off.auto_remove": True,  # with restarts
+    "task.container.open_stdin": True,
+    "task.container.stdin_once": True,
     "task.placement.constraints": ("x > 3",),
     "task.placement.preferences[].spread": "zone",
     "task.placement.max_replicas_per_node": -1,
@@ -555,6 +559,7 @@ BAD: dict[str, object] = {
 """For each field a value that no service may have by itself; None where the type holds none."""
 
 ELEMENTS: dict[str, msgspec.Struct] = {
+    "one_off": OneOff(),
     "depends_on[]": Dependency("db"),
     "endpoint.ports[]": PortConfig(target_port=80),
     "task.container.mounts[]": Mount(source="/srv", target="/d"),
