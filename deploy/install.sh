@@ -31,6 +31,8 @@ declare -A oldest=([runc]=1.1 [crun]=1.4 [conmon]=2.1 [skopeo]=1.4 [python3]=3.1
 dev=(
     docker-registry=docker-registry              # registry of dev clusters
     busybox-static=busybox iputils-ping=ping curl=curl bind9-dnsutils=nslookup  # contents of the sample images
+    redis-tools=redis-check-rdb                  # the sample database
+    buildah=buildah                              # builds images for `covey build`
     util-linux=nsenter procps=pkill make=make git=git
     etcd-server=etcd                             # started by the tests that store the cluster state in etcd
     prometheus=promtool                          # tests the alerts of deploy/monitoring

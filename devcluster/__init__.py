@@ -22,6 +22,7 @@ themselves. IPv6 is for clients of published ports, and for connections of tasks
 * `nodes`: boot and power loss of a node. `membership`: init and join. `cluster`: the cluster as a whole.
 * `members`: runs any program as a member of the cluster. `cluster_config`: the options of `covey dev up`, on
   disk.
+* `localhost`: lets published ports answer on this machine.
 * `queries`: asks managers for the state of the cluster.
 * `cli`: the commands. `demo`: `make demo`. `sweep`: `make clean`.
 

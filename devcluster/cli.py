@@ -55,7 +55,8 @@ def dev() -> None:
     """Run a whole cluster of real nodes on this machine, for trying out, demos and tests.
 
     Managers are called m1, m2, ..., workers w1, w2, ... The host `registry` has the sample images demo/web:1,
-    demo/web:2 and demo/tools:1. The host `outside` is a client outside the cluster.
+    demo/web:2, demo/tools:1 and demo/redis:1. The host `outside` is a client outside the cluster. Published ports
+    answer on localhost.
 
     Example: covey dev up --workers 2
     """

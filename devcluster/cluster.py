@@ -13,6 +13,7 @@ from covey.io import netns
 from . import cluster_config, members, membership, namespaces, nodes, registry, sweep
 from .cluster_config import DevClusterConfig
 from .fabric import Fabric
+from .localhost.process import start_forwarding, stop_forwarding
 from .membership import ReportStep
 from .paths import OUTSIDE, REGISTRY, ClusterPaths, address_of
 
@@ -84,6 +85,11 @@ def up(paths: ClusterPaths, config: DevClusterConfig, say: ReportStep) -> DevClu
             membership.form_cluster(paths, config, say)
             say("sample images")
             images.result()
+        if config.localhost:
+            say("the forwarding to localhost")
+            start_forwarding(paths)
+        else:
+            stop_forwarding(paths)
         return config
 
 

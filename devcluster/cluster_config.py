@@ -24,6 +24,7 @@ class DevClusterConfig:
     workers: int = 2
     publish: tuple[str, ...] = default_publish
     generic: tuple[str, ...] = ()  # generic resources of nodes, as NODE:KIND=VALUE
+    localhost: bool = False  # whether published ports are forwarded to this machine
 
     def __post_init__(self) -> None:
         if not 1 <= self.managers <= managers_max:
@@ -83,7 +84,10 @@ def load(paths: ClusterPaths) -> DevClusterConfig:
                 f"{paths.config_file} has format {kept['format']}, not {_format}; run `covey dev down`"
             )
         generic = tuple(map(str, kept.get("generic", ())))
-        return DevClusterConfig(int(kept["managers"]), int(kept["workers"]), tuple(kept["publish"]), generic)
+        managers, workers = int(kept["managers"]), int(kept["workers"])
+        return DevClusterConfig(
+            managers, workers, tuple(kept["publish"]), generic, bool(kept.get("localhost"))
+        )
     except FileNotFoundError as error:
         raise NotFound(
             f"there is no dev cluster '{paths.name}' in this checkout; start one with `covey dev up --name {paths.name}`"

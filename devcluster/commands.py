@@ -11,7 +11,9 @@ import click
 from rich.console import Console
 from rich.table import Table
 
-from covey.errors import CoveyError
+from covey.client.host import Host
+from covey.client.localhost import localhost_forwards
+from covey.errors import CoveyError, FailedPrecondition
 
 from . import cluster, cluster_config, membership, nodes, paths, queries
 from .cli import dev
@@ -52,7 +54,8 @@ def named(command: F) -> F:
     "publish",
     multiple=True,
     metavar="PORTS",
-    help=f"Ports that services may publish; repeatable. [default: {', '.join(default_publish)}]",
+    help="Ports that are open between the machines even if no service publishes them; repeatable. "
+    f"[default: {', '.join(default_publish)}]",
 )
 @click.option(
     "--generic-resource",
@@ -61,14 +64,26 @@ def named(command: F) -> F:
     metavar="NODE:KIND=VALUE",
     help="Give a node a generic resource: w1:gpu=UUID-1 or w1:ssd=3; repeatable.",
 )
+@click.option(
+    "--no-localhost",
+    is_flag=True,
+    help="Forward no ports to this machine. Services can then publish only those of --publish-range.",
+)
 def up(
-    where: ClusterPaths, managers: int, workers: int, publish: tuple[str, ...], generic: tuple[str, ...]
+    where: ClusterPaths,
+    managers: int,
+    workers: int,
+    publish: tuple[str, ...],
+    generic: tuple[str, ...],
+    no_localhost: bool,
 ) -> None:
     """Start a dev cluster, or add nodes to a running one.
 
     Example: covey dev up --name t --workers 3
     """
-    config = DevClusterConfig(managers, workers, publish or default_publish, generic)
+    config = DevClusterConfig(
+        managers, workers, publish or default_publish, generic, localhost=not no_localhost
+    )
     console = Console(stderr=True)
     with console.status("starting") as status:
         cluster.up(where, config, lambda step: status.update(f"{where.name}: waiting for {step}"))
@@ -144,6 +159,23 @@ def env(where: ClusterPaths, node: str) -> None:
     """
     for variable, value in cluster.exports(where, node).items():
         click.echo(f"export {variable}={shlex.quote(value)}")
+
+
+@dev.command()
+@named
+def ports(where: ClusterPaths) -> None:
+    """Show where the published ports of services answer on this machine.
+
+    Example: covey dev ports
+    """
+    cluster_config.load(where)
+    forwards = localhost_forwards(Host(where.localhost_socket))
+    if forwards is None:
+        raise FailedPrecondition(
+            f"dev cluster '{where.name}' forwards no ports; repeat its `covey dev up` without --no-localhost"
+        )
+    for port in forwards.ports:
+        click.echo(port)
 
 
 @contextmanager

@@ -101,6 +101,11 @@ class Fabric:
         self._ip("link add br0 type bridge", "link set br0 up")
         self._nft(filter_rules(publish))
 
+    def publish(self, ports: Iterable[str]) -> None:
+        """Forward these ports and ranges from now on, besides Covey's own."""
+        published = "bridge covey_dev published"
+        self._nft(f"flush set {published}\nadd element {published} {{ {', '.join(ports)} }}")
+
     def exists(self) -> bool:
         """Return whether the switch exists."""
         return netns.exists(self.paths.netns(FABRIC))

@@ -14,12 +14,12 @@ from .paths import CHECKOUT, ClusterPaths
 _poll_s = 0.05
 
 
-def start(paths: ClusterPaths, member: str, program: Sequence[str]) -> int:
-    """Start `program` with the member's cgroup, network and hostname, and return its process id."""
+def start(paths: ClusterPaths, member: str, program: Sequence[str], net: Path | None = None) -> int:
+    """Start `program` with the member's cgroup, hostname and network (or `net`), and return its process id."""
     group = f"{paths.cgroup(member)}/{own_group}"
     cgroups.create(group)
     argv = [
-        sys.executable, "-m", "devcluster.launch", "--cgroup", group, "--net", str(paths.netns(member)),
+        sys.executable, "-m", "devcluster.launch", "--cgroup", group, "--net", str(net or paths.netns(member)),
         "--hostname", member, "--log", str(paths.log(member)), "--", *program,
     ]  # fmt: skip
     done = subprocess.run(argv, capture_output=True, text=True, timeout=30, cwd=CHECKOUT, check=False)

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from covey.client.localhost import LOCALHOST_SOCKET
 from covey.errors import FailedPrecondition, Unavailable
 from covey.io import netns
 from covey.io.process import open_pidfd
@@ -36,6 +37,8 @@ def boot(paths: ClusterPaths, node: str) -> None:
         Fabric(paths).plug(node)
     for folder in (paths.state(node), paths.run(node), paths.log(node).parent):
         folder.mkdir(parents=True, exist_ok=True)
+    with suppress(FileExistsError):
+        (paths.run(node) / LOCALHOST_SOCKET).symlink_to(paths.localhost_socket)
     members.start(paths, node, coveyd(paths, node))
 
 

@@ -18,6 +18,7 @@ workers_max = 250
 REGISTRY = "registry"
 OUTSIDE = "outside"
 FABRIC = "fabric"
+LOCALHOST = "localhost"  # the process that forwards ports; it is in this machine's own network
 registry_port = 5000
 private_registry_port = 5001  # for a registry with a password, which tests start
 fabric_prefix_length = 16
@@ -135,6 +136,11 @@ class ClusterPaths:
     def docker_socket(self, node: str) -> Path:
         """Return the unix socket on which a manager serves Docker's clients."""
         return self.home(node) / "docker" / "docker.sock"
+
+    @property
+    def localhost_socket(self) -> Path:
+        """The unix socket that tells what is forwarded to localhost. Each node's run directory has a link to it."""
+        return self.home(LOCALHOST) / "localhost.sock"
 
     @property
     def registry(self) -> str:

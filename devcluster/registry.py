@@ -41,10 +41,10 @@ def push_samples(paths: ClusterPaths) -> None:
     """Push the sample images that the registry does not have."""
     samples.write_all(image_cache())
     enter = namespaces.command(paths.netns(REGISTRY), [])
-    with ThreadPoolExecutor(max_workers=len(samples.references)) as pushing:
+    with ThreadPoolExecutor(max_workers=len(samples.available())) as pushing:
         for pushed in [
             pushing.submit(samples.push, reference, image_cache(), paths.registry, enter)
-            for reference in samples.references
+            for reference in samples.available()
         ]:
             pushed.result()
 

@@ -1,4 +1,4 @@
-"""The sample images: a web service in two versions that says which task answers, and a client with network tools."""
+"""The sample images: a web service in two versions that says which task answers, network tools, and a database."""
 
 import fcntl
 import hashlib
@@ -25,6 +25,7 @@ printf 'Content-Type: text/plain\\r\\n\\r\\n'
 printf 'version={version} task=%s node=%s client=%s\\n' "$COVEY_TASK_NAME" "$COVEY_NODE_NAME" "$client"
 """
 references = ("demo/web:1", "demo/web:2", "demo/tools:1")
+_REDIS = Path("/usr/bin/redis-check-rdb")  # Debian's server, in a package that starts no daemon
 _TOOLS = ("ping", "curl", "nslookup")
 _PATH = "PATH=/bin:/usr/bin"
 
@@ -52,6 +53,13 @@ def samples() -> Iterator[Sample]:
     """Return all sample images."""
     yield from (Sample("demo/web", version, web(version)) for version in ("1", "2"))
     yield Sample("demo/tools", "1", tools())
+    if _REDIS.exists():
+        yield Sample("demo/redis", "1", redis())
+
+
+def available() -> tuple[str, ...]:
+    """Return the references of the samples that this machine has the programs for. A cluster works without Redis."""
+    return (*references, "demo/redis:1") if _REDIS.exists() else references
 
 
 def web(version: str) -> oci_layout.Image:
@@ -95,6 +103,22 @@ def tools() -> oci_layout.Image:
     return oci_layout.Image((tuple(busybox), tuple(own)), config)
 
 
+def redis() -> oci_layout.Image:
+    """Return `demo/redis`: Redis without a password, which writes every change to /data."""
+    own = (
+        *oci_layout.libraries(_REDIS),
+        oci_layout.directory("data"),
+        oci_layout.copied("bin/redis-server", _REDIS),
+    )
+    config: dict[str, object] = {
+        "Cmd": ["redis-server", "--protected-mode", "no", "--appendonly", "yes"],
+        "Env": [_PATH],
+        "WorkingDir": "/data",
+        "ExposedPorts": {"6379/tcp": {}},
+    }
+    return oci_layout.Image((oci_layout.busybox_layer(), own), config)
+
+
 def _found(name: str) -> Path:
     path = shutil.which(name, path="/usr/bin:/bin:/usr/sbin:/sbin")
     if path is None:
@@ -122,6 +146,7 @@ def write_all(folder: Path) -> None:
 
 def _stamp() -> str:
     sources = [Path(__file__), Path(oci_layout.__file__), oci_layout.BUSYBOX, *map(_found, _TOOLS)]
+    sources += filter(Path.exists, [_REDIS])
     facts = [(str(path), path.stat().st_size, path.stat().st_mtime_ns) for path in sources]
     return hashlib.sha256(repr(facts).encode()).hexdigest()
 

@@ -38,7 +38,7 @@ def inspected(place: ClusterPaths, reference: str) -> dict[str, object]:
 
 
 def test_the_catalogue(place: ClusterPaths) -> None:
-    assert registry.catalogue(place) == ["demo/tools", "demo/web"]
+    assert registry.catalogue(place) == ["demo/redis", "demo/tools", "demo/web"]
 
 
 def test_a_node_can_read_the_images_over_the_fabric(place: ClusterPaths) -> None:

@@ -21,6 +21,7 @@ def test_all_commands_exist() -> None:
         "down",
         "ls",
         "env",
+        "ports",
         "exec",
         "kill",
         "start",

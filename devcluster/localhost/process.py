@@ -1,0 +1,34 @@
+"""Starts and stops the process that forwards a dev cluster's ports to localhost."""
+
+import sys
+from pathlib import Path
+
+from covey.errors import Unavailable
+
+from .. import members
+from ..paths import LOCALHOST, ClusterPaths
+
+_ready_timeout_s = 60.0
+
+
+def start_forwarding(paths: ClusterPaths) -> None:
+    """Start the process, unless it runs, and wait until it answers."""
+    if not members.is_running(paths, LOCALHOST):
+        stop_forwarding(paths)
+        program = [sys.executable, "-P", "-m", "devcluster.localhost", paths.name]
+        members.start(paths, LOCALHOST, program, Path("/proc/self/ns/net"))
+    try:
+        members.wait_until(
+            paths.localhost_socket.exists,
+            "the forwarding to localhost",
+            _ready_timeout_s,
+            lambda: members.is_running(paths, LOCALHOST),
+        )
+    except Unavailable as error:
+        raise Unavailable(f"{error}\n{members.log_tail(paths, LOCALHOST)}") from error
+
+
+def stop_forwarding(paths: ClusterPaths) -> None:
+    """End the process, if there is one. That closes its ports."""
+    members.power_off(paths, LOCALHOST)
+    paths.localhost_socket.unlink(missing_ok=True)
