@@ -54,6 +54,7 @@ _COMMANDS = {
         "port_forward", "Forward ports of this machine to a task, until the command is interrupted."
     ),
     "image": LazyCommand("image", "Manage the images on the nodes."),
+    "build": LazyCommand("build", "Build an image from a Dockerfile, and load it into the cluster."),
     "login": LazyCommand("registry_logins", "Log the whole cluster in at a registry."),
     "logout": LazyCommand("registry_logins", "Remove the cluster's login at a registry."),
     "system": LazyCommand("system", "Check the cluster for problems, free disk space, and set up hosts."),

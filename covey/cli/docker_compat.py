@@ -35,7 +35,7 @@ class DockerCompatGroup(click.Group):
         name, command, rest = super().resolve_command(ctx, args)
         if command is None or isinstance(command, click.Group):
             return name, command, rest
-        return name, command, normalized(command, rest, self.name or "")
+        return name, command, normalized(command, rest, name if name in FLAGS else self.name or "")
 
 
 def with_own_names(arguments: Sequence[str]) -> list[str]:

@@ -18,6 +18,7 @@ COMMANDS_HERE = {
     "images": "image ls",
     "pull": "image pull",
     "rmi": "image rm",
+    **{f"{group} build": "build" for group in ("image", "builder", "buildx")},
     "system events": "events",
 }
 """Commands of the same meaning."""
@@ -81,10 +82,8 @@ INSTEAD = {
     "rm": f"{_SERVICES} rm",
     "update": f"{_SERVICES} update",
     "push": _PUSHED,
-    "build": _PUSHED,
     "tag": _PUSHED,
     "image push": _PUSHED,
-    "image build": _PUSHED,
     "image tag": _PUSHED,
 }
 """Commands without a counterpart of the same meaning."""
@@ -180,6 +179,22 @@ FLAGS = {
         "--orchestrator": DockerFlag("there is only one; leave it out", ("swarm", "all")),
     },
     "network": {"--ipam-opt": DockerFlag("the managers assign all addresses; leave it out")},
+    "build": {
+        **dict.fromkeys(
+            ("--rm", "--force-rm", "--load", "--compress"),
+            DockerFlag(
+                "the image goes to the cluster, and its containers are removed; leave it out",
+                ("true",),
+                is_switch=True,
+            ),
+        ),
+        "--progress": DockerFlag("the builder chooses; use -q for no progress", ("auto", "plain", "tty")),
+        "--push": DockerFlag("build it, then use covey image push", ("false",), is_switch=True),
+        **dict.fromkeys(
+            ("-o", "--output", "--cache-from", "--cache-to", "--builder", "--squash", "--ulimit"),
+            DockerFlag("build with buildah or docker itself, and give the archive to covey image load"),
+        ),
+    },
 }
-"""By group. Flags of `docker service update` end in `-add` and `-rm`."""
+"""By group, or by command. Flags of `docker service update` end in `-add` and `-rm`."""
 FLAGS["cluster"] = FLAGS["covey"]

@@ -23,10 +23,10 @@ What Docker accepts gives the same services, networks, secrets and configs, exce
 * variables from the file `.env` beside the stack, and defaults in defaults: `${A:-${B}}`;
 * of several files, `!reset`, `!override`, and what `merge` says.
 
-Accepted as well: `name`, `include`, `extends`, `profiles`, `depends_on` with conditions, `env_file` with `required`,
-secrets and configs from `content` and `environment`, `devices` and `gpus` as generic resources, `scale`, `cpus`,
-`mem_limit`, `mem_reservation`, `pids_limit`, true and false as labels, numbers in quotes, keys without a value, and `x-`
-everywhere.
+Accepted as well: `name`, `build`, `include`, `extends`, `profiles`, `depends_on` with conditions, `env_file` with
+`required`, secrets and configs from `content` and `environment`, `devices` and `gpus` as generic resources, `scale`,
+`cpus`, `mem_limit`, `mem_reservation`, `pids_limit`, true and false as labels, numbers in quotes, keys without a value,
+and `x-` everywhere.
 """
 
 from .convert import check_convertible, convert

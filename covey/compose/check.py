@@ -59,11 +59,10 @@ def check_stack(stack: Stack, problems: Problems) -> None:
     """Note what services name and the stack does not have, and what cannot go together."""
     for name, service in stack.services.items():
         path = ("services", name)
-        if not service.image and not any(problems.has_error((*path, key)) for key in ("image", "extends")):
-            remedy = "write one, such as image: nginx:1.27"
-            if (*path, "build") in problems.places:
-                remedy = "a deploy does not build: build it, push it to a registry, and name it in image"
-            _error(problems, path, f"there is no image; {remedy}")
+        is_wrong = any(problems.has_error((*path, key)) for key in ("image", "extends"))
+        if not (service.image or service.build or is_wrong):
+            _error(problems, path, "there is no image; write one, such as image: nginx:1.27, or build: .")
+        _check_build(stack, service, path, problems)
         if service.deploy.mode in ("global", "global-job") and service.deploy.replicas is not None:
             _error(
                 problems,
@@ -76,6 +75,30 @@ def check_stack(stack: Stack, problems: Problems) -> None:
             _check_label(option, service, path, problems)
     _check_drivers(stack, problems)
     _check_order(stack, problems)
+
+
+def _check_build(stack: Stack, service: ComposeService, path: Path, problems: Problems) -> None:
+    """Check a merged `build`. A service without `image` cannot do without it, so its errors count at once."""
+    if service.build is None:
+        if service.pull_policy == "build":
+            at = (*path, "pull_policy")
+            problems.warn(
+                problems.place_of(at), at, "build has no effect without the key build; leave it out"
+            )
+        return
+    own, at = problems.of_builds, (*path, "build")
+    if service.build.dockerfile and service.build.dockerfile_inline:
+        own.error(
+            problems.place_of(at), at, "dockerfile and dockerfile_inline contradict each other; leave one out"
+        )
+    for name in (secret.source for secret in service.build.secrets):
+        if name not in stack.secrets or stack.secrets[name].external:
+            remedy = "add it to the secrets of the stack, with file or environment"
+            own.error(
+                problems.place_of(at), at, f"the data of the secret {name!r} is not on this machine; {remedy}"
+            )
+    if not service.image:
+        problems.errors |= own.errors
 
 
 def _check_drivers(stack: Stack, problems: Problems) -> None:

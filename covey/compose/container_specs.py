@@ -65,7 +65,7 @@ def container_spec(stack: Stack, service: ComposeService, name: str) -> model.Co
         secrets=_references(service.secrets, stack.secrets, name),
         configs=_references(service.configs, stack.configs, name),
         log=model.LogConfig(log.driver, log.options) if log and (log.driver or log.options) else None,
-        pull=PullPolicy[service.pull_policy.upper() or "MISSING"],
+        pull=PullPolicy.__members__.get(service.pull_policy.upper(), PullPolicy.MISSING),
         **{target.field: _plain(getattr(service, key)) for key, (_, target) in PASS_THROUGH.items()},
     )
 

@@ -35,6 +35,7 @@ from .files import ReadFile
 from .grants import needed_grants, with_grants
 from .load import LoadedStack
 from .problems import Path, Problems
+from .read_build import built_image_name
 from .stack import (
     DEFAULT_NETWORK,
     ComposeDeploy,
@@ -94,7 +95,17 @@ def check_convertible(loaded: LoadedStack) -> None:
     problems.errors_to_warnings("a deploy refuses this: ")
 
 
+def with_image_names(stack: Stack, name: str) -> Stack:
+    """Return a stack called `name` in which the services that have only `build` name their images too."""
+    named = {
+        key: replace(each, image=each.image or built_image_name(name, key))
+        for key, each in stack.services.items()
+    }
+    return replace(stack, services=named)
+
+
 def _specs(stack: Stack, name: str) -> tuple[dict[str, model.ServiceSpec], dict[str, model.NetworkSpec]]:
+    stack = with_image_names(stack, name)
     used = _used_networks(stack)
     networks = {key: _network(each, key, name) for key, each in used.items() if not each.external}
     return {key: _service(stack, key, name) for key in sorted(stack.services)}, networks

@@ -18,7 +18,7 @@ from .merge import MergeRules, merge_services, replacing_paths
 from .problems import Path, Problem, Problems, StackError, in_order
 from .read_objects import network, stack_file, volume
 from .read_service import service
-from .stack import ComposeService, Stack
+from .stack import ComposeBuild, ComposeService, Stack
 from .variable_sources import VariableSources
 
 T = TypeVar("T")
@@ -129,8 +129,17 @@ def _services(
                 new = _service_of_file(list(of_file), name, problems)
                 merged = merge_services(merged, new, MergeRules.DOCKER, name, problems)
             assert merged is not None, "a service has a definition"
-            found[name] = replace(merged, profiles=())
+            found[name] = replace(merged, profiles=(), build=_with_context(merged.build, layers))
     return found
+
+
+def _with_context(build: ComposeBuild | None, layers: Sequence[Layer]) -> ComposeBuild | None:
+    """Fill in the context that no definition names: the folder of the first one that has `build`."""
+    if build is None or build.context:
+        return build
+    return replace(
+        build, context=next(each.item for each in layers if each.item.node.get("build")).scope.directory
+    )
 
 
 def _profiles(item: StackItem) -> tuple[str, ...]:

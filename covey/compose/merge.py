@@ -39,14 +39,22 @@ class MergeRules(Enum):
 
 
 _WHOLE = {
-    MergeRules.DOCKER: ("command", "entrypoint", "test", "aliases"),
-    MergeRules.COMPOSE: ("command", "entrypoint", "test"),
+    MergeRules.DOCKER: ("command", "entrypoint", "test", "platforms", "aliases"),
+    MergeRules.COMPOSE: ("command", "entrypoint", "test", "platforms"),
 }
 """Lists that replace the earlier one."""
 
 _COMMANDS = {("command",), ("entrypoint",)}
-_NOT_REPLACED = {("env_file",), ("tmpfs",), ("dns",), ("dns_search",), ("dns_opt",), ("logging", "driver")}
-"""Lists that can be written as a single text, and the driver, which decides whether earlier options stay."""
+_NOT_REPLACED = {
+    ("build",),
+    ("env_file",),
+    ("tmpfs",),
+    ("dns",),
+    ("dns_search",),
+    ("dns_opt",),
+    ("logging", "driver"),
+}
+"""Lists and maps that can be written as a single text, and the driver, which decides whether earlier options stay."""
 
 _FOLDERS = {"secrets": "/run/secrets", "configs": "/"}
 

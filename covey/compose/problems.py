@@ -5,6 +5,7 @@ name what has no effect, and come with the stack.
 """
 
 from collections.abc import Iterable
+from functools import cached_property
 
 from msgspec import Struct
 
@@ -77,6 +78,11 @@ class Problems:
         self._warned_once = set[str]()
         self._wrong = set[Path]()
         self._around_wrong = set[Path]()
+
+    @cached_property
+    def of_builds(self) -> "Problems":
+        """The problems of the key `build`, which count only when something is built."""
+        return Problems()
 
     def error(self, place: Place, path: Path, message: str) -> None:
         """Note an error at a known place."""

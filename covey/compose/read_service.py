@@ -31,6 +31,7 @@ from .items import (
     truth,
     word,
 )
+from .read_build import build
 from .read_deploy import cpus, deploy, device, generic
 from .read_mounts import file_of_service, published, tmpfs, volume
 from .stack import (
@@ -54,7 +55,6 @@ NO_EFFECT: Mapping[str, str] = {
     "annotations": "use labels",
     "attach": "leave it out",
     "blkio_config": _LIMITS,
-    "build": "build and push the image, and name it in image",
     "cgroup": "leave it out",
     "cgroup_parent": "leave it out",
     "cgroupns_mode": "leave it out",
@@ -297,14 +297,12 @@ _REFRESH = re.compile("refresh|daily|weekly|every_.+")
 
 def _pull_policy(item: StackItem) -> str:
     policy = text(item)
-    if policy in ("always", "never"):
+    if policy in ("always", "never", "build"):
         return policy
-    if policy == "build":
-        item.warn(f"build has no effect, so nodes pull the image if it is missing; {NO_EFFECT['build']}")
-    elif _REFRESH.fullmatch(policy):
+    if _REFRESH.fullmatch(policy):
         item.warn(f"{policy} has no effect: each deploy looks for a new image of the tag; leave it out")
     elif policy not in ("", "missing", "if_not_present"):
-        raise InvalidArgument(f"{policy!r} is not always, missing, if_not_present or never")
+        raise InvalidArgument(f"{policy!r} is not always, missing, if_not_present, never or build")
     return ""
 
 
@@ -320,6 +318,7 @@ _READERS_BY_TYPE: Mapping[Any, Reader] = {
 _OWN: Mapping[str, Reader] = {
     **{key: _READERS_BY_TYPE[kind] for key, (kind, _) in PASS_THROUGH.items()},
     "image": checked(container.image),
+    "build": build,
     "command": _command,
     "entrypoint": _entrypoint,
     "environment": optional_pairs,

@@ -213,6 +213,27 @@ class ComposeDeploy(ComposePart, frozen=True):
     placement: ComposePlacement = ComposePlacement()
 
 
+class ComposeBuild(ComposePart, frozen=True):
+    """How an image is built. `context` is an absolute path or an address; `dockerfile` is relative to it."""
+
+    context: str = ""
+    dockerfile: str = ""
+    dockerfile_inline: str = ""
+    args: dict[str, str] = {}
+    target: str = ""
+    labels: dict[str, str] = {}
+    tags: tuple[str, ...] = ()
+    no_cache: bool = False
+    pull: bool = False
+    network: str = ""
+    platforms: tuple[str, ...] = ()
+    secrets: tuple[ComposeServiceFile, ...] = ()
+    ssh: tuple[str, ...] = ()
+    extra_hosts: tuple[str, ...] = ()
+    additional_contexts: dict[str, str] = {}
+    shm_size: Bytes = Bytes(0)
+
+
 class ComposeService(ComposePart, frozen=True):
     """A service. In `environment`, None stands for a variable of the image that is removed."""
 
@@ -257,6 +278,7 @@ class ComposeService(ComposePart, frozen=True):
     profiles: tuple[str, ...] = ()
     data_wait: str = field(default="", name=DATA_WAIT.key)
     linger: str = field(default="", name=LINGER.key)
+    build: ComposeBuild | None = None
 
     def labelled_options(self) -> dict[LabelledOption, str]:
         """Return what the keys of the options that also have labels say; empty for those that are left out."""

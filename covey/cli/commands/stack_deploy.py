@@ -1,7 +1,8 @@
 """`covey stack deploy` and `covey stack diff`."""
 
+import dataclasses
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 import click
 from click import echo
@@ -10,7 +11,7 @@ from msgspec.structs import replace
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.views import ResolveImages, ServiceDetail, StackAction, StackDeployment
-from covey.compose import convert, load_stack, read_file
+from covey.compose import LoadedStack, convert, load_stack, read_file
 from covey.model.names import name_fault
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackSpecs, stack_of
@@ -24,6 +25,8 @@ from .find_registry_login import find_registry_login
 from .plan_option import plan_option
 from .remove_stack import wait_for_networks
 from .restore_stack import restore_stack
+from .service_urls import print_urls
+from .stack_builds import Builds, with_built_images, with_planned_images
 from .stack_files import compose_files, warnings_before_errors
 from .stack_grants import GrantChanges, find_grants, grant_options
 from .wait_for_stack import wait_for_stack
@@ -42,9 +45,19 @@ _with_registry_auth = click.option(
 )
 
 
+@dataclasses.dataclass(frozen=True, slots=True)
+class ReadStack:
+    """A stack as its files have it, and as specs."""
+
+    name: str
+    loaded: LoadedStack
+    specs: StackSpecs
+
+
 @click.command(
     epilog=example(
         "covey stack deploy -c stack.yml shop",
+        "covey stack deploy -c compose.yaml --build shop",
         "covey stack deploy -c base.yml -c production.yml --prune shop",
         "covey stack deploy -c stack.yml --allow host-network home",
         "covey stack deploy --plan -c stack.yml shop",
@@ -52,6 +65,9 @@ _with_registry_auth = click.option(
 )
 @_name
 @compose_files
+@click.option(
+    "--build", is_flag=True, help="Build the images of the services that have `build`, and load them first."
+)
 @_prune
 @grant_options
 @_resolve_image
@@ -70,6 +86,7 @@ def deploy(
     host: Host,
     name: str | None,
     files: Sequence[str],
+    build: bool,
     prune: bool,
     allow: Sequence[str],
     revoke: Sequence[str],
@@ -88,13 +105,40 @@ def deploy(
         raise click.UsageError(
             "--detach and --rollback-on-failure cannot be combined: a failure shows only later"
         )
-    name, specs, corrected = _read(host, files, name, GrantChanges(allow, revoke, prune))
+    read = read_stack(host, files, name, GrantChanges(allow, revoke, prune))
     if with_registry_auth:
-        specs = _with_logins(specs)
-
+        services = read.loaded.stack.services.items()
+        built = {f"{read.name}_{key}" for key, each in services if each.build and (build or not each.image)}
+        read = dataclasses.replace(read, specs=_with_logins(read.specs, built))
+    builds = Builds.ALL if build else Builds.NEEDED
     if planned:
-        _print_plan(host, name, specs, resolve_image, corrected, prune=prune)
+        _print_plan(host, read, builds, resolve_image, prune=prune)
         return
+    deploy_stack(
+        host,
+        read,
+        builds=builds,
+        resolve_image=resolve_image,
+        prune=prune,
+        detach=detach,
+        restores=restores,
+        quiet=quiet,
+    )
+
+
+def deploy_stack(
+    host: Host,
+    read: ReadStack,
+    *,
+    builds: Builds = Builds.NEEDED,
+    resolve_image: ResolveImages = ResolveImages.ALWAYS,
+    prune: bool = False,
+    detach: bool = False,
+    restores: bool = False,
+    quiet: bool = False,
+) -> None:
+    """Build and load what `builds` says, deploy the stack, wait for it, and print what runs where."""
+    name, specs = read.name, with_built_images(host, read.name, read.loaded, read.specs, builds, quiet=quiet)
     run(lambda: warn_of_external_volumes(host, specs))
     prunes_later = prune and restores
     done = _deploy(
@@ -103,10 +147,9 @@ def deploy(
     _print_messages(done, specs, prunes=prune)
     if not quiet:
         echo("\n".join(done_lines(name, done)))
-    if detach:
-        return
     others = left_over(done, specs)
-    if not wait_for_stack(host, name, [step for step in done.steps if step not in others], quiet=quiet):
+    own = [step for step in done.steps if step not in others]
+    if not detach and not wait_for_stack(host, name, own, quiet=quiet):
         if restores:
             restore_stack(host, done.steps)
         raise SomeFailedError
@@ -114,6 +157,8 @@ def deploy(
         pruned = _deploy(host, name, specs, ResolveImages.NEVER, prune=True)
         if not quiet:
             echo("\n".join(done_lines(name, pruned)))
+    if not quiet:
+        print_urls(host, {spec.name for spec in specs.services})
 
 
 def _deploy(
@@ -154,9 +199,10 @@ def _without_moved_ports(
                 yield replace(spec, endpoint=replace(spec.endpoint, ports=kept))
 
 
-def _print_plan(
-    host: Host, name: str, specs: StackSpecs, resolve: ResolveImages, hidden: Sequence[str], *, prune: bool
-) -> None:
+def _print_plan(host: Host, read: ReadStack, builds: Builds, resolve: ResolveImages, *, prune: bool) -> None:
+    name, hidden = read.name, [value for _, value in read.loaded.corrected]
+    specs = with_planned_images(host, name, read.loaded, read.specs, builds)
+
     async def work() -> StackDeployment:
         async with connect(host) as cluster:
             await check_external(cluster, specs)
@@ -189,17 +235,19 @@ def diff(
     resolve_image: ResolveImages,
 ) -> None:
     """Show what deploying stack files would change, and on which nodes, without changing anything."""
-    name, specs, corrected = _read(host, files, name, GrantChanges(allow, revoke, prune))
-    _print_plan(host, name, specs, resolve_image, corrected, prune=prune)
+    read = read_stack(host, files, name, GrantChanges(allow, revoke, prune))
+    _print_plan(host, read, Builds.NEEDED, resolve_image, prune=prune)
 
 
-def _read(
-    host: Host, files: Sequence[str], name: str | None, grants: GrantChanges
-) -> tuple[str, StackSpecs, list[str]]:
-    """Read stack files, and print their warnings. Returns the name, the specs, and the values of corrected variables."""
+def read_stack(host: Host, files: Sequence[str], name: str | None, grants: GrantChanges) -> ReadStack:
+    """Read stack files, and print their warnings."""
     with warnings_before_errors():
         loaded = load_stack(files, os.environ, read_file, os.getcwd(), name or "")
-    name = name or loaded.stack.name
+    return converted_stack(host, loaded, name or loaded.stack.name, grants)
+
+
+def converted_stack(host: Host, loaded: LoadedStack, name: str, grants: GrantChanges) -> ReadStack:
+    """Turn a loaded stack into specs, and print its warnings."""
     if not name:
         raise click.UsageError(
             "the stack has no name; write one after the options, or `name: shop` into the file"
@@ -218,17 +266,18 @@ def _read(
                 "If a database was set up with such a password, it still has the old one"
             ]
         )
-    return name, specs, [value for _, value in loaded.corrected]
+    return ReadStack(name, loaded, specs)
 
 
-def _with_logins(specs: StackSpecs) -> StackSpecs:
-    """Add the logins for the registries of the images."""
-    images = sorted({spec.task.container.image for spec in specs.services})
+def _with_logins(specs: StackSpecs, built: Collection[str]) -> StackSpecs:
+    """Add the logins for the registries of the images, except for those of the services that are `built`."""
+    images = sorted({spec.task.container.image for spec in specs.services if spec.name not in built})
     logins = {image: find_registry_login(image) for image in images}
     print_warnings(dict.fromkeys(warning for login, warning in logins.values() if login is None))
     services = []
     for spec in specs.services:
-        container = replace(spec.task.container, registry_auth=logins[spec.task.container.image][0])
+        login, _ = logins.get(spec.task.container.image, (None, ""))
+        container = replace(spec.task.container, registry_auth=login)
         services.append(replace(spec, task=replace(spec.task, container=container)))
     return replace(specs, services=tuple(services))
 

@@ -87,9 +87,9 @@ def test_config_names_what_a_deploy_refuses_and_keeps_its_warnings(tmp_path: Pat
     assert "networks.my.net: 'STACK_my.net' is not a valid name" in said
     said = stack(None, tmp_path, "{a: {image: a, ports: ['80:80']}, b: {extends: a}}", "config")
     assert "a deploy refuses this: a publishes 80/tcp as well" in said
-    said = stack(None, tmp_path, "{a: {build: ., links: [b]}, b: {extends: a}}", "config", code=1)
+    said = stack(None, tmp_path, "{a: {links: [b]}, b: {extends: a}}", "config", code=1)
     assert "services.a.links: this has no effect" in said
-    assert said.count("there is no image; a deploy does not build: build it, push it") == 2
+    assert said.count("there is no image; write one") == 2
 
 
 def test_config_names_relative_bind_mounts(tmp_path: Path) -> None:

@@ -51,7 +51,7 @@ def test_restart(restart: str, policy: str, condition: RestartCondition, is_warn
         (web("ports: [!reset '80:80']"), "!reset takes back no single entry of a list"),
         (web("pull_policy: daily"), "daily has no effect: each deploy looks for a new image"),
         (web("pull_policy: every_12h"), "every_12h has no effect"),
-        (web("pull_policy: build"), "build has no effect, so nodes pull the image if it is missing"),
+        (web("pull_policy: build"), "build has no effect without the key build"),
         (web("network_mode: 'service:db'"), "network_mode: this has no effect; use networks"),
         (web("container_name: db"), "'db' has no effect: another service has this name as well"),
         (web("container_name: _web"), "'_web' has no effect: it is not a DNS name"),

@@ -1,0 +1,28 @@
+"""Parses what a build is told, on the command line or in a stack file."""
+
+import re
+
+from covey.errors import InvalidArgument
+from covey.model import reference
+
+_PLATFORM = re.compile(r"linux/[a-z0-9_]+(/[a-z0-9.]+)?")
+
+
+def is_remote(context: str) -> bool:
+    """Return whether a build context is an address, which the builder fetches, and not a path."""
+    return "://" in context or context.startswith("git@")
+
+
+def tag(text: str) -> str:
+    """Parse the name that an image gets: `web` is `web:latest`."""
+    image = reference.parse(text)
+    if image.digest:
+        raise InvalidArgument(f"image {text!r}: the digest follows from the build; leave it out")
+    return image.familiar
+
+
+def platform(text: str) -> str:
+    """Check the platform of a build."""
+    if not _PLATFORM.fullmatch(text):
+        raise InvalidArgument(f"{text!r} is not one platform of Linux; write it like linux/arm64")
+    return text
