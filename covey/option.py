@@ -5,7 +5,7 @@ shm_bytes: Annotated[int, Option(since=2, label="shm-size", bounds=not_negative(
 ```
 
 `fields_of` reads the declarations. Feature levels (`covey.feature_level`), histories (`covey.model.difference`), range
-checks (`manager.control.validation_errors`) and the paths that flags set (`covey.cli.spec.fields`) derive from them.
+checks (`covey.validation.errors`) and the paths that flags set (`covey.cli.spec.fields`) derive from them.
 msgspec ignores an `Option`, so it changes no stored byte, and stored values outside their bounds can still be read.
 """
 

@@ -9,6 +9,8 @@ from collections.abc import Iterable
 
 from .objects import Cluster, Subnet
 
+IPNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network
+
 NUMBERS = 1 << 32
 """How many there are."""
 

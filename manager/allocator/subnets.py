@@ -10,11 +10,9 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import InvalidArgument, Refused, ResourceExhausted
 from covey.model import network_options
-from covey.model.addressing import ipv6_pools, is_ipv6
+from covey.model.addressing import IPNetwork, ipv6_pools, is_ipv6
 from covey.model.objects import Cluster, Network, Node, Subnet
 from covey.model.specs import IpamConfig, NetworkSpec
-
-IPNetwork = IPv4Network | IPv6Network
 
 SUBNETS_CACHED = 4_096
 

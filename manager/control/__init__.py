@@ -1,7 +1,6 @@
 """The control API: checks what people and tools ask of a cluster, and turns it into transactions.
 
-* `validate` checks the specs of services and nodes; `containers`, `placement` and `rollouts` check parts of them. Every
-  error (`validation_errors`) names the field, the value and what to do.
+* `covey.validation` checks specs by themselves.
 * `feasible` refuses services that cannot run on the nodes that exist.
 * `dryrun` shows what a change would do; `diagnostics` explains what services wait for.
 * `visible` takes keys and credentials out of the objects that callers get.

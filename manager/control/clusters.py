@@ -8,11 +8,10 @@ from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, UnlockKeys
 from covey.model.refused_nodes import nodes_ahead
 from covey.model.specs import ClusterSpec
+from covey.validation.errors import check_bounds, check_labels, invalid
 from manager.ca.admission import get_cluster
 from manager.group.bootstrap.epoch import next_epoch
 from manager.store.draft import Draft
-
-from .validation_errors import check_bounds, check_labels, invalid
 
 _FIXED = {
     "default-addr-pool": "address_pools",

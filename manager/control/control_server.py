@@ -16,10 +16,11 @@ from covey.model.specs import ClusterSpec, NodeSpec
 from covey.model.states import NodeRole
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
+from covey.validation import validate
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
-from manager.control import clusters, nodes, validate
+from manager.control import clusters, nodes
 from manager.control.networks.network_server import GetAppliedVersions, NetworkServer
 from manager.control.paging import split_pages
 from manager.control.services.details import task_message

@@ -16,8 +16,8 @@ from covey.errors import InvalidArgument, Refused
 from covey.model.difference import changes
 from covey.model.specs import ServiceSpec
 from covey.v1.specs_pb2 import ServiceSpec as Message
+from covey.validation import validate
 from covey.wire.codec import from_message, to_message
-from manager.control import validate
 from tests.support.campaign import examples
 from tests.support.valid_service import VALID
 

@@ -15,7 +15,7 @@ from covey.model import expansion, generic, template
 from covey.model.objects import Node, NodeDescription, Task
 from covey.model.specs import NodeSpec, Platform, PortConfig, ServiceSpec
 from covey.model.states import PublishMode, UpdateOrder
-from manager.control import validate
+from covey.validation import validate
 from manager.control.feasible import check_feasible
 from manager.store.tables import Tables
 from tests.support.campaign import examples

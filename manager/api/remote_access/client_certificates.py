@@ -12,8 +12,8 @@ from covey.errors import AlreadyExists, NotFound, ResourceExhausted
 from covey.model.address import is_server_name
 from covey.model.objects import ClientCertificate, Cluster
 from covey.model.quantity import duration_text
+from covey.validation.errors import check_name, invalid
 from manager.ca.admission import get_cluster
-from manager.control.validation_errors import check_name, invalid
 from manager.store.draft import Draft
 
 _HOUR_NS = 3_600 * 1_000_000_000

@@ -22,8 +22,8 @@ from covey.model.objects import (
 )
 from covey.model.specs import FileReference, ServiceSpec, StoredFileSpec, files_of
 from covey.model.states import FileKind
+from covey.validation.errors import check_labels, invalid
 from manager.control.services.details import current_revision
-from manager.control.validation_errors import check_labels, invalid
 from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
 from manager.store.view import BY_FILE, BY_NAME, BY_SERVICE, View, file_key

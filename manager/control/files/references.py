@@ -5,40 +5,12 @@ from collections.abc import Collection
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
-from covey.model.expansion import mounted_at
-from covey.model.specs import ContainerSpec, FileReference, ServiceSpec, file_target
+from covey.model.specs import FileReference, ServiceSpec
 from covey.model.states import FileKind
-from manager.control.validation_errors import check_unique, invalid
+from covey.validation.containers import check_references
 from manager.orchestrator.revision_files import present_reference, touch_files
 from manager.store.draft import Draft
 from manager.store.lookup import find_file
-
-
-def check_references(container: ContainerSpec) -> None:
-    """Check where the container sees its secrets and configs. Whether they exist, `with_files` finds out."""
-    targets = [mounted_at(mount.target) for mount in container.mounts]
-    for noun, references in (("secret", container.secrets), ("config", container.configs)):
-        for reference in references:
-            name, target = reference.name or reference.file, file_target(noun, reference)
-            if not reference.file:
-                raise invalid(noun, "", "has no name; give source=NAME")
-            if reference.version < 0:
-                raise invalid(noun, reference.version, "is not a version; use 0 for the newest one")
-            if "\0" in target or ".." in target.split("/") or target.endswith("/"):
-                raise invalid(
-                    f"{noun} {name}: target", reference.target, "is not the path of a file in the container"
-                )
-            for field, id in (("uid", reference.uid), ("gid", reference.gid)):
-                if not 0 <= id < 1 << 32:
-                    raise invalid(
-                        f"{noun} {name}: {field}", id, "is out of range; use a number from 0 to 4294967295"
-                    )
-            if not 0 <= reference.mode <= 0o7777:
-                raise invalid(
-                    f"{noun} {name}: mode", oct(reference.mode), "is not a file mode; write one like 0440"
-                )
-            targets.append(target)
-    check_unique("target", targets, "is given twice; use another target for one of the files or mounts")
 
 
 def with_files(draft: Draft, spec: ServiceSpec, present: Collection[FileReference] = ()) -> ServiceSpec:

@@ -1,6 +1,5 @@
 """Creates, inspects and removes networks, as people ask.
 
-* `validate` checks a network's spec: `ipam` its subnets, `macvlan` what is special to macvlan networks.
 * `settings`: config-only networks, whose settings other networks copy.
 * `changes` creates and removes networks in a draft, and checks what needs the store: overlaps, names and users.
 * `network_status` says which version of a network's table each node has, and where its services' connections go.

@@ -13,6 +13,7 @@ from covey.model.names import listed, node_name
 from covey.model.network_options import MACVLAN
 from covey.model.objects import Cluster, Endpoint, Network, Node
 from covey.model.specs import NetworkSpec
+from covey.validation.macvlan import assigns_address
 from manager.allocator.subnets import allocate_network, node_addresses
 from manager.orchestrator.deletion import (
     finish_network_removal,
@@ -23,7 +24,6 @@ from manager.store.draft import Draft
 from manager.store.tables import name_taken
 from manager.store.view import BY_NETWORK, View
 
-from .macvlan import assigns_address
 from .settings import with_settings
 
 

@@ -15,6 +15,7 @@ from covey.model.objects import Endpoint, Network
 from covey.model.specs import NetworkSpec
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
+from covey.validation.networks import check_network
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
@@ -29,7 +30,6 @@ from manager.store.view import BY_NETWORK, View
 from .changes import create_network, finish_removal, remove_network
 from .network_status import network_status
 from .settings import check_settings
-from .validate import check_network
 
 log = logging.getLogger(__name__)
 

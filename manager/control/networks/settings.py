@@ -9,11 +9,10 @@ from msgspec.structs import replace
 from covey.errors import FailedPrecondition
 from covey.model.network_options import OVERLAY
 from covey.model.specs import NetworkSpec
-from manager.control.validation_errors import invalid
+from covey.validation.errors import invalid
+from covey.validation.networks import check_network
 from manager.store.draft import Draft
 from manager.store.lookup import find_network
-
-from .validate import check_network
 
 
 def check_settings(spec: NetworkSpec) -> None:

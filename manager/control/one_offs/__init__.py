@@ -1,6 +1,5 @@
 """The control API for one-off tasks (`covey.model.one_offs`).
 
-* `validate`: what their specs may say.
 * `changes`: creates and starts their tasks. No other code does, unless there is a restart policy.
 * `leases`: until when the leader waits to hear from their callers.
 * `one_off_server`: serves the requests, and removes the tasks whose leases have ended.

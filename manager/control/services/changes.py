@@ -18,12 +18,12 @@ from covey.model.addressing import is_ipv6
 from covey.model.objects import Cluster, Network, Revision, Service, UpdateStatus
 from covey.model.specs import NetworkAttachmentSpec, ServiceSpec, files_of
 from covey.model.states import PublishMode
+from covey.validation.errors import invalid
+from covey.validation.macvlan import check_macvlan_ports
+from covey.validation.networks import check_predefined
 from manager.allocator.ports import claimed_ports
 from manager.control.feasible import check_feasible
 from manager.control.files.references import with_files
-from manager.control.networks.macvlan import check_macvlan_ports
-from manager.control.networks.validate import check_predefined
-from manager.control.validation_errors import invalid
 from manager.orchestrator.holds import after_update
 from manager.orchestrator.revision_files import with_present_files
 from manager.orchestrator.revisions import (

@@ -16,8 +16,8 @@ from covey.model.address import port_of
 from covey.model.objects import Cluster, Service
 from covey.model.specs import RegistryAuth, ServiceSpec
 from covey.v1 import specs_pb2
+from covey.validation import validate
 from covey.wire.codec import from_message
-from manager.control import validate
 from manager.store.store import Store
 
 from . import changes, details

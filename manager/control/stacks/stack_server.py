@@ -19,13 +19,13 @@ from covey.model import reference
 from covey.model.specs import NetworkSpec, ServiceSpec, StoredFileSpec
 from covey.model.stacks import IMAGE_LABEL, NewFile
 from covey.v1 import control_pb2 as pb
+from covey.validation.networks import check_network
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.dryrun.dry_runner import DryRunner
 from manager.control.files.changes import check_file
 from manager.control.networks.settings import check_settings
-from manager.control.networks.validate import check_network
 from manager.control.services.changes import with_credentials
 from manager.control.services.details import author_of, current_revision
 from manager.control.services.spec_checker import RequireFeature, SpecChecker

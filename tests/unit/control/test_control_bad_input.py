@@ -48,7 +48,7 @@ from covey.model.states import (
     ServiceModeKind,
     UpdateOrder,
 )
-from manager.control import validate
+from covey.validation import validate
 from tests.support.valid_service import VALID, container, of_mode, ports, task
 
 M = ServiceModeKind

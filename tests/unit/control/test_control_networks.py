@@ -32,9 +32,9 @@ from covey.model.specs import (
     TaskSpec,
 )
 from covey.model.states import EndpointMode, NodeState, PublishMode, TaskState
+from covey.validation.networks import check_network
 from manager.allocator.addresses import AddressPools
 from manager.control.networks import create_network, finish_removal, remove_network
-from manager.control.networks.validate import check_network
 from manager.control.services import create_service
 from manager.dispatcher.network_table import network_table
 from manager.store.draft import Draft

@@ -20,7 +20,7 @@ from covey.model.specs import (
     UpdateConfig,
 )
 from covey.model.states import EndpointMode, MountKind, Protocol, PublishMode
-from manager.control import validate
+from covey.validation import validate
 from tests.support.valid_service import VALID, container, ports, task
 
 UNSOUND = {

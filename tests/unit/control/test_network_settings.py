@@ -14,9 +14,9 @@ from covey.model.specs import (
     ServiceSpec,
     TaskSpec,
 )
+from covey.validation.networks import check_network
 from manager.control.networks import create_network, finish_removal, remove_network
 from manager.control.networks.settings import check_settings
-from manager.control.networks.validate import check_network
 from manager.control.services import create_service
 from manager.store.draft import Draft
 from manager.store.tables import Tables

@@ -9,8 +9,8 @@ from covey.errors import InvalidArgument
 from covey.model.specs import ContainerSpec, ServiceSpec, Spec, TaskSpec
 from covey.option import Option, between, fields_of, leaves
 from covey.v1 import specs_pb2
+from covey.validation.errors import check_bounds
 from covey.wire.codec import from_message, to_message
-from manager.control.validation_errors import check_bounds
 
 
 class Retry(Spec, frozen=True):

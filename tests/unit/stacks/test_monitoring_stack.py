@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from covey.compose import convert, load_stack, read_file
-from manager.control.validate import check_service
+from covey.validation.validate import check_service
 from tests.support.recording_daemon import deploy
 
 ROOT = Path(__file__).parents[3]

@@ -6,7 +6,7 @@ from pathlib import Path
 from covey.compose import convert, load_stack, read_file
 from covey.model.specs import file_target
 from covey.model.states import MountKind
-from manager.control.validate import check_service
+from covey.validation.validate import check_service
 
 FOLDER = Path(__file__).parents[3] / "deploy" / "portainer"
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from covey.compose import convert, load_stack, read_file
-from manager.control.validate import check_service
+from covey.validation.validate import check_service
 
 FOLDER = Path(__file__).parents[3] / "deploy" / "stacks"
 

@@ -8,7 +8,7 @@ from covey.model.specs import ServiceMode, ServiceSpec, UpdateConfig
 from covey.model.states import FailureAction, PublishMode, ServiceModeKind, UpdateOrder
 from covey.option import fields_of
 
-from .validation_errors import invalid
+from .errors import invalid
 
 
 def check_mode(mode: ServiceMode) -> None:

@@ -8,7 +8,7 @@ from covey.model.constraint import Constraint
 from covey.model.specs import Placement
 from covey.model.states import ServiceModeKind
 
-from .validation_errors import check_unique, invalid, is_word
+from .errors import check_unique, invalid, is_word
 
 _SPREAD = re.compile(r"(?:node|engine)\.labels\.[^\s=]+", re.IGNORECASE)
 

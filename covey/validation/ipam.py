@@ -5,10 +5,10 @@ from collections.abc import Sequence
 from ipaddress import IPv6Network, ip_address, ip_network
 
 from covey import limits
-from covey.model.addressing import NUMBERS, is_ipv6
+from covey.model.addressing import NUMBERS, IPNetwork, is_ipv6
 from covey.model.specs import IpamConfig, NetworkSpec
-from manager.allocator.subnets import IPNetwork
-from manager.control.validation_errors import invalid, is_word
+
+from .errors import invalid, is_word
 
 _RESERVED = tuple(map(ip_network, ("0.0.0.0/8", "::/8")))
 """Blocks without usable addresses, besides loopback, multicast and link-local ones."""

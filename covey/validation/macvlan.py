@@ -9,10 +9,11 @@ from collections.abc import Mapping
 from ipaddress import ip_address, ip_network
 
 from covey.model import network_options as options
+from covey.model.addressing import IPNetwork
 from covey.model.specs import IpamConfig, NetworkSpec, ServiceSpec
 from covey.model.states import PublishMode
-from manager.allocator.subnets import IPNetwork
-from manager.control.validation_errors import invalid
+
+from .errors import invalid
 
 _NAME_BYTES_MAX = 15  # of an interface, as the kernel has them
 _OWN = (*options.PARENT, *options.MODE)

@@ -3,8 +3,8 @@
 from covey import limits
 from covey.model import network_options, predefined
 from covey.model.specs import NetworkSpec, ServiceSpec
-from manager.control.validation_errors import check_labels, check_name, invalid, is_number
 
+from .errors import check_labels, check_name, invalid, is_number
 from .ipam import check_ipam
 from .macvlan import check_known_options, check_macvlan, check_option, is_macvlan_option
 

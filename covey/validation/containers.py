@@ -11,12 +11,11 @@ from covey.model.capability import CAPABILITIES
 from covey.model.log_limits import log_limits
 from covey.model.seccomp import parse_profile
 from covey.model.signals import signal_number
-from covey.model.specs import ContainerSpec, HealthCheck, Mount, RegistryAuth, ServiceSpec
+from covey.model.specs import ContainerSpec, HealthCheck, Mount, RegistryAuth, ServiceSpec, file_target
 from covey.model.states import MountKind
 from covey.model.volumes import options_fault
 
-from .files.references import check_references
-from .validation_errors import (
+from .errors import (
     check_labels,
     check_unique,
     invalid,
@@ -70,6 +69,33 @@ def check_container(spec: ServiceSpec) -> None:
     _check_isolation(container)
     if container.log is not None:
         log_limits(container.log)
+
+
+def check_references(container: ContainerSpec) -> None:
+    """Check where the container sees its secrets and configs. Whether they exist, only managers know."""
+    targets = [expansion.mounted_at(mount.target) for mount in container.mounts]
+    for noun, references in (("secret", container.secrets), ("config", container.configs)):
+        for file in references:
+            name, target = file.name or file.file, file_target(noun, file)
+            if not file.file:
+                raise invalid(noun, "", "has no name; give source=NAME")
+            if file.version < 0:
+                raise invalid(noun, file.version, "is not a version; use 0 for the newest one")
+            if "\0" in target or ".." in target.split("/") or target.endswith("/"):
+                raise invalid(
+                    f"{noun} {name}: target", file.target, "is not the path of a file in the container"
+                )
+            for field, id in (("uid", file.uid), ("gid", file.gid)):
+                if not 0 <= id < 1 << 32:
+                    raise invalid(
+                        f"{noun} {name}: {field}", id, "is out of range; use a number from 0 to 4294967295"
+                    )
+            if not 0 <= file.mode <= 0o7777:
+                raise invalid(
+                    f"{noun} {name}: mode", oct(file.mode), "is not a file mode; write one like 0440"
+                )
+            targets.append(target)
+    check_unique("target", targets, "is given twice; use another target for one of the files or mounts")
 
 
 def _check_isolation(container: ContainerSpec) -> None:

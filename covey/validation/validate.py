@@ -20,10 +20,7 @@ from covey.model.stacks import GRANTS
 from covey.model.states import Affinity, EndpointMode, MeshMode, Protocol, PublishMode
 
 from .containers import check_container
-from .one_offs.validate import check_one_off
-from .placement import check_placement
-from .rollouts import check_mode, check_rollouts
-from .validation_errors import (
+from .errors import (
     check_alias,
     check_bounds,
     check_labels,
@@ -31,6 +28,9 @@ from .validation_errors import (
     check_unique,
     invalid,
 )
+from .one_offs import check_one_off
+from .placement import check_placement
+from .rollouts import check_mode, check_rollouts
 
 
 def check_service(
