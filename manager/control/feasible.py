@@ -23,6 +23,8 @@ def check_feasible(view: View, spec: ServiceSpec, current: ServiceSpec | None = 
         return
     if current is not None and _relevant_settings(current) == _relevant_settings(spec):
         return
+    if not spec.task.placement.max_replicas_per_node and not _host_ports(spec):
+        return  # any number of tasks may share a node
     suitable = [node for node in view.all(Node) if _is_suitable(spec.task.placement, node)]
     if suitable:
         _check_tasks_per_node(spec, len(suitable))

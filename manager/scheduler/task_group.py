@@ -9,7 +9,7 @@ from covey.model.names import place_name
 from covey.model.objects import Network, Revision, Service, Task
 from covey.model.specs import Placement
 from covey.model.states import PublishMode
-from manager.store.view import View
+from manager.store.view import BY_INGRESS, View
 from manager.volumes.service_volumes import ServiceVolumes, volumes_of
 
 from .demand import Demand, demand_of
@@ -80,5 +80,5 @@ def _find_networks(view: View, service: Service, revision: Revision) -> tuple[Ne
     ids = {each.target for each in revision.spec.task.networks}
     found = [network for id in sorted(ids) if (network := view.get(Network, id)) is not None]
     if any(port.publish_mode is PublishMode.INGRESS for port in service.ports):
-        found += [network for network in view.all(Network) if network.spec.ingress]
+        found += view.find(Network, BY_INGRESS, True)
     return tuple(found)

@@ -11,7 +11,7 @@ from covey.model.objects import KINDS, Meta, Object
 from .kinds import ObjectKind, T, kind_name
 from .sorted_ids import SortedIds
 from .transaction import Change, Commit, Transaction
-from .view import BY_NAME, KEYS, Index, keys
+from .view import BY_NAME, KEYS, Index, Keys, keys
 
 
 class IndexEntries:
@@ -70,7 +70,7 @@ class Table:
         self.kind = kind
         self.rows: dict[str, Any] = {obj.id: obj for obj in objects}
         self._ids: SortedIds | None = None
-        self._indexes: dict[Index, IndexEntries] = {}
+        self._indexes: dict[Index, tuple[Keys, IndexEntries]] = {}
         if not lazy:
             self._ids = SortedIds(self.rows)
             for by in KEYS.get(kind, {}):
@@ -78,26 +78,27 @@ class Table:
 
     def put(self, obj: Object) -> None:
         """Insert or replace an object."""
-        before = self.rows.get(obj.id)
-        self.rows[obj.id] = obj
+        id = obj.id
+        before = self.rows.get(id)
+        self.rows[id] = obj
         if before is None and self._ids is not None:
-            self._ids.add(obj.id)
-        for by, entries in self._indexes.items():
-            of = KEYS[self.kind][by]
+            self._ids.add(id)
+        for by, (of, entries) in self._indexes.items():
+            values = of(obj)
             if before is None:
-                entries.add(keys(by, of, obj), obj.id)
-            elif of(before) != of(obj):
-                old, new = keys(by, of, before), keys(by, of, obj)
-                entries.remove(old - new, obj.id)
-                entries.add(new - old, obj.id)
+                entries.add(keys(by, values), id)
+            elif (had := of(before)) != values:
+                old, new = set(keys(by, had)), set(keys(by, values))
+                entries.remove(old - new, id)
+                entries.add(new - old, id)
 
     def delete(self, id: str) -> None:
         """Remove an object that is there."""
         before = self.rows.pop(id)
         if self._ids is not None:
             self._ids.remove(id)
-        for by, entries in self._indexes.items():
-            entries.remove(keys(by, KEYS[self.kind][by], before), id)
+        for by, (of, entries) in self._indexes.items():
+            entries.remove(keys(by, of(before)), id)
 
     @property
     def ids(self) -> Sequence[str]:
@@ -120,16 +121,15 @@ class Table:
 
     def _index(self, by: Index) -> IndexEntries:
         """Return an index; it is built on first use."""
-        entries = self._indexes.get(by)
-        if entries is None:
-            of = KEYS.get(self.kind, {}).get(by)
-            if of is None:
-                raise errors.Bug(
-                    f"{kind_name(self.kind)} has no index {by!r}; add it to manager.store.view.KEYS"
-                )
-            entries = self._indexes[by] = IndexEntries()
-            for obj in self.rows.values():
-                entries.add(keys(by, of, obj), obj.id)
+        if (built := self._indexes.get(by)) is not None:
+            return built[1]
+        of = KEYS.get(self.kind, {}).get(by)
+        if of is None:
+            raise errors.Bug(f"{kind_name(self.kind)} has no index {by!r}; add it to manager.store.view.KEYS")
+        entries = IndexEntries()
+        for obj in self.rows.values():
+            entries.add(keys(by, of(obj)), obj.id)
+        self._indexes[by] = of, entries
         return entries
 
 

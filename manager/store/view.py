@@ -3,7 +3,7 @@
 A new index is one constant here and one line per kind in `KEYS`.
 """
 
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from typing import Any, Protocol
 
 from covey.model.cluster_images import cluster_image_of
@@ -13,14 +13,13 @@ from covey.model.objects import (
     FileContent,
     Network,
     Node,
-    Object,
     Revision,
     Service,
     StoredFile,
     Task,
     VolumeLocation,
 )
-from covey.model.specs import files_of
+from covey.model.specs import PortConfig, files_of
 from covey.model.states import FileKind
 
 from .kinds import ObjectKind, T
@@ -56,16 +55,25 @@ BY_FILE = Index("file")
 BY_VOLUME = Index("volume")  # unlike other names, those of volumes differ by case
 BY_IMAGE = Index("image")  # a name of an image of the cluster; for revisions, its digest
 BY_SLOT = Index("slot")  # (the name of a service, a number)
+BY_ROLE = Index("role")  # the one that a node has, and the one that it is to have
+BY_STATE = Index("state")
+BY_REMARK = Index("remark")  # how a node's remarks on its network begin: "error (firewall)"
+BY_INGRESS = Index("ingress")  # True finds the ingress network, and those before it that are being removed
+BY_PORT = Index("port")  # the published numbers, with those of health ports; 0 is not among them
 
-Keys = Callable[[Any], Iterable[Hashable]]
+Keys = Callable[[Any], Collection[Hashable]]
 
 KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
     Node: {
         BY_NAME: lambda node: (node.description.hostname,),  # not unique: two hosts may be called the same
+        BY_ROLE: lambda node: {node.role, node.spec.role},
+        BY_STATE: lambda node: (node.status.state,),
+        BY_REMARK: lambda node: {each.partition(": ")[0] for each in node.description.networking.remarks},
     },
     Service: {
         BY_NAME: lambda service: () if service.pending_delete else (service.name,),
         BY_NETWORK: lambda service: service.virtual_ips and {vip.network_id for vip in service.virtual_ips},
+        BY_PORT: lambda service: service.ports and _port_numbers(service.ports),
     },
     Revision: {
         BY_SERVICE: lambda revision: (revision.service_id,),
@@ -73,6 +81,7 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
             revision.spec.task.networks and {network.target for network in revision.spec.task.networks}
         ),
         BY_FILE: lambda revision: {file.file for file in files_of(revision.spec)},
+        BY_PORT: lambda revision: _port_numbers(revision.spec.endpoint.ports),
         BY_IMAGE: lambda revision: cluster_image_of(revision.spec),
     },
     Task: {
@@ -81,6 +90,7 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
     },
     Network: {
         BY_NAME: lambda network: () if network.pending_delete else (network.spec.name,),
+        BY_INGRESS: lambda network: (network.spec.ingress,),
     },
     Endpoint: {
         BY_NETWORK: lambda endpoint: (endpoint.network_id,),
@@ -113,9 +123,15 @@ def file_key(kind: FileKind, name: str) -> str:
     return f"{kind.name}/{name}"
 
 
-def keys(by: Index, of: Keys, obj: Object) -> frozenset[Hashable]:
-    """Give the values that `obj` has in an index."""
-    return frozenset(map(by.value, of(obj)) if by.ignores_case else of(obj))
+def _port_numbers(ports: Iterable[PortConfig]) -> set[int]:
+    return {each.published_port for port in ports for each in port.opened()} - {0}
+
+
+def keys(by: Index, values: Collection[Hashable]) -> Collection[Hashable]:
+    """Give the values of an object as an index has them, each once."""
+    if by.ignores_case:
+        return set(map(by.value, values))
+    return values if len(values) < 2 else set(values)
 
 
 class View(Protocol):

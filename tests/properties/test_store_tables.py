@@ -90,9 +90,9 @@ def assert_indexes_match(view: View) -> None:
         everything: list[Object] = list(view.all(kind))
         assert [obj.id for obj in everything] == sorted({obj.id for obj in everything})
         for by, of in KEYS.get(kind, {}).items():
-            values = {key for obj in everything for key in keys(by, of, obj)}
+            values = {key for obj in everything for key in keys(by, of(obj))}
             for value in values | {"", "n1", "web", TaskState.RUNNING}:
-                expected = [obj for obj in everything if value in keys(by, of, obj)]
+                expected = [obj for obj in everything if value in keys(by, of(obj))]
                 assert list(view.find(kind, by, value)) == expected
 
 

@@ -14,7 +14,7 @@ from manager.group.roles import quorum
 from manager.group.roles.raft_group import GroupState
 from manager.raft.entry import Member
 from manager.store.log.log import LeaderStatus
-from manager.store.view import View
+from manager.store.view import BY_ROLE, View
 
 
 class ManagerInfo(Struct, frozen=True):
@@ -82,7 +82,7 @@ def describe_managers(
     members = () if group is None else group.membership.members
     found = [_member(view, group, leader, own_id, member) for member in members if group is not None]
     joined = {member.node_id for member in members}
-    for node in view.all(Node):
+    for node in view.find(Node, BY_ROLE, NodeRole.MANAGER):
         if node.role is NodeRole.MANAGER and node.id not in joined:
             leads = bool(leader.leader) and leader.leader == node.id
             answers = group is None and (leads or node.id == own_id or node.id in live)

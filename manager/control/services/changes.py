@@ -4,7 +4,7 @@ Where several services change at once, ports can move among them. `together` the
 no obstacle, and the caller calls `check_ports` when it has written all of them.
 """
 
-from collections.abc import Container, Sequence
+from collections.abc import Container, Iterable, Sequence
 from random import Random
 
 from msgspec.structs import replace
@@ -37,7 +37,7 @@ from manager.orchestrator.revisions import (
 )
 from manager.store.draft import Draft
 from manager.store.lookup import find_network
-from manager.store.view import BY_SERVICE, View
+from manager.store.view import BY_INGRESS, BY_PORT, BY_SERVICE, View
 
 from .details import current_revision
 
@@ -279,7 +279,7 @@ def _with_networks(draft: Draft, spec: ServiceSpec) -> ServiceSpec:
         networks.append(network)
     if len({attachment.target for attachment in attachments}) < len(attachments):
         raise InvalidArgument("network: the same network is given twice; give it once, with all its aliases")
-    ingress = [each for each in draft.all(Network) if each.spec.ingress] if spec.endpoint.ports else []
+    ingress = draft.find(Network, BY_INGRESS, True)
     if any(port.publish_mode is PublishMode.INGRESS for port in spec.endpoint.ports):
         for network in ingress:
             draft.require(network)  # so that it cannot be removed at the same time
@@ -342,13 +342,22 @@ def check_ports(
     """
     new = (port for port in spec.endpoint.ports if before is None or port not in before.endpoint.ports)
     numbered = [each for port in new for each in port.opened() if each.published_port]
-    for other in view.all(Service) if numbered else ():
+    for other in _services_naming(view, {port.published_port for port in numbered}):
         if other.name == spec.name or other.name in together or other.pending_delete:
             continue
         for port in claimed_ports(view, other):
             if any(map(port.excludes, numbered)):
                 text = f"{port.published_port}/{port.protocol.name.lower()}"
                 raise ResourceExhausted(f"port {text} is taken by service {other.name}; publish another one")
+
+
+def _services_naming(view: View, numbers: Iterable[int]) -> list[Service]:
+    """List the services that have one of these port numbers, or ask for it in some revision."""
+    ids = set[str]()
+    for number in numbers:
+        ids.update(each.id for each in view.find(Service, BY_PORT, number))
+        ids.update(each.service_id for each in view.find(Revision, BY_PORT, number))
+    return [service for id in sorted(ids) if (service := view.get(Service, id)) is not None]
 
 
 def with_credentials(view: View, service_id: str, spec: ServiceSpec) -> ServiceSpec:

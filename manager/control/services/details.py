@@ -19,7 +19,7 @@ from covey.v1.objects_pb2 import Task as TaskMessage
 from covey.wire.codec import to_message
 from covey.wire.method import Caller, Role
 from manager.store.lookup import name_of_node
-from manager.store.view import BY_SERVICE, View
+from manager.store.view import BY_SERVICE, BY_STATE, View
 from manager.timeline import with_start_of_traffic
 from manager.volumes.data_notes import awaited_notes, left_notes
 
@@ -65,7 +65,7 @@ def detail_of(
 
 def down_nodes(view: View) -> dict[str, str]:
     """Return the names of the nodes that are down, by id."""
-    return {node.id: node_name(node) for node in view.all(Node) if node.status.state is NodeState.DOWN}
+    return {node.id: node_name(node) for node in view.find(Node, BY_STATE, NodeState.DOWN)}
 
 
 def task_message(view: View, task: Task) -> TaskMessage:

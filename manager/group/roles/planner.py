@@ -12,7 +12,7 @@ from covey.model.objects import Node
 from covey.model.states import NodeRole
 from manager.raft.entry import Member
 from manager.raft.ready import PeerStatus
-from manager.store.view import View
+from manager.store.view import BY_ROLE, View
 
 from . import quorum
 from .raft_group import GroupState
@@ -84,8 +84,9 @@ def _roles(view: View, group: GroupState | None) -> Iterator[SetRole]:
     """A node becomes a manager as soon as that is desired, and a worker once it is no member of the group."""
     members = () if group is None else (*group.membership.members, *group.committed.members)
     in_group = {member.node_id for member in members}
-    managers = sum(node.role is NodeRole.MANAGER for node in view.all(Node))
-    for node in view.all(Node):
+    nodes = view.find(Node, BY_ROLE, NodeRole.MANAGER)
+    managers = sum(node.role is NodeRole.MANAGER for node in nodes)
+    for node in nodes:
         if node.role is node.spec.role:
             continue
         if node.spec.role is NodeRole.MANAGER:
