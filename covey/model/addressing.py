@@ -32,8 +32,13 @@ def mac(number: int) -> str:
 
 def addresses_of(subnets: Iterable[Subnet], number: int) -> tuple[str, ...]:
     """Return the addresses of an endpoint on a network from its number: the IPv4 address first, then the IPv6 address."""
-    ipv6 = next((each.cidr for each in subnets if is_ipv6(each.cidr)), "")
-    found = [str(ipaddress.IPv4Address(number))] if any(not is_ipv6(each.cidr) for each in subnets) else []
+    ipv4 = ipv6 = ""
+    for each in subnets:
+        if is_ipv6(each.cidr):
+            ipv6 = ipv6 or each.cidr
+        else:
+            ipv4 = f"{number >> 24}.{number >> 16 & 255}.{number >> 8 & 255}.{number & 255}"
+    found = [ipv4] if ipv4 else []
     if ipv6:
         found.append(str(ipaddress.IPv6Address(int(ipaddress.IPv6Network(ipv6).network_address) + number)))
     return tuple(found)

@@ -22,6 +22,7 @@ class AddressPools:
         self._subnets: dict[str, tuple[Subnet, ...]] = {}
         self._pools: dict[str, list[Pool]] = {}
         self._held: dict[str, tuple[HeldNumber, ...]] = {}
+        self._holders: dict[str, set[str]] = {}  # by network
         self._newest: dict[str, tuple[int, int]] = {}
         self._nodes: dict[str, Node] = {}
         # The nodes' own IPv4 addresses as numbers; computed lazily, because only macvlan networks need them.
@@ -38,8 +39,8 @@ class AddressPools:
         if subnets:
             pools = pools_of(subnets)
             self._subnets[id], self._pools[id] = subnets, pools
-            for held in self._held.values():
-                for network_id, number in held:
+            for holder in self._holders.get(id, ()):
+                for network_id, number in self._held[holder]:
                     if network_id == id:
                         _hold(pools, number)
 
@@ -85,11 +86,16 @@ class AddressPools:
         before = self._held.get(holder, ())
         if before == held:
             return
-        for network_id, number in held:
-            _hold(self._pools.get(network_id, ()), number)
         for network_id, number in before:
             for pool in self._pools.get(network_id, ()):
                 pool.release(number)
+            if holders := self._holders.get(network_id):
+                holders.discard(holder)
+                if not holders:
+                    del self._holders[network_id]
+        for network_id, number in held:
+            _hold(self._pools.get(network_id, ()), number)
+            self._holders.setdefault(network_id, set()).add(holder)
         if held:
             self._held[holder] = held
         else:

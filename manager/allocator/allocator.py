@@ -43,7 +43,7 @@ class Allocator:
         self._addresses = AddressPools()
         self._ports = PublishedPorts()
         self._ingress_id = ""
-        self._networks: set[str] = set()  # all of them, to look for overlaps and to retry
+        self._unallocated: set[str] = set()  # networks; they are retried when another one changes
         self._dirty_networks = False
         self._dirty_services: set[str] = set()
         # Services that lack something, or hold what they will give up.
@@ -127,10 +127,8 @@ class Allocator:
     def _observe_network(self, id: str, after: object) -> None:
         network = after if isinstance(after, Network) else None
         self._addresses.observe_network(id, network)
-        if network is None:
-            self._networks.discard(id)
-        else:
-            self._networks.add(id)
+        lacks = network is not None and _is_to_be_allocated(network)
+        (self._unallocated.add if lacks else self._unallocated.discard)(id)
         if network is not None and network.spec.ingress and not network.pending_delete:
             self._ingress_id = id
         elif self._ingress_id == id:
@@ -161,18 +159,16 @@ class Allocator:
 
     def _plan_networks(self, draft: Draft) -> None:
         self._dirty_networks = False
-        networks = {id: network for id in sorted(self._networks) if (network := draft.get(Network, id))}
-        unallocated = [network for network in networks.values() if _is_to_be_allocated(network)]
+        found = (draft.get(Network, id) for id in sorted(self._unallocated))
+        unallocated = [network for network in found if network is not None and _is_to_be_allocated(network)]
         if not unallocated:
             return
-        cluster, hosts = _cluster(draft), subnets.node_addresses(draft.all(Node))
+        cluster = _cluster(draft)
+        in_use = subnets.InUse(draft.all(Network), subnets.node_addresses(draft.all(Node)))
         for network in unallocated:
-            others = [
-                each for each in networks.values() if each is not network and (each.vni or each.subnets)
-            ]
-            allocated = subnets.allocate_network(network, others, cluster, hosts)
+            allocated = subnets.allocate_network(network, in_use, cluster)
             if allocated != network:
-                networks[network.id] = allocated
+                in_use.add(allocated)
                 draft.put(allocated)
                 self._addresses.observe_network(network.id, allocated)
             if network.spec.ingress and allocated.vni:

@@ -1,7 +1,7 @@
 """What a network needs: a VNI if it is an overlay, and subnets that overlap with none of another network."""
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Iterable, Sequence
-from contextlib import suppress
 from functools import lru_cache
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
@@ -14,13 +14,92 @@ from covey.model.addressing import IPNetwork, ipv6_pools, is_ipv6
 from covey.model.objects import Cluster, Network, Node, Subnet
 from covey.model.specs import IpamConfig, NetworkSpec
 
-SUBNETS_CACHED = 4_096
+
+ADDRESSES_CACHED = 32_768  # of networks and nodes
 
 
-@lru_cache(maxsize=SUBNETS_CACHED)
+@lru_cache(maxsize=ADDRESSES_CACHED)
 def _parse(cidr: str) -> IPNetwork:
-    """Parse a subnet. The result is cached, because each new network is compared with all others."""
+    """Parse a subnet. The result is cached, because each new network is compared with all of them."""
     return ip_network(cidr)
+
+
+@lru_cache(maxsize=ADDRESSES_CACHED)
+def _span(cidr: str) -> tuple[int, int, int]:
+    """Return the IP version of a subnet, its first address, and the one behind its last."""
+    net = _parse(cidr)
+    return net.version, int(net.network_address), int(net.broadcast_address) + 1
+
+
+class Ranges:
+    """A set of numbers, kept as ranges. Each ends before its `stop`."""
+
+    def __init__(self) -> None:
+        self._bounds: list[int] = []  # start, stop, start, stop ..., rising
+
+    def add(self, start: int, stop: int) -> None:
+        """Add a range. It is merged with those that it touches."""
+        left, right = bisect_left(self._bounds, start), bisect_right(self._bounds, stop)
+        self._bounds[left:right] = [bound for bound, at in ((start, left), (stop, right)) if at % 2 == 0]
+
+    def overlap_end(self, start: int, stop: int) -> int:
+        """Return the stop of the first range that overlaps the given one; 0 if none does."""
+        at = bisect_right(self._bounds, start)
+        if at % 2:
+            return self._bounds[at]
+        return self._bounds[at + 1] if at < len(self._bounds) and self._bounds[at] < stop else 0
+
+
+class InUse:
+    """The VNIs and subnets that networks have, and the addresses of hosts. It is read once for many new networks."""
+
+    def __init__(self, networks: Iterable[Network] = (), hosts: Iterable[IPNetwork] = ()) -> None:
+        self.vnis: dict[int, str] = {}
+        """The names of networks by their VNIs."""
+        self.subnets: list[tuple[str, str]] = []
+        """Each with the name of its network."""
+        self._ranges = {4: Ranges(), 6: Ranges()}
+        self._newest: dict[int, tuple[int, int]] = {}  # by IP version: the highest VNI, and its subnet's stop
+        self._hosts: dict[int, list[int]] = {4: [], 6: []}
+        for host in hosts:
+            self._hosts[host.version].append(int(host.network_address))
+        for numbers in self._hosts.values():
+            numbers.sort()
+        for network in networks:
+            self.add(network)
+
+    def add(self, network: Network) -> None:
+        """Add what a network has."""
+        if network.vni:
+            self.vnis[network.vni] = network.spec.name
+        for subnet in network.subnets:
+            version, start, stop = _span(subnet.cidr)
+            self.subnets.append((subnet.cidr, network.spec.name))
+            self._ranges[version].add(start, stop)
+            if network.vni > self._newest.get(version, (-1, 0))[0]:
+                self._newest[version] = network.vni, stop
+
+    def search_start(self, version: int) -> int:
+        """Return the address behind the subnet that was allocated last; 0 if there is none."""
+        return self._newest.get(version, (0, 0))[1]
+
+    def overlaps(self, cidr: str) -> bool:
+        """Tell whether a subnet overlaps that of a network."""
+        version, start, stop = _span(cidr)
+        return bool(self._ranges[version].overlap_end(start, stop))
+
+    def first_fit(self, version: int, start: int, stop: int, size: int) -> int | None:
+        """Find the first aligned block in a range that overlaps no subnet and holds no host."""
+        hosts = self._hosts[version]
+        while (start := -(-start // size) * size) + size <= stop:
+            at = bisect_left(hosts, start)
+            if at < len(hosts) and hosts[at] < start + size:
+                start += size
+            elif end := self._ranges[version].overlap_end(start, start + size):
+                start = end
+            else:
+                return start
+        return None
 
 
 def next_vni(used: Collection[int]) -> int:
@@ -37,26 +116,30 @@ def next_vni(used: Collection[int]) -> int:
     )
 
 
-def vni_for(network: Network, others: Sequence[Network]) -> int:
+def vni_for(network: Network, in_use: InUse) -> int:
     """Return the VNI that was asked for, or the next one; raises `Refused` if another network has it."""
     wanted = network_options.vni(network.spec.options)
     if not wanted:
-        return next_vni({other.vni for other in others if other.vni})
-    taken = next((other.spec.name for other in others if other.vni == wanted), None)
-    if taken is not None:
+        return next_vni(in_use.vnis)
+    if wanted in in_use.vnis:
         raise InvalidArgument(
-            f"opt vni: {wanted} is in use by network {taken}; choose another one, or leave it out"
+            f"opt vni: {wanted} is in use by network {in_use.vnis[wanted]}; choose another one, or leave it out"
         )
     return wanted
 
 
 def node_addresses(nodes: Iterable[Node]) -> list[IPNetwork]:
     """List the nodes' own addresses. No subnet may be chosen that covers one: tasks could not reach that node."""
-    found = list[IPNetwork]()
-    for node in nodes:
-        with suppress(ValueError):
-            found.append(ip_network(ip_address(node.description.data_address or node.status.address)))
-    return found
+    found = (_parse_host(node.description.data_address or node.status.address) for node in nodes)
+    return [host for host in found if host is not None]
+
+
+@lru_cache(maxsize=ADDRESSES_CACHED)
+def _parse_host(address: str) -> IPNetwork | None:
+    try:
+        return ip_network(ip_address(address))
+    except ValueError:
+        return None  # its agent has not registered yet
 
 
 def families(spec: NetworkSpec) -> list[int]:
@@ -64,37 +147,28 @@ def families(spec: NetworkSpec) -> list[int]:
     return [version for version, wanted in ((4, spec.ipv4), (6, spec.ipv6)) if wanted]
 
 
-def subnets_for(
-    network: Network, others: Sequence[Network], cluster: Cluster, hosts: Sequence[IPNetwork] = ()
-) -> tuple[Subnet, ...]:
+def subnets_for(network: Network, in_use: InUse, cluster: Cluster) -> tuple[Subnet, ...]:
     """Choose the subnets of `network`, IPv4 first; raises `Refused` with the reason if it cannot have them.
 
-    One that is chosen here holds none of the `hosts`; one that people give may, as far as this is concerned.
+    One that is chosen here holds no host; one that people give may, as far as this is concerned.
     """
-    taken: list[tuple[IPNetwork, str]] = [
-        (_parse(s.cidr), other.spec.name) for other in others for s in other.subnets
-    ]
     chosen: list[Subnet] = []
     for version in families(network.spec):
-        for config in _requested(network, version, others, cluster):
+        for config in _requested(network, version, in_use, cluster):
             if config.subnet:
-                cidr = _parse_requested(config, version, taken)
+                cidr = _parse_requested(config, version)
+                others = in_use.subnets if in_use.overlaps(str(cidr)) else ()
+                _check_free(cidr, (*others, *((each.cidr, network.spec.name) for each in chosen)))
             else:
                 cidr = _find_free(
-                    _pools(cluster, version),
-                    _length(network, cluster, version),
-                    [net for net in (*(net for net, _ in taken), *hosts) if net.version == version],
-                    _last_allocated(others, version),
+                    _pools(cluster, version), _length(network, cluster, version), in_use, chosen
                 )
-            taken.append((cidr, network.spec.name))
             gateway = config.gateway or str(cidr.network_address + 1)
             chosen.append(Subnet(str(cidr), gateway, config.ip_range, config.reserved))
     return tuple(chosen)
 
 
-def _requested(
-    network: Network, version: int, others: Sequence[Network], cluster: Cluster
-) -> Sequence[IpamConfig]:
+def _requested(network: Network, version: int, in_use: InUse, cluster: Cluster) -> Sequence[IpamConfig]:
     """List the subnets of one family that are to be allocated: those that people asked for, else one to choose."""
     first = families(network.spec)[0]
     given = [
@@ -102,44 +176,35 @@ def _requested(
         for config in network.spec.ipam
         if (6 if is_ipv6(config.subnet) else 4 if config.subnet else first) == version
     ]
-    return given or (IpamConfig(subnet=_ingress_default(network, others, cluster) if version == 4 else ""),)
+    return given or (IpamConfig(subnet=_ingress_default(network, in_use, cluster) if version == 4 else ""),)
 
 
-def _last_allocated(others: Sequence[Network], version: int) -> IPNetwork | None:
-    """Find the subnet that was allocated last; the next one comes behind it."""
-    for network in sorted(others, key=lambda other: -other.vni):
-        for subnet in network.subnets:
-            if (net := _parse(subnet.cidr)).version == version:
-                return net
-    return None
-
-
-def _ingress_default(network: Network, others: Sequence[Network], cluster: Cluster) -> str:
+def _ingress_default(network: Network, in_use: InUse, cluster: Cluster) -> str:
     """The ingress network has a subnet of its own, large enough for every task and node, if it is free.
 
     Where people have chosen the pools, it is taken from them: they may have chosen them to avoid that subnet.
     """
     if not network.spec.ingress or cluster.spec.address_pools != (limits.address_pool_default,):
         return ""
-    preset = IPv4Network(limits.ingress_subnet_default)
-    free = not any(preset.overlaps(_parse(s.cidr)) for other in others for s in other.subnets)
-    return str(preset) if free else ""
+    return "" if in_use.overlaps(limits.ingress_subnet_default) else limits.ingress_subnet_default
 
 
-def _parse_requested(config: IpamConfig, version: int, taken: Iterable[tuple[IPNetwork, str]]) -> IPNetwork:
+def _parse_requested(config: IpamConfig, version: int) -> IPNetwork:
     try:
-        cidr: IPNetwork = IPv4Network(config.subnet) if version == 4 else IPv6Network(config.subnet)
+        return IPv4Network(config.subnet) if version == 4 else IPv6Network(config.subnet)
     except ValueError as error:
         example = "10.1.0.0/24" if version == 4 else "fd00:1::/64"
         raise InvalidArgument(
             f"{config.subnet!r} is not an IPv{version} subnet such as {example}: {error}"
         ) from error
-    for net, name in taken:
-        if cidr.overlaps(net):
+
+
+def _check_free(cidr: IPNetwork, taken: Iterable[tuple[str, str]]) -> None:
+    for other, name in taken:
+        if cidr.overlaps(net := _parse(other)):
             raise InvalidArgument(
                 f"subnet {cidr} overlaps {net} of network {name}; choose another one, or leave it out"
             )
-    return cidr
 
 
 def _pools(cluster: Cluster, version: int) -> list[IPNetwork]:
@@ -163,49 +228,33 @@ def _length(network: Network, cluster: Cluster, version: int) -> int:
     return min(length, max(usual, quarter))
 
 
-def _find_free(
-    pools: Sequence[IPNetwork], length: int, taken: Sequence[IPNetwork], after: IPNetwork | None
-) -> IPNetwork:
-    """Find the next subnet of the pools that overlaps none taken, starting behind `after`. All are of one family."""
-    busy = sorted((int(net.network_address), int(net.broadcast_address)) for net in taken)
-    spans = [(int(pool.network_address), int(pool.broadcast_address)) for pool in pools]
-    if after is not None:
-        behind = int(after.broadcast_address) + 1
-        here = next((n for n, (first, last) in enumerate(spans) if first < behind <= last + 1), None)
-        if here is not None:
-            first, last = spans[here]
-            spans = [(behind, last), *spans[here + 1 :], *spans[:here], (first, behind - 1)]
-    size = 1 << (pools[0].max_prefixlen - length)
-    for first, last in spans:
-        start = _first_fit(first, last, size, busy)
-        if start is not None:
-            return IPv4Network((start, length)) if pools[0].version == 4 else IPv6Network((start, length))
+def _find_free(pools: Sequence[IPNetwork], length: int, in_use: InUse, own: Sequence[Subnet]) -> IPNetwork:
+    """Find the next free subnet of the pools, behind the one allocated last. `own` are the network's other subnets."""
+    version, size = pools[0].version, 1 << (pools[0].max_prefixlen - length)
+    spans = [(int(pool.network_address), int(pool.broadcast_address) + 1) for pool in pools]
+    behind = in_use.search_start(version)
+    here = next((n for n, (start, stop) in enumerate(spans) if start < behind <= stop), None)
+    if here is not None:
+        spans = [(behind, spans[here][1]), *spans[here + 1 :], *spans[:here], (spans[here][0], behind)]
+    for start, stop in spans:
+        while (found := in_use.first_fit(version, start, stop, size)) is not None:
+            cidr = IPv4Network((found, length)) if version == 4 else IPv6Network((found, length))
+            met = [each.cidr for each in own if cidr.overlaps(_parse(each.cidr))]
+            if not met:
+                return cidr
+            start = _span(met[0])[2]
     raise ResourceExhausted(
         f"no free /{length} is left in the address pools {', '.join(map(str, pools))}; "
         "remove a network, or choose a subnet for this one (--subnet)"
     )
 
 
-def _first_fit(first: int, last: int, size: int, busy: Sequence[tuple[int, int]]) -> int | None:
-    """Find the first aligned block within a span that overlaps none of the busy, sorted ones."""
-    start = -(-first // size) * size
-    for busy_first, busy_last in busy:
-        if busy_last < start:
-            continue
-        if start + size - 1 < busy_first:
-            break
-        start = -(-(busy_last + 1) // size) * size
-    return start if start + size - 1 <= last else None
-
-
-def allocate_network(
-    network: Network, others: Sequence[Network], cluster: Cluster, hosts: Sequence[IPNetwork] = ()
-) -> Network:
+def allocate_network(network: Network, in_use: InUse, cluster: Cluster) -> Network:
     """Return `network` with a VNI and subnets, or with the reason why it cannot have them."""
     try:
-        subnets = network.subnets or subnets_for(network, others, cluster, hosts)
+        subnets = network.subnets or subnets_for(network, in_use, cluster)
         overlay = network.spec.driver == network_options.OVERLAY
-        vni = network.vni or (vni_for(network, others) if overlay else 0)
+        vni = network.vni or (vni_for(network, in_use) if overlay else 0)
     except Refused as refusal:
         return replace(network, allocation_error=str(refusal))
     return replace(network, vni=vni, subnets=subnets, allocation_error="")

@@ -9,7 +9,7 @@ from covey.model.addressing import addresses_of, ipv6_pools, number_of
 from covey.model.objects import Cluster, Network, Node, NodeDescription
 from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec
 from manager.allocator.pool import pools_of
-from manager.allocator.subnets import allocate_network, node_addresses
+from manager.allocator.subnets import InUse, allocate_network, node_addresses
 
 GIVEN = (
     "",
@@ -50,7 +50,9 @@ def test_no_subnet_overlaps_another(cluster: Cluster, script: list[tuple[str, st
             continue
         ipam = (IpamConfig(subnet),) if subnet else ()
         spec = NetworkSpec(name=f"n{index}", ipv4="4" in families, ipv6="6" in families, ipam=ipam)
-        made = allocate_network(Network(id=f"n{index}", spec=spec), networks, cluster, node_addresses(NODES))
+        made = allocate_network(
+            Network(id=f"n{index}", spec=spec), InUse(networks, node_addresses(NODES)), cluster
+        )
         if made.allocation_error:
             assert not made.subnets
             continue

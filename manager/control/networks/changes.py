@@ -14,7 +14,7 @@ from covey.model.network_options import MACVLAN
 from covey.model.objects import Cluster, Endpoint, Network, Node
 from covey.model.specs import NetworkSpec
 from covey.validation.macvlan import assigns_address
-from manager.allocator.subnets import allocate_network, node_addresses
+from manager.allocator.subnets import InUse, allocate_network, node_addresses
 from manager.orchestrator.deletion import (
     finish_network_removal,
     networks_configured_by,
@@ -38,8 +38,8 @@ def create_network(draft: Draft, spec: NetworkSpec, rng: Random) -> Network:
         return network
     _check_subnets_free(others, spec)
     _check_no_node_within(draft, spec)
-    hosts = node_addresses(draft.all(Node))
-    reason = allocate_network(network, others, _cluster(draft), hosts).allocation_error
+    in_use = InUse(others, node_addresses(draft.all(Node)))
+    reason = allocate_network(network, in_use, _cluster(draft)).allocation_error
     if reason:
         raise FailedPrecondition(reason)
     draft.put(network)
@@ -74,6 +74,8 @@ def _check_alone(view: View, spec: NetworkSpec) -> None:
 
 def _check_subnets_free(others: Sequence[Network], spec: NetworkSpec) -> None:
     """Refuse a subnet that overlaps another network's. Networks that are being removed do not count."""
+    if not any(config.subnet for config in spec.ipam):
+        return
     taken = [
         (ip_network(cidr), other)
         for other in others
@@ -99,9 +101,12 @@ def _check_no_node_within(view: View, spec: NetworkSpec) -> None:
     """
     is_macvlan = spec.driver == MACVLAN
     for config in spec.ipam:
-        for node in view.all(Node) if config.subnet else ():
+        if not config.subnet:
+            continue
+        subnet = ip_network(config.subnet)
+        for node in view.all(Node):
             for host in node_addresses((node,)):
-                if assigns_address(config, host) if is_macvlan else host.overlaps(ip_network(config.subnet)):
+                if assigns_address(config, host) if is_macvlan else host.overlaps(subnet):
                     remedy = "use another subnet, or leave it out"
                     if is_macvlan:
                         remedy = "exclude it with ip-range or aux-address, so that no task gets it"

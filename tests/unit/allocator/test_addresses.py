@@ -11,7 +11,7 @@ from covey.model.objects import Cluster, Endpoint, Meta, Network, Service, Subne
 from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec
 from manager.allocator.addresses import AddressPools
 from manager.allocator.pool import Pool, pools_of
-from manager.allocator.subnets import allocate_network, next_vni, subnets_for
+from manager.allocator.subnets import InUse, allocate_network, next_vni, subnets_for
 
 SMALL = Subnet(cidr="10.0.0.0/29", gateway="10.0.0.1")
 
@@ -161,7 +161,7 @@ def network(name: str, subnet: str = "", **spec: object) -> Network:
 def allocated(*wanted: Network, spec: ClusterSpec | None = None) -> list[Network]:
     done: list[Network] = []
     for one in wanted:
-        done.append(allocate_network(one, done, Cluster(id="c", spec=spec or ClusterSpec())))
+        done.append(allocate_network(one, InUse(done), Cluster(id="c", spec=spec or ClusterSpec())))
     return done
 
 
@@ -178,7 +178,7 @@ def test_subnets_wrap_around_at_the_end_of_the_pools() -> None:
     assert [n.subnets[0].cidr for n in (a, b, c)] == ["10.0.0.0/24", "10.0.1.0/24", "10.9.0.0/24"]
     assert "10.0.0.0/23, 10.9.0.0/24" in d.allocation_error
     assert d.vni == 0
-    again = allocate_network(network("e"), [b, c], Cluster(spec=spec))
+    again = allocate_network(network("e"), InUse([b, c]), Cluster(spec=spec))
     assert again.subnets[0].cidr == "10.0.0.0/24"
 
 
@@ -206,7 +206,7 @@ def test_running_out_is_a_refusal_that_says_what_to_do() -> None:
 
 @pytest.mark.parametrize("subnet", ["nonsense", "10.0.0.1/24"])
 def test_an_invalid_subnet_is_refused(subnet: str) -> None:
-    assert subnet in allocate_network(network("a", subnet), [], Cluster()).allocation_error
+    assert subnet in allocate_network(network("a", subnet), InUse(), Cluster()).allocation_error
 
 
 @pytest.mark.parametrize(
@@ -221,13 +221,13 @@ def test_with_pools_of_the_users_own_the_ingress_network_lives_in_them(
     pool: str, length: int, cidr: str
 ) -> None:
     spec = ClusterSpec(address_pools=(pool,), subnet_prefix_length=length)
-    (subnet,) = subnets_for(network("ingress", ingress=True), [], Cluster(spec=spec))
+    (subnet,) = subnets_for(network("ingress", ingress=True), InUse(), Cluster(spec=spec))
     assert subnet.cidr == cidr
 
 
 def test_a_chosen_subnet_holds_no_node() -> None:
     hosts = [IPv4Network("10.0.0.7/32"), IPv4Network("10.0.1.7/32")]
-    (subnet,) = subnets_for(network("a"), [], Cluster(), hosts)
+    (subnet,) = subnets_for(network("a"), InUse([], hosts), Cluster())
     assert subnet.cidr == "10.0.2.0/24"
 
 
@@ -299,5 +299,5 @@ def test_ipv6_pools_of_the_users_own_run_out_like_others() -> None:
 def test_a_chosen_ipv6_subnet_holds_no_node() -> None:
     (pool,) = (IPv6Network(each) for each in ipv6_pools(Cluster()))
     hosts = [IPv6Network(f"{pool.network_address}7/128")]
-    (_, subnet) = subnets_for(network("a", ipv6=True), [], Cluster(), hosts)
+    (_, subnet) = subnets_for(network("a", ipv6=True), InUse([], hosts), Cluster())
     assert IPv6Network(subnet.cidr).network_address == pool.network_address + (1 << 64)
