@@ -16,7 +16,7 @@ so that every node ends up with as equal a number of the service's tasks as poss
 | `filters` | which nodes can take a task: one small class for each reason |
 | `preferences` | which of those nodes are filled first: one small class for each reason |
 | `placement` | filters, preferences and spreading together, for one group |
-| `capacities` | a cache of the filters' answers about all nodes |
+| `answer_cache` | a cache of what filters and preferences say about all nodes |
 | `change_log` | which nodes have changed since the filters were last asked |
 | `spread` | spreading tasks over nodes, and over values of labels |
 | `task_group` | tasks that are alike, and what they ask for |

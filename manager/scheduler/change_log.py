@@ -20,23 +20,21 @@ START = Cursor(-1, 0)
 class ChangeLog:
     """The indexes of nodes that changed, the newest last. A reader that needs dropped ones must look at all nodes."""
 
-    __slots__ = ("_dropped", "_indexes", "_length_max", "_resets")
+    __slots__ = ("_dropped", "_indexes", "_resets")
 
     def __init__(self) -> None:
         self._resets = 0
         self._indexes: list[int] = []
         self._dropped = 0  # how many there were before those
-        self._length_max = 0
 
-    def reset(self, nodes: int) -> None:
-        """Start again with this many nodes: some were added or removed, so the others may have new indexes."""
+    def reset(self) -> None:
+        """Start again: a node was removed, so others have new indexes."""
         self._resets += 1
-        self._length_max = 2 * (nodes + _KEPT)
 
-    def note(self, index: int) -> None:
-        """Note that a node has changed."""
+    def note(self, index: int, nodes: int) -> None:
+        """Note that one of so many nodes has changed, or is new."""
         self._indexes.append(index)
-        if len(self._indexes) > self._length_max:
+        if len(self._indexes) > 2 * (nodes + _KEPT):
             dropped = len(self._indexes) // 2
             del self._indexes[:dropped]
             self._dropped += dropped

@@ -8,6 +8,8 @@ from collections import Counter
 from collections.abc import Hashable, Sequence
 from typing import NamedTuple, Protocol
 
+import numpy as np
+
 from covey.feature_level import needed_by_agents, newest
 from covey.model.conditions import excluding
 from covey.model.constraint import Constraint
@@ -20,6 +22,7 @@ from manager.store.lookup import name_of_node
 
 from .demand import Demand
 from .node_set import NodeInfo
+from .spread import IntArray
 from .task_group import DataNodes, TaskGroup
 
 UNLIMITED = 1 << 40
@@ -159,6 +162,14 @@ class ResourceFilter:
         if demand.memory_bytes:
             room = min(room, info.free_memory_bytes // demand.memory_bytes)
         return max(room, 0)
+
+    def capacities(self, free_nano_cpus: IntArray, free_memory_bytes: IntArray) -> IntArray:
+        """The same for many nodes at once."""
+        demand = self._demand
+        if not demand.nano_cpus:
+            return free_memory_bytes // demand.memory_bytes
+        room = free_nano_cpus // demand.nano_cpus
+        return np.minimum(room, free_memory_bytes // demand.memory_bytes) if demand.memory_bytes else room
 
     def explain(self, nodes: Sequence[NodeInfo]) -> Reason:
         """Name what is missing, and the node that has the most of it."""

@@ -1,5 +1,6 @@
 """All nodes, with what each has and what tasks reserve of it. A cache of the store."""
 
+from bisect import bisect
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable
 
@@ -30,10 +31,10 @@ class NodeInfo:
         "tasks_by_service",
     )
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: Node, index: int = 0) -> None:
         self.node = node
-        self.index = 0
-        """Its index in `NodeSet.sorted`."""
+        self.index = index
+        """Its index in `NodeSet.infos`."""
         self.active_tasks = 0
         self.tasks_by_service: dict[str, int] = {}
         self.reserved_nano_cpus = 0
@@ -134,11 +135,11 @@ class NodeSet:
 
     def __init__(self) -> None:
         self.nodes: dict[str, NodeInfo] = {}
+        self.infos: list[NodeInfo] = []
+        """All nodes. New ones are appended, so that what is cached of the others stays valid."""
         self.version = 0
         self.changes = ChangeLog()
         """Nodes that have changed, or what they run."""
-        self.active_tasks: IntArray = np.zeros(0, np.int64)
-        """The number of active tasks of each node of `sorted`."""
         self.ranked_last: set[str] = set()
         """The nodes with a condition that has an effect."""
         self._reservations: dict[str, Reservation] = {}
@@ -146,22 +147,18 @@ class NodeSet:
         self._nodes_of_service: dict[str, set[NodeInfo]] = {}
         # Tasks on nodes that are not known (yet)
         self._of_unknown_nodes: defaultdict[str, set[str]] = defaultdict(set)
-        self._sorted: list[NodeInfo] | None = None
+        self._order: IntArray | None = None
 
     def sorted(self) -> list[NodeInfo]:
         """All nodes in the order of their ids."""
-        if self._sorted is None:
-            self._sorted = [self.nodes[id] for id in sorted(self.nodes)]
-            for index, info in enumerate(self._sorted):
-                info.index = index
-            self.active_tasks = np.array([info.active_tasks for info in self._sorted], np.int64)
-            self.changes.reset(len(self._sorted))
-        return self._sorted
+        return [self.infos[index] for index in self.order.tolist()]
 
-    def _note_change(self, info: NodeInfo) -> None:
-        if self._sorted is not None:  # else `sorted` resets the log, and its readers look at all nodes
-            self.changes.note(info.index)
-            self.active_tasks[info.index] = info.active_tasks
+    @property
+    def order(self) -> IntArray:
+        """The indexes of `infos` in the order of the nodes' ids. It breaks ties in the same way on every leader."""
+        if self._order is None:
+            self._order = np.array([self.nodes[id].index for id in sorted(self.nodes)], np.int64)
+        return self._order
 
     def nodes_of_service(self, service_id: str) -> Collection[NodeInfo]:
         """List the nodes on which tasks of a service are meant to run."""
@@ -173,35 +170,39 @@ class NodeSet:
         (self.ranked_last.add if node is not None and is_ranked_last(node) else self.ranked_last.discard)(id)
         if node is None:
             if info is not None:
-                del self.nodes[id]
-                for infos in [self._nodes_of_service[service_id] for service_id in info.tasks_by_service]:
-                    infos.discard(info)
-                self._of_unknown_nodes[id].update(
-                    t for t, reservation in self._reservations.items() if reservation.node_id == id
-                )
-                self._sorted = None
-                self.version += 1  # the explanation changes, if nothing else
+                self._remove(info)
         elif info is None:
-            info = self.nodes[id] = NodeInfo(node)
-            for task_id in self._of_unknown_nodes.pop(id, ()):
-                self._count_reservation(info, task_id, self._reservations[task_id], 1)
-            self._sorted = None
-            self.version += 1
+            self._add(node)
         else:
-            if (
-                info.node.spec,
-                for_planners(info.node.description),
-                info.node.status,
-                info.node.role,
-            ) != (
-                node.spec,
-                for_planners(node.description),
-                node.status,
-                node.role,
-            ):
+            if _for_placement(info.node) != _for_placement(node):
                 self.version += 1
             info.node = node
-            self._note_change(info)
+            self.changes.note(info.index, len(self.infos))
+
+    def _add(self, node: Node) -> None:
+        info = self.nodes[node.id] = NodeInfo(node, len(self.infos))
+        self.infos.append(info)
+        self.changes.note(info.index, len(self.infos))
+        for task_id in self._of_unknown_nodes.pop(node.id, ()):
+            self._count_reservation(info, task_id, self._reservations[task_id], 1)
+        if self._order is not None:
+            at = bisect(self._order, node.id, key=lambda index: self.infos[index].node.id)
+            self._order = np.insert(self._order, at, info.index)
+        self.version += 1
+
+    def _remove(self, info: NodeInfo) -> None:
+        id = info.node.id
+        del self.nodes[id]
+        for infos in [self._nodes_of_service[service_id] for service_id in info.tasks_by_service]:
+            infos.discard(info)
+        self._of_unknown_nodes[id].update(t for t, held in self._reservations.items() if held.node_id == id)
+        last = self.infos.pop()
+        if last is not info:
+            last.index = info.index
+            self.infos[last.index] = last
+        self.changes.reset()
+        self._order = None
+        self.version += 1  # the explanation changes, if nothing else
 
     def observe_reservation(self, task_id: str, reservation: Reservation | None) -> None:
         """Take note of what a task reserves now; None if it reserves nothing."""
@@ -230,10 +231,10 @@ class NodeSet:
 
     def _count_reservation(self, info: NodeInfo, task_id: str, reservation: Reservation, sign: int) -> None:
         info.count_reservation(task_id, reservation, sign)
-        self._note_change(info)
+        self.changes.note(info.index, len(self.infos))
         if reservation.active:
             service_id = reservation.service_id
-            if info.count_tasks(service_id):
+            if service_id in info.tasks_by_service:
                 self._nodes_of_service.setdefault(service_id, set()).add(info)
             elif infos := self._nodes_of_service.get(service_id):
                 infos.discard(info)
@@ -256,3 +257,7 @@ class NodeSet:
             return Counter()
         tasks = (task_id for slot in held.keys() & set(slots) for task_id in held[slot])
         return Counter(self._reservations[task_id].node_id for task_id in tasks)
+
+
+def _for_placement(node: Node) -> object:
+    return node.spec, for_planners(node.description), node.status, node.role

@@ -1,16 +1,17 @@
 """Placement: which nodes can take tasks of a group, and in which order they get them."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from operator import attrgetter
 from types import MappingProxyType
 from typing import NamedTuple
 
 import numpy as np
 
-from .capacities import CapacityCache
-from .filters import FILTERS, Filter
+from .answer_cache import AnswerCache
+from .filters import FILTERS, UNLIMITED, Filter, ResourceFilter
 from .node_set import NodeInfo, NodeSet
-from .preferences import Tiers
-from .spread import Bins, IntArray, fill_order, spread_by_label
+from .preferences import Preference, applying_to
+from .spread import Bins, IntArray, label_value, spread_by_label
 from .task_group import TaskGroup
 
 RejectedNodes = Mapping[Filter, Sequence[NodeInfo]]
@@ -42,7 +43,9 @@ class Placer:
 
     def __init__(self, nodes: NodeSet) -> None:
         self._nodes = nodes
-        self._capacities = CapacityCache(nodes, [make() for make in FILTERS])
+        self._filters = [make() for make in FILTERS]
+        self._answers = AnswerCache(nodes)
+        self._label_values: dict[str, int] = {}  # each with a number, since arrays have no texts
 
     def place(self, group: TaskGroup, amount: int, replaced: Mapping[str, int] = _NONE) -> NodeChoice:
         """Choose nodes for a number of tasks.
@@ -50,25 +53,61 @@ class Placer:
         `replaced` is how many tasks on each node are about to be replaced by those to be placed. They still take up
         capacity, but do not count for spreading: otherwise each rollout would leave the service less even.
         """
-        infos = self._nodes.sorted()
-        capacities = self._capacities.get(group)
+        infos, order = self._nodes.infos, self._nodes.order
         group.ranked_last = self._nodes.ranked_last
-        feasible = self._by_last_failure(np.flatnonzero(capacities), group.last_failure_ms)
-        of_service, total = np.zeros(len(infos), np.int64), self._nodes.active_tasks.copy()
+        capacities = self._capacities(group)
+        feasible = self._by_last_failure(order[capacities[order] > 0], group.last_failure_ms)
+        of_service = np.zeros(len(infos), np.int64)
+        total = self._answers.get("tasks", attrgetter("active_tasks")).copy()
         for info in self._nodes.nodes_of_service(group.service.id):
             of_service[info.index] = info.count_tasks(group.service.id)
         for node_id, number in replaced.items():
             if (known := self._nodes.nodes.get(node_id)) is not None:  # else it was removed
                 of_service[known.index] -= number
                 total[known.index] -= number
-        bins, preferences = Bins(of_service, total, capacities), group.placement.preferences
+        bins = Bins(of_service, total, capacities)
+        labels = [self._label_ranks(each.spread) for each in group.placement.preferences]
         chosen: list[NodeInfo] = []
-        for tier in _split_into_tiers(infos, feasible, Tiers(group)):
-            nodes = [infos[index].node for index in tier.tolist()] if preferences else ()
-            tier_bins = bins.select(tier)
-            given = spread_by_label(nodes, tier_bins, preferences, amount - len(chosen))
-            chosen += [infos[index] for index in tier[fill_order(tier_bins, given)].tolist()]
+        for tier in self._tiers(feasible, applying_to(group)):
+            picks = spread_by_label(bins.select(tier), [each[tier] for each in labels], amount - len(chosen))
+            chosen += [infos[tier[index]] for _, _, index in picks]
         return NodeChoice(chosen, len(feasible))
+
+    def _capacities(self, group: TaskGroup) -> IntArray:
+        """Return how many more tasks of a group each node can take."""
+        capacities = np.full(len(self._nodes.infos), UNLIMITED, np.int64)
+        for filter in self._filters:
+            if not (requirement := filter.prepare(group)):
+                continue
+            if isinstance(filter, ResourceFilter):  # few services reserve the same, so a cache would not help
+                cpus = self._answers.get("free cpus", lambda info: max(info.free_nano_cpus, 0))
+                memory = self._answers.get("free memory", lambda info: max(info.free_memory_bytes, 0))
+                answers = filter.capacities(cpus, memory)
+            else:
+                answers = self._answers.get((filter, requirement), filter.capacity)
+            np.minimum(capacities, answers, out=capacities)
+        return capacities
+
+    def _label_ranks(self, spread: str) -> IntArray:
+        """Return a number for each node's value of a label. The numbers have the order of the values."""
+        known = self._label_values
+        numbers = self._answers.get(
+            ("label", spread), lambda info: known.setdefault(label_value(info.node, spread), len(known))
+        )
+        ranks: IntArray = np.argsort([known[value] for value in sorted(known)])
+        return ranks[numbers]
+
+    def _tiers(
+        self, indexes: IntArray, preferences: Sequence[tuple[Preference, Hashable]]
+    ) -> Iterator[IntArray]:
+        """Split the indexes of nodes by the tiers of the preferences, the best tier first."""
+        if not preferences:
+            yield indexes
+            return
+        preference, requirement = preferences[0]
+        tiers = self._answers.get((type(preference), requirement), preference.tier)[indexes]
+        for tier in np.unique(tiers):
+            yield from self._tiers(indexes[tiers == tier], preferences[1:])
 
     def _by_last_failure(self, indexes: IntArray, last_failure_ms: Mapping[str, int]) -> IntArray:
         """Sort nodes so that those where a task failed come last, the latest failure at the end.
@@ -82,16 +121,6 @@ class Placer:
             if (info := self._nodes.nodes.get(node_id)) is not None:
                 failed_ms[info.index] = at_ms
         return indexes[np.argsort(failed_ms[indexes], kind="stable")]
-
-
-def _split_into_tiers(infos: Sequence[NodeInfo], indexes: IntArray, tiers: Tiers) -> Iterable[IntArray]:
-    """Split the indexes of nodes by the tiers of the preferences, the best tier first."""
-    if not tiers:
-        return (indexes,)  # almost always
-    by_tier: dict[tuple[int, ...], list[int]] = {}
-    for index in indexes.tolist():
-        by_tier.setdefault(tiers.tier_of(infos[index]), []).append(index)
-    return [np.array(by_tier[tier], np.int64) for tier in sorted(by_tier)]
 
 
 def describe_choice(group: TaskGroup, feasible: int, nodes: int) -> str:

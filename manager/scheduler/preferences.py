@@ -4,7 +4,7 @@ Each puts nodes into tiers. A tier is used only once those before it are full; w
 a rule that packs tasks tightly, or keeps good nodes for those who need them, is one more class here.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Hashable
 from typing import Protocol
 
 from .node_set import NodeInfo
@@ -14,8 +14,11 @@ from .task_group import TaskGroup
 class Preference(Protocol):
     """One reason to fill some nodes before others."""
 
-    def prepare(self, group: TaskGroup) -> bool:
-        """Read what a group asks for; False if this preference does not apply to it."""
+    def prepare(self, group: TaskGroup) -> Hashable:
+        """Read what a group asks for, and return that; something false if this preference does not apply to it.
+
+        Whenever it returns the same, `tier` must say the same of a node that has not changed: the answers are cached.
+        """
         ...
 
     def tier(self, info: NodeInfo) -> int:
@@ -29,10 +32,10 @@ class AvoidFailingNodes:
     def __init__(self) -> None:
         self._failing: frozenset[str] = frozenset()
 
-    def prepare(self, group: TaskGroup) -> bool:
+    def prepare(self, group: TaskGroup) -> Hashable:
         """It applies to groups whose tasks fail somewhere."""
         self._failing = group.failing_nodes
-        return bool(self._failing)
+        return self._failing
 
     def tier(self, info: NodeInfo) -> int:
         """Nodes where they fail come last."""
@@ -59,15 +62,6 @@ PREFERENCES: tuple[type[Preference], ...] = (AvoidFailingNodes, AvoidNodesWithCo
 """The first one that puts two nodes into different tiers decides."""
 
 
-class Tiers:
-    """All preferences that apply to one group."""
-
-    def __init__(self, group: TaskGroup) -> None:
-        self._preferences = [preference for make in PREFERENCES if (preference := make()).prepare(group)]
-
-    def __bool__(self) -> bool:
-        return bool(self._preferences)
-
-    def tier_of(self, info: NodeInfo) -> tuple[int, ...]:
-        """The tier of a node: smaller ones are filled first."""
-        return tuple(preference.tier(info) for preference in self._preferences)
+def applying_to(group: TaskGroup) -> list[tuple[Preference, Hashable]]:
+    """List the preferences that apply to a group, each with what the group asks of it."""
+    return [(each, asked) for make in PREFERENCES if (asked := (each := make()).prepare(group))]

@@ -147,12 +147,17 @@ class Scheduler:
         self._failures.set_time(now_ms)
         writer = PlanWriter(draft, self._nodes, now_ns, objects_max)
         self._plan_bound(draft, writer, blocked)
-        for key in sorted(self._pending, key=lambda key: not self._has_claims(draft, key)):
+        version = self._nodes.version
+        due = {key for key, ms in self._due_ms.items() if ms <= now_ms}
+        keys = [
+            key
+            for key in self._pending
+            if key in self._dirty or key in due or self._tried.get(key) != version
+        ]
+        for key in sorted(keys, key=lambda key: not self._has_claims(draft, key)):
             if writer.left <= 0:
-                self._dirty.update(key for key in self._pending if key not in self._tried)
-                return
-            due = self._due_ms.get(key, now_ms + 1) <= now_ms
-            if key in self._dirty or due or self._tried.get(key) != self._nodes.version:
+                self._dirty.add(key)
+            else:
                 self._plan_group(draft, writer, key, now_ms, blocked)
 
     def _has_claims(self, draft: Draft, key: GroupKey) -> bool:
@@ -204,17 +209,16 @@ class Scheduler:
             return
         batch = tasks[: writer.left]
         replaced = self._nodes.nodes_of_slots(group.service.id, [task.slot for task in batch])
-        nodes = self._nodes.sorted()
+        nodes = len(self._nodes.nodes)
         chosen = self._placer.place(group, len(batch), replaced)
-        writer.left -= len(nodes) // NODES_ASKED_PER_OBJECT
-        why = describe_choice(group, chosen.feasible, len(nodes))
+        writer.left -= nodes // NODES_ASKED_PER_OBJECT
+        why = describe_choice(group, chosen.feasible, nodes)
         writer.assign(batch, chosen.nodes, group, why)
         for task, _ in zip(batch, chosen.nodes, strict=False):
             self._forget(task)
         if len(chosen.nodes) < len(batch):
             self._tried[key] = self._nodes.version
-            text = explain(reject(group, nodes), len(nodes))
-            self._explain(draft, writer, key, text, now_ms, blocked)
+            self._explain(draft, writer, group, now_ms, blocked)
         elif len(batch) < len(tasks):
             self._dirty.add(key)
 
@@ -230,24 +234,24 @@ class Scheduler:
             self._forget(task)
 
     def _explain(
-        self,
-        draft: Draft,
-        writer: PlanWriter,
-        key: GroupKey,
-        text: str,
-        now_ms: int,
-        blocked: Container[str],
+        self, draft: Draft, writer: PlanWriter, group: TaskGroup, now_ms: int, blocked: Container[str]
     ) -> None:
-        """Write why the tasks of a group wait. One that has a reason gets a new one only after a while."""
-        stale = [id for id, reason in self._pending[key].items() if reason != text and id not in blocked]
-        if not stale:
-            return
-        refresh_at_ms = self._explained_ms.get(key, now_ms) + EXPLANATION_REFRESH_MS
-        if key in self._explained_ms and now_ms < refresh_at_ms:
-            stale = [id for id in stale if not self._pending[key][id]]
-            self._due_ms[key] = refresh_at_ms
+        """Write why the tasks of a group wait. Those with a reason get a new one only after a while.
+
+        Finding the reason asks about every node, and the group is retried whenever a task ends anywhere.
+        """
+        key = (group.service.id, group.revision.id)
+        reasons = {id: reason for id, reason in self._pending[key].items() if id not in blocked}
+        if key in self._explained_ms and now_ms < self._explained_ms[key] + EXPLANATION_REFRESH_MS:
+            reasons = {id: reason for id, reason in reasons.items() if not reason}
+            self._due_ms[key] = self._explained_ms[key] + EXPLANATION_REFRESH_MS
         else:
             self._explained_ms[key] = now_ms
+        if not reasons:
+            return
+        nodes = self._nodes.sorted()
+        text = explain(reject(group, nodes), len(nodes))
+        stale = [id for id, reason in reasons.items() if reason != text]
         if len(stale) > writer.left:
             self._dirty.add(key)
         for id in stale[: max(writer.left, 0)]:

@@ -1,20 +1,22 @@
 """Spreading a number of tasks over nodes: evenly, or evenly over the values of a label first.
 
-`spread_evenly` finds the level up to which every node can be filled, fills all to it, and gives what is left, one task
-each, to the least loaded nodes at that level. It needs a few passes over the nodes, however many tasks there are, done
-by numpy: 100,000 nodes take milliseconds.
+Each task goes to the node with the fewest tasks of its service, then with the fewest in all. So ten tasks can only go to
+the ten emptiest nodes. numpy finds those in one pass, which takes a millisecond for 100,000 nodes; a heap does the rest.
 """
 
+from collections import Counter
 from collections.abc import Sequence
+from heapq import heapify, heappop, heapreplace
 from typing import NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
 
 from covey.model.objects import Node
-from covey.model.specs import SpreadPreference
 
 IntArray = NDArray[np.int64]
+Pick = tuple[int, int, int]
+"""A bin that gets a task: how many of the service it has by then, how many in all, and its index."""
 
 
 class Bins(NamedTuple):
@@ -25,34 +27,31 @@ class Bins(NamedTuple):
     total: IntArray
     """Tasks of all services."""
     capacity: IntArray
-    """How many more tasks of the service there is room for."""
+    """How many more tasks of the service there is room for; at least one."""
 
     def select(self, indexes: IntArray) -> "Bins":
         """Give some of them."""
         return Bins(self.tasks[indexes], self.total[indexes], self.capacity[indexes])
 
 
-def spread_by_label(
-    nodes: Sequence[Node], bins: Bins, preferences: Sequence[SpreadPreference], amount: int
-) -> IntArray:
-    """Say how many tasks each node gets.
+def spread_by_label(bins: Bins, labels: Sequence[IntArray], amount: int) -> list[Pick]:
+    """Choose a bin for each task, the emptiest first.
 
-    They are spread over the values of the first preference's label, then within each over those of the next one, and in
-    the end over nodes. A node without the label has the value "".
+    Tasks are spread over the values of the first label, then within each over those of the next one, and in the end
+    over nodes. Each of `labels` has a number for the value of each bin; of equal values the lowest is served first.
     """
-    if not preferences:
+    if not labels:
         return spread_evenly(bins, amount)
-    labels = [_label_value(node, preferences[0].spread) for node in nodes]
-    bin_of_value = {value: number for number, value in enumerate(sorted(set(labels)))}
-    bin_of_node = np.array([bin_of_value[value] for value in labels], np.int64)
-    given = np.zeros(len(nodes), np.int64)
-    shares = spread_evenly(_combined(bins, bin_of_node, len(bin_of_value)), amount)
-    for number, share in enumerate(shares.tolist()):
-        if share:
-            indexes = np.flatnonzero(bin_of_node == number)
-            inside = [nodes[index] for index in indexes.tolist()]
-            given[indexes] = spread_by_label(inside, bins.select(indexes), preferences[1:], share)
-    return given
+    values, value_of_bin = np.unique(labels[0], return_inverse=True)
+    shares = Counter(
+        value for _, _, value in spread_evenly(_combined(bins, value_of_bin, len(values)), amount)
+    )
+    picks: list[Pick] = []
+    for value, share in shares.items():
+        indexes = np.flatnonzero(value_of_bin == value)
+        inside = spread_by_label(bins.select(indexes), [each[indexes] for each in labels[1:]], share)
+        picks += [(tasks, total, int(indexes[index])) for tasks, total, index in inside]
+    return sorted(picks)
 
 
 def _combined(bins: Bins, into: IntArray, count: int) -> Bins:
@@ -63,7 +62,8 @@ def _combined(bins: Bins, into: IntArray, count: int) -> Bins:
     return combined
 
 
-def _label_value(node: Node, spread: str) -> str:
+def label_value(node: Node, spread: str) -> str:
+    """Return the value of the label that a preference names; "" if the node lacks it."""
     for prefix, labels in (
         ("node.labels.", node.spec.labels),
         ("engine.labels.", node.description.engine_labels),
@@ -73,41 +73,31 @@ def _label_value(node: Node, spread: str) -> str:
     return ""  # the API accepts no other key
 
 
-def spread_evenly(bins: Bins, amount: int) -> IntArray:
-    """Say how many tasks each bin gets, so that all end up with as equal a number as their capacity allows.
+def spread_evenly(bins: Bins, amount: int) -> list[Pick]:
+    """Choose a bin for each task, so that all end up with as equal a number as their capacity allows.
 
-    The sum is less than `amount` only if there is no more capacity. Of two equal bins the first one is served first.
+    There are fewer than `amount` only if there is no more capacity. Of two equal bins the first one is served first.
     """
-    tasks, total, capacity = bins
-    amount = min(amount, int(capacity.sum()))
-    if amount <= 0:
-        return np.zeros(len(tasks), np.int64)
-    with_room = tasks[capacity > 0]
-    low = int(with_room.min())  # filling to this level takes nothing
-    high = int(with_room.max()) + amount + 1  # filling to this level takes too much
-    step = 1
-    while high - low > 1:
-        middle = min((low + high) // 2, low + step)  # the level is usually near `low`, so look there first
-        step *= 2
-        if int(_given_at_level(bins, middle).sum()) <= amount:
-            low = middle
+    indexes = _emptiest(bins, amount)
+    tasks, total, capacity = (numbers[indexes].tolist() for numbers in bins)
+    heap: list[tuple[int, int, int, int]] = list(zip(tasks, total, indexes.tolist(), capacity, strict=True))
+    heapify(heap)
+    picks: list[Pick] = []
+    while heap and len(picks) < amount:
+        of_service, of_all, index, room = heap[0]
+        picks.append((of_service, of_all, index))
+        if room > 1:
+            heapreplace(heap, (of_service + 1, of_all + 1, index, room - 1))
         else:
-            high = middle
-    given = _given_at_level(bins, low)
-    if left := amount - int(given.sum()):
-        at_level = np.flatnonzero((tasks <= low) & (given < capacity))
-        emptiest = np.argsort((total + given)[at_level], kind="stable")[:left]
-        given[at_level[emptiest]] += 1
-    assert int(given.sum()) == amount, "everything that has capacity is used"
-    return given
+            heappop(heap)
+    return picks
 
 
-def _given_at_level(bins: Bins, level: int) -> IntArray:
-    return np.minimum(bins.capacity, np.maximum(level - bins.tasks, 0))
-
-
-def fill_order(bins: Bins, given: IntArray) -> IntArray:
-    """List the bins once for each task they get, in the order in which they would get them one by one."""
-    index = np.repeat(np.arange(len(given)), given)
-    nth = np.arange(len(index)) - np.repeat(np.cumsum(given) - given, given)
-    return index[np.lexsort((index, bins.total[index] + nth, bins.tasks[index] + nth))]
+def _emptiest(bins: Bins, most: int) -> IntArray:
+    """Return the indexes of the bins that are served first, in any order."""
+    count = len(bins.tasks)
+    indexes = np.arange(count)
+    if count <= most:
+        return indexes
+    ranks = (bins.tasks * (bins.total.max() + 1) + bins.total) * count + indexes
+    return np.partition(ranks, most)[:most] % count

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from covey.model.specs import SpreadPreference
 from manager.scheduler.filters import FILTERS, UNLIMITED
 from manager.scheduler.node_set import NodeInfo
-from manager.scheduler.preferences import Tiers
+from manager.scheduler.preferences import applying_to
 from manager.scheduler.task_group import TaskGroup
 
 
@@ -17,11 +17,11 @@ def choose(
     room = {info: min((filter.capacity(info) for filter in filters), default=UNLIMITED) for info in infos}
     tasks = {info: info.count_tasks(group.service.id) - replaced.get(info.node.id, 0) for info in infos}
     total = {info: info.active_tasks - replaced.get(info.node.id, 0) for info in infos}
-    tiers = Tiers(group)
+    tiers = {info: tuple(each.tier(info) for each, _ in applying_to(group)) for info in infos}
     infos = sorted(infos, key=lambda info: group.last_failure_ms.get(info.node.id, -1))  # breaks ties
     chosen = list[str]()
-    for tier in sorted({tiers.tier_of(info) for info in infos if room[info] > 0}):
-        inside = [info for info in infos if room[info] > 0 and tiers.tier_of(info) == tier]
+    for tier in sorted({tiers[info] for info in infos if room[info] > 0}):
+        inside = [info for info in infos if room[info] > 0 and tiers[info] == tier]
         order = list[tuple[int, int, int, str]]()
         for _ in range(amount - len(chosen)):
             candidates = inside
