@@ -21,7 +21,7 @@ from msgspec.structs import astuple, replace
 
 from covey import limits
 from covey.model.names import node_name
-from covey.model.objects import Node, NodeCondition, NodeDescription
+from covey.model.objects import AuditSummary, Node, NodeCondition, NodeDescription, NodeTrust
 from covey.model.states import NodeState
 
 DISK_FULL = "disk-full"
@@ -109,10 +109,14 @@ def bounded(conditions: Iterable[NodeCondition]) -> tuple[NodeCondition, ...]:
 
 
 def for_planners(description: NodeDescription) -> NodeDescription:
-    """Return a description without the conditions that have no effect."""
-    if not description.conditions:
-        return description
-    return replace(description, conditions=tuple(filter(_has_effect, description.conditions)))
+    """Return a description without what no planner reads: conditions that have no effect, and periodic reports."""
+    return replace(
+        description,
+        conditions=tuple(filter(_has_effect, description.conditions)),
+        audit=AuditSummary(),
+        trust=NodeTrust(),
+        networking=replace(description.networking, tunnel_keys=(), remarks=()),
+    )
 
 
 def excluding(node: Node) -> NodeCondition | None:

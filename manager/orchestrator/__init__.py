@@ -22,7 +22,7 @@ What is looked at when:
 | a task ends, or is deleted | its service |
 | a task changes in any way | its service, if it is in a rollout or leaves a drained node |
 | a service changes, or one of its tasks does | those that wait for it |
-| a node joins, changes or goes | the services with tasks on it, and all global ones |
+| a node joins, changes or goes | the services with tasks on it, and global ones, if `node_changes` says so |
 | a volume comes, goes or is moved | the services with tasks on its node, and those that claim it |
 | a timer is over: a restart's delay, a deadline | the service that set it |
 

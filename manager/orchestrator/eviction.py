@@ -22,7 +22,7 @@ from covey.model.objects import Endpoint, Network, Node, Revision, Task
 from covey.model.platforms import made_for
 from covey.model.specs import GenericResource, Resources
 from covey.model.states import Availability, NodeState, TaskState
-from manager.store.view import BY_NODE, BY_SERVICE, BY_TASK, View
+from manager.store.view import BY_NODE, BY_TASK, View
 
 from . import drain
 from .service_context import ServiceContext
@@ -70,7 +70,7 @@ def stop_unfit_tasks(ctx: ServiceContext) -> None:
         for task in slot.live:
             key = (task.node_id, task.revision_id)
             if key not in known:
-                known[key] = _why_unfit(ctx, task)
+                known[key] = why_unfit(ctx, task)
             if why := ctx.plan.evictions.get(task.id) or known[key]:
                 slot.put(ctx.plan.set_desired(task, TaskState.SHUTDOWN, f"stopped: {why}"))
 
@@ -83,7 +83,7 @@ def stop_unplaced_tasks(ctx: ServiceContext) -> None:
     current = ctx.revision
     outdated = {
         revision.id
-        for revision in ctx.plan.draft.find(Revision, BY_SERVICE, ctx.service.id)
+        for revision in ctx.revisions
         if revision.restart_generation == current.restart_generation and _rules(revision) != _rules(current)
     }
     for slot in ctx.slots.values() if outdated and not ctx.service.update_status.state.paused else ():
@@ -98,7 +98,7 @@ def _rules(revision: Revision) -> object:
     return placement.constraints, placement.max_replicas_per_node, placement.platforms
 
 
-def _why_unfit(ctx: ServiceContext, task: Task) -> str:
+def why_unfit(ctx: ServiceContext, task: Task) -> str:
     """Say why a node may not run tasks of this revision; empty if it may.
 
     Constraints that only the current revision has are for the rollout, which replaces one slot after another. A global

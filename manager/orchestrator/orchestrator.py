@@ -34,6 +34,7 @@ from . import (
 )
 from .dependency_graph import WaitingServices
 from .move_leases import MoveLeases
+from .node_changes import follow_node
 from .outage import BootIdOf, OutageDetector
 from .plan_context import PlanContext, loses_tasks
 from .service_context import ServiceContext, build_service_context
@@ -173,7 +174,6 @@ class Orchestrator:
         else:
             self._down_since_ms.pop(id, None)
             self._given_up.discard(id)
-        self._dirty |= dict.fromkeys(sorted(self._global))
         self._changed_nodes.add(id)
 
     @property
@@ -210,11 +210,15 @@ class Orchestrator:
         self._give_up_nodes(now_ms)
         self._moves.call_off_expired(draft, now_ms)
         plan = self._plan_context(draft, now_ms, now_ns, objects_max)
-        plan.evictions = self._check_nodes(draft)
+        changed_nodes = sorted(self._changed_nodes)
+        self._changed_nodes.clear()
+        plan.evictions = self._check_nodes(draft, changed_nodes)
         plan.drain_until_ms = self._drains.at(now_ms)
         if self._outages.happened(draft):
             self._start_anew(draft)
         self._dirty |= dict.fromkeys([id for id, ms in self._due_ms.items() if ms <= now_ms])
+        for node_id in changed_nodes:
+            self._follow_node(plan, node_id)
         if self._check_services(plan):
             self._open_slots(plan)
             self._evictions.clear()
@@ -286,14 +290,13 @@ class Orchestrator:
                 self._given_up.add(node_id)
                 self._changed_nodes.add(node_id)
 
-    def _check_nodes(self, draft: Draft) -> dict[str, str]:
-        """Find the tasks on nodes that changed: mark their services, and say which tasks must leave, and why.
+    def _check_nodes(self, draft: Draft, node_ids: Iterable[str]) -> dict[str, str]:
+        """Mark the services with volumes on nodes that changed, and say which tasks must leave, and why.
 
         This is not done when a node changes, for a plan that puts tasks there may be on its way at that moment.
         """
-        for node_id in sorted(self._changed_nodes):
+        for node_id in node_ids:
             tasks = draft.find(Task, BY_NODE, node_id)
-            self._dirty |= dict.fromkeys(task.service_id for task in tasks)
             for location in draft.find(
                 VolumeLocation, BY_NODE, node_id
             ):  # how long tasks wait for it may differ
@@ -309,8 +312,26 @@ class Orchestrator:
                 }
                 if found:
                     self._evictions[node_id] = found
-        self._changed_nodes.clear()
         return {task_id: why for found in self._evictions.values() for task_id, why in found.items()}
+
+    def _follow_node(self, plan: PlanContext, node_id: str) -> None:
+        """Mark the global services and those with tasks on a node that changed, if their other tasks matter."""
+        by_service: dict[str, list[Task]] = {id: [] for id in sorted(self._global)}
+        for task in plan.draft.find(Task, BY_NODE, node_id):
+            by_service.setdefault(task.service_id, []).append(task)
+        for id, tasks in by_service.items():
+            if id in self._dirty:
+                continue
+            service, tracker = plan.draft.get(Service, id), self._trackers.get(id)
+            if (
+                service is None
+                or tracker is None
+                or service.pending_delete
+                or id in self._watched
+                or service.name in self._removed_services
+                or not follow_node(build_service_context(plan, service, tracker, tasks), node_id)
+            ):
+                self._dirty[id] = None
 
     def _check_service(self, plan: PlanContext, service_id: str) -> None:
         """Look at one service, and remember when to do so again."""

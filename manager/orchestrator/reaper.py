@@ -60,6 +60,8 @@ def _trim_history(ctx: ServiceContext, slot: Slot, kept: int) -> None:
 
 def _prune_revisions(ctx: ServiceContext) -> None:
     """Delete revisions that nothing refers to, except the newest few."""
+    if len(ctx.revisions) < limits.revisions_kept_per_service:  # a rollback may have added one since
+        return
     history = list(ctx.plan.draft.find(Revision, BY_SERVICE, ctx.service.id))
     if len(history) <= limits.revisions_kept_per_service:
         return

@@ -1,6 +1,6 @@
 """What the orchestrator knows of one service during a planning pass, and how it changes the service's tasks."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from covey import limits
@@ -35,6 +35,8 @@ class ServiceContext:
     slots: dict[SlotKey, Slot]
     removing: list[Task]
     """Tasks that are to end and be deleted. They are in no slot any more."""
+    revisions: Sequence[Revision] = ()
+    """All revisions that the service had when the pass came to it."""
     stale_revisions: dict[str, bool] = field(default_factory=dict[str, bool])
     """Whether the tasks of a revision are stale, where that is the same on every node. A cache of `is_stale`."""
     over_max_replicas: set[str] | None = None
@@ -262,7 +264,8 @@ def build_service_context(
     ctx = ServiceContext(plan, service, revision, tracker, {key: slots[key] for key in in_order}, removing)
     ctx.linger_ms = linger_of(revision.spec).ns // 1_000_000 if plan.allows_lingering else 0
     ctx.note_predecessors(removing)
-    for each in plan.draft.find(Revision, BY_SERVICE, service.id):
+    ctx.revisions = plan.draft.find(Revision, BY_SERVICE, service.id)
+    for each in ctx.revisions:
         if (volumes := volumes_of(plan.draft, service, each)) is not None:
             ctx.volumes[each.id] = volumes
     return ctx

@@ -39,7 +39,7 @@ def _adjust_global(ctx: ServiceContext) -> list[Slot]:
         if slot.key[1] not in nodes and all(task.status.state.terminal for task in slot.tasks):
             ctx.remove_slot(slot)
     for node in nodes.values():
-        if _can_run(node, ctx):
+        if can_run(node, ctx):
             key = (0, node.id)
             slot = ctx.slots.get(key) or Slot(key)
             ctx.slots[key] = slot
@@ -47,7 +47,8 @@ def _adjust_global(ctx: ServiceContext) -> list[Slot]:
     return filled
 
 
-def _can_run(node: Node, ctx: ServiceContext) -> bool:
+def can_run(node: Node, ctx: ServiceContext) -> bool:
+    """Tell whether a node can have a new task of a global service now."""
     ready = node.status.state is NodeState.READY and node.spec.availability is Availability.ACTIVE
     return ready and excluding(node) is None and ctx.fits(node)
 

@@ -8,6 +8,7 @@ each after the planners have finished with the one before: so nothing is saved b
 
 import argparse
 import asyncio
+import logging
 import resource
 import time
 from collections.abc import Iterator
@@ -66,6 +67,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description="Measure what a growing cluster costs its leader.")
     parser.add_argument("nodes", type=int)
     nodes = parser.parse_args().nodes
+    logging.disable()  # it would name each node that dies
     freeze_survivors()
     for name, seconds in asyncio.run(grow(nodes)).items():
         print(f"{name:28} {seconds:8.3f} s")
