@@ -14,7 +14,6 @@ from covey.model.addressing import IPNetwork, ipv6_pools, is_ipv6
 from covey.model.objects import Cluster, Network, Node, Subnet
 from covey.model.specs import IpamConfig, NetworkSpec
 
-
 ADDRESSES_CACHED = 32_768  # of networks and nodes
 
 
