@@ -31,6 +31,7 @@ from agent.health_ports.active_tasks import ActiveTasks
 from agent.health_ports.health_port_server import HealthPortServer
 from agent.host_changes import report_resources
 from agent.images.blobs import BlobStore
+from agent.images.cluster_blobs import ClusterBlobs
 from agent.images.image_collector import CollectorSettings, ImageCollector
 from agent.images.images import Images
 from agent.local_server import LocalServer
@@ -123,6 +124,10 @@ class Agent:
         self._group = asyncio.TaskGroup()
         post = self._inbox.put_nowait
         fetcher = FileFetcher(parts.connect, session, session.rng)
+        managers = partial(fetcher.managers_for_blobs, tasks.node.address)
+        self._cluster_blobs = parts.blobs and ClusterBlobs(
+            parts.blobs, parts.images, parts.connect, managers, tasks.node.node_id
+        )
         self._action_runner = ActionRunner(
             parts.runtime,
             parts.images,
@@ -132,6 +137,7 @@ class Agent:
             fetcher.fetch,
             fetcher.fetch_login,
             post,
+            self._cluster_blobs.pull if self._cluster_blobs else parts.images.ensure,
         )
         self._streams = ManagerStreams(parts.connect, self._spawn, post)
         self._logs = LogPublisher(
@@ -170,6 +176,8 @@ class Agent:
             self._parts.local.calls.operations = self._operations()
             self._spawn(self.auditor.run_periodically(self.session.rng, self._report_audit), "audits")
             self._spawn(self.collector.run(self.session.rng), "collection of images")
+            if self._cluster_blobs:
+                self._spawn(self._cluster_blobs.run(self._is_connected), "blobs of the cluster's images")
             self._spawn(self._report_remarks(), "remarks")
             disks = () if self._parts.disks is None else (self._parts.disks,)
             sources = (KnownConditions(self.session.clock.conditions), *disks, *self._parts.condition_sources)
@@ -214,6 +222,7 @@ class Agent:
                 container_removed=container_removed,
                 kept_volumes=lambda: self._kept_volumes,
                 blobs=parts.blobs,
+                cluster_blobs=self._cluster_blobs,
             )
         )
 

@@ -17,7 +17,7 @@ The packages are layers, and each imports only those below it (`pyproject.toml` 
     ca | group | metrics          certificates of nodes; the group of managers; metrics and traces
     leader | dispatcher           what only the leader does: it plans, and serves the agents
     orchestrator, scheduler, allocator       the planners
-    volumes                       which node has the data of a slot
+    volumes | images              which node has the data of a slot; which nodes hold the cluster's images
     store, raft                   the state, and the log that makes it durable
 
 A cluster has one or several managers. Only the leader decides and serves agents. The others have the whole store as

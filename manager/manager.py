@@ -37,6 +37,7 @@ from manager.api.autolock.unlock_key_server import UnlockKeyServer
 from manager.api.backup.backup_server import BackupServer
 from manager.api.feed.feed_server import FeedServer
 from manager.api.forwarding import Forwarding, LeaderConnection
+from manager.api.images.image_server import ImageServer
 from manager.api.logs.logs_server import LogsServer
 from manager.api.node_calls.node_call_server import NodeCallServer
 from manager.api.registries.image_lookups import ImageLookups
@@ -151,6 +152,9 @@ class _Manager:
         self._node_calls = NodeCallServer(
             store, config.node_id, self._own_address, self._send_to_node, self._forwarding, self._rng
         )
+        self._cluster_images = ImageServer(
+            store, self._node_calls, self._features.require, config.node_id, self._rng
+        )
 
     def _describe_managers(self) -> tuple[ManagerInfo, ...]:
         group = group_state(self._backend.group) if self._backend.group is not None else None
@@ -185,7 +189,7 @@ class _Manager:
             lambda network_id: self._dispatcher.applied_versions(network_id) if self._dispatcher else None,
             self._features.require,
         )
-        bindings = [*control.bindings(), *self._one_offs.bindings()]
+        bindings = [*control.bindings(), *self._one_offs.bindings(), *self._cluster_images.bindings()]
         bindings = keeping_log_room(bindings, self._store, self._backend.group)
         bindings += [*status.bindings(), *BackupServer(self._store).bindings()]
         bindings += [*self._audit.bindings(), *self._files.bindings(), *self._feed.bindings()]
@@ -281,6 +285,7 @@ class _Manager:
                 parts.create_task(run_roles(self._store, self._backend.group), name="roles")
                 parts.create_task(rotate_keys(self._store), name="key rotation")
                 parts.create_task(self._rotation.run(), name="root rotation")
+                parts.create_task(self._cluster_images.run_copies(), name="copies of images")
                 parts.create_task(self._audit.run_periodically(), name="audits")
                 parts.create_task(self._one_offs.expire_leases(), name="leases of one-off tasks")
                 parts.create_task(self._features.run(), name="feature levels")

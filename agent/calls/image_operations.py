@@ -11,6 +11,7 @@ from collections.abc import AsyncGenerator, Collection, Iterable, Mapping, Seque
 import msgspec
 
 from agent.audit.known_tasks import images_of
+from agent.images.cluster_blobs import ClusterBlobs
 from agent.images.collection import all_layers, used_images
 from agent.images.images import ImageLayer, PresentImage, StoreContents
 from agent.images.selection import FoundImage, all_names, find_image, has_labels, is_tagged, other_names
@@ -18,7 +19,7 @@ from covey.errors import FailedPrecondition, NotFound
 from covey.io import call_errors
 from covey.model.names import listed
 from covey.model.specs import RegistryAuth
-from covey.v1.images_pb2 import Image, ImageList, PullProgress
+from covey.v1.images_pb2 import BlobList, Image, ImageList, PullProgress
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import Removed
 from covey.wire.codec import from_message
@@ -64,6 +65,7 @@ class ImageOperations:
         return {
             "list_images": self.list_images,
             "pull_image": self.pull_image,
+            "hold_image": self.hold_image,
             "remove_images": self.remove_images,
             "read_disk_usage": self.read_disk_usage,
         }
@@ -81,7 +83,11 @@ class ImageOperations:
         wanted = call.request.pull_image
         auth = from_message(wanted.auth, RegistryAuth) if wanted.HasField("auth") else None
         begun_s = time.monotonic()
-        pull = asyncio.ensure_future(self._node.images.pull(wanted.reference, auth))
+        pull = asyncio.ensure_future(
+            self._cluster_blobs().pull(wanted.reference)
+            if wanted.from_cluster
+            else self._node.images.pull(wanted.reference, auth)
+        )
         try:
             while not pull.done():
                 yield NodeCallResponse(pull_progress=PullProgress(seconds=int(time.monotonic() - begun_s)))
@@ -93,6 +99,17 @@ class ImageOperations:
         contents = await self._node.collector.look()
         found = [await self._details(image) for image in contents.images if image.id == image_id]
         yield NodeCallResponse(images=ImageList(images=found))
+
+    async def hold_image(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Get all blobs of one of the cluster's images."""
+        wanted = call.request.hold_image
+        await self._cluster_blobs().hold(wanted.digest, {blob.digest: blob.size for blob in wanted.blobs})
+        yield NodeCallResponse(missing_blobs=BlobList())
+
+    def _cluster_blobs(self) -> ClusterBlobs:
+        if self._node.cluster_blobs is None:
+            raise FailedPrecondition("this node has no store for the cluster's images")
+        return self._node.cluster_blobs
 
     async def remove_images(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Remove the images that the call names, or those that nothing needs."""

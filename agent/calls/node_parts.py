@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
 from agent.images.blobs import BlobStore
+from agent.images.cluster_blobs import ClusterBlobs
 from agent.images.image_collector import ImageCollector
 from agent.images.images import Images
 from agent.network.networks import Networks
@@ -40,3 +41,4 @@ class NodeParts:
     container_removed: Callable[[str], None] = lambda _id: None
     kept_volumes: Callable[[], VolumesToKeep] = VolumesToKeep
     blobs: BlobStore | None = None
+    cluster_blobs: ClusterBlobs | None = None

@@ -1,6 +1,7 @@
 """The interface of image stores, and what an image is once it is on this host."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Container
+from pathlib import Path
 from typing import Protocol
 
 from msgspec import Struct
@@ -10,6 +11,9 @@ from covey.model.specs import RegistryAuth
 FindLogin = Callable[[], Awaitable[RegistryAuth | None]]
 """Finds the credentials for a pull."""
 
+
+FetchImage = Callable[[Path, Container[str]], Awaitable[None]]
+"""Fills a folder with an image as skopeo's `dir:` has it. It may leave out the layers whose digests it is given."""
 
 MakeRoom = Callable[[], Awaitable[bool]]
 
@@ -107,6 +111,10 @@ class Images(Protocol):
         `InvalidArgument` (malformed reference, wrong architecture), or `Unavailable` (an error of the registry or the
         disk).
         """
+        ...
+
+    async def ensure_from(self, reference: str, fetch: FetchImage) -> LocalImage:
+        """As `ensure` for a reference with a digest, but the image comes from `fetch` in place of a registry."""
         ...
 
     async def pull(self, reference: str, auth: RegistryAuth | None = None) -> LocalImage:

@@ -9,6 +9,7 @@ from random import Random
 from agent.tasks.task_files import FetchedFile, WantedFile
 from covey import limits
 from covey.errors import CoveyError, NotFound, PermissionDenied, Unavailable
+from covey.model.address import join_host_port, port_of
 from covey.model.specs import RegistryAuth
 from covey.v1.dispatcher_pb2 import FetchFileRequest, FetchRegistryLoginRequest
 from covey.wire.channel import Channel
@@ -64,6 +65,13 @@ class FileFetcher:
             except (CoveyError, OSError) as error:
                 reason = str(error)
         raise Unavailable(reason)
+
+    def managers_for_blobs(self, own_host: str) -> list[str]:
+        """The managers in the order in which they are asked for images: this host's first, and the busy leader last."""
+        return sorted(
+            self._managers()[::-1],
+            key=lambda address: address != join_host_port(own_host, port_of(address)),
+        )
 
     def _managers(self) -> list[str]:
         """The managers in the order in which they are asked. One that has a session with this node surely answers."""

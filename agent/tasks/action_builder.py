@@ -52,7 +52,7 @@ class ActionBuilder:
                 spec = self.assignments.revision_of(record.task).spec.task.container
                 record.has_files = bool(wanted_files(spec))
                 auth = None if spec.registry_auth == REDACTED else spec.registry_auth
-                return PullImage(task_id, image_reference(spec), auth, spec.pull)
+                return PullImage(task_id, image_reference(spec), auth, spec.pull, spec.image_from_cluster)
             case ActionKind.ATTACH:
                 sandbox = self.sandbox(record)
                 # From now on parts of the network may exist. `netns` is set once all of it does.

@@ -156,12 +156,13 @@ Event = (
 
 
 class PullImage(Struct, frozen=True):
-    """Pull the image as `policy` says. The result is a LocalImage."""
+    """Pull the image as `policy` says; one `from_cluster` whenever it is missing. The result is a LocalImage."""
 
     task_id: str
     reference: str
     auth: RegistryAuth | None
     policy: PullPolicy = PullPolicy.MISSING
+    from_cluster: bool = False
 
 
 class AttachNetwork(Struct, frozen=True):

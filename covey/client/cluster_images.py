@@ -115,7 +115,8 @@ class ClusterImages:
         request = pb.ReadImageBlobRequest(image_digest=image_digest, blob_digest=blob_digest, offset=offset)
         async with aclosing(self._channel.stream(ClusterImagesService.read_image_blob, request)) as answers:
             async for answer in answers:
-                yield answer.data
+                if piece := answer.data:
+                    yield piece
 
     async def configuration(self, image_digest: str) -> bytes:
         """Return the configuration of an image, as JSON of OCI. Viewers may, too."""

@@ -576,8 +576,8 @@ class ImageBlob(Part, frozen=True):
 class ClusterImage(Part, frozen=True):
     """An image of one platform that the cluster keeps. Its id is the digest of its manifest.
 
-    `holders` are the nodes that have all of its blobs, and `receivers` those that are getting them. A load in progress
-    keeps raising `renewals`. A `nameless` one was loaded without a name, and stays until it gets one or is removed.
+    `holders` are the nodes that have all of its blobs, and `receivers` those that are getting them.
+    A `nameless` one was loaded without a name, and stays until it gets one or is removed.
     """
 
     id: str = ""
@@ -592,7 +592,6 @@ class ClusterImage(Part, frozen=True):
     labels: dict[str, str] = {}
     holders: tuple[str, ...] = ()
     receivers: tuple[str, ...] = ()
-    renewals: int = 0
     nameless: bool = False
 
     @property

@@ -10,14 +10,33 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from covey import limits
+from covey.client.cluster_images import ClusterImages
+from covey.client.host import Host
+from covey.client.manager_connection import open_manager
 from covey.docker_json.parse import decode
 from covey.docker_json.parse.registry import DockerAuth, registry_auth
-from covey.errors import InvalidArgument, Unavailable
+from covey.errors import InvalidArgument, NotFound, Unavailable
 from covey.io import registry
 from covey.model import reference
+from covey.model.cluster_images import ClusterImage, image_name, is_pinned_name
 from covey.model.registries import RegistrySettings
 
+from .membership import why_no_manager
+
 GATEWAY_REGISTRY_REQUESTS = 4  # that run at the same time; each one starts a program
+
+
+async def loaded_image(host: Host, text: str) -> ClusterImage | None:
+    """Return the cluster's image that a reference stands for. Only hosts with a manager know them."""
+    digest = reference.parse(text).digest
+    if not (digest or is_pinned_name(text)) or await why_no_manager(host):
+        return None
+    async with open_manager(host) as channel:
+        try:
+            image = (await ClusterImages(channel).find(digest or image_name(text))).image
+        except NotFound:
+            return None
+    return image if digest in ("", image.id) else None
 
 
 class Registries:
@@ -27,11 +46,19 @@ class Registries:
         self._settings = settings
         self._free = asyncio.Semaphore(GATEWAY_REGISTRY_REQUESTS)
 
-    async def inspect(self, image: str, auth_header: str) -> object:
-        """Return what a reference stands for now. The `docker` command pins the images of services with it."""
+    async def inspect(self, image: str, auth_header: str, loaded: ClusterImage | None = None) -> object:
+        """Return what a reference stands for now. The `docker` command pins the images of services with it.
+
+        `loaded` is the cluster's image that it stands for; then no registry is asked.
+        """
         wanted, auth = reference.parse(image), registry_auth(auth_header)
-        async with self._turn():
-            found = await registry.resolve(wanted, registries=self._settings, auth=auth)
+        if loaded is not None:
+            found = registry.ResolvedImage(
+                loaded.id, (loaded.platform,), loaded.media_type, loaded.manifest.size_bytes
+            )
+        else:
+            async with self._turn():
+                found = await registry.resolve(wanted, registries=self._settings, auth=auth)
         return {
             "Descriptor": {
                 "mediaType": found.media_type,

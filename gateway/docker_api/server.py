@@ -38,7 +38,7 @@ from .log_frames import LogFormat
 from .read_only import check_read_only
 from .reading import answer, find_config, find_logs
 from .refusals import check_served
-from .registries import Registries
+from .registries import Registries, loaded_image
 from .streams import events, log_lines
 from .versions import split_version
 from .viewer_answers import json_for_viewer
@@ -152,7 +152,9 @@ class DockerServer:
             return json_answer(200, await self._registries.log_in(await read_body(request)))
         if image := re.fullmatch("/distribution/(.+)/json", path):
             auth = request.headers.get("X-Registry-Auth", "")
-            return json_answer(200, await self._registries.inspect(image[1], auth))
+            return json_answer(
+                200, await self._registries.inspect(image[1], auth, await loaded_image(self._host, image[1]))
+            )
         return None
 
     async def _without_manager(self, request: web.BaseRequest, path: str, problem: str) -> web.StreamResponse:

@@ -5,13 +5,14 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from covey.errors import Conflict, FailedPrecondition, NotFound
-from covey.model.names import node_name
+from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node, VolumeLocation
 from covey.model.specs import NodeSpec
 from covey.model.states import NodeRole, NodeState
 from manager.ca.admission import check_feature_level
 from manager.group.roles import quorum
 from manager.group.roles.raft_group import GroupState
+from manager.images.catalog import only_copies_on
 from manager.raft.entry import Member
 from manager.store.draft import Draft
 from manager.store.view import View
@@ -50,6 +51,11 @@ def remove_node(draft: Draft, node_id: str, force: bool) -> list[VolumeLocation]
     if node.status.state is NodeState.READY and not force:
         remedy = "run `covey leave` on it or stop it first, or use --force"
         raise FailedPrecondition(f"node {name} is still up; {remedy}")
+    if not force and (images := only_copies_on(draft, node_id)):
+        raise FailedPrecondition(
+            f"node {name} has the only copy of {listed([f'image {each.title}' for each in images])}; start it until "
+            "another node has one, load that again, or use --force to lose it"
+        )
     forgotten = forget_node(draft, node_id, name)
     draft.delete(Node, node_id)
     return [

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Mapping
 
 from agent.images.images import (
+    FetchImage,
     FindLogin,
     ImageConfig,
     ImageLayer,
@@ -53,6 +54,10 @@ class FakeImages:
         self.pulls.append(reference)
         self.here[reference] = found
         return found
+
+    async def ensure_from(self, reference: str, fetch: FetchImage) -> LocalImage:
+        """As `ensure`: this store has no files to fetch."""
+        return await self.ensure(reference)
 
     async def pull(self, reference: str, auth: RegistryAuth | None = None) -> LocalImage:
         """Get the image from `registry` again."""

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
+from pathlib import Path
 from typing import TypeVar
 
 import msgspec
@@ -38,14 +39,14 @@ class StoreCommands(Struct, frozen=True, gc=False):
     def pull(
         self,
         skopeo: str,
-        source: Reference,
+        source: Reference | Path,
         reference: Reference,
         *,
         policy: str,
         downloads: str,
         options: Sequence[str],
     ) -> list[str]:
-        """The command line that copies an image from `source` into this store, with the name `reference.pull_name`.
+        """The command line that copies an image from a registry or a folder into this store, as `reference.pull_name`.
 
         `options` are skopeo's for the registry: a secret never appears in a command line. It keeps layers in the
         directory `downloads` until they are unpacked.
@@ -53,7 +54,7 @@ class StoreCommands(Struct, frozen=True, gc=False):
         argv = [skopeo, "--tmpdir", downloads, *(("--policy", policy) if policy else ())]
         argv += ["copy", "--quiet", "--retry-times", "1", *options]
         place = f"containers-storage:[overlay@{self.root}+{self.run}:{_OPTION}]{reference.pull_name}"
-        return [*argv, f"docker://{source.pull_name}", place]
+        return [*argv, f"dir:{source}" if isinstance(source, Path) else f"docker://{source.pull_name}", place]
 
 
 class StoredImage(Struct, frozen=True):
@@ -78,6 +79,8 @@ class StoredLayer(Struct, frozen=True):
     id: str
     parent: str = ""
     bytes: int = field(default=0, name="diff-size")
+    digest: str = field(default="", name="diff-digest")
+    compressed_digest: str = field(default="", name="compressed-diff-digest")
 
 
 class _Health(Struct, frozen=True):
@@ -143,6 +146,14 @@ def lowerdirs(text: bytes, top: str, root: str) -> tuple[str, ...]:
         out.append(_layer_path(root, layer))
         layer = parents[layer]
     return tuple(out)
+
+
+def unpacked_digests(layer_list: bytes) -> frozenset[str]:
+    """The digests by which skopeo finds the store's layers, compressed or not, from the output of `layers --json`."""
+    layers = _decoded(_LAYERS, layer_list, "layer list") or ()
+    return frozenset(
+        digest for layer in layers for digest in (layer.digest, layer.compressed_digest) if digest
+    )
 
 
 def contents(image_list: bytes, layer_list: bytes, root: str) -> StoreContents:

@@ -6,12 +6,13 @@ import asyncio
 import logging
 import os
 import shutil
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from collections.abc import Set as AbstractSet
+from functools import partial
 from pathlib import Path
 from tempfile import mkdtemp
 
-from agent.images.images import FindLogin, LocalImage, MakeRoom, PresentImage, StoreContents
+from agent.images.images import FetchImage, FindLogin, LocalImage, MakeRoom, PresentImage, StoreContents
 from covey import limits
 from covey.errors import CoveyError, InvalidArgument, NotFound, Unavailable
 from covey.io.architecture import architecture
@@ -30,6 +31,7 @@ from .containers_storage import (
     images,
     layer_id,
     lowerdirs,
+    unpacked_digests,
 )
 from .pull_progress import PullProgress
 
@@ -77,15 +79,28 @@ class SkopeoImages:
     async def ensure(self, reference: str, auth: RegistryAuth | FindLogin | None = None) -> LocalImage:
         """See `Images.ensure`. While an image is being pulled, further callers wait for the same pull."""
         parsed = parse(reference)
-        known = self._known.get(parsed.pull_name)
+
+        async def get() -> LocalImage:
+            login = await auth() if callable(auth) else auth
+            return await self._get_anew(parsed, lambda: self._pull(parsed, login))
+
+        return await self._ensure(parsed, get)
+
+    async def ensure_from(self, reference: str, fetch: FetchImage) -> LocalImage:
+        """See `Images.ensure_from`."""
+        parsed = parse(reference)
+        return await self._ensure(parsed, lambda: self._get_anew(parsed, lambda: self._import(parsed, fetch)))
+
+    async def _ensure(self, reference: Reference, get: Callable[[], Awaitable[LocalImage]]) -> LocalImage:
+        known = self._known.get(reference.pull_name)
         if known is not None and await asyncio.to_thread(_has_all_layers, known):
             return known
-        return await self._shared(parsed, lambda: self._find_or_pull(parsed, auth))
+        return await self._shared(reference, lambda: self._find_or_get(reference, get))
 
     async def pull(self, reference: str, auth: RegistryAuth | None = None) -> LocalImage:
         """See `Images.pull`."""
         parsed = parse(reference)
-        return await self._shared(parsed, lambda: self._pull_anew(parsed, auth))
+        return await self._shared(parsed, lambda: self._get_anew(parsed, lambda: self._pull(parsed, auth)))
 
     async def _shared(
         self, reference: Reference, work: Callable[[], Coroutine[None, None, LocalImage]]
@@ -151,7 +166,9 @@ class SkopeoImages:
                     return  # another pull may be about to use this layer
                 await self._storage("delete-layer", layer_id(layer))
 
-    async def _find_or_pull(self, reference: Reference, auth: RegistryAuth | FindLogin | None) -> LocalImage:
+    async def _find_or_get(
+        self, reference: Reference, get: Callable[[], Awaitable[LocalImage]]
+    ) -> LocalImage:
         await self._wait_for_removals()
         found = await self._find(reference)
         if found is not None:
@@ -160,7 +177,7 @@ class SkopeoImages:
                 return local
             _log.warning("layers of image %s are missing on disk; pulling it again", reference)
             await self._storage("delete-image", found.id)
-        return await self._pull_anew(reference, await auth() if callable(auth) else auth)
+        return await get()
 
     async def _wait_for_removals(self) -> None:
         """Wait until the removal of an image has ended. Another one does not touch what is being pulled."""
@@ -169,10 +186,10 @@ class SkopeoImages:
         async with self._removal:
             pass
 
-    async def _pull_anew(self, reference: Reference, auth: RegistryAuth | None) -> LocalImage:
+    async def _get_anew(self, reference: Reference, copy: Callable[[], Awaitable[None]]) -> LocalImage:
         await self._wait_for_removals()
         async with self._pull_slots:
-            await self._pull(reference, auth)
+            await copy()
         found = await self._find(reference)
         if found is None:
             raise Unavailable(
@@ -190,27 +207,62 @@ class SkopeoImages:
         """Copy an image from a mirror of its registry, or else from the registry itself."""
         for mirror in self._registries.mirrors_of(reference):
             try:
-                done = await self._copy_with_room(mirror, reference, None, limits.image_mirror_stall_s)
+                done = await self._with_room(
+                    reference, partial(self._copy, mirror, reference, None, limits.image_mirror_stall_s)
+                )
                 if done.code == 0 or is_disk_full(done):
                     break
                 raise skopeo_error(mirror, done)
             except CoveyError as error:
                 _log.info("the mirror %s of %s does not help: %s", mirror.registry, reference.registry, error)
         else:
-            done = await self._copy_with_room(reference, reference, auth, limits.image_pull_stall_s)
+            done = await self._with_room(
+                reference, partial(self._copy, reference, reference, auth, limits.image_pull_stall_s)
+            )
         if is_disk_full(done):
             await self._remove_leftovers({reference.pull_name})
         if done.code != 0:
             raise skopeo_error(reference, done)
         self.pulls += 1
 
-    async def _copy_with_room(
-        self, source: Reference, reference: Reference, auth: RegistryAuth | None, stall_s: float
+    async def _import(self, reference: Reference, fetch: FetchImage) -> None:
+        """Copy an image from the folder that `fetch` fills."""
+        done = await self._with_room(reference, partial(self._copy_fetched, reference, fetch))
+        if is_disk_full(done):
+            await self._remove_leftovers({reference.pull_name})
+            raise skopeo_error(reference, done)
+        if done.code != 0:  # not the remedies for registries
+            raise Unavailable(
+                f"image {reference.familiar} of the cluster cannot be unpacked ({done.reason}); if this lasts, save or "
+                "build it anew, and load that"
+            )
+
+    async def _copy_fetched(self, reference: Reference, fetch: FetchImage) -> ProcessResult:
+        """Fetch what this host lacks of an image, and run skopeo, which reads no layer that the store has."""
+        unpacked = unpacked_digests((await self._storage("layers", "--json")).stdout)
+        try:
+            self._downloads.mkdir(exist_ok=True, mode=0o700)
+            folder = Path(mkdtemp(dir=self._downloads))
+            try:
+                await fetch(folder, unpacked)
+                argv = self._store.pull(
+                    skopeo(), folder, reference, policy=self._policy or "", downloads=str(folder), options=()
+                )
+                return await run(
+                    argv, timeout_s=limits.image_pull_stall_s, advances=PullProgress(folder).advances
+                )
+            finally:
+                await _remove_downloads(folder)
+        except (OSError, ProcessTimeout) as error:  # on a full disk, skopeo would have said the same
+            return ProcessResult(1, b"", str(error).encode())
+
+    async def _with_room(
+        self, reference: Reference, copy: Callable[[], Awaitable[ProcessResult]]
     ) -> ProcessResult:
-        done = await self._copy(source, reference, auth, stall_s)
+        done = await copy()
         if is_disk_full(done) and self.make_room is not None and await self.make_room():
             _log.info("image %s: there was no space; pulling it again after a collection", reference)
-            done = await self._copy(source, reference, auth, stall_s)
+            done = await copy()
         return done
 
     async def _copy(

@@ -82,7 +82,7 @@ class ActionRunner:
     """Performs actions with the parts of the node that tasks need.
 
     `fetch_files` gets a task's secrets and configs, and `fetch_login` the login for its image's registry.
-    `post` takes the resulting events.
+    `post` takes the resulting events. `pull_from_cluster` gets an image that the cluster keeps.
     """
 
     runtime: Runtime
@@ -93,6 +93,7 @@ class ActionRunner:
     fetch_files: FetchFromManagers
     fetch_login: FetchLogin
     post: Callable[[ActionFinished | ContainerExited | MonitorEnded | ProbeFinished | UpdateApplied], None]
+    pull_from_cluster: Callable[[str], Awaitable[LocalImage]]
     _failures: RepeatFilter = field(default_factory=RepeatFilter)
     stats: ActionStats = field(default_factory=ActionStats)
 
@@ -167,6 +168,8 @@ class ActionRunner:
 
     async def _pull(self, action: PullImage) -> LocalImage:
         """Pull the image, with the cluster's login if the service has no credentials of its own."""
+        if action.from_cluster:
+            return await self.pull_from_cluster(action.reference)
         problems = list[str]()
 
         async def find_login() -> RegistryAuth | None:

@@ -7,6 +7,7 @@ import msgspec
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument, NotFound
+from covey.model.cluster_images import is_pinned_name
 from covey.model.specs import DnsConfig, HealthCheck, LogConfig, NodeSpec, PortConfig, ServiceSpec
 from covey.model.states import PublishMode, ServiceModeKind
 from covey.parse.labelled_options import LABELLED_OPTIONS, follow_labels
@@ -40,7 +41,9 @@ def update_spec(spec: ServiceSpec, given: GivenOptions) -> ServiceSpec:
     check_conflicts(spec, given)
     job = given.get("mode", spec.mode.kind) is ServiceModeKind.REPLICATED_JOB
     result = spec
-    if given.get("image", spec.task.container.image) != spec.task.container.image:
+    container = spec.task.container
+    follows_load = "image" in given and container.image_from_cluster and is_pinned_name(container.image)
+    if follows_load or given.get("image", container.image) != container.image:
         result = _put(result, "task.container.image_digest", "")  # these belonged to the old image
         result = _put(result, "task.placement.platforms", ())  # as did these
     for option, path in SCALARS.items():

@@ -11,7 +11,15 @@ from random import Random
 from typing import TypeVar
 
 from covey import errors, limits
-from covey.errors import CoveyError, InvalidArgument, NotFound, PeerFault, ResourceExhausted, Unavailable
+from covey.errors import (
+    CoveyError,
+    FailedPrecondition,
+    InvalidArgument,
+    NotFound,
+    PeerFault,
+    ResourceExhausted,
+    Unavailable,
+)
 from covey.ids import new_id
 from covey.model.objects import Node, Task
 from covey.model.reference import parse
@@ -33,6 +41,8 @@ from covey.wire.services import NodeCallBrokerService, NodeCallsService
 from manager.api.forwarding import Forwarding
 from manager.api.registries.logins import find_login
 from manager.dispatcher.agent_session import SendToNode
+from manager.images.catalog import image_meant_by
+from manager.images.holders import knows_images
 from manager.store.lookup import find_node, name_of_node
 from manager.store.store import Store
 
@@ -53,6 +63,7 @@ class _HeldCall:
     requests: AsyncIterator[NodeCallRequest]
     answered: asyncio.Future[AsyncIterator[NodeCallResponse]]
     over: asyncio.Event = field(default_factory=asyncio.Event)
+    pulled_digest: str = ""  # of the cluster's image that the node may read for this call
 
 
 class NodeCallServer:
@@ -107,12 +118,14 @@ class NodeCallServer:
         await self._store.barrier()
         self._address(first)
         if first.HasField("pull_image"):
-            self._add_login(first.pull_image)
+            self._prepare_pull(first.pull_image, first.node_id)
         first.caller = str(caller)
         target = f" of task {first.task_id}" if first.task_id else ""
         log.info("%s calls %s%s on %s", caller, first.WhichOneof("kind"), target, self._name(first.node_id))
         answered = asyncio.get_running_loop().create_future()
         call = _HeldCall(first.node_id, _with_first(first, source), answered)
+        if first.pull_image.from_cluster:
+            call.pulled_digest = parse(first.pull_image.reference).digest
         call_id = new_id(self._rng)
         self._held[call_id] = call
         try:
@@ -133,6 +146,19 @@ class NodeCallServer:
             request.node_id = find_node(self._store, request.node_id).id
         else:
             raise InvalidArgument("the call names neither a node nor a task")
+
+    def _prepare_pull(self, pull: PullImage, node_id: str) -> None:
+        """Pin the name of an image that the cluster keeps, so that the node gets that one."""
+        image = image_meant_by(self._store, pull.reference)
+        pull.from_cluster = image is not None
+        if image is None:
+            self._add_login(pull)
+            return
+        if (node := self._store.get(Node, node_id)) is not None and not knows_images(node):
+            raise FailedPrecondition(
+                f"{self._name(node_id)} runs an older release, which cannot get the cluster's images; upgrade it"
+            )
+        pull.reference = f"{pull.reference.partition('@')[0]}@{image.id}"
 
     def _add_login(self, pull: PullImage) -> None:
         """Give an agent the cluster's login for an image that somebody has pulled without one."""
@@ -218,6 +244,18 @@ class NodeCallServer:
         return f"node {name_of_node(self._store, node_id)}"
 
     # --- managers and agents ---
+
+    def call_for_manager(self, request: NodeCallRequest) -> AsyncGenerator[NodeCallResponse, None]:
+        """Make a call without input for this manager itself."""
+
+        async def requests() -> AsyncIterator[NodeCallRequest]:
+            yield request
+
+        return self.call_node(requests(), Caller(Role.MANAGER, self._node_id))
+
+    def is_pulling(self, node_id: str, digest: str) -> bool:
+        """Tell whether this manager holds a call that has a node pull the cluster's image with this digest."""
+        return any((call.node_id, call.pulled_digest) == (node_id, digest) for call in self._held.values())
 
     async def request_answer(self, request: RequestAnswerRequest, caller: Caller) -> RequestAnswerResponse:
         """Tell an agent to dial the manager that holds a call. For the leader."""

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from covey.errors import CoveyError, FailedPrecondition
 from covey.feature_level import (
     CLIENT_CERTIFICATES,
+    CLUSTER_IMAGES,
     FEATURE_LEVEL,
     FILES,
     REGISTRY_LOGINS,
@@ -27,6 +28,7 @@ from covey.feature_level import (
 )
 from covey.model.objects import Cluster
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, ServiceSpec, StoredFileSpec
+from covey.v1 import cluster_images_pb2
 from covey.v1 import control_pb2 as pb
 from covey.wire.codec import from_message
 from manager.ca.admission import get_cluster
@@ -47,6 +49,9 @@ _FEATURES_OF_REQUESTS: Mapping[type[Message], Feature] = {
     pb.RotateRootRequest: ROOT_ROTATION,
     pb.DeployStackRequest: STACKS,
     pb.StartServiceEmptyRequest: VOLUME_LOCATIONS,
+    cluster_images_pb2.BeginImageLoadRequest: CLUSTER_IMAGES,
+    cluster_images_pb2.TagImageRequest: CLUSTER_IMAGES,
+    cluster_images_pb2.UntagImageRequest: CLUSTER_IMAGES,
 }
 _SPECS = {kind.__name__: kind for kind in (ClusterSpec, NetworkSpec, NodeSpec, ServiceSpec, StoredFileSpec)}
 

@@ -9,7 +9,7 @@ from covey.errors import ResourceExhausted
 from covey.model.conditions import LOG_DISK_FULL, in_effect
 from covey.model.objects import Node
 from covey.wire.method import Binding, Caller
-from covey.wire.services import ControlService
+from covey.wire.services import ClusterImagesService, ControlService
 from manager.group.roles.raft_group import RaftGroup
 from manager.raft.entry import RaftMembership
 from manager.store.view import View
@@ -19,6 +19,7 @@ _CREATING = (
     ControlService.create_one_off,
     ControlService.create_network,
     ControlService.create_file,
+    ClusterImagesService.begin_image_load,
 )
 
 

@@ -19,6 +19,7 @@ from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.group.roles.raft_group import RaftGroup, group_state
+from manager.images.catalog import advice_on_images
 from manager.store.store import Store
 
 from .advice import advise, notes_on, notes_on_autolock, notes_on_moved_manager, on_silent_nodes
@@ -93,6 +94,7 @@ class StatusServer:
                 *advise(facts, self._join_error()),
                 *on_nodes,
                 *first_texts(in_effect(self._store.all(Node))),
+                *advice_on_images(self._store),
             ),
             warnings=lost,
             notes=(

@@ -24,6 +24,7 @@ from covey.validation.networks import check_predefined
 from manager.allocator.ports import claimed_ports
 from manager.control.feasible import check_feasible
 from manager.control.files.references import with_files
+from manager.images.changes import refer_to_image
 from manager.orchestrator.holds import after_update
 from manager.orchestrator.revision_files import with_present_files
 from manager.orchestrator.revisions import (
@@ -69,6 +70,7 @@ def put_service(
     """Store a new service of any kind."""
     check_feasible(draft, spec)
     check_ports(draft, spec, None, together)
+    refer_to_image(draft, spec)
     service_id = new_id(rng)
     revision = first_revision(service_id, with_files(draft, _with_networks(draft, spec)), rng, author=author)
     service = adopt(Service(id=service_id, name=spec.name), None, revision)
@@ -105,6 +107,7 @@ def update_service(
         return
     check_feasible(draft, spec, current.spec)
     check_ports(draft, spec, current.spec, together)
+    refer_to_image(draft, spec)
     revision = next_revision(service, current, spec, rng, author=author)
     draft.put(_with_wording(draft, revision, docker_wording))
     draft.put(adopt(after_update(draft, service, current.spec, spec), current, revision))

@@ -13,11 +13,13 @@ from covey.feature_level import needed_by_managers
 from covey.io.registry import ResolvedImage
 from covey.model import reference
 from covey.model.address import port_of
+from covey.model.cluster_images import is_pinned_name
 from covey.model.objects import Cluster, Service
-from covey.model.specs import RegistryAuth, ServiceSpec
+from covey.model.specs import ContainerSpec, RegistryAuth, ServiceSpec
 from covey.v1 import specs_pb2
 from covey.validation import validate
 from covey.wire.codec import from_message
+from manager.images.catalog import image_meant_by, image_with_digest, image_with_name
 from manager.store.store import Store
 
 from . import changes, details
@@ -71,13 +73,14 @@ class SpecChecker:
         """
         sent = from_message(message, ServiceSpec)
         self.check(sent)
+        present = self._store.get(Service, service_id)
+        before = None if present is None else details.current_revision(self._store, present).spec
+        known = _known_from_cluster(sent, before)
         spec, warnings = await self.with_digest(
-            changes.with_credentials(self._store, service_id, sent), resolve
+            changes.with_credentials(self._store, service_id, sent), resolve or known is not None, known
         )
         if keep_platforms:
             spec = replace(spec, task=replace(spec.task, placement=sent.task.placement))
-        present = self._store.get(Service, service_id)
-        before = None if present is None else details.current_revision(self._store, present).spec
         if spec.depends_on != (() if before is None else before.depends_on):
             warnings += dependency_warnings(self._store, spec)
         return spec, warnings + volume_warnings(spec, before)
@@ -89,24 +92,57 @@ class SpecChecker:
 
         The registry also says for which platforms the image is, so that no other node is given a task. `known` is what
         the tag stood for when the service was last updated, and stays if nothing else is found.
+
+        A name that the cluster keeps is pinned also without `resolve`: no node must pull a registry's image by it.
         """
         container, placement = spec.task.container, spec.task.placement
         image = reference.parse(container.image)
         found = known or ResolvedImage(image.digest or container.image_digest, placement.platforms)
         warnings = list[str]()
-        if resolve and not image.digest:
-            try:
-                found = await self._resolve_image(image, container.registry_auth)
-            except (Refused, Unavailable) as error:
-                last = last_image(self._store, image) if isinstance(error, Unavailable) else None
-                last = last or (known if known and known.digest else None)
-                found = last or ResolvedImage("")
-                outcome = (
-                    f"The service uses the image that this tag stood for last, {found.digest}, which nodes have."
-                    if last
-                    else "Nodes will pull the image by its tag, and may run different versions of it."
+        if not image.digest and (resolve or not found.digest):
+            if (loaded := image_meant_by(self._store, container.image)) is not None:
+                found = ResolvedImage(loaded.id)
+            elif is_pinned_name(container.image) and image_with_digest(self._store, found.digest):
+                warnings.append(
+                    f"the cluster no longer has an image called {image.familiar}, so the service keeps the one that it "
+                    f"has; load one with that name, or write {image} to use the registry's"
                 )
-                warnings.append(f"{error}. {outcome}")
-        container = replace(container, image_digest=found.digest)
-        placement = replace(placement, platforms=found.platforms)
+            elif resolve:
+                found, warnings = await self._from_registry(container, known)
+        kept = image_with_digest(self._store, found.digest)
+        container = replace(container, image_digest=found.digest, image_from_cluster=kept is not None)
+        placement = replace(placement, platforms=found.platforms if kept is None else (kept.platform,))
         return replace(spec, task=replace(spec.task, container=container, placement=placement)), warnings
+
+    async def _from_registry(
+        self, container: ContainerSpec, known: ResolvedImage | None
+    ) -> tuple[ResolvedImage, list[str]]:
+        """Ask a registry for the digest of a tag. If that fails, return what is used instead, and a warning."""
+        image = reference.parse(container.image)
+        try:
+            return await self._resolve_image(image, container.registry_auth), []
+        except (Refused, Unavailable) as error:
+            last = last_image(self._store, image) if isinstance(error, Unavailable) else None
+            last = last or (known if known and known.digest else None)
+            outcome = (
+                f"The service uses the image that this tag stood for last, {last.digest}, which nodes have."
+                if last
+                else "Nodes will pull the image by its tag, and may run different versions of it."
+            )
+            if last is None and (loaded := image_with_name(self._store, container.image)) is not None:
+                outcome += (
+                    " A name with a registry's host is looked up there; for the image that was loaded with this name, "
+                    f"write {container.image}@{loaded.id}"
+                )
+            return last or ResolvedImage(""), [f"{error}. {outcome}"]
+
+
+def _known_from_cluster(sent: ServiceSpec, before: ServiceSpec | None) -> ResolvedImage | None:
+    """Return the cluster's image that a service has, if an update names it again without a digest."""
+    if before is None or not (has := before.task.container).image_from_cluster:
+        return None
+    wants = sent.task.container
+    if wants.image_digest or not is_pinned_name(wants.image):
+        return None
+    same = reference.parse(wants.image) == reference.parse(has.image)
+    return ResolvedImage(has.image_digest, before.task.placement.platforms) if same else None

@@ -29,6 +29,7 @@ from manager.control.networks.settings import check_settings
 from manager.control.services.changes import with_credentials
 from manager.control.services.details import author_of, current_revision
 from manager.control.services.spec_checker import RequireFeature, SpecChecker
+from manager.images.catalog import image_meant_by
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.store import Store
@@ -109,7 +110,9 @@ class StackServer:
                 if _has_same_image(before, spec):
                     placement = before.task.placement
                     known = ResolvedImage(before.task.container.image_digest, placement.platforms)
-                    resolve = when == pb.RESOLVE_IMAGES_ALWAYS
+                    # "never" is about registries: the name of a loaded image is followed.
+                    loaded = image_meant_by(self._store, spec.task.container.image) is not None
+                    resolve = when == pb.RESOLVE_IMAGES_ALWAYS or (loaded and when == pb.RESOLVE_IMAGES_NEVER)
             is_pinned = bool(spec.task.container.image_digest)  # the file has a tag and a digest
             async with places:
                 return await specs.with_digest(spec, resolve and not is_pinned, known)

@@ -1,0 +1,6 @@
+"""Serves the images that the cluster keeps (`proto/covey/v1/cluster_images.proto`). `manager.images` decides.
+
+* `image_server`: lists, loads and names, and what agents ask and report.
+* `image_copier`: has nodes make the copies; on the leader.
+* `blob_relay`: passes blobs from a holder to whoever may read them.
+"""

@@ -1,0 +1,144 @@
+"""Serves the requests about the images that the cluster keeps."""
+
+# shell: serves requests
+
+import asyncio
+import logging
+from collections.abc import AsyncGenerator, Callable
+from functools import partial
+from random import Random
+from typing import TypeVar
+
+from covey import limits
+from covey.errors import NotLeader
+from covey.feature_level import CLUSTER_IMAGES
+from covey.model.cluster_images import image_name
+from covey.model.objects import ClusterImage
+from covey.v1 import cluster_images_pb2 as pb
+from covey.v1 import objects_pb2
+from covey.wire.codec import from_message, to_message
+from covey.wire.method import Binding, Caller, bind
+from covey.wire.services import ClusterImagesService
+from manager.api.node_calls.node_call_server import NodeCallServer
+from manager.control.services.spec_checker import RequireFeature
+from manager.images import catalog, changes
+from manager.store.draft import Draft
+from manager.store.store import Store
+from manager.store.view import BY_NODE
+
+from .blob_relay import BlobRelay
+from .image_copier import ImageCopier
+
+R = TypeVar("R")
+log = logging.getLogger(__name__)
+
+
+class ImageServer:
+    """Serves `covey.v1.ClusterImages`. `node_id` is this manager's."""
+
+    def __init__(
+        self,
+        store: Store,
+        node_calls: NodeCallServer,
+        require_feature: RequireFeature,
+        node_id: str,
+        rng: Random,
+    ) -> None:
+        self._store = store
+        self._node_calls = node_calls
+        self._require_feature = require_feature
+        self._relay = BlobRelay(store, node_calls, node_id, rng)
+        self._copier: ImageCopier | None = None
+        self._naming = asyncio.Lock()
+
+    def bindings(self) -> list[Binding]:
+        """List the methods for people and tools."""
+        return [
+            bind(ClusterImagesService.list_cluster_images, self._list),
+            bind(ClusterImagesService.begin_image_load, self._begin_load),
+            bind(ClusterImagesService.finish_image_load, self._finish_load),
+            bind(ClusterImagesService.tag_image, self._tag),
+            bind(ClusterImagesService.untag_image, self._untag),
+            bind(ClusterImagesService.read_image_blob, self._relay.read),
+            bind(ClusterImagesService.list_held_images, self._list_held),
+            bind(ClusterImagesService.report_lost_images, self._report_lost),
+        ]
+
+    async def run_copies(self) -> None:
+        """Keep the copies of all images until cancelled. For the leader."""
+        self._copier = ImageCopier(self._store, self._node_calls)
+        try:
+            await self._copier.run()
+        finally:
+            self._copier = None
+
+    def _leading_copier(self) -> ImageCopier:
+        if self._copier is None:
+            raise NotLeader("this manager does not lead")
+        return self._copier
+
+    async def _change_names(self, change: Callable[[Draft], R]) -> R:
+        """Commit one change of names at a time: two images that get the same new name would not conflict."""
+        async with self._naming:
+            return await self._store.update(change)
+
+    async def _list(
+        self, request: pb.ListClusterImagesRequest, caller: Caller
+    ) -> AsyncGenerator[pb.ListClusterImagesResponse, None]:
+        store = self._store
+        images = (
+            [catalog.find_in_use(store, request.image)[0]] if request.image else catalog.images_in_use(store)
+        )
+        for listed in list(catalog.describe_images(store, images)):
+            yield pb.ListClusterImagesResponse(image=to_message(listed, pb.ListedImage))
+
+    async def _begin_load(
+        self, request: pb.BeginImageLoadRequest, caller: Caller
+    ) -> pb.BeginImageLoadResponse:
+        self._require_feature(*CLUSTER_IMAGES)
+        image, copier = from_message(request.image, ClusterImage), self._leading_copier()
+        node_id = await self._store.update(
+            lambda draft: changes.begin_load(draft, image, request.avoid, request.node_id)
+        )
+        if not request.node_id:
+            copier.begin_load(image.id)
+        return pb.BeginImageLoadResponse(node_id=node_id)
+
+    async def _finish_load(
+        self, request: pb.FinishImageLoadRequest, caller: Caller
+    ) -> pb.FinishImageLoadResponse:
+        names = [image_name(name) for name in request.names]
+        if not await self._leading_copier().wait_for_copies(
+            request.digest, request.node_id, limits.rpc_timeout_s / 3
+        ):
+            return pb.FinishImageLoadResponse()
+        await self._change_names(lambda draft: changes.finish_load(draft, request.digest, names))
+        log.info("%s loaded image %s as %s", caller, request.digest, ", ".join(names) or "one without a name")
+        (listed,) = catalog.describe_images(self._store, [changes.loaded_image(self._store, request.digest)])
+        return pb.FinishImageLoadResponse(image=to_message(listed, pb.ListedImage))
+
+    async def _tag(self, request: pb.TagImageRequest, caller: Caller) -> pb.TagImageResponse:
+        await self._change_names(lambda draft: changes.tag_image(draft, request.image, request.name))
+        log.info("%s gave image %s the name %s", caller, request.image, request.name)
+        return pb.TagImageResponse()
+
+    async def _untag(self, request: pb.UntagImageRequest, caller: Caller) -> pb.UntagImageResponse:
+        removed = await self._change_names(
+            lambda draft: changes.untag_image(draft, request.image, force=request.force)
+        )
+        log.info("%s removed %s from image %s", caller, ", ".join(removed.names) or "no name", removed.digest)
+        return to_message(removed, pb.UntagImageResponse)
+
+    async def _list_held(
+        self, request: pb.ListHeldImagesRequest, caller: Caller
+    ) -> AsyncGenerator[pb.ListHeldImagesResponse, None]:
+        for image in self._store.find(ClusterImage, BY_NODE, caller.node_id):
+            yield pb.ListHeldImagesResponse(image=to_message(image, objects_pb2.ClusterImage))
+
+    async def _report_lost(
+        self, request: pb.ReportLostImagesRequest, caller: Caller
+    ) -> pb.ReportLostImagesResponse:
+        for digest in request.digests:
+            await self._store.update(partial(changes.lose_holder, digest=digest, node_id=caller.node_id))
+            log.warning("%s has lost blobs of image %s", caller, digest[:80])
+        return pb.ReportLostImagesResponse()

@@ -1,0 +1,118 @@
+"""Finds the cluster's images, and says what refers to them and whether copies are missing."""
+
+from collections.abc import Iterator, Sequence
+
+from covey import limits
+from covey.model.cluster_images import ImageHolder, ListedImage, find_image, is_pinned_name
+from covey.model.names import listed, node_name
+from covey.model.objects import ClusterImage, Node, Revision, Task
+from covey.model.reference import parse
+from manager.store.view import BY_IMAGE, BY_NODE, View
+
+from .holders import available_holders, knows_images
+
+ADVICE_IMAGES_MAX = 5
+
+
+def is_in_use(view: View, image: ClusterImage) -> bool:
+    """Tell whether an image must be kept."""
+    return bool(image.names or image.nameless or view.find(Revision, BY_IMAGE, image.id))
+
+
+def images_in_use(view: View) -> list[ClusterImage]:
+    """List the images that people see."""
+    return [image for image in view.all(ClusterImage) if is_in_use(view, image)]
+
+
+def find_in_use(view: View, wanted: str) -> tuple[ClusterImage, str]:
+    """Do as `find_image` with the images in use."""
+    return find_image(images_in_use(view), wanted)
+
+
+def image_with_name(view: View, text: str) -> ClusterImage | None:
+    """Return the image that has the name in a reference. One with a digest has none."""
+    return next(iter(view.find(ClusterImage, BY_IMAGE, parse(text).familiar)), None)
+
+
+def image_with_digest(view: View, digest: str) -> ClusterImage | None:
+    """Return the image with this digest, unless its first load is not complete."""
+    image = view.get(ClusterImage, digest)
+    return image if image is not None and (image.holders or is_in_use(view, image)) else None
+
+
+def image_meant_by(view: View, text: str) -> ClusterImage | None:
+    """Return the cluster's image that a reference stands for. None: it stands for one of a registry."""
+    if digest := parse(text).digest:
+        return image_with_digest(view, digest)
+    return image_with_name(view, text) if is_pinned_name(text) else None
+
+
+def services_with(view: View, image: ClusterImage) -> tuple[str, ...]:
+    """Name the services that run an image, or can be rolled back to it."""
+    return tuple(sorted({each.spec.name for each in view.find(Revision, BY_IMAGE, image.id)}))
+
+
+def may_read(view: View, node_id: str, image: ClusterImage) -> bool:
+    """Tell whether a node is to hold an image, or has a task that needs it."""
+    if node_id in (*image.holders, *image.receivers):
+        return True
+    revisions = {each.id for each in view.find(Revision, BY_IMAGE, image.id)}
+    tasks = view.find(Task, BY_NODE, node_id)
+    return any(task.revision_id in revisions and not task.status.state.terminal for task in tasks)
+
+
+def only_copies_on(view: View, node_id: str) -> list[ClusterImage]:
+    """List the images in use that no other node holds."""
+    return [
+        image
+        for image in view.find(ClusterImage, BY_NODE, node_id)
+        if [each.id for each in _holders(view, image)] == [node_id] and is_in_use(view, image)
+    ]
+
+
+def describe_images(view: View, images: Sequence[ClusterImage]) -> Iterator[ListedImage]:
+    """Yield images as lists show them."""
+    needed = _copies_needed(view)
+    for image in images:
+        available = available_holders(view, image)
+        holders = (
+            ImageHolder(each.id, node_name(each), each.id in available) for each in _holders(view, image)
+        )
+        problem = shortage(view, image) if len(available) < needed else ""
+        yield ListedImage(image, tuple(holders), services_with(view, image), problem)
+
+
+def shortage(view: View, image: ClusterImage) -> str:
+    """Say that an image has one copy available or none, and what to do."""
+    available = available_holders(view, image)
+    up = [node_name(each) for each in _holders(view, image) if each.id in available]
+    down = [node_name(each) for each in _holders(view, image) if each.id not in available]
+    if up:
+        remedy = (
+            f"start {listed(down)}, or add a node" if down else "check that another node is up and has room"
+        )
+        return f"image {image.title} has only one copy available, on {up[0]}; {remedy}"
+    again = "load it again (`covey image load`, or `covey build`)"
+    if down:
+        return f"image {image.title} is only on nodes that are down; start one of them ({listed(down)}), or {again}"
+    return f"no node holds image {image.title} any more; {again}"
+
+
+def advice_on_images(view: View) -> list[str]:
+    """Say which images lack copies, the worst first, for `covey cluster status`."""
+    images = images_in_use(view)
+    needed = _copies_needed(view) if images else 0
+    short = [image for image in images if len(available_holders(view, image)) < needed]
+    short.sort(key=lambda image: (len(available_holders(view, image)), image.title))
+    texts = [shortage(view, image) for image in short[:ADVICE_IMAGES_MAX]]
+    if more := len(short) - len(texts):
+        texts.append(f"{more} more images lack copies; `covey image ls` lists them")
+    return texts
+
+
+def _copies_needed(view: View) -> int:
+    return max(1, min(limits.cluster_image_copies_min, sum(map(knows_images, view.all(Node)))))
+
+
+def _holders(view: View, image: ClusterImage) -> list[Node]:
+    return [node for id in image.holders if (node := view.get(Node, id)) is not None]

@@ -1,0 +1,161 @@
+"""Writes loads, names, and what holders report, to a draft."""
+
+from collections.abc import Collection, Sequence
+
+import msgspec
+from msgspec.structs import replace
+
+from covey import limits
+from covey.errors import FailedPrecondition, InvalidArgument, NotFound, ResourceExhausted
+from covey.model.cluster_images import RemovedNames, cluster_image_of, image_name
+from covey.model.names import listed
+from covey.model.objects import ClusterImage, Meta, Node
+from covey.model.platforms import made_for
+from covey.model.reference import is_digest
+from covey.model.specs import ServiceSpec
+from manager.store.draft import Draft
+from manager.store.view import BY_IMAGE, View
+
+from .catalog import find_in_use, is_in_use, services_with
+from .holders import HolderChoice
+
+
+def begin_load(draft: Draft, sent: ClusterImage, avoid: Collection[str] = (), node_id: str = "") -> str:
+    """Store an image that is being loaded, and return the node that gets its blobs: `node_id`, if one was chosen before.
+
+    The image is written in any case, so that its time until collection begins anew.
+    """
+    wanted = replace(sent, meta=Meta(), names=(), holders=(), receivers=(), nameless=False)
+    _check_image(draft, wanted)
+    image = draft.get(ClusterImage, wanted.id) or wanted
+    if image is wanted and len(list(draft.all(ClusterImage))) >= limits.cluster_images_max:
+        raise ResourceExhausted(
+            f"the cluster keeps {limits.cluster_images_max} images, which is the limit; remove some with `covey image rm`"
+        )
+    if image.blobs != wanted.blobs:
+        raise InvalidArgument(f"the cluster has image {image.id} with other blobs; save or build it again")
+    node_id = node_id or _first_holder(draft, image, avoid)
+    if node_id not in (*image.holders, *image.receivers):
+        image = replace(image, receivers=(*image.receivers, node_id))
+    draft.touch(image)
+    return node_id
+
+
+def _check_image(view: View, image: ClusterImage) -> None:
+    for blob in image.blobs:
+        if not is_digest(blob.digest) or blob.size_bytes < 0:
+            raise InvalidArgument(
+                f"the image has a blob {blob.digest[:80]!r} of {blob.size_bytes} bytes; digests are sha256: and 64 "
+                "hexadecimal digits, and sizes are not negative"
+            )
+    if image.id != image.manifest.digest:
+        raise InvalidArgument(f"image {image.id[:80]!r}: its id must be the digest of its manifest")
+    if (size := len(msgspec.msgpack.encode(image))) > limits.cluster_image_record_bytes_max:
+        raise InvalidArgument(
+            f"the labels and the list of layers of the image take {size} bytes, and the limit is "
+            f"{limits.cluster_image_record_bytes_max}; build it with smaller labels"
+        )
+    nodes = [node for node in view.all(Node) if node.description.platform.architecture]
+    if nodes and not any(made_for((image.platform,), node) for node in nodes):
+        have = sorted(
+            {f"{each.description.platform.os}/{each.description.platform.architecture}" for each in nodes}
+        )
+        raise FailedPrecondition(
+            f"the image is for {image.platform.os}/{image.platform.architecture}, but the nodes are {listed(have)}; "
+            f"build it with --platform {have[0]}, or add such a node first"
+        )
+
+
+def _first_holder(view: View, image: ClusterImage, avoid: Collection[str]) -> str:
+    choice = HolderChoice(view)
+    chosen = choice.choose(replace(image, holders=tuple(set(image.holders) - set(avoid))), avoid=avoid)
+    if not chosen:
+        raise FailedPrecondition(
+            "no other node can take the image; `covey node ls` shows which are up, and `covey system df` their disks"
+            if avoid
+            else "no node that is up can hold images; see `covey node ls`, and upgrade those with an older release"
+        )
+    return max(
+        sorted(chosen, key=lambda id: id not in image.holders), key=lambda id: choice.shared_bytes(image, id)
+    )
+
+
+def loaded_image(view: View, digest: str) -> ClusterImage:
+    """Return the image of a load in progress."""
+    image = view.get(ClusterImage, digest)
+    if image is None:
+        raise NotFound(
+            f"the load of image {digest[:80]} was silent for {limits.cluster_image_grace_s:g} s, so its blobs were "
+            "collected; load it again"
+        )
+    return image
+
+
+def finish_load(draft: Draft, digest: str, names: Sequence[str]) -> None:
+    """Give a loaded image its names, in the form of `image_name`."""
+    image = loaded_image(draft, digest)
+    _add_names(draft, replace(image, nameless=not image.names), names)
+
+
+def tag_image(draft: Draft, wanted: str, name: str) -> None:
+    """Give an image one more name."""
+    _add_names(draft, find_in_use(draft, wanted)[0], (image_name(name),))
+
+
+def _add_names(draft: Draft, image: ClusterImage, names: Sequence[str]) -> None:
+    """Move names to an image. Those that lose their last name stay only while revisions refer to them."""
+    every = tuple(sorted({*image.names, *names}))
+    if len(every) > limits.cluster_image_names_max:
+        raise ResourceExhausted(
+            f"image {image.title} would have {len(every)} names, and the limit is {limits.cluster_image_names_max}; "
+            "remove some with `covey image rm NAME`"
+        )
+    for name in names:
+        others = [each for each in draft.find(ClusterImage, BY_IMAGE, name) if each.id != image.id]
+        for other in others:
+            draft.put(replace(other, names=tuple(each for each in other.names if each != name)))
+    draft.put(replace(image, names=every, nameless=image.nameless and not every))
+
+
+def untag_image(draft: Draft, wanted: str, *, force: bool = False) -> RemovedNames:
+    """Remove the name `wanted` or, if that is a digest, all names of the image."""
+    image, name = find_in_use(draft, wanted)
+    services = services_with(draft, image)
+    if not name and len(image.names) > 1 and not force:
+        raise FailedPrecondition(
+            f"image {wanted} has several names: {listed(image.names)}; use one of them, or --force"
+        )
+    if not image.names and not image.nameless:
+        raise FailedPrecondition(
+            f"image {wanted} has no name, and is kept for the revisions of {listed(services)}; it goes when they do"
+        )
+    removed = (name,) if name else image.names
+    left = tuple(each for each in image.names if each not in removed)
+    draft.put(replace(image, names=left, nameless=False))
+    return RemovedNames(removed, image.id, services, left)
+
+
+def add_holder(draft: Draft, digest: str, node_id: str) -> None:
+    """Note that a node has all blobs of an image. One that was no receiver any more may have removed them since."""
+    image = draft.get(ClusterImage, digest)
+    if image is not None and node_id in image.receivers:
+        receivers = tuple(each for each in image.receivers if each != node_id)
+        draft.put(replace(image, holders=(*image.holders, node_id), receivers=receivers))
+
+
+def lose_holder(draft: Draft, digest: str, node_id: str) -> None:
+    """Note that a node lacks blobs of an image. As a receiver, it keeps the others."""
+    image = draft.get(ClusterImage, digest)
+    if image is not None and node_id in image.holders:
+        holders = tuple(each for each in image.holders if each != node_id)
+        draft.put(replace(image, holders=holders, receivers=(*image.receivers, node_id)))
+
+
+def refer_to_image(draft: Draft, spec: ServiceSpec) -> None:
+    """Keep the cluster's image of a new revision from being collected at the same time. Call it before writing that."""
+    for digest in cluster_image_of(spec):
+        image = draft.get(ClusterImage, digest)
+        if image is None:
+            raise NotFound(f"image {spec.task.container.image} has just been removed; load it again")
+        if not is_in_use(draft, image):  # one that is stays for longer than a request takes
+            draft.touch(image)
