@@ -53,12 +53,14 @@ class Image(_message.Message):
     def __init__(self, id: _Optional[str] = ..., tags: _Optional[_Iterable[str]] = ..., digests: _Optional[_Iterable[str]] = ..., created_ns: _Optional[int] = ..., size_bytes: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., task_ids: _Optional[_Iterable[str]] = ..., last_used_ns: _Optional[int] = ..., configuration: _Optional[bytes] = ..., shared_bytes: _Optional[int] = ..., layer_bytes: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class PullImage(_message.Message):
-    __slots__ = ("reference", "auth")
+    __slots__ = ("reference", "auth", "from_cluster")
     REFERENCE_FIELD_NUMBER: _ClassVar[int]
     AUTH_FIELD_NUMBER: _ClassVar[int]
+    FROM_CLUSTER_FIELD_NUMBER: _ClassVar[int]
     reference: str
     auth: _specs_pb2.RegistryAuth
-    def __init__(self, reference: _Optional[str] = ..., auth: _Optional[_Union[_specs_pb2.RegistryAuth, _Mapping]] = ...) -> None: ...
+    from_cluster: bool
+    def __init__(self, reference: _Optional[str] = ..., auth: _Optional[_Union[_specs_pb2.RegistryAuth, _Mapping]] = ..., from_cluster: _Optional[bool] = ...) -> None: ...
 
 class PullProgress(_message.Message):
     __slots__ = ("seconds",)
@@ -101,6 +103,14 @@ class FindBlobs(_message.Message):
     blobs: _containers.RepeatedCompositeFieldContainer[Blob]
     need_room: bool
     def __init__(self, blobs: _Optional[_Iterable[_Union[Blob, _Mapping]]] = ..., need_room: _Optional[bool] = ...) -> None: ...
+
+class HoldImage(_message.Message):
+    __slots__ = ("digest", "blobs")
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    BLOBS_FIELD_NUMBER: _ClassVar[int]
+    digest: str
+    blobs: _containers.RepeatedCompositeFieldContainer[Blob]
+    def __init__(self, digest: _Optional[str] = ..., blobs: _Optional[_Iterable[_Union[Blob, _Mapping]]] = ...) -> None: ...
 
 class ReadBlob(_message.Message):
     __slots__ = ("digest", "offset")
