@@ -46,6 +46,7 @@ from agent.session.messages import AuditAnswer, AuditQuestion, NodeMembership
 from agent.session.volume_reporter import report_volumes
 from agent.statemachine import AgentStateMachine, Effect, Event
 from agent.tasks import table_queue
+from agent.tasks.container_files import NodeFacts
 from agent.tasks.io.action_runner import ActionRunner
 from agent.tasks.io.database import KEPT_VOLUMES, Database, SavedAgentState, SavedSession
 from agent.tasks.lifecycle import ActionKind
@@ -108,6 +109,11 @@ _CANCELLABLE: dict[type[task_events.Effect], ActionKind] = {
 }
 
 
+def _cluster_blobs(parts: Parts, fetcher: FileFetcher, node: NodeFacts) -> ClusterBlobs | None:
+    managers = partial(fetcher.managers_for_blobs, node.address)
+    return parts.blobs and ClusterBlobs(parts.blobs, parts.images, parts.connect, managers, node.node_id)
+
+
 class Agent:
     """One node's agent. `run` it until it is cancelled; containers keep running then."""
 
@@ -124,10 +130,7 @@ class Agent:
         self._group = asyncio.TaskGroup()
         post = self._inbox.put_nowait
         fetcher = FileFetcher(parts.connect, session, session.rng)
-        managers = partial(fetcher.managers_for_blobs, tasks.node.address)
-        self._cluster_blobs = parts.blobs and ClusterBlobs(
-            parts.blobs, parts.images, parts.connect, managers, tasks.node.node_id
-        )
+        self._cluster_blobs = _cluster_blobs(parts, fetcher, tasks.node)
         self._action_runner = ActionRunner(
             parts.runtime,
             parts.images,

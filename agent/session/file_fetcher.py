@@ -68,10 +68,8 @@ class FileFetcher:
 
     def managers_for_blobs(self, own_host: str) -> list[str]:
         """The managers in the order in which they are asked for images: this host's first, and the busy leader last."""
-        return sorted(
-            self._managers()[::-1],
-            key=lambda address: address != join_host_port(own_host, port_of(address)),
-        )
+        leader_last = self._managers()[::-1]
+        return sorted(leader_last, key=lambda each: each != join_host_port(own_host, port_of(each)))
 
     def _managers(self) -> list[str]:
         """The managers in the order in which they are asked. One that has a session with this node surely answers."""

@@ -71,6 +71,7 @@ NOT_SET_BY_PEOPLE = (
     "task.container.registry_auth",  # the command adds it
     "task.container.secrets.version",  # managers set these
     "task.container.configs.version",
+    "task.container.image_from_cluster",
     "task.placement.platforms",
     "task.resources.limits.generic",  # managers refuse these
     "task.resources.reservations.pids",
