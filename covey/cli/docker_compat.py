@@ -3,7 +3,8 @@
 If the meaning is the same, it is accepted. Otherwise the error says what to use instead (`docker_words`).
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 
 import click
 
@@ -33,9 +34,35 @@ class DockerCompatGroup(click.Group):
     ) -> tuple[str | None, click.Command | None, list[str]]:
         """Find the command, and rewrite its arguments for click."""
         name, command, rest = super().resolve_command(ctx, args)
-        if command is None or isinstance(command, click.Group):
+        if command is None or isinstance(command, click.Group | RunCommand):
             return name, command, rest
         return name, command, normalized(command, rest, name if name in FLAGS else self.name or "")
+
+
+class RunCommand(click.Command):
+    """A command that exits with the code of a container's command. So wrong usage is 125, as with `docker run`."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Read the arguments, in Docker's spelling too."""
+        with _usage_errors_of_run():
+            return super().parse_args(ctx, args if ctx.resilient_parsing else normalized(self, args, "run"))
+
+    def invoke(self, ctx: click.Context) -> object:
+        """Run the command."""
+        with _usage_errors_of_run():
+            return super().invoke(ctx)
+
+
+class _RunUsageError(click.UsageError):
+    exit_code = 125
+
+
+@contextmanager
+def _usage_errors_of_run() -> Iterator[None]:
+    try:
+        yield
+    except click.UsageError as error:
+        raise _RunUsageError(error.format_message(), error.ctx) from error
 
 
 def with_own_names(arguments: Sequence[str]) -> list[str]:
@@ -99,6 +126,8 @@ def _is_ignored(group: str, flag: str, value: str | None, rest: list[str]) -> bo
         click.echo(f"Note: {flag} {given} has no effect: {found.advice}", err=True)
     elif given.lower() not in found.harmless:
         raise click.UsageError(f"{flag}: {found.advice}")
+    elif found.warns and given.lower() == "true":
+        click.echo(f"Warning: {flag} has no effect: {found.advice}", err=True)
     if separate:
         rest.pop(0)
     return True

@@ -68,18 +68,10 @@ INSTEAD = {
     "port": "use covey service ls, which shows published ports, or covey port-forward TASK PORT for any other",
     "rename": "names stay; for another one in DNS, use covey service update --network-add name=NET,alias=NAME",
     "wait": "covey run without -d waits, and exits with the task's code; covey logs -f NAME waits for one that runs",
-    "container prune": "containers of services are removed automatically; use covey rm NAME for a one-off task",
     "context": _HOSTS,
-    "ps": "use covey service ps SERVICE or covey node ps NODE",
-    "container": "leave out that word, as in covey run, logs, exec, inspect, stop and rm",
-    "run": "containers always belong to a service; use covey service create (--mode replicated-job if it ends)",
-    "create": "containers always belong to a service; use covey service create",
-    "logs": "use covey service logs SERVICE, or the id of a task",
-    "start": f"{_SERVICES} start",
-    "stop": f"{_SERVICES} stop",
-    "restart": f"{_SERVICES} restart",
-    "kill": f"{_SERVICES} stop",
-    "rm": f"{_SERVICES} rm",
+    "create": "use covey run, which creates a container and starts it, or covey service create",
+    "restart": "use covey service restart, or for a one-off task covey stop and covey start",
+    "kill": "use covey service stop, or for a one-off task covey stop -t 0",
     "update": f"{_SERVICES} update",
     "push": _PUSHED,
     "tag": _PUSHED,
@@ -93,13 +85,14 @@ class DockerFlag(NamedTuple):
     """A flag that Covey does not have.
 
     With a value in `harmless`, which Covey does anyway, it is ignored. So is `KEY=VALUE` with a key in `unused`, with a
-    note.
+    note. One that `warns` is ignored with a warning.
     """
 
     advice: str
     harmless: tuple[str, ...] = ()
     unused: tuple[str, ...] = ()
     is_switch: bool = False
+    warns: bool = False
 
 
 _WINDOWS = "this is for Windows, and Covey runs Linux containers; leave it out"
@@ -111,7 +104,9 @@ _PASSWORD = DockerFlag(
 _SECRET_DRIVER = DockerFlag("secrets come from a file or standard input; leave it out")
 
 _INPUT = DockerFlag(
-    "services have no input; use --tty if the program needs a terminal", ("false",), is_switch=True
+    "services have no input; use covey run -it for that, or --tty if the program needs a terminal",
+    ("false",),
+    is_switch=True,
 )
 
 _OF_RUN = {
@@ -132,7 +127,10 @@ _OF_RUN = {
     ),
     "--restart": DockerFlag("use --restart-condition any, on-failure or none"),
     "--rm": DockerFlag(
-        "containers of ended tasks are removed automatically; leave it out", ("true",), is_switch=True
+        "a service is restarted whenever its command ends; to run it once, use `covey run --rm`",
+        ("true", "false"),
+        is_switch=True,
+        warns=True,
     ),
     "--tmpfs": DockerFlag("use --mount type=tmpfs,target=/run"),
     "--volume": DockerFlag(
@@ -144,7 +142,34 @@ _OF_RUN = {
 }
 """Flags of `docker run` that people try with services."""
 
+_BY_NAME = DockerFlag("the managers assign addresses; reach it by its --name or --network-alias")
+_ISOLATED = DockerFlag("each task has its own namespaces, but for --network host; leave it out")
+_LIMITS = DockerFlag("there is no such limit; use --cpus, --memory or --pids-limit")
+
 FLAGS = {
+    "run": {
+        **{flag: _OF_RUN[flag] for flag in ("--device", "--expose", "--link", "--privileged")},
+        **dict.fromkeys(("--ip", "--ip6", "--mac-address"), _BY_NAME),
+        **dict.fromkeys(("--pid", "--ipc", "--uts", "--userns", "--cgroupns", "--cgroup-parent"), _ISOLATED),
+        **dict.fromkeys(("-c", "--cpu-shares", "--cpuset-cpus", "--cpu-quota", "--memory-swap"), _LIMITS),
+        **dict.fromkeys(
+            ("-P", "--publish-all"),
+            DockerFlag("name each port: -p 80 gets a free one", ("false",), is_switch=True),
+        ),
+        **dict.fromkeys(
+            ("-a", "--attach"), DockerFlag("stdout and stderr are attached, and stdin with -i; leave it out")
+        ),
+        "--cidfile": DockerFlag("give it a --name, or use -d, which prints the id"),
+        "--detach-keys": DockerFlag(
+            "sessions cannot be left and resumed; start it with -d, and use covey exec -it"
+        ),
+        "--gpus": DockerFlag("devices are not there yet; --generic-resource reserves what nodes declare"),
+        "--memory-reservation": DockerFlag("use --reserve-memory, which the scheduler keeps free for it"),
+        "--platform": DockerFlag("choose the nodes instead, as with --constraint node.platform.arch==arm64"),
+        "--runtime": DockerFlag("each node has one OCI runtime; leave it out", ("runc", "crun")),
+        "--sig-proxy": DockerFlag("signals are always passed on; use -d", ("true",), is_switch=True),
+        "--volumes-from": DockerFlag("name the volumes themselves, with -v"),
+    },
     "service": {
         **_OF_RUN,
         "--isolation": DockerFlag(_WINDOWS, ("default",)),

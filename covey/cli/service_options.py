@@ -5,12 +5,14 @@ Each sets the field of the spec that has its name as label (`covey.cli.spec.fiel
 """
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any, TypeVar
 
 import click
 
+from covey.io import text_files
 from covey.model.quantity import size_bytes
 from covey.model.states import (
     Affinity,
@@ -424,6 +426,22 @@ SHARED_OPTIONS = (
 )
 
 
+env_file_option = click.option(
+    "--env-file",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    multiple=True,
+    help="Read environment variables from a file, one per line.",
+)
+
+
+def variables_of(chosen: Mapping[str, Any]) -> tuple[str, ...]:
+    """Return the variables of `--env-file`, and then those of `--env`."""
+    found = list[str]()
+    for path in chosen.get("env_file", ()):
+        found += environment.env_file(text_files.read_text(path), str(path), os.environ)
+    return (*found, *chosen.get("env", ()))
+
+
 def _scalar(option: SingleOption) -> Callable[[F], F]:
     flags = option.flags.split()
     if option.kind is FLAG:
@@ -436,10 +454,16 @@ def _scalar(option: SingleOption) -> Callable[[F], F]:
     return click.option(*flags, type=option.kind, default=None, help=option.help)
 
 
-def create_options(command: F) -> F:
-    """Add the options of `service create`."""
+def shared_options(command: F) -> F:
+    """Add the options that all commands with a spec have in the same form."""
     for option in reversed(SHARED_OPTIONS):
         command = option(command)
+    return command
+
+
+def create_options(command: F) -> F:
+    """Add the options of `service create`."""
+    command = shared_options(command)
     for many in reversed(REPEATED_OPTIONS):
         command = click.option(*many.flags.split(), type=many.kind, multiple=True, help=many.help)(command)
     for scalar in reversed(SINGLE_OPTIONS):
@@ -447,10 +471,34 @@ def create_options(command: F) -> F:
     return command
 
 
+def some_options(wanted: Iterable[str]) -> Callable[[F], F]:
+    """Add some options of `service create`. Each is given by its long flag, and then by other flags for it, if any.
+
+    With `=` after the long flag, it only has the others: `--host= --add-host`.
+    """
+    table: dict[str, SingleOption | RepeatedOption] = {
+        each.flags.split()[-1]: each for each in (*SINGLE_OPTIONS, *REPEATED_OPTIONS)
+    }
+
+    def add(command: F) -> F:
+        for flag, *others in map(str.split, reversed(list(wanted))):
+            option = table[flag.removesuffix("=")]
+            if isinstance(option, SingleOption) and option.kind is FLAG:
+                command = _scalar(option)(command)
+                continue
+            flags = others if flag.endswith("=") else [*option.flags.split(), *others]
+            name, several = flag.strip("-=").replace("-", "_"), isinstance(option, RepeatedOption)
+            command = click.option(*flags, name, type=option.kind, multiple=several, help=option.help)(
+                command
+            )
+        return command
+
+    return add
+
+
 def update_options(command: F) -> F:
     """Add the options of `service update`."""
-    for option in reversed(SHARED_OPTIONS):
-        command = option(command)
+    command = shared_options(command)
     for many in reversed(REPEATED_OPTIONS):
         flag = many.flags.split()[-1]
         removal = click.option(

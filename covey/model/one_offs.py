@@ -16,7 +16,6 @@ from covey.ids import new_id
 
 from .objects import Service, Task
 from .specs import (
-    EndpointSpec,
     HealthCheck,
     OneOff,
     Placement,
@@ -102,7 +101,6 @@ def like(spec: ServiceSpec, *, mounts: bool = False) -> ServiceSpec:
             placement=Placement(constraints=task.placement.constraints, platforms=task.placement.platforms),
             networks=tuple(replace(each, aliases=()) for each in task.networks),
         ),
-        endpoint=EndpointSpec(mode=spec.endpoint.mode),
     )
 
 

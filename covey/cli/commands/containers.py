@@ -1,11 +1,8 @@
 """`covey exec`, `covey attach` and `covey top`: the containers of tasks, on whichever node they are."""
 
-import asyncio
 import os
-import signal
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
-from contextlib import asynccontextmanager, contextmanager, nullcontext
-from typing import Any
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, nullcontext
 
 import click
 
@@ -13,7 +10,6 @@ from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
 from covey.client.node_calls import NodeCall, call_node
-from covey.errors import Interrupted
 from covey.parse import environment
 from covey.v1.exec_pb2 import Attach, Exec, Exited, ListProcesses, TerminalSize
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -21,13 +17,11 @@ from covey.wire.metadata import Metadata, user_metadata
 
 from .. import terminal
 from ..app import INTERRUPTED, print_error, print_notes, run
+from ..conversation import converse, print_output
 from ..find_task import find_task
 from ..options import ParsedType, example
 from ..show.text import table
 
-EXEC_SIGNAL_S = 1.0  # for a signal to be sent; else the session ends
-
-_PASSED_ON = ("SIGINT", "SIGTERM", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2")
 _VARIABLE = ParsedType("variable", lambda text: environment.variable(text, os.environ) or ())
 _ANY_ORDER = {"allow_interspersed_args": False}  # options after the container are the command's
 
@@ -96,92 +90,15 @@ def exec(
     async def work() -> int:
         async with _call_task(host, target, NodeCallRequest(exec=wanted)) as call:
             with terminal.raw_terminal() if tty and interactive else nullcontext():
-                return await _converse(call, wanted)
+                exited = await converse(call, stdin=interactive, tty=tty, detached=detach)
+            return _exit_code(exited)
 
     return run(work)
 
 
-async def _converse(call: NodeCall, wanted: Exec) -> int:
-    """Pass streams, signals and the terminal's size on, until the command has ended. Returns its exit code."""
-    talking = asyncio.create_task(_print_output(call, detached=wanted.detached))
-
-    async def pass_on(number: int) -> None:
-        try:
-            async with asyncio.timeout(EXEC_SIGNAL_S):
-                await call.signal(number)
-        except TimeoutError:  # the command reads nothing, and the signal waits behind its input
-            talking.cancel()
-        if number == signal.SIGHUP:  # our terminal is gone
-            await asyncio.sleep(EXEC_SIGNAL_S)
-            talking.cancel()
-
-    async def resize() -> None:
-        await call.resize(*terminal.terminal_size())
-
-    handlers: dict[str, Callable[[], Coroutine[Any, Any, None]]] = {
-        name: lambda name=name: pass_on(signal.Signals[name])  # type: ignore[misc]
-        for name in _PASSED_ON
-    }
-    if wanted.HasField("terminal"):
-        handlers["SIGWINCH"] = resize
-    feeding = asyncio.create_task(_feed(call)) if wanted.interactive else None
-    try:
-        with _handling(handlers):
-            return await talking
-    except asyncio.CancelledError:
+def _exit_code(exited: Exited | None) -> int:
+    if exited is None:
         return INTERRUPTED
-    finally:
-        if feeding is not None:
-            feeding.cancel()
-            await asyncio.gather(feeding, return_exceptions=True)
-
-
-@contextmanager
-def _handling(handlers: dict[str, Callable[[], Coroutine[Any, Any, None]]]) -> Iterator[None]:
-    """Run a coroutine for each signal that comes."""
-    loop = asyncio.get_running_loop()
-    under_way = set[asyncio.Task[None]]()
-
-    def begin(handler: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        task = loop.create_task(handler())
-        under_way.add(task)
-        task.add_done_callback(under_way.discard)
-
-    for name, handler in handlers.items():
-        loop.add_signal_handler(signal.Signals[name], begin, handler)
-    try:
-        yield
-    finally:
-        for name in handlers:
-            loop.remove_signal_handler(signal.Signals[name])
-        for task in under_way:
-            task.cancel()
-
-
-async def _feed(call: NodeCall) -> None:
-    async for data in terminal.read_input():
-        await call.send(data)
-    await call.end_input()
-
-
-async def _print_output(call: NodeCall, *, detached: bool = False) -> int:
-    """Print what comes; returns the exit code."""
-    async for response in call.responses:
-        match response.WhichOneof("kind"):
-            case "data":
-                await terminal.write_output(response.data)
-            case "error_data":
-                await terminal.write_output(response.error_data, stderr=True)
-            case "exec_started" if detached:
-                return 0
-            case "exited":
-                return _exit_code(response.exited)
-            case _:
-                pass
-    raise Interrupted("the node ended the call before the command; run it again")
-
-
-def _exit_code(exited: Exited) -> int:
     if exited.reason:
         print_error(exited.reason)
     return exited.code if exited.HasField("code") else 1
@@ -201,7 +118,7 @@ def attach(host: Host, no_stdin: bool, target: str) -> int:
         async with _call_task(host, target, NodeCallRequest(attach=Attach())) as call:
             if not no_stdin and terminal.is_terminal(0):
                 print_notes(["containers of services have no input; Ctrl-C ends only this command"])
-            return await _print_output(call)
+            return _exit_code(await print_output(call))
 
     return run(work)
 

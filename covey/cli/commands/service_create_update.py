@@ -1,8 +1,6 @@
 """`covey service create` and `covey service update`."""
 
-import os
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 from typing import Any
 
 import click
@@ -15,16 +13,15 @@ from covey.client.retry import retry_on_conflict, under_free_name
 from covey.client.views import ServiceDetail
 from covey.errors import NotFound
 from covey.ids import abbreviates, short_id_text
-from covey.io import text_files
 from covey.model.names import default_name
 from covey.model.specs import FileReference, ServiceSpec
 from covey.model.states import ServiceModeKind, UpdateState
-from covey.parse import container, environment
+from covey.parse import container
 
 from ..app import as_usage_error, print_notes, print_warnings, run
 from ..docker_compat import misplaced_option
 from ..options import EnumChoice, ParsedType, detach, example, given_options
-from ..service_options import create_options, flattened, update_options
+from ..service_options import create_options, env_file_option, flattened, update_options, variables_of
 from ..show.service_convergence import ConvergeGoal
 from ..spec.apply_options import create_spec, missing_removals, update_spec
 from .cluster_warnings import warn_of_cluster
@@ -67,12 +64,7 @@ ALONGSIDE_ROLLBACK = ("rollback", "planned", "detach", "quiet")
     help="Service mode: a number of replicas, or one task per node (global). The tasks of a job run until "
     "they are done. [default: replicated]",
 )
-@click.option(
-    "--env-file",
-    type=click.Path(exists=True, dir_okay=False, path_type=Path),
-    multiple=True,
-    help="Read environment variables from a file, one per line.",
-)
+@env_file_option
 @create_options
 @plan_option
 @detach
@@ -90,8 +82,7 @@ def create(host: Host, /, **options: Any) -> None:
                 f"{flag} comes after the image, so it is passed to the container; put options of covey before the image"
             ]
         )
-    from_files = as_usage_error(lambda: _from_files(chosen.get("env_file", ())))
-    chosen["env"] = (*from_files, *chosen.get("env", ()))
+    chosen["env"] = as_usage_error(lambda: variables_of(chosen))
     named = "name" in chosen
     chosen.setdefault("name", default_name(chosen["image"]))
     if options["with_registry_auth"]:
@@ -277,13 +268,6 @@ async def _changed(
 
 def _meant(chosen: dict[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in chosen.items() if name not in LEFT_TO_US}
-
-
-def _from_files(paths: tuple[Path, ...]) -> list[str]:
-    found = list[str]()
-    for path in paths:
-        found += environment.env_file(text_files.read_text(path), str(path), os.environ)
-    return found
 
 
 async def _attached(cluster: ClusterClient, spec: ServiceSpec, name: str) -> str:

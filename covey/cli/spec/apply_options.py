@@ -24,13 +24,13 @@ ADD, REMOVE = "_add", "_rm"
 _NO_CHECK = ("NONE",)
 
 
-def create_spec(given: GivenOptions) -> ServiceSpec:
-    """Return the spec of a new service. The names of list options have no suffix (`env`, `publish`)."""
+def create_spec(given: GivenOptions, base: ServiceSpec | None = None) -> ServiceSpec:
+    """Return the spec of a new service, which begins as `base`. List options have no suffix (`env`, `publish`)."""
     given = {
         f"{name}{ADD}" if name in LISTS or name in MAPS or name == "publish" else name: given[name]
         for name in given
     }
-    return update_spec(ServiceSpec(), given)
+    return update_spec(base or ServiceSpec(), given)
 
 
 def update_spec(spec: ServiceSpec, given: GivenOptions) -> ServiceSpec:
