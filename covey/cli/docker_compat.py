@@ -34,12 +34,12 @@ class DockerCompatGroup(click.Group):
     ) -> tuple[str | None, click.Command | None, list[str]]:
         """Find the command, and rewrite its arguments for click."""
         name, command, rest = super().resolve_command(ctx, args)
-        if command is None or isinstance(command, click.Group | RunCommand):
+        if command is None or isinstance(command, click.Group | OneOffCommand):
             return name, command, rest
         return name, command, normalized(command, rest, name if name in FLAGS else self.name or "")
 
 
-class RunCommand(click.Command):
+class OneOffCommand(click.Command):
     """A command that exits with the code of a container's command. So wrong usage is 125, as with `docker run`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:

@@ -17,12 +17,13 @@ from covey.model.specs import ServiceSpec
 from covey.parse import container, mounts
 
 from .. import app
-from ..docker_compat import RunCommand, misplaced_option
+from ..docker_compat import OneOffCommand, misplaced_option
 from ..options import ParsedType, example, given_options
 from ..run_task import run_one_off
 from ..service_options import COUNT, env_file_option, flattened, shared_options, some_options, variables_of
 from ..spec.apply_options import create_spec
 from .find_registry_login import registry_login_option
+from .service_urls import print_urls
 
 _OF_SERVICES = (
     *("--env", "--publish", "--network --net", "--secret", "--config", "--mount", "--constraint"),
@@ -37,7 +38,7 @@ _OF_SERVICES = (
 
 
 @click.command(
-    cls=RunCommand,
+    cls=OneOffCommand,
     context_settings={"allow_interspersed_args": False},
     epilog=example(
         "covey run --rm -it alpine:3 sh",
@@ -96,7 +97,7 @@ def run(host: Host, /, **options: Any) -> int:
     except CoveyError as error:
         app.print_error(error)
         return NOT_RUN
-    return run_one_off(
+    code = run_one_off(
         host,
         spec,
         detach=options["detach"],
@@ -108,6 +109,9 @@ def run(host: Host, /, **options: Any) -> int:
         like_service_id=model.service.id if model else "",
         quiet=options["quiet"],
     )
+    if code == 0 and options["detach"] and spec.endpoint.ports and not options["quiet"]:
+        print_urls(host, [spec.name], err=True)  # stdout has only the id
+    return code
 
 
 async def _service(host: Host, name: str) -> ServiceDetail:

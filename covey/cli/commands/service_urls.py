@@ -11,12 +11,12 @@ from covey.errors import Unavailable
 from ..app import print_warnings
 
 
-def print_urls(host: Host, services: Collection[str]) -> None:
+def print_urls(host: Host, services: Collection[str], *, err: bool = False) -> None:
     """Print a line for each published port of the services with these names; nothing unless it is a dev cluster."""
     forwards = forwards_or_warning(host)
     for port in forwards.ports if forwards else ():
         if port.service in services:
-            echo(port)
+            echo(port, err=err)
 
 
 def forwards_or_warning(host: Host) -> LocalhostForwards | None:

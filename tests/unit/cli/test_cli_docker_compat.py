@@ -56,7 +56,7 @@ def test_boolean_flags_after_a_name_can_have_values() -> None:
     ("words", "says"),
     [
         ("service create --detach=maybe img", "'maybe' is neither true nor false; use --detach alone"),
-        ("service create -it img sh", "-it: services have no input; use --tty if the program needs"),
+        ("service create -it img sh", "-it: services have no input; use covey run -it"),
         ("secret create -d vault key -", "-d: secrets come from a file or standard input"),
         ("service create -v data:/data img", "-v: use --mount type=volume,source=data"),
         ("service create --restart=always img", "--restart: use --restart-condition any"),
@@ -69,7 +69,6 @@ def test_boolean_flags_after_a_name_can_have_values() -> None:
         ),
         ("login -p secret docker.io", "use --password-stdin"),
         ("image push web:1", "push them to a registry"),
-        ("ps", "covey service ps SERVICE"),
         ("service ls --format {{.Name", "character 1: these braces are not closed; write }} at the end"),
         ("node inspect --format {{ID}} w1", "ID is no function; write .ID for a field"),
     ],
@@ -86,7 +85,9 @@ def test_flags_that_change_nothing_are_ignored(capsys: pytest.CaptureFixture[str
     typed = "--isolation=default --interactive=false -e A --name x img --tty"
     assert normalized(create, typed.split(), "service") == "-e A --name x img --tty".split()
     assert normalized(command("service", "logs"), ["--details", "web"], "service") == ["web"]
+    assert not capsys.readouterr().err
     assert normalized(create, ["--rm", "img"], "service") == ["img"]
+    assert "to run it once, use `covey run --rm`" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
