@@ -76,7 +76,12 @@ mass_silence_release_ms = (
     10_000  # after the hold: between two nodes (or 2 % of them) whose tasks are replaced
 )
 heartbeats_per_s_max = 500  # above this, managers make the heartbeat period longer
+large_cluster_nodes = 50  # from here on, confirmations that nothing waits for travel with heartbeats
+table_messages_per_s_max = 250  # for changes of tables that withdraw no endpoint; more are merged
+table_messages_burst = 250
+reconnects_per_s_max = 400  # agents of a large cluster spread their attempts to find a new leader
 status_batch_ms = 20
+status_batch_ms_max = 200  # on the leader, while many nodes report at once
 withdrawal_wait_ms = 5_000  # how long a task that will stop waits for all nodes; agents restart in less
 reconnect_backoff_ms_min = 100
 reconnect_backoff_ms_max = 8_000

@@ -15,9 +15,10 @@ from covey import limits
 from covey.errors import PeerFault
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, VolumeReport
 from covey.model.objects import ClusterVersion, NodeDescription, NodeNetworking
-from covey.model.tables import NetworkTable, NetworkTableDelta
+from covey.model.tables import NetworkTable, NetworkTableDelta, table_digest
 from covey.statemachine import StateMachine, Tick
 
+from .applied_tables import AppliedTables
 from .clock_offset import ClockOffset
 from .events import (
     AnswerCall,
@@ -62,6 +63,7 @@ from .messages import (
     IncomingMessage,
     LogSubscription,
     NodeMembership,
+    Pace,
     Redirect,
     Register,
     SessionStarted,
@@ -95,8 +97,8 @@ class ManagerSession:
 
     - `last_seen` (the newest version of the cluster seen) and `tables` come from disk after a restart.
     - `networks` are those of the assignments. Tables of other networks are ignored.
-    - `tables` are the newest tables received, to which deltas apply. `in_force` are the versions that the kernel and
-      the DNS server use.
+    - `tables` are the newest tables received, to which deltas apply. `digests` are theirs, once computed.
+    - `spread_ms` is 0 unless the cluster is large (`Pace`). It outlasts the session, for the search of the next leader.
     - `known` is the role and the managers that coveyd gave this process at its start. Changes are passed on to coveyd.
     """
 
@@ -118,8 +120,9 @@ class ManagerSession:
     period_ms: int = limits.heartbeat_period_ms
     # The version of the assignments, to which a delta must apply; None until they came complete in this session.
     assigned: ClusterVersion | None = None
-    in_force: dict[str, ClusterVersion] = field(default_factory=dict[str, ClusterVersion])
-    unreported: dict[str, ClusterVersion] = field(default_factory=dict[str, ClusterVersion])
+    applied: AppliedTables = field(default_factory=AppliedTables)
+    digests: dict[str, bytes] = field(default_factory=dict[str, bytes])
+    spread_ms: int = 0
     outbox: StatusOutbox = field(default_factory=StatusOutbox)
     manager_timeout_at_ms: int | None = None  # when to give the manager up unless it sends something
     volumes: VolumeReport | None = None  # None until they have been listed
@@ -134,6 +137,13 @@ class ManagerSession:
         self.selector = ManagerSelector(self.rng)
         self.membership_sync = start_sync(self.known)
         self.probed_networking, self.registered = self.description.networking, self.description
+        for table in self.tables.values():
+            self.applied.received(table)
+
+    @property
+    def in_force(self) -> dict[str, ClusterVersion]:
+        """The versions of the tables that the kernel and the DNS server use, by network id."""
+        return self.applied.in_force
 
     @property
     def wake_ms(self) -> int | None:
@@ -228,9 +238,9 @@ class ManagerSession:
     def _answer_timeout_ms(self) -> int:
         """How long to wait for a manager's answer: short while there are others to try, longer after each round."""
         if len(self.managers) < 2:
-            return REGISTER_TIMEOUT_MS
+            return REGISTER_TIMEOUT_MS + self.spread_ms
         rounds = self.failures // len(self.managers)
-        return min(limits.manager_answer_ms << min(rounds // 2, 16), REGISTER_TIMEOUT_MS)
+        return min(limits.manager_answer_ms << min(rounds // 2, 16), REGISTER_TIMEOUT_MS) + self.spread_ms
 
     def _dial(self, address: str = "") -> Sequence[Effect]:
         self.address = address or self.selector.choose(self.managers, self.address, self.now_ms)
@@ -244,8 +254,12 @@ class ManagerSession:
             return ()
         self.phase = SessionPhase.REGISTERING
         self.registered = self.description
-        held = tuple(TableVersion(id, self.tables[id].version) for id in sorted(self.tables))
-        return (SendToManager(self.number, Register(self.description, self.last_seen, held)),)
+        self.digests = {id: self.digests.get(id) or table_digest(each) for id, each in self.tables.items()}
+        held = tuple(
+            TableVersion(id, self.tables[id].version, self.digests[id]) for id in sorted(self.tables)
+        )
+        register = Register(self.description, self.last_seen, held, takes_batches=True)
+        return (SendToManager(self.number, register),)
 
     def _fail(self, reason: str) -> Sequence[Effect]:
         """Disconnect from this manager, and reconnect after a backoff.
@@ -261,7 +275,9 @@ class ManagerSession:
         return self._disconnect(reason, round(pause_ms * self.rng.uniform(0.5, 1.0)))
 
     def _disconnect(self, reason: str, pause_ms: int) -> Sequence[Effect]:
-        self.dial_at_ms = self.now_ms + pause_ms
+        self.dial_at_ms = (
+            self.now_ms + pause_ms + (self.rng.randrange(self.spread_ms) if self.spread_ms else 0)
+        )
         self.phase = SessionPhase.DISCONNECTED
         self.assigned = None
         self.manager_timeout_at_ms = None
@@ -327,6 +343,14 @@ class ManagerSession:
             case Alive():
                 self.clock.answered(message)
                 return ()
+            case Pace():
+                return self._follow_pace(message)
+
+    def _follow_pace(self, pace: Pace) -> Sequence[Effect]:
+        self.period_ms = max(pace.heartbeat_period_ms, limits.heartbeat_period_ms_min)
+        self.spread_ms = max(pace.reconnect_spread_ms, 0)
+        self._reset_manager_timeout()
+        return ()
 
     def _reset_manager_timeout(self) -> None:
         self.manager_timeout_at_ms = self.now_ms + MANAGER_GRACE_PERIODS * self.period_ms
@@ -343,7 +367,8 @@ class ManagerSession:
         self.period_ms = max(message.heartbeat_period_ms, limits.heartbeat_period_ms_min)
         self.heartbeat_at_ms = self.now_ms + self.period_ms
         self._reset_manager_timeout()
-        self.unreported = dict(self.in_force)
+        self.spread_ms = 0
+        self.applied.session_started()
         self.selector.serves(self.address)
         self.takes_volumes = message.takes_volumes
         # The description may have changed since Register was sent.
@@ -377,8 +402,7 @@ class ManagerSession:
         dropped = sorted(self.tables.keys() - self.networks)
         for network_id in dropped:
             del self.tables[network_id]
-            self.in_force.pop(network_id, None)
-            self.unreported.pop(network_id, None)
+            self.applied.drop(network_id)
         return (
             ApplyAssignments(message),
             *[DropTable(id) for id in dropped],
@@ -387,6 +411,8 @@ class ManagerSession:
 
     def _use_table(self, table: NetworkTable, change: NetworkTableDelta | None = None) -> Sequence[Effect]:
         self.tables[table.network_id] = table
+        self.digests.pop(table.network_id, None)
+        self.applied.received(table if change is None else change)
         return (ApplyTable(table, change), *self._update_last_seen(table.version))
 
     def _update_last_seen(self, version: ClusterVersion) -> Sequence[Effect]:
@@ -402,10 +428,9 @@ class ManagerSession:
         effects: list[Effect] = []
         if self.now_ms >= self.heartbeat_at_ms:
             self.heartbeat_at_ms = self.now_ms + self.period_ms
-            effects.append(SendToManager(self.number, self.clock.heartbeat()))
-        if self.unreported:
-            versions = tuple(TableVersion(id, self.unreported[id]) for id in sorted(self.unreported))
-            self.unreported.clear()
+            versions = self.applied.take() if self.spread_ms else ()
+            effects.append(SendToManager(self.number, replace(self.clock.heartbeat(), tables=versions)))
+        if (self.applied.is_urgent or not self.spread_ms) and (versions := self.applied.take()):
             effects.append(SendToManager(self.number, TablesApplied(versions)))
         while (report := self.outbox.take(self.now_ms)) is not None:
             effects.append(SendToManager(self.number, report))
@@ -417,9 +442,9 @@ class ManagerSession:
         return (SendToManager(self.number, self.volumes),)
 
     def _table_in_force(self, network_id: str, version: ClusterVersion) -> Sequence[Effect]:
-        if network_id not in self.tables or version < self.in_force.get(network_id, NEVER):
-            return ()  # the network was dropped meanwhile, or a newer table came into force earlier
-        self.in_force[network_id] = self.unreported[network_id] = version
+        if network_id not in self.tables:
+            return ()  # the network was dropped meanwhile
+        self.applied.applied(network_id, version)
         return self._send_due() if self.phase is SessionPhase.OPEN else ()
 
     def _membership_applied(self, ok: bool) -> Sequence[Effect]:

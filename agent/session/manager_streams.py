@@ -34,6 +34,7 @@ from .messages import (
     LogSubscription,
     NodeMembership,
     OutgoingMessage,
+    Pace,
     Redirect,
     Register,
     SessionStarted,
@@ -54,6 +55,7 @@ OUTGOING_KINDS: dict[type[OutgoingMessage], str] = {
 }
 INCOMING_KINDS: dict[str, type[IncomingMessage]] = {
     "session_started": SessionStarted,
+    "pace": Pace,
     "status_acknowledged": StatusAcknowledged,
     "assignments": Assignments,
     "table": NetworkTable,
@@ -95,10 +97,17 @@ def encode(message: OutgoingMessage) -> AgentMessage:
     return AgentMessage(**parts)  # type: ignore[arg-type]
 
 
+def unpack(message: ManagerMessage) -> list[ManagerMessage]:
+    """Return the messages in a batch, or else the message itself."""
+    if message.HasField("batch"):
+        return [ManagerMessage.FromString(each) for each in message.batch.messages]
+    return [message]
+
+
 def decode(message: ManagerMessage) -> IncomingMessage | None:
     """Unwrap a message from a manager; None if this version does not know its kind."""
     name = message.WhichOneof("kind")
-    if name is None:
+    if name not in INCOMING_KINDS:
         return None
     struct: msgspec.Struct = from_message(getattr(message, name), INCOMING_KINDS[name])
     return struct  # type: ignore[return-value]
@@ -146,9 +155,9 @@ class ManagerStreams:
                     channel.exchange(DispatcherService.session, self._source(number))
                 ) as talk:
                     async for message in talk:
-                        received = decode(message)
-                        if received is not None:
-                            self._post(MessageReceived(number, received))
+                        for received in map(decode, unpack(message)):
+                            if received is not None:
+                                self._post(MessageReceived(number, received))
         except (CoveyError, OSError) as error:
             reason = str(error)
         except Exception as error:  # noqa: BLE001  the stream holds no state: the session opens another one

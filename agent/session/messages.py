@@ -14,10 +14,11 @@ from covey.model.tables import NetworkTable, NetworkTableDelta
 
 
 class TableVersion(Part, frozen=True):
-    """The version of one network's table."""
+    """The version of one network's table. Only `Register` has the `digest` of its rows."""
 
     network_id: str = ""
     version: ClusterVersion = ClusterVersion()
+    digest: bytes = b""
 
 
 class Register(Part, frozen=True):
@@ -26,13 +27,15 @@ class Register(Part, frozen=True):
     description: NodeDescription = NodeDescription()
     last_seen: ClusterVersion = ClusterVersion()
     tables: tuple[TableVersion, ...] = ()
+    takes_batches: bool = False
 
 
 class Heartbeat(Part, frozen=True):
-    """The node is alive. `clock_offset.py` explains the times."""
+    """The node is alive. `clock_offset.py` explains the times; `tables` are as in `TablesApplied`."""
 
     sent_ns: int = 0
     clock_offset_ns: int = 0
+    tables: tuple[TableVersion, ...] = ()
 
 
 class StatusReport(Part, frozen=True):
@@ -57,6 +60,13 @@ class SessionStarted(Part, frozen=True):
     managers: tuple[str, ...] = ()
     vxlan_port: int = 0
     takes_volumes: bool = False
+
+
+class Pace(Part, frozen=True):
+    """How to spare the leader of a large cluster. `reconnect_spread_ms` is 0 in a small one."""
+
+    heartbeat_period_ms: int = limits.heartbeat_period_ms
+    reconnect_spread_ms: int = 0
 
 
 class StatusAcknowledged(Part, frozen=True):
@@ -149,6 +159,7 @@ OutgoingMessage = (
 )
 IncomingMessage = (
     SessionStarted
+    | Pace
     | StatusAcknowledged
     | Assignments
     | NetworkTable

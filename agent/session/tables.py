@@ -1,7 +1,8 @@
 """Applies deltas to network tables."""
 
 from bisect import bisect_left
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from operator import attrgetter
 from typing import TypeVar
 
 from covey.errors import PeerFault
@@ -21,35 +22,30 @@ def apply_delta(table: NetworkTable | None, delta: NetworkTableDelta) -> Network
     return NetworkTable(
         network_id=table.network_id,
         version=delta.version,
-        endpoints=_merged(table.endpoints, delta.endpoints, delta.endpoints_removed),
-        services=_merged(table.services, delta.services, delta.services_removed),
-        peers=_merged(table.peers, delta.peers, delta.peers_removed),
+        endpoints=_merged(
+            table.endpoints, delta.endpoints, delta.endpoints_removed, attrgetter("endpoint_id")
+        ),
+        services=_merged(table.services, delta.services, delta.services_removed, attrgetter("service_id")),
+        peers=_merged(table.peers, delta.peers, delta.peers_removed, attrgetter("node_id")),
     )
 
 
 def _merged(
-    old: Sequence[TableRowT], changed: Sequence[TableRowT], removed: Iterable[str]
+    old: Sequence[TableRowT],
+    changed: Sequence[TableRowT],
+    removed: Iterable[str],
+    id_of: Callable[[TableRowT], str],
 ) -> tuple[TableRowT, ...]:
     """The rows after a change. They are ordered by id, so each is found by bisection, and nothing is sorted again."""
     rows = list(old)
     for gone in removed:
-        place = bisect_left(rows, gone, key=_id_of)
-        if place < len(rows) and _id_of(rows[place]) == gone:
+        place = bisect_left(rows, gone, key=id_of)
+        if place < len(rows) and id_of(rows[place]) == gone:
             del rows[place]
     for row in changed:
-        place = bisect_left(rows, _id_of(row), key=_id_of)
-        if place < len(rows) and _id_of(rows[place]) == _id_of(row):
+        place = bisect_left(rows, id_of(row), key=id_of)
+        if place < len(rows) and id_of(rows[place]) == id_of(row):
             rows[place] = row
         else:
             rows.insert(place, row)
     return tuple(rows)
-
-
-def _id_of(row: EndpointRow | ServiceRow | PeerRow) -> str:
-    match row:
-        case EndpointRow():
-            return row.endpoint_id
-        case ServiceRow():
-            return row.service_id
-        case PeerRow():
-            return row.node_id

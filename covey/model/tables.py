@@ -4,6 +4,10 @@ A table is the complete state of one network at one version. A node gets the tab
 tasks are on, and always that of the ingress network.
 """
 
+from hashlib import sha256
+
+from msgspec import msgpack
+
 from covey.model.objects import ClusterVersion, Part, TunnelKey
 from covey.model.specs import PortConfig
 from covey.model.states import Affinity, EndpointMode, EndpointState
@@ -93,3 +97,8 @@ class NetworkTableDelta(Part, frozen=True):
             (self.endpoints_removed, self.services_removed),
         )
         return not any((*changed, *removed, self.peers_removed))
+
+
+def table_digest(table: NetworkTable) -> bytes:
+    """Return a hash of a table's rows. It may differ between releases, which only costs sending the table."""
+    return sha256(msgpack.encode((table.endpoints, table.services, table.peers))).digest()[:16]

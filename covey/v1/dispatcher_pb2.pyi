@@ -72,22 +72,26 @@ class AgentMessage(_message.Message):
     def __init__(self, register: _Optional[_Union[Register, _Mapping]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., status_report: _Optional[_Union[StatusReport, _Mapping]] = ..., tables_applied: _Optional[_Union[TablesApplied, _Mapping]] = ..., description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., audit_answer: _Optional[_Union[AuditAnswer, _Mapping]] = ..., volume_report: _Optional[_Union[_assignments_pb2.VolumeReport, _Mapping]] = ...) -> None: ...
 
 class Register(_message.Message):
-    __slots__ = ("description", "last_seen", "tables")
+    __slots__ = ("description", "last_seen", "tables", "takes_batches")
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
     LAST_SEEN_FIELD_NUMBER: _ClassVar[int]
     TABLES_FIELD_NUMBER: _ClassVar[int]
+    TAKES_BATCHES_FIELD_NUMBER: _ClassVar[int]
     description: _objects_pb2.NodeDescription
     last_seen: _objects_pb2.ClusterVersion
     tables: _containers.RepeatedCompositeFieldContainer[TableVersion]
-    def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., last_seen: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ..., tables: _Optional[_Iterable[_Union[TableVersion, _Mapping]]] = ...) -> None: ...
+    takes_batches: bool
+    def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., last_seen: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ..., tables: _Optional[_Iterable[_Union[TableVersion, _Mapping]]] = ..., takes_batches: _Optional[bool] = ...) -> None: ...
 
 class Heartbeat(_message.Message):
-    __slots__ = ("sent_ns", "clock_offset_ns")
+    __slots__ = ("sent_ns", "clock_offset_ns", "tables")
     SENT_NS_FIELD_NUMBER: _ClassVar[int]
     CLOCK_OFFSET_NS_FIELD_NUMBER: _ClassVar[int]
+    TABLES_FIELD_NUMBER: _ClassVar[int]
     sent_ns: int
     clock_offset_ns: int
-    def __init__(self, sent_ns: _Optional[int] = ..., clock_offset_ns: _Optional[int] = ...) -> None: ...
+    tables: _containers.RepeatedCompositeFieldContainer[TableVersion]
+    def __init__(self, sent_ns: _Optional[int] = ..., clock_offset_ns: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[TableVersion, _Mapping]]] = ...) -> None: ...
 
 class StatusReport(_message.Message):
     __slots__ = ("sequence", "reports")
@@ -104,15 +108,17 @@ class TablesApplied(_message.Message):
     def __init__(self, tables: _Optional[_Iterable[_Union[TableVersion, _Mapping]]] = ...) -> None: ...
 
 class TableVersion(_message.Message):
-    __slots__ = ("network_id", "version")
+    __slots__ = ("network_id", "version", "digest")
     NETWORK_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
     network_id: str
     version: _objects_pb2.ClusterVersion
-    def __init__(self, network_id: _Optional[str] = ..., version: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ...) -> None: ...
+    digest: bytes
+    def __init__(self, network_id: _Optional[str] = ..., version: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ..., digest: _Optional[bytes] = ...) -> None: ...
 
 class ManagerMessage(_message.Message):
-    __slots__ = ("session_started", "status_acknowledged", "assignments", "table", "table_delta", "log_subscription", "redirect", "alive", "membership", "withdrawn", "audit_question", "incoming_call", "named_volumes", "kept_volumes", "clone_refused")
+    __slots__ = ("session_started", "status_acknowledged", "assignments", "table", "table_delta", "log_subscription", "redirect", "alive", "membership", "withdrawn", "audit_question", "incoming_call", "named_volumes", "kept_volumes", "clone_refused", "batch", "pace")
     SESSION_STARTED_FIELD_NUMBER: _ClassVar[int]
     STATUS_ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
     ASSIGNMENTS_FIELD_NUMBER: _ClassVar[int]
@@ -128,6 +134,8 @@ class ManagerMessage(_message.Message):
     NAMED_VOLUMES_FIELD_NUMBER: _ClassVar[int]
     KEPT_VOLUMES_FIELD_NUMBER: _ClassVar[int]
     CLONE_REFUSED_FIELD_NUMBER: _ClassVar[int]
+    BATCH_FIELD_NUMBER: _ClassVar[int]
+    PACE_FIELD_NUMBER: _ClassVar[int]
     session_started: SessionStarted
     status_acknowledged: StatusAcknowledged
     assignments: _assignments_pb2.Assignments
@@ -143,7 +151,23 @@ class ManagerMessage(_message.Message):
     named_volumes: _assignments_pb2.NamedVolumes
     kept_volumes: _assignments_pb2.KeptVolumes
     clone_refused: CloneRefused
-    def __init__(self, session_started: _Optional[_Union[SessionStarted, _Mapping]] = ..., status_acknowledged: _Optional[_Union[StatusAcknowledged, _Mapping]] = ..., assignments: _Optional[_Union[_assignments_pb2.Assignments, _Mapping]] = ..., table: _Optional[_Union[_tables_pb2.NetworkTable, _Mapping]] = ..., table_delta: _Optional[_Union[_tables_pb2.NetworkTableDelta, _Mapping]] = ..., log_subscription: _Optional[_Union[LogSubscription, _Mapping]] = ..., redirect: _Optional[_Union[Redirect, _Mapping]] = ..., alive: _Optional[_Union[Alive, _Mapping]] = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., withdrawn: _Optional[_Union[Withdrawn, _Mapping]] = ..., audit_question: _Optional[_Union[AuditQuestion, _Mapping]] = ..., incoming_call: _Optional[_Union[_incoming_call_pb2.IncomingCall, _Mapping]] = ..., named_volumes: _Optional[_Union[_assignments_pb2.NamedVolumes, _Mapping]] = ..., kept_volumes: _Optional[_Union[_assignments_pb2.KeptVolumes, _Mapping]] = ..., clone_refused: _Optional[_Union[CloneRefused, _Mapping]] = ...) -> None: ...
+    batch: Batch
+    pace: Pace
+    def __init__(self, session_started: _Optional[_Union[SessionStarted, _Mapping]] = ..., status_acknowledged: _Optional[_Union[StatusAcknowledged, _Mapping]] = ..., assignments: _Optional[_Union[_assignments_pb2.Assignments, _Mapping]] = ..., table: _Optional[_Union[_tables_pb2.NetworkTable, _Mapping]] = ..., table_delta: _Optional[_Union[_tables_pb2.NetworkTableDelta, _Mapping]] = ..., log_subscription: _Optional[_Union[LogSubscription, _Mapping]] = ..., redirect: _Optional[_Union[Redirect, _Mapping]] = ..., alive: _Optional[_Union[Alive, _Mapping]] = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., withdrawn: _Optional[_Union[Withdrawn, _Mapping]] = ..., audit_question: _Optional[_Union[AuditQuestion, _Mapping]] = ..., incoming_call: _Optional[_Union[_incoming_call_pb2.IncomingCall, _Mapping]] = ..., named_volumes: _Optional[_Union[_assignments_pb2.NamedVolumes, _Mapping]] = ..., kept_volumes: _Optional[_Union[_assignments_pb2.KeptVolumes, _Mapping]] = ..., clone_refused: _Optional[_Union[CloneRefused, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., pace: _Optional[_Union[Pace, _Mapping]] = ...) -> None: ...
+
+class Batch(_message.Message):
+    __slots__ = ("messages",)
+    MESSAGES_FIELD_NUMBER: _ClassVar[int]
+    messages: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, messages: _Optional[_Iterable[bytes]] = ...) -> None: ...
+
+class Pace(_message.Message):
+    __slots__ = ("heartbeat_period_ms", "reconnect_spread_ms")
+    HEARTBEAT_PERIOD_MS_FIELD_NUMBER: _ClassVar[int]
+    RECONNECT_SPREAD_MS_FIELD_NUMBER: _ClassVar[int]
+    heartbeat_period_ms: int
+    reconnect_spread_ms: int
+    def __init__(self, heartbeat_period_ms: _Optional[int] = ..., reconnect_spread_ms: _Optional[int] = ...) -> None: ...
 
 class CloneRefused(_message.Message):
     __slots__ = ("reason",)

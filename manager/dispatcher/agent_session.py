@@ -22,14 +22,16 @@ class AgentSession:
     """One agent's stream.
 
     `description` and `volumes` are its latest. `version` is that of the assignments it was sent last.
-    Table versions are kept by network: `reported_tables` are those the agent had when it registered (dropped once the
-    session has started), `sent_tables` those it was sent, and `applied_tables` those its kernel and DNS server follow.
+    Table versions are kept by network: `sent_tables` are those it was sent, and `applied_tables` those its kernel and
+    DNS server follow. `outdated_tables` have changed since they were sent; `turn` is its place among those that wait.
     """
 
     id: str
     node_id: str
     host: NodeHost
     description: NodeDescription
+    takes_batches: bool = False
+    is_backlogged: bool = False
     volumes: VolumeReport | None = None
     updated_at_ms: int = 0
     version: ClusterVersion = _NEVER
@@ -37,22 +39,12 @@ class AgentSession:
     kept_volumes: KeptVolumes | None = None  # as it was told
     sent_tables: dict[str, ClusterVersion] = field(default_factory=dict[str, ClusterVersion])
     applied_tables: dict[str, ClusterVersion] = field(default_factory=dict[str, ClusterVersion])
-    # Until it has started.
-    reported_tables: dict[str, ClusterVersion] = field(default_factory=dict[str, ClusterVersion])
+    outdated_tables: set[str] = field(default_factory=set[str])
+    turn: int | None = None
     unacknowledged: list[int] = field(default_factory=list[int])
-
-    @property
-    def networks(self) -> set[str]:
-        """The ids of the networks that the node's tasks are on."""
-        return {network.id for network in self.assigned.networks}
+    acknowledged_at_once: int = 0  # the last report whose acknowledgement did not wait for another message
+    paced_for: int = 0  # the size of the cluster, as it was told by `SendPace`
 
     def applied_version(self, network_id: str) -> ClusterVersion:
         """Return which version of a network's table the node follows."""
         return self.applied_tables.get(network_id, _NEVER)
-
-    def assign(self, assigned: AssignmentSet) -> None:
-        """Record what the node is told to run, and forget the tables of networks that it leaves."""
-        self.assigned = assigned
-        for network_id in self.sent_tables.keys() - self.networks:
-            del self.sent_tables[network_id]
-            self.applied_tables.pop(network_id, None)

@@ -18,9 +18,5 @@ class AppliedVersions:
 
 def applied_versions(sessions: Sessions, network_id: str) -> AppliedVersions:
     """Read them from the dispatcher's state machine."""
-    table = sessions.tables.get(network_id)
-    connected = frozenset(
-        node_id for node_id in sessions.by_node if sessions.session_id_of(node_id) is not None
-    )
-    newest = table.version if table is not None else None
-    return AppliedVersions(newest, sessions.applied_on_nodes(network_id), connected)
+    newest = sessions.delivery.version_of(network_id)
+    return AppliedVersions(newest, sessions.applied_on_nodes(network_id), frozenset(sessions.by_node))

@@ -2,7 +2,8 @@
 
 Tasks are sent without what only managers use, like `meta`. Of their status only the state is sent, so that an agent
 that lost its disk knows which tasks have already run. A change of the status alone makes no delta, as it comes from the
-agent itself. A task that lingers is sent as one that is to run, so agents of every release let it.
+agent itself. Endpoints are sent without their state, which agents take from the tables. A task that lingers is
+sent as one that is to run, so agents of every release let it.
 """
 
 from collections.abc import Mapping
@@ -27,11 +28,11 @@ from covey.model.objects import (
     Timeline,
 )
 from covey.model.specs import NodeSpec
-from covey.model.states import SilenceState, TaskState, UpdateOrder
+from covey.model.states import EndpointState, SilenceState, TaskState, UpdateOrder
 from manager.allocator.ports import with_numbers
 from manager.store.view import BY_NODE, BY_TASK, View
 
-T = TypeVar("T", Task, Revision, Network, Endpoint, Node)
+T = TypeVar("T", Revision, Network)
 
 _NO_META = Meta()
 _NO_STATUS = TaskStatus()
@@ -81,7 +82,9 @@ def assignment_set(view: View, node_id: str) -> AssignmentSet:
         tasks=tuple(tasks),
         revisions=_without_meta(revisions),
         networks=_without_meta(networks),
-        endpoints=_without_meta(endpoints),
+        endpoints=tuple(
+            replace(endpoints[id], meta=_NO_META, state=EndpointState.JOINING) for id in sorted(endpoints)
+        ),
         nodes=_for_templates(view.get(Node, node_id)),
     )
 

@@ -1,5 +1,7 @@
-"""Which nodes and networks a commit affects, so that only those are sent something."""
+"""Which nodes, and which rows of tables, a commit affects, so that only those are built and sent again."""
 
+from collections import defaultdict
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from msgspec.structs import replace
@@ -13,11 +15,20 @@ from manager.store.view import BY_NETWORK, BY_NODE, BY_TASK, View
 
 
 @dataclass(slots=True)
+class DirtyRows:
+    """The ids of the endpoints and services whose rows in a table may have changed. With `whole`, any may have."""
+
+    endpoints: set[str] = field(default_factory=set[str])
+    services: set[str] = field(default_factory=set[str])
+    whole: bool = False
+
+
+@dataclass(slots=True)
 class DirtySet:
-    """The nodes whose assignments, and the networks whose tables, may have changed since they were sent."""
+    """The nodes whose assignments, and by network the rows, that may have changed since they were built."""
 
     nodes: set[str] = field(default_factory=set[str])
-    networks: set[str] = field(default_factory=set[str])
+    networks: defaultdict[str, DirtyRows] = field(default_factory=lambda: defaultdict(DirtyRows))
 
     def __bool__(self) -> bool:
         return bool(self.nodes or self.networks)
@@ -25,34 +36,54 @@ class DirtySet:
     def add(self, view: View, commit: Commit) -> None:
         """Add what a commit affects. It has been applied to `view`."""
         for change in commit.changes:
-            if awaits_health(change.before) != awaits_health(change.after) and _has_hostname(view, change):
-                self.networks.update(e.network_id for e in view.find(Endpoint, BY_TASK, change.id))
-            for item in (change.before, change.after):
-                match item:
-                    case Task(node_id=node_id) if node_id and not _is_own_report(change):
-                        self.nodes.add(node_id)
-                    case Endpoint():
-                        self.nodes.add(item.node_id)
-                        self.networks.add(item.network_id)
-                    case Network():
-                        self.networks.add(item.id)
-                        self.nodes.update(e.node_id for e in view.find(Endpoint, BY_NETWORK, item.id))
-                    case Service():
-                        self.networks.update(_networks_of(view, item))
-                    case Revision():  # its service may be gone from the view, which may be ahead of the commit
-                        self.networks.update(attachment.target for attachment in item.spec.task.networks)
-                    case Node() if _visible_to_others(change.before) != _visible_to_others(change.after):
-                        self.nodes.add(item.id)
-                        self.networks.update(e.network_id for e in view.find(Endpoint, BY_NODE, item.id))
-                    case Cluster() if _key_generation(change.before) != _key_generation(change.after):
-                        self.networks.update(
-                            each.id
-                            for each in view.all(Network)
-                            if network_options.encrypted(each.spec.options)
-                        )
-                    case _:
-                        pass
+            match change.after or change.before:
+                case Task():
+                    self._add_task(view, change)
+                case Endpoint():
+                    self._add_endpoint(change)
+                case Network(id=id):
+                    self.networks[id].whole = True
+                    self.nodes.update(e.node_id for e in view.find(Endpoint, BY_NETWORK, id))
+                case Service() | Revision():
+                    self._add_service(view, change)
+                case Node(id=id) if _visible_to_others(change.before) != _visible_to_others(change.after):
+                    self.nodes.add(id)
+                    self._add_rows(view.find(Endpoint, BY_NODE, id))
+                case Cluster() if _key_generation(change.before) != _key_generation(change.after):
+                    for each in view.all(Network):
+                        if network_options.encrypted(each.spec.options):
+                            self.networks[each.id].whole = True
+                case _:
+                    pass
         self.nodes.discard("")
+
+    def _add_rows(self, endpoints: Iterable[Endpoint]) -> None:
+        for each in endpoints:
+            self.networks[each.network_id].endpoints.add(each.id)
+
+    def _add_task(self, view: View, change: Change) -> None:
+        if not _is_own_report(change):
+            self.nodes.update(
+                each.node_id for each in (change.before, change.after) if isinstance(each, Task)
+            )
+        if awaits_health(change.before) != awaits_health(change.after) and _has_hostname(view, change):
+            self._add_rows(view.find(Endpoint, BY_TASK, change.id))
+
+    def _add_endpoint(self, change: Change) -> None:
+        versions = [each for each in (change.before, change.after) if isinstance(each, Endpoint)]
+        self._add_rows(versions)
+        before, after = versions[0], versions[-1]
+        if before is after or replace(before, state=after.state, meta=after.meta) != after:
+            self.nodes.update((before.node_id, after.node_id))  # assignments do not have the state
+
+    def _add_service(self, view: View, change: Change) -> None:
+        for item in (change.before, change.after):
+            if isinstance(item, Service):
+                for network_id in _networks_of(view, item):
+                    self.networks[network_id].services.add(item.id)
+            elif isinstance(item, Revision):  # its service may be gone from the view, which may be ahead
+                for attachment in item.spec.task.networks:
+                    self.networks[attachment.target].services.add(item.service_id)
 
 
 def _is_own_report(change: Change) -> bool:

@@ -10,6 +10,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import TypeVar
 
@@ -22,6 +23,7 @@ from covey.v1.dispatcher_pb2 import (
     CloneRefused,
     ManagerMessage,
     Membership,
+    Pace,
     Redirect,
     SessionStarted,
     StatusAcknowledged,
@@ -33,14 +35,18 @@ from manager.dispatcher.encoding import Encoder
 from manager.dispatcher.events import (
     AcknowledgeStatuses,
     AnswerHeartbeat,
+    BacklogChanged,
     CommitApplied,
     Effect,
     EndSession,
     Event,
+    LoopLagged,
     ManagersChanged,
     RefuseClone,
+    Registered,
     SendKeptVolumes,
     SendMembership,
+    SendPace,
     SendUpdate,
     SendWithdrawn,
     StartSession,
@@ -57,14 +63,17 @@ from manager.dispatcher.node_writes import (
     write_statuses,
     write_volumes,
 )
+from manager.dispatcher.send_queue import SendQueue
 from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
 from manager.store.store import Store
+from manager.store.transaction import Commit
 from manager.store.watch_queue import Lagged
 from manager.timeline import AssignmentTimes
 
-SESSION_QUEUE_MESSAGES_MAX = 10_000
 DISPATCHER_EVENTS_MAX = 20_000  # waiting to be handled; above this, managers stop reading from agents
+REGISTRATIONS_PER_TURN = 32  # further agents wait, and cost nothing if they give up
+LAG_SHARE = 10  # a turn that takes longer than this part of the heartbeat period counts as lag
 YIELD_AFTER_MS = 20  # work that takes longer lets other work run in between
 VOLUMES_COMPARED_MAX = 2_000  # with the store at a time, unless one node has more
 COMMIT_RETRY_MS = 100  # after a transaction failed for another reason than a conflict; then doubled
@@ -72,35 +81,6 @@ COMMIT_RETRY_MS_MAX = 5_000
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
-
-
-class SendQueue:
-    """The messages that one session's stream has yet to send. It is bounded, so that a stuck agent costs little."""
-
-    def __init__(self) -> None:
-        self._queue: asyncio.Queue[ManagerMessage | None] = asyncio.Queue()
-        self._ended = False
-        self.reason = ""
-
-    def put(self, message: ManagerMessage) -> None:
-        """Queue a message. Ends the stream if the agent is too far behind."""
-        if self._ended:
-            return
-        if self._queue.qsize() >= SESSION_QUEUE_MESSAGES_MAX:
-            self._queue = asyncio.Queue()  # its reader is busy sending, or it would not be full
-            self.end(f"the agent is {SESSION_QUEUE_MESSAGES_MAX} messages behind; it must register again")
-        else:
-            self._queue.put_nowait(message)
-
-    def end(self, reason: str) -> None:
-        """End the stream once the queued messages have been sent. The first reason counts."""
-        if not self._ended:
-            self._ended, self.reason = True, reason
-            self._queue.put_nowait(None)
-
-    async def next(self) -> ManagerMessage | None:
-        """Wait for the next message; None means the stream is to end."""
-        return await self._queue.get()
 
 
 class PendingWrites:
@@ -178,6 +158,9 @@ class Dispatcher:
         self._managers = managers
         self._vxlan_port = vxlan_port
         self._events: asyncio.Queue[Event] = asyncio.Queue()
+        self._first_posted_ms = 0  # of the events in the queue
+        self._admission = asyncio.Semaphore(REGISTRATIONS_PER_TURN)
+        self._turn_ended = asyncio.Event()
         self._writes = PendingWrites()
         self._queues: dict[str, SendQueue] = {}
         self._encoder = Encoder()
@@ -187,9 +170,17 @@ class Dispatcher:
         self.core = Sessions(store, managers())
 
     def open(self, session_id: str) -> SendQueue:
-        """Create the queue of a new session. The caller posts its `Registered` event."""
-        self._queues[session_id] = queue = SendQueue()
+        """Create the queue of a new session. The caller passes its first event to `register`."""
+        queue = SendQueue(lambda is_backlogged: self.post(BacklogChanged(session_id, is_backlogged)))
+        self._queues[session_id] = queue
         return queue
+
+    async def register(self, event: Registered) -> None:
+        """Wait for a new session's turn, and queue its event. So the sessions that exist are served meanwhile."""
+        self._queues[event.session_id].takes_batches = event.takes_batches
+        async with self._admission:
+            self.post(event)
+            await self._turn_ended.wait()
 
     def close(self, session_id: str) -> None:
         """Delete the queue of a session whose stream has ended."""
@@ -197,6 +188,8 @@ class Dispatcher:
 
     def post(self, event: Event) -> None:
         """Queue an event for the state machine."""
+        if self._events.empty():
+            self._first_posted_ms = now_ms()
         self._events.put_nowait(event)
 
     async def wait_for_room(self) -> None:
@@ -209,7 +202,7 @@ class Dispatcher:
         session_id = self.session_id_of(node_id)
         if session_id is None:
             return False
-        self._send(session_id, message)
+        self._send(session_id, message.SerializeToString())
         return True
 
     def session_id_of(self, node_id: str) -> str | None:
@@ -237,19 +230,22 @@ class Dispatcher:
     def redirect_agents(self, redirect: Redirect) -> None:
         """End every session, as this manager no longer leads. Agents keep what was not acknowledged."""
         for queue in self._queues.values():
-            queue.put(ManagerMessage(redirect=redirect))
+            queue.put(ManagerMessage(redirect=redirect).SerializeToString())
             queue.end("")
 
     async def _follow_store(self) -> None:
         while True:
             try:
                 async for commit in self._watch:
-                    self._times.observe(commit, time.time_ns())
-                    self.post(CommitApplied(commit))
+                    self._post_commit(commit)
                 return
             except Lagged as error:
                 log.warning("all agents must register again: %s", error)
                 self._restart_sessions()
+
+    def _post_commit(self, commit: Commit) -> None:
+        self._times.observe(commit, time.time_ns())
+        self.post(CommitApplied(commit))
 
     def _restart_sessions(self) -> None:
         """Read the store again. It is no longer known what agents were sent, so all of them get everything again."""
@@ -261,31 +257,52 @@ class Dispatcher:
         self.core = Sessions(self._store, self._managers())
 
     async def _drive(self) -> None:
+        ticked_ms = now_ms()
         while True:
-            try:
-                async with asyncio.timeout(self._wait_s()):
-                    self._step(await self._events.get())
-            except TimeoutError:
-                pass
-            begun_s = time.monotonic()
-            while not self._events.empty():
-                self._step(self._events.get_nowait())
-                if time.monotonic() - begun_s > YIELD_AFTER_MS / 1000:
-                    await asyncio.sleep(0)
-                    begun_s = time.monotonic()
+            idle_ms = await self._wait_for_work()
+            await self._step_events()
             if (managers := self._managers()) != self.core.managers:
                 self._step(ManagersChanged(managers))
-            if self.core.flush_at_ms is not None:
-                await asyncio.sleep(0)  # what is sent then takes as long again
-            self._step(Tick(now_ms()))
-            self._encoder.forget(now_ms())
+            before_ms, ticked_ms = ticked_ms, now_ms()
+            lag_ms = ticked_ms - before_ms - idle_ms - self.core.liveness.period_ms // LAG_SHARE
+            if lag_ms > 0:
+                self._step(LoopLagged(lag_ms))
+            self._step(Tick(ticked_ms))
+            self._encoder.forget(ticked_ms)
+            self._turn_ended.set()
+            self._turn_ended.clear()
 
-    def _wait_s(self) -> float:
-        """Return how long the state machine needs no `Tick`. Changes of the managers reach agents at most that late."""
-        wait_ms = self.core.liveness.period_ms / 2
-        if (due_ms := self.core.flush_at_ms) is not None:
-            wait_ms = min(wait_ms, due_ms - now_ms())
-        return max(0.0, wait_ms / 1000)
+    async def _wait_for_work(self) -> int:
+        """Wait for an event or for the time of a `Tick`. Returns for how many milliseconds there was nothing to do.
+
+        Changes of the managers reach agents half a period late at most.
+        """
+        begun_ms = now_ms()
+        due_ms = begun_ms + self.core.liveness.period_ms // 2
+        if (flush_at_ms := self.core.flush_at_ms) is not None:
+            due_ms = min(due_ms, flush_at_ms)
+        if due_ms <= begun_ms or not self._events.empty():
+            await asyncio.sleep(0)
+            return 0
+        with suppress(TimeoutError):
+            async with asyncio.timeout((due_ms - begun_ms) / 1000):
+                event = await self._events.get()
+                due_ms = min(due_ms, self._first_posted_ms)
+                self._step(event)
+        return due_ms - begun_ms
+
+    async def _step_events(self) -> None:
+        """Pass on all events, and in the end all commits: then the state machine need not rebuild whole tables."""
+        begun_s = time.monotonic()
+        while not self._events.empty():
+            self._step(self._events.get_nowait())
+            if time.monotonic() - begun_s > YIELD_AFTER_MS / 1000:
+                await asyncio.sleep(0)
+                begun_s = time.monotonic()
+        with suppress(Lagged):  # `_follow_store` gets it, too
+            for commit in self._watch.take():
+                self._post_commit(commit)
+                self._step(self._events.get_nowait())
 
     def _step(self, event: Event | Tick) -> None:
         if self._store.leader_status.term != self._term:
@@ -301,8 +318,13 @@ class Dispatcher:
                 log.info("session %s ends: %s", session_id, reason)
                 if (queue := self._queues.get(session_id)) is not None:
                     queue.end(reason)
+            case SendUpdate(session_id, message):
+                self._send(session_id, self._encoder.encode(message))
+            case SendKeptVolumes(session_id, volumes, can_wait):
+                self._send(session_id, self._encoder.encode(volumes), can_wait=can_wait)
             case _:
-                self._send(effect.session_id, self._message(effect))
+                can_wait = isinstance(effect, AcknowledgeStatuses) and effect.can_wait
+                self._send(effect.session_id, self._message(effect).SerializeToString(), can_wait=can_wait)
 
     def _message(
         self,
@@ -312,8 +334,7 @@ class Dispatcher:
         | SendMembership
         | SendWithdrawn
         | AcknowledgeStatuses
-        | SendKeptVolumes
-        | SendUpdate,
+        | SendPace,
     ) -> ManagerMessage:
         match effect:
             case StartSession(session_id, period_ms, version, managers):
@@ -339,12 +360,12 @@ class Dispatcher:
                 return ManagerMessage(withdrawn=Withdrawn(task_ids=task_ids))
             case AcknowledgeStatuses(_, sequence):
                 return ManagerMessage(status_acknowledged=StatusAcknowledged(sequence=sequence))
-            case SendUpdate(_, message) | SendKeptVolumes(_, message):
-                return self._encoder.encode(message, now_ms())
+            case SendPace(_, period_ms, spread_ms):
+                return ManagerMessage(pace=Pace(heartbeat_period_ms=period_ms, reconnect_spread_ms=spread_ms))
 
-    def _send(self, session_id: str, message: ManagerMessage) -> None:
+    def _send(self, session_id: str, encoded: bytes, *, can_wait: bool = False) -> None:
         if (queue := self._queues.get(session_id)) is not None:
-            queue.put(message)
+            queue.put(encoded, can_wait=can_wait)
 
     async def _write(self) -> None:
         """Commit the pending writes, and tell the state machine which reports can be acknowledged."""

@@ -105,9 +105,9 @@ class DispatcherServer:
             if reader.done():
                 reader.result()
         finally:
+            reader.cancel()
             dispatcher.post(SessionClosed(session_id))
             dispatcher.close(session_id)
-            reader.cancel()
             with contextlib.suppress(asyncio.CancelledError):
                 await reader
 
@@ -129,14 +129,18 @@ async def _read(
             rule = "a session must start with `register`, which can be sent only once"
             raise PeerFault(f"node {caller.node_id} sent {message.WhichOneof('kind')}: {rule}")
         registered = True
-        dispatcher.post(event)
+        if isinstance(event, Registered):
+            await dispatcher.register(event)
+        else:
+            dispatcher.post(event)
         await dispatcher.wait_for_room()
 
 
 def _event(message: AgentMessage, session_id: str, caller: Caller) -> Event:
     match message.WhichOneof("kind"):
         case "heartbeat":
-            return HeartbeatReceived(session_id, message.heartbeat.sent_ns, message.heartbeat.clock_offset_ns)
+            beat = message.heartbeat
+            return HeartbeatReceived(session_id, beat.sent_ns, beat.clock_offset_ns, _versions(beat.tables))
         case "status_report":
             report = message.status_report
             if len(report.reports) > limits.status_report_tasks_max:
@@ -160,6 +164,8 @@ def _event(message: AgentMessage, session_id: str, caller: Caller) -> Event:
                 _described(message.register.description, caller),
                 from_message(message.register.last_seen, ClusterVersion),
                 _versions(message.register.tables),
+                tuple((table.network_id, table.digest) for table in message.register.tables),
+                message.register.takes_batches,
             )
         case kind:
             raise PeerFault(

@@ -1,68 +1,121 @@
-"""Encodes what is sent to agents. A table or its delta is encoded once for all the nodes that get it.
+"""Encodes what is sent to agents. Each row of a table is encoded once for all the nodes that get it.
 
-When the leader changes, all nodes of a network ask for its table at once. Encoding a table of 10,000 rows takes 65 ms.
-Doing that for each of a hundred nodes would keep the leader from everything else for seconds. The same goes for the
-volumes that services name.
+Nodes get tables and deltas of many different versions, but these share their rows. Encoding a row takes a hundred times
+as long as copying it. So a message is joined from encoded rows, which protobuf allows: the encoding of a message is that
+of its fields, one after another (https://protobuf.dev/programming-guides/encoding/). The volumes that services name
+are encoded once, too.
 """
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
+from functools import cache
+
+from google.protobuf.message import Message
 
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes
-from covey.model.tables import NetworkTable, NetworkTableDelta
+from covey.model.objects import ClusterVersion
+from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, PeerRow, ServiceRow
 from covey.v1 import assignments_pb2, tables_pb2
 from covey.v1.dispatcher_pb2 import ManagerMessage
 from covey.wire.codec import to_message
 
-ENCODED_TABLE_KEPT_MS = 10_000  # how long an encoded table is cached after it was last sent
+ENCODED_KEPT_MS = 30_000  # then all is encoded anew, so that rows which have been replaced are freed
 
+_Row = EndpointRow | ServiceRow | PeerRow
 _Shared = NetworkTable | NetworkTableDelta | NamedVolumes
-
-
-@dataclass(slots=True)
-class _Encoded:
-    table: _Shared
-    message: ManagerMessage
-    used_ms: int
+_LENGTH_DELIMITED = 2  # protobuf's wire type of messages
 
 
 @dataclass(slots=True)
 class Encoder:
-    """Encodes messages, and keeps those of tables for a while. Callers must not change the messages they get.
+    """Encodes messages, and keeps what several nodes get for a while.
 
-    `kept` is keyed by the network's id (empty for volumes) and whether the message is a whole table.
+    `rows` are keyed by the identity of the row, which `_alive` keeps from being reused. `last` has the last message of
+    each network (empty for volumes) and kind.
     """
 
-    kept: dict[tuple[str, bool], _Encoded] = field(default_factory=dict[tuple[str, bool], _Encoded])
+    rows: dict[int, bytes] = field(default_factory=dict[int, bytes])
+    last: dict[tuple[str, type], tuple[_Shared, bytes]] = field(
+        default_factory=dict[tuple[str, type], tuple[_Shared, bytes]]
+    )
+    _alive: list[_Row] = field(default_factory=list[_Row])
+    _cleared_ms: int = 0
 
-    def encode(self, message: Assignments | KeptVolumes | _Shared, now_ms: int) -> ManagerMessage:
-        """Return the gRPC message for `message`. The same table gives the same object."""
-        match message:
-            case Assignments():
-                return ManagerMessage(assignments=to_message(message, assignments_pb2.Assignments))
-            case KeptVolumes():
-                return ManagerMessage(kept_volumes=to_message(message, assignments_pb2.KeptVolumes))
-            case NamedVolumes():
-                return self._shared(("", message.full), message, now_ms)
-            case NetworkTable() | NetworkTableDelta():
-                return self._shared((message.network_id, isinstance(message, NetworkTable)), message, now_ms)
-
-    def _shared(self, key: tuple[str, bool], message: _Shared, now_ms: int) -> ManagerMessage:
-        known = self.kept.get(key)
-        if known is None or known.table is not message:
-            known = self.kept[key] = _Encoded(message, _encode_table(message), now_ms)
-        known.used_ms = now_ms
-        return known.message
+    def encode(self, message: Assignments | KeptVolumes | _Shared) -> bytes:
+        """Return the encoded `ManagerMessage` for `message`."""
+        if isinstance(message, Assignments):
+            assignments = to_message(message, assignments_pb2.Assignments)
+            return _field(ManagerMessage, "assignments", assignments.SerializeToString())
+        if isinstance(message, KeptVolumes):
+            kept = to_message(message, assignments_pb2.KeptVolumes)
+            return _field(ManagerMessage, "kept_volumes", kept.SerializeToString())
+        key = "" if isinstance(message, NamedVolumes) else message.network_id, type(message)
+        known = self.last.get(key)
+        if known is None or known[0] is not message:
+            known = self.last[key] = message, self._shared(message)
+        return known[1]
 
     def forget(self, now_ms: int) -> None:
-        """Delete the messages that were not used lately. Each takes as much memory as its table."""
-        stale_ms = now_ms - ENCODED_TABLE_KEPT_MS
-        for key in [key for key, encoded in self.kept.items() if encoded.used_ms < stale_ms]:
-            del self.kept[key]
+        """Delete what is kept, if it is time to."""
+        if now_ms - self._cleared_ms > ENCODED_KEPT_MS:
+            self.rows, self.last, self._alive, self._cleared_ms = {}, {}, [], now_ms
+
+    def _shared(self, message: _Shared) -> bytes:
+        if isinstance(message, NamedVolumes):
+            named = to_message(message, assignments_pb2.NamedVolumes)
+            return _field(ManagerMessage, "named_volumes", named.SerializeToString())
+        head: Message
+        if isinstance(message, NetworkTable):
+            name = "table"
+            head = tables_pb2.NetworkTable(network_id=message.network_id, version=_version(message.version))
+        else:
+            name = "table_delta"
+            head = tables_pb2.NetworkTableDelta(
+                network_id=message.network_id,
+                applies_to=_version(message.applies_to),
+                version=_version(message.version),
+                endpoints_removed=message.endpoints_removed,
+                services_removed=message.services_removed,
+                peers_removed=message.peers_removed,
+            )
+        parts = (
+            head.SerializeToString(),
+            self._rows(_tag(type(head), "endpoints"), message.endpoints, tables_pb2.EndpointRow),
+            self._rows(_tag(type(head), "services"), message.services, tables_pb2.ServiceRow),
+            self._rows(_tag(type(head), "peers"), message.peers, tables_pb2.PeerRow),
+        )
+        return _field(ManagerMessage, name, b"".join(parts))
+
+    def _rows(self, tag: bytes, rows: Sequence[_Row], message_type: type[Message]) -> bytes:
+        """Encode a repeated field."""
+        known = self.rows.get
+        return tag.join([b"", *[known(id(row)) or self._row(row, message_type) for row in rows]])
+
+    def _row(self, row: _Row, message_type: type[Message]) -> bytes:
+        encoded = to_message(row, message_type).SerializeToString()
+        self._alive.append(row)
+        self.rows[id(row)] = with_length = _varint(len(encoded)) + encoded
+        return with_length
 
 
-def _encode_table(message: _Shared) -> ManagerMessage:
-    if isinstance(message, NamedVolumes):
-        return ManagerMessage(named_volumes=to_message(message, assignments_pb2.NamedVolumes))
-    if isinstance(message, NetworkTable):
-        return ManagerMessage(table=to_message(message, tables_pb2.NetworkTable))
-    return ManagerMessage(table_delta=to_message(message, tables_pb2.NetworkTableDelta))
+def _version(version: ClusterVersion) -> dict[str, int]:
+    return {"epoch": version.epoch, "index": version.index}
+
+
+def _field(owner: type[Message], name: str, encoded: bytes) -> bytes:
+    """Encode a field whose value is an encoded message."""
+    return _tag(owner, name) + _varint(len(encoded)) + encoded
+
+
+@cache
+def _tag(owner: type[Message], name: str) -> bytes:
+    return _varint(owner.DESCRIPTOR.fields_by_name[name].number << 3 | _LENGTH_DELIMITED)
+
+
+def _varint(number: int) -> bytes:
+    """Encode a number in groups of seven bits, the lowest first."""
+    encoded = bytearray()
+    while number > 0x7F:
+        encoded.append(number & 0x7F | 0x80)
+        number >>= 7
+    return bytes(encoded) + bytes((number,))

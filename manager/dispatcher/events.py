@@ -14,7 +14,10 @@ from manager.store.transaction import Commit
 
 @dataclass(frozen=True, slots=True)
 class Registered:
-    """An agent opened a session. `last_seen` is the newest version it has seen; `tables` are the versions it has."""
+    """An agent opened a session. `last_seen` is the newest version it has seen; `tables` are the versions it has.
+
+    Agents of earlier releases send no `digests` of these tables, and take no batches.
+    """
 
     session_id: str
     node_id: str
@@ -22,6 +25,8 @@ class Registered:
     description: NodeDescription
     last_seen: ClusterVersion
     tables: tuple[tuple[str, ClusterVersion], ...] = ()
+    digests: tuple[tuple[str, bytes], ...] = ()
+    takes_batches: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,11 +38,27 @@ class SessionClosed:
 
 @dataclass(frozen=True, slots=True)
 class HeartbeatReceived:
-    """An agent sent a heartbeat."""
+    """An agent sent a heartbeat. `versions` are as in `TableVersionsApplied`."""
 
     session_id: str
     sent_ns: int = 0
     clock_offset_ns: int = 0
+    versions: tuple[tuple[str, ClusterVersion], ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class BacklogChanged:
+    """A session's stream has much left to send, or has caught up."""
+
+    session_id: str
+    is_backlogged: bool
+
+
+@dataclass(frozen=True, slots=True)
+class LoopLagged:
+    """Since the last `Tick`, this manager was too busy for so long to take what agents sent."""
+
+    lag_ms: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,6 +127,8 @@ Event = (
     Registered
     | SessionClosed
     | HeartbeatReceived
+    | BacklogChanged
+    | LoopLagged
     | StatusesReported
     | StatusesWritten
     | TableVersionsApplied
@@ -137,6 +160,15 @@ class AnswerHeartbeat:
 
 
 @dataclass(frozen=True, slots=True)
+class SendPace:
+    """Tell an agent how to spare the leader of a large cluster."""
+
+    session_id: str
+    heartbeat_period_ms: int
+    reconnect_spread_ms: int
+
+
+@dataclass(frozen=True, slots=True)
 class SendMembership:
     """Tell an agent its node's role, the addresses of the managers, and the roots to trust."""
 
@@ -156,10 +188,11 @@ class SendUpdate:
 
 @dataclass(frozen=True, slots=True)
 class SendKeptVolumes:
-    """Tell an agent which volumes no prune may remove."""
+    """Tell an agent which volumes no prune may remove. If that `can_wait`, it goes with the next message."""
 
     session_id: str
     message: NamedVolumes | KeptVolumes
+    can_wait: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,10 +205,11 @@ class SendWithdrawn:
 
 @dataclass(frozen=True, slots=True)
 class AcknowledgeStatuses:
-    """Tell an agent that its status reports up to `sequence` are committed."""
+    """Tell an agent that its status reports up to `sequence` are committed. `can_wait`: with the next message."""
 
     session_id: str
     sequence: int
+    can_wait: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -234,6 +268,7 @@ class WriteVolumes:
 Effect = (
     StartSession
     | AnswerHeartbeat
+    | SendPace
     | SendMembership
     | SendUpdate
     | SendKeptVolumes

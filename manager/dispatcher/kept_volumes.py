@@ -34,7 +34,7 @@ class VolumeKeeping:
             yield SendKeptVolumes(session.id, self._whole)
 
     def committed(self, commit: Commit, sessions: Mapping[str, AgentSession]) -> Iterator[SendKeptVolumes]:
-        """Send what a commit has changed. `sessions` are by their ids."""
+        """Send what a commit has changed. `sessions` are by node id."""
         nodes, changed = set[str](), list[VolumeSources]()
         for change in commit.changes:
             match change.after or change.before:
@@ -48,12 +48,11 @@ class VolumeKeeping:
                         )
                 case _:
                     pass
+        for session in filter(_is_told, map(sessions.__getitem__, sorted(nodes & sessions.keys()))):
+            yield from self._send_own(session)
         message = NamedVolumes(services=tuple(changed))
-        for session in filter(_is_told, sessions.values()) if nodes or changed else ():
-            if session.node_id in nodes:
-                yield from self._send_own(session)
-            if changed:
-                yield SendKeptVolumes(session.id, message)
+        for session in filter(_is_told, sessions.values()) if changed else ():
+            yield SendKeptVolumes(session.id, message, can_wait=bool(session.paced_for))
 
     def _follow_service(self, service_id: str) -> Iterable[VolumeSources]:
         now = _sources(self._view, service_id)

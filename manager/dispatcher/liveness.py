@@ -1,8 +1,9 @@
 """Finds nodes that are down because their heartbeats stopped.
 
 Every message of an agent counts as a heartbeat, and moves the node's deadline. A node whose deadline passes is marked
-down. If this manager itself stalled, it heard nobody meanwhile: it then moves all deadlines by the length of the stall.
-(Docker Swarm marks nodes down by mistake when a manager is under load.)
+down. If this manager itself stalled or lagged, it heard nobody meanwhile: it then moves all deadlines by that time.
+(Docker Swarm marks nodes down by mistake when a manager is under load.) And for as long as a new leader's nodes keep
+coming back, it waits for the others.
 """
 
 from collections.abc import Sequence
@@ -10,6 +11,7 @@ from dataclasses import dataclass, field
 
 from covey import limits
 from covey.statemachine import StateMachine, Tick
+from manager.dispatcher.events import LoopLagged
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,13 +51,20 @@ class MarkDown:
 
 @dataclass(slots=True)
 class Liveness:
-    """A deadline for each node that is up. All deadlines are later than `now_ms`."""
+    """A deadline for each node that is up. All deadlines are later than `now_ms`.
+
+    `expected` are the nodes that have not come back yet; none of them is down before `expected_until_ms`.
+    """
 
     period_ms: int = limits.heartbeat_period_ms
     now_ms: int = 0
     deadline_ms: dict[str, int] = field(default_factory=dict[str, int])
     heard_ms: dict[str, int] = field(default_factory=dict[str, int])
     was_late_ms: dict[str, int] = field(default_factory=dict[str, int])  # when a node was heard after a gap
+    expected: set[str] = field(default_factory=set[str])
+    expected_until_ms: int = 0
+    _lag_ms: int = 0  # since the last tick
+    _earliest_ms: int = 0  # no deadline is earlier, so most ticks look at none
 
     @property
     def grace_ms(self) -> int:
@@ -63,7 +72,7 @@ class Liveness:
         return self.period_ms * limits.heartbeat_grace_periods
 
     def step(
-        self, event: NodeHeard | NodeExpected | ConnectionClosed | NodeForgotten | Tick
+        self, event: NodeHeard | NodeExpected | ConnectionClosed | NodeForgotten | LoopLagged | Tick
     ) -> Sequence[MarkDown]:
         """Process one event. Returns the nodes whose deadline has passed, ordered by id."""
         match event:
@@ -71,21 +80,32 @@ class Liveness:
                 if node_id in self.deadline_ms and self._is_late(node_id):
                     self.was_late_ms[node_id] = self.now_ms
                 self.heard_ms[node_id] = self.now_ms
-                self.deadline_ms[node_id] = self.now_ms + self.grace_ms
+                self._set_deadline(node_id, self.grace_ms)
+                if node_id in self.expected:
+                    self.expected.remove(node_id)
+                    self.expected_until_ms = self.now_ms + 2 * reconnect_spread_ms(len(self.deadline_ms))
             case NodeExpected(node_id):
                 # Agents that lost their manager may first try one that is down, and come back with backoff.
                 attempt_ms = limits.manager_answer_ms + limits.search_pause_ms_max
-                self.deadline_ms[node_id] = self.now_ms + self.grace_ms + 2 * attempt_ms
+                self._set_deadline(node_id, self.grace_ms + 2 * attempt_ms)
+                self.expected.add(node_id)
             case ConnectionClosed(node_id):
                 # Only a host that is up closes a connection; one without power or link just stops sending.
-                self.deadline_ms[node_id] = self.now_ms + max(self.grace_ms, limits.agent_restart_grace_ms)
+                self._set_deadline(node_id, max(self.grace_ms, limits.agent_restart_grace_ms))
             case NodeForgotten(node_id):
                 self.deadline_ms.pop(node_id, None)
                 self.heard_ms.pop(node_id, None)
                 self.was_late_ms.pop(node_id, None)
+                self.expected.discard(node_id)
+            case LoopLagged(lag_ms):
+                self._lag_ms += lag_ms
             case Tick(now_ms):
                 return self._expire(now_ms)
         return ()
+
+    def _set_deadline(self, node_id: str, after_ms: int) -> None:
+        self.deadline_ms[node_id] = self.now_ms + after_ms
+        self._earliest_ms = min(self._earliest_ms, self.now_ms + after_ms)
 
     def late(self) -> set[str]:
         """Find the nodes that are up, but are silent for half of the time that they may, or were a moment ago."""
@@ -97,14 +117,22 @@ class Liveness:
 
     def _expire(self, now_ms: int) -> Sequence[MarkDown]:
         assert now_ms >= self.now_ms, "time runs forward"
-        stall_ms = now_ms - self.now_ms - self.period_ms
-        self.now_ms = now_ms
+        passed_ms = now_ms - self.now_ms
+        stall_ms = max(passed_ms - self.period_ms, min(self._lag_ms, passed_ms))
+        self.now_ms, self._lag_ms = now_ms, 0
         if stall_ms > 0:
             self.deadline_ms = {node: deadline + stall_ms for node, deadline in self.deadline_ms.items()}
             self.heard_ms = {node: heard + stall_ms for node, heard in self.heard_ms.items()}
+            self.expected_until_ms += stall_ms
+        if now_ms < self._earliest_ms:
+            return []
+        for node_id in self.expected:
+            self.deadline_ms[node_id] = max(self.deadline_ms[node_id], self.expected_until_ms)
         late = sorted(node for node, deadline in self.deadline_ms.items() if deadline <= now_ms)
         for node_id in late:
             del self.deadline_ms[node_id]
+            self.expected.discard(node_id)
+        self._earliest_ms = min(self.deadline_ms.values(), default=now_ms)
         return [MarkDown(node_id) for node_id in late]
 
 
@@ -114,3 +142,8 @@ _: type[StateMachine[NodeHeard | NodeExpected | ConnectionClosed | NodeForgotten
 def heartbeat_period_ms(nodes: int, configured_ms: int) -> int:
     """Return the heartbeat period with which `nodes` agents stay below the rate that a manager can take."""
     return max(configured_ms, nodes * 1000 // limits.heartbeats_per_s_max)
+
+
+def reconnect_spread_ms(nodes: int) -> int:
+    """Return the time over which the agents of so many nodes spread their attempts to connect; 0 if they are few."""
+    return nodes * 1000 // limits.reconnects_per_s_max if nodes >= limits.large_cluster_nodes else 0

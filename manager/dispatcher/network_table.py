@@ -1,11 +1,4 @@
-"""Builds the table of a network: its endpoints, services and tunnels, as every node on it needs to know them.
-
-`DeltaHistory` keeps the last deltas of each table, for agents that reconnect and only lack those.
-"""
-
-from collections import deque
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+"""Builds the rows of a network's table: its endpoints, services and tunnels, as every node on it needs to know them."""
 
 from msgspec.structs import replace
 
@@ -17,56 +10,94 @@ from covey.model.names import task_name
 from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node, Revision, Service, Task
 from covey.model.specs import PortConfig, ServiceSpec
 from covey.model.states import EndpointMode, EndpointState, HealthState, NodeState, PublishMode, TaskState
-from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, PeerRow, ServiceRow
+from covey.model.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
 from covey.model.tunnels import tunnel_address
 from manager.store.view import BY_NETWORK, View
-
-TABLE_CHANGES_KEPT = 64  # per table, for agents that reconnect
 
 
 def network_table(view: View, network: Network, version: ClusterVersion) -> NetworkTable:
     """Build the whole table of one network from what is committed."""
-    endpoints, specs = [], dict[str, ServiceSpec]()
-    encrypted = network_options.encrypted(network.spec.options)
-    cluster = next(iter(view.all(Cluster)), None) if encrypted else None
-    cluster_id = cluster.id if cluster is not None else ""
-    for endpoint in view.find(Endpoint, BY_NETWORK, network.id):
-        row = _endpoint_row(view, endpoint, cluster_id)
-        if row is not None:
-            endpoints.append(row)
-    for service in _services_on(view, network):
-        revision = view.get(Revision, service.revision_id)
-        assert revision is not None, f"service {service.id} has no revision {service.revision_id}"
-        specs[service.id] = revision.spec
-    services = tuple(_service_row(view, id, spec, network) for id, spec in specs.items())
+    builder = RowBuilder(view, network)
+    found = (builder.endpoint_row(each.id) for each in view.find(Endpoint, BY_NETWORK, network.id))
+    rows = [row for row in found if row is not None]
+    services = {id: row for id in sorted(builder.candidate_services()) if (row := builder.service_row(id))}
+    served = {row.service_id for row in rows if row.state is EndpointState.ACTIVE}
+    endpoints = (
+        replace(row, state=EndpointState.ACTIVE)
+        if row.service_id not in served and builder.is_namesake(row, services.get(row.service_id))
+        else row
+        for row in rows
+    )
+    peers = map(builder.peer_row, sorted({row.node_id for row in rows}))
     return NetworkTable(
-        network_id=network.id,
-        version=version,
-        endpoints=tuple(endpoints if network.spec.ingress else _with_namesakes(view, endpoints, services)),
-        services=services,
-        peers=_peers(view, endpoints, cluster) if cluster is not None else (),
+        network.id, version, tuple(endpoints), tuple(services.values()), tuple(filter(None, peers))
     )
 
 
-def _with_namesakes(view: View, rows: list[EndpointRow], services: Iterable[ServiceRow]) -> list[EndpointRow]:
-    """Let a service without active tasks send to those that are not healthy yet, if it has their hostname as its name.
+class RowBuilder:
+    """Builds single rows of one network's table from a view that does not change meanwhile; None if there is none."""
 
-    That name leads to the service, so nobody could reach these tasks by it. But members of a clustered store only get
-    healthy once they reach each other. The name keeps its virtual address, which clients remember for long.
-    """
-    named = [row for row in rows if row.hostname and row.state is EndpointState.JOINING]
-    if not named:
-        return rows
-    served = {row.service_id for row in rows if row.state is EndpointState.ACTIVE}
-    names = {(each.service_id, name.lower()) for each in services for name in (each.name, *each.aliases)}
-    reached = {
-        row.endpoint_id
-        for row in named
-        if row.service_id not in served
-        and (row.service_id, row.hostname.lower()) in names
-        and awaits_health(view.get(Task, row.task_id))
-    }
-    return [replace(row, state=EndpointState.ACTIVE) if row.endpoint_id in reached else row for row in rows]
+    def __init__(self, view: View, network: Network) -> None:
+        self._view = view
+        self._network = network
+        encrypted = network_options.encrypted(network.spec.options)
+        self._tunnels_of = next(iter(view.all(Cluster)), None) if encrypted else None
+
+    def endpoint_row(self, endpoint_id: str) -> EndpointRow | None:
+        """Describe an endpoint, with the state that the store has."""
+        endpoint = self._view.get(Endpoint, endpoint_id)
+        if endpoint is None or endpoint.network_id != self._network.id:
+            return None
+        return _endpoint_row(
+            self._view, endpoint, self._tunnels_of.id if self._tunnels_of is not None else ""
+        )
+
+    def is_namesake(self, row: EndpointRow, service: ServiceRow | None) -> bool:
+        """Tell whether a task that is not healthy yet has a name of its service as its hostname.
+
+        That name leads to the service, so nobody could reach the task by it. But members of a clustered store only get
+        healthy once they reach each other. So a service without active tasks sends to these. The name keeps its virtual
+        address, which clients remember for long.
+        """
+        if self._network.spec.ingress or service is None or row.state is not EndpointState.JOINING:
+            return False
+        is_named = row.hostname.lower() in (name.lower() for name in (service.name, *service.aliases))
+        return bool(row.hostname) and is_named and awaits_health(self._view.get(Task, row.task_id))
+
+    def candidate_services(self) -> set[str]:
+        """Return the ids of the services that may have a row."""
+        if self._network.spec.ingress:
+            return {service.id for service in self._view.all(Service) if service.ports}
+        return {each.service_id for each in self._view.find(Revision, BY_NETWORK, self._network.id)}
+
+    def service_row(self, service_id: str) -> ServiceRow | None:
+        """Describe a service, if it is reached through this network.
+
+        One that is being removed is not: another service may already have its name and ports.
+        """
+        service, network = self._view.get(Service, service_id), self._network
+        if service is None or service.pending_delete:
+            return None
+        revision = self._view.get(Revision, service.revision_id)
+        assert revision is not None, f"service {service.id} has no revision {service.revision_id}"
+        if network.spec.ingress:
+            is_here = any(port.publish_mode is PublishMode.INGRESS for port in service.ports)
+        else:
+            is_here = any(each.target == network.id for each in revision.spec.task.networks)
+        return _service_row(service, revision.spec, network) if is_here else None
+
+    def peer_row(self, node_id: str) -> PeerRow | None:
+        """Describe the tunnel of a node that has an endpoint's row, if the network is encrypted."""
+        cluster = self._tunnels_of
+        if cluster is None or (node := self._view.get(Node, node_id)) is None:
+            return None
+        return PeerRow(
+            node_id=node_id,
+            data_address=node.description.data_address,
+            tunnel_address=tunnel_address(cluster.id, node_id),
+            keys=node.description.networking.tunnel_keys,
+            generation=cluster.tunnels.generation,
+        )
 
 
 def awaits_health(task: object) -> bool:
@@ -74,22 +105,6 @@ def awaits_health(task: object) -> bool:
     if not isinstance(task, Task):
         return False
     return task.status.state is TaskState.STARTING and task.status.health is HealthState.STARTING
-
-
-def _peers(view: View, endpoints: Iterable[EndpointRow], cluster: Cluster) -> tuple[PeerRow, ...]:
-    """Describe the tunnels of the nodes with an endpoint on an encrypted network, ordered by node."""
-    addresses = {row.node_id: row.vtep for row in endpoints}
-    return tuple(
-        PeerRow(
-            node_id=node_id,
-            data_address=node.description.data_address,
-            tunnel_address=address,
-            keys=node.description.networking.tunnel_keys,
-            generation=cluster.tunnels.generation,
-        )
-        for node_id, address in sorted(addresses.items())
-        if (node := view.get(Node, node_id)) is not None
-    )
 
 
 def _endpoint_row(view: View, endpoint: Endpoint, tunnels_of: str) -> EndpointRow | None:
@@ -144,29 +159,13 @@ def _hostname(spec: ServiceSpec, task: Task, node: Node) -> str:
         return ""
 
 
-def _services_on(view: View, network: Network) -> list[Service]:
-    """List the services that are reached through this network, ordered by id.
-
-    Services that are being removed are left out: another service may already have their name and ports.
-    """
-    if network.spec.ingress:
-        found = [s for s in view.all(Service) if any(p.publish_mode is PublishMode.INGRESS for p in s.ports)]
-    else:
-        revisions = view.find(Revision, BY_NETWORK, network.id)
-        at = {revision.id: view.get(Service, revision.service_id) for revision in revisions}
-        found = [s for id, s in at.items() if s is not None and s.revision_id == id]
-    return sorted((s for s in found if not s.pending_delete), key=lambda service: service.id)
-
-
-def _service_row(view: View, service_id: str, spec: ServiceSpec, network: Network) -> ServiceRow:
-    service = view.get(Service, service_id)
-    assert service is not None
+def _service_row(service: Service, spec: ServiceSpec, network: Network) -> ServiceRow:
     virtual_ips = tuple(each.address for each in service.virtual_ips if each.network_id == network.id)
     aliases = [
         a for attachment in spec.task.networks if attachment.target == network.id for a in attachment.aliases
     ]
     return ServiceRow(
-        service_id=service_id,
+        service_id=service.id,
         name=service.name,
         aliases=tuple(aliases),
         mode=spec.endpoint.mode if virtual_ips else EndpointMode.DNSRR,
@@ -181,35 +180,3 @@ def _ports(service: Service, network: Network) -> tuple[PortConfig, ...]:
     if network.spec.ingress:
         return tuple(port for port in service.ports if port.publish_mode is PublishMode.INGRESS)
     return tuple(port for port in service.ports if port.name)
-
-
-@dataclass(slots=True)
-class DeltaHistory:
-    """The last deltas of each network's table, each of which applies to the one before. Their number is bounded."""
-
-    deltas: dict[str, deque[NetworkTableDelta]] = field(default_factory=dict[str, deque[NetworkTableDelta]])
-
-    def record(self, delta: NetworkTableDelta) -> None:
-        """Add the newest delta of a table."""
-        known = self.deltas.setdefault(delta.network_id, deque(maxlen=TABLE_CHANGES_KEPT))
-        known.append(delta)
-
-    def forget(self, network_id: str) -> None:
-        """Delete the deltas of a network that was removed."""
-        self.deltas.pop(network_id, None)
-
-    def missing_since(
-        self, table: NetworkTable, held: ClusterVersion | None
-    ) -> Sequence[NetworkTable | NetworkTableDelta]:
-        """Return what an agent that holds version `held` needs to get to `table`: deltas, or else the whole table.
-
-        Tables of the same version are equal, whichever leader built them: they are built from the same objects.
-        """
-        if held == table.version:
-            return ()
-        missing: list[NetworkTable | NetworkTableDelta] = []
-        for delta in reversed(self.deltas.get(table.network_id, ())):
-            missing.append(delta)
-            if delta.applies_to == held:
-                return missing[::-1]
-        return (table,)

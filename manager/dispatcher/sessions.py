@@ -9,14 +9,12 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from covey import limits
-from covey.model.addressing import is_ipv6
 from covey.model.assignments import TaskReport
-from covey.model.changes import table_delta
-from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node, NodeTrust
+from covey.model.objects import Cluster, ClusterVersion, Endpoint, Node, NodeTrust
 from covey.model.refused_nodes import AHEAD
 from covey.model.root_rotation import wanted_trust
 from covey.model.states import NodeState
-from covey.model.tables import NetworkTable, NetworkTableDelta
+from covey.model.tables import NetworkTable
 from covey.statemachine import StateMachine, Tick
 from manager.dispatcher.agent_session import AgentSession
 from manager.dispatcher.assignments import assignment_set, assignments_delta, full_assignments
@@ -26,15 +24,18 @@ from manager.dispatcher.dirty_set import DirtySet
 from manager.dispatcher.events import (
     AcknowledgeStatuses,
     AnswerHeartbeat,
+    BacklogChanged,
     CommitApplied,
     Effect,
     EndSession,
     Event,
     HeartbeatReceived,
+    LoopLagged,
     ManagersChanged,
     NodeDescribed,
     Registered,
     SendMembership,
+    SendPace,
     SendUpdate,
     SendWithdrawn,
     SessionClosed,
@@ -56,33 +57,36 @@ from manager.dispatcher.liveness import (
     NodeForgotten,
     NodeHeard,
     heartbeat_period_ms,
+    reconnect_spread_ms,
 )
 from manager.dispatcher.lost_log import LostLog
 from manager.dispatcher.mass_silence import MassSilence
-from manager.dispatcher.network_table import DeltaHistory, network_table
+from manager.dispatcher.ready_nodes import ReadyNodes
+from manager.dispatcher.table_delivery import TableDelivery
 from manager.dispatcher.withdrawals import DrainPoint, Withdrawals
 from manager.store.transaction import Change, Commit
-from manager.store.view import BY_NETWORK, BY_NODE, View
+from manager.store.view import BY_NODE, View
 
 ASSIGNMENT_BATCH_MS = 20
 FLUSH_TASKS_MAX = 1_000  # tasks that the dispatcher handles in one pass when it sends changes to nodes
+STATUS_BATCH_MS_PER_NODE = 4  # that had reports in the last write: the next one waits so much longer
 
 
 @dataclass(slots=True)
 class Sessions:
     """All sessions of this manager. `view` is the store's; it is only read.
 
-    `by_node` has the id of each node's session. `tables` are the network tables that agents were sent.
-    `reports` and `acknowledgements` (by session) wait to be written, `dirty_set` to be sent.
+    `by_node` has each node's session. `reports` and `acknowledgements` (by session) wait to be written, `dirty_set` to
+    be sent. `index` is that of the last commit that came as an event; the view may be ahead of it.
     """
 
     view: View
     managers: tuple[str, ...] = ()
     liveness: Liveness = field(default_factory=Liveness)
     sessions: dict[str, AgentSession] = field(default_factory=dict[str, AgentSession])
-    by_node: dict[str, str] = field(default_factory=dict[str, str])
-    tables: dict[str, NetworkTable] = field(default_factory=dict[str, NetworkTable])
-    delta_history: DeltaHistory = field(default_factory=DeltaHistory)
+    by_node: dict[str, AgentSession] = field(default_factory=dict[str, AgentSession])
+    delivery: TableDelivery = field(init=False)
+    ready: ReadyNodes = field(init=False)
     dirty_set: DirtySet = field(default_factory=DirtySet)
     clock_offsets: ClockOffsets = field(default_factory=ClockOffsets)
     clones: Clones = field(init=False)
@@ -92,39 +96,54 @@ class Sessions:
     volume_keeping: VolumeKeeping = field(init=False)
     reports: list[tuple[str, TaskReport]] = field(default_factory=list[tuple[str, TaskReport]])
     acknowledgements: dict[str, int] = field(default_factory=dict[str, int])
+    index: int = 0
     now_ms: int = 0
+    write_at_ms: int = limits.status_batch_ms  # no reports are written before
     flushed_at_ms: int = 0
     flushed_all: bool = True  # False: the last flush reached its bound, and the rest is due now
 
     def __post_init__(self) -> None:
         """Give every node that is up a first grace period."""
-        self.withdrawals = Withdrawals(self.view)
+        self.index = self.view.index
+        self.delivery = TableDelivery(self.view, self.sessions)
+        self.ready = ReadyNodes(self.view)
+        self.withdrawals = Withdrawals(self.view, self._nodes_on)
         self.silence = MassSilence(self.view)
         self.clones = Clones(self.view, self.liveness)
         self.lost_log = LostLog(self._version())
         self.volume_keeping = VolumeKeeping(self.view)
         # Before the first tick: it takes a time without ticks that is longer than this period for a stall.
-        self.liveness.period_ms = max(self.liveness.period_ms, self._configured_period_ms())
+        self.liveness.period_ms = max(self.liveness.period_ms, self._period_ms(len(self.ready.ids)))
         for node in self.view.all(Node):
             if node.status.state is NodeState.READY or node.status.message == AHEAD:
                 self.liveness.step(NodeExpected(node.id))
 
-    def _configured_period_ms(self) -> int:
+    def _period_ms(self, nodes: int) -> int:
         configured_ms = max((c.spec.heartbeat_period_ms for c in self.view.all(Cluster)), default=0)
-        return configured_ms or limits.heartbeat_period_ms
+        return heartbeat_period_ms(nodes, configured_ms or limits.heartbeat_period_ms)
 
     @property
     def flush_at_ms(self) -> int | None:
         """When a `Tick` will next send or write something; None while there is nothing to send or write."""
-        if not (self.dirty_set or self.reports or self.acknowledgements):
+        send_at_ms = self._send_at_ms
+        if not (self.reports or self.acknowledgements):
+            return send_at_ms
+        return self.write_at_ms if send_at_ms is None else min(self.write_at_ms, send_at_ms)
+
+    @property
+    def _send_at_ms(self) -> int | None:
+        if not (self.dirty_set or self.delivery.has_work):
             return None
-        if not self.flushed_all:
-            return self.now_ms
-        return self.flushed_at_ms + min(ASSIGNMENT_BATCH_MS, limits.status_batch_ms)
+        return self.flushed_at_ms + ASSIGNMENT_BATCH_MS if self.flushed_all else self.now_ms
+
+    @property
+    def tables(self) -> dict[str, NetworkTable]:
+        """The newest tables of the networks that agents follow, by network id."""
+        return {id: table.whole() for id, table in self.delivery.tables().items()}
 
     def applied_on_nodes(self, network_id: str) -> dict[str, ClusterVersion]:
         """Return which version of a network's table each connected node has applied."""
-        sessions = (self.sessions[id] for id in self.by_node.values())
+        sessions = self.delivery.followers(network_id)
         return {s.node_id: s.applied_tables[network_id] for s in sessions if network_id in s.applied_tables}
 
     def lagging_tables(self) -> Iterator[tuple[tuple[str, str], tuple[ClusterVersion, ClusterVersion]]]:
@@ -137,17 +156,13 @@ class Sessions:
 
     def session_id_of(self, node_id: str) -> str | None:
         """Return the id of a node's session, if it has one."""
-        session = self._session_of(node_id)
+        session = self.by_node.get(node_id)
         return session.id if session is not None else None
 
     def boot_id_of(self, node_id: str) -> str | None:
         """Return the boot id with which a node's agent registered here; None if it has no session."""
-        session = self._session_of(node_id)
+        session = self.by_node.get(node_id)
         return session.description.boot_id if session is not None else None
-
-    def _session_of(self, node_id: str) -> AgentSession | None:
-        session_id = self.by_node.get(node_id)
-        return self.sessions[session_id] if session_id is not None else None
 
     def step(self, event: Event | Tick) -> Sequence[Effect]:
         """Process one event; return what the dispatcher must do, in order."""
@@ -159,13 +174,21 @@ class Sessions:
             case Registered():
                 return self._register(event)
             case SignedOff(node_id, address):
-                is_clone = self.clones.is_other_host(node_id, address, self._session_of(node_id))
+                is_clone = self.clones.is_other_host(node_id, address, self.by_node.get(node_id))
                 return () if is_clone else self._sign_off(node_id)
             case ManagersChanged(managers):
                 self.managers = managers
                 return self._send_membership(self.by_node)
             case StatusesWritten(acknowledged):
                 return [self._acknowledge(id, to) for id, to in acknowledged if id in self.sessions]
+            case LoopLagged():
+                self.liveness.step(event)
+                return ()
+            case BacklogChanged(session_id, is_backlogged):
+                if (session := self.sessions.get(session_id)) is None:
+                    return ()
+                session.is_backlogged = is_backlogged
+                return self.delivery.catch_up(session)
             case SessionClosed(session_id) if session_id not in self.sessions:
                 self.clones.stream_closed(session_id)
                 return ()
@@ -204,15 +227,14 @@ class Sessions:
             case StatusesReported():
                 return self._report(session, event)
             case TableVersionsApplied(_, versions):
-                session.applied_tables.update(
-                    {id: version for id, version in versions if id in session.sent_tables}
-                )
-                self.withdrawals.versions_changed = True
-            case HeartbeatReceived(_, sent_ns, offset_ns):
+                self._applied(session, versions)
+            case HeartbeatReceived(_, sent_ns, offset_ns, versions):
+                self._applied(session, versions)
                 self.clock_offsets.note(session.id, offset_ns)
-                return [
-                    AnswerHeartbeat(session.id, sent_ns, self.clock_offsets.common_ns(len(self.sessions)))
-                ]
+                alive = AnswerHeartbeat(session.id, sent_ns, self.clock_offsets.common_ns(len(self.sessions)))
+                if not session.takes_batches:
+                    return [alive]
+                return [alive, *self._send_pace(session), *self.delivery.catch_up(session)]
             case NodeDescribed(_, description):
                 session.description = description
                 return [WriteNode(session.node_id, NodeState.READY, "", "", description)]
@@ -220,6 +242,20 @@ class Sessions:
                 session.volumes = report
                 return [WriteVolumes(session.node_id, report)]
         return ()
+
+    def _applied(self, session: AgentSession, versions: Sequence[tuple[str, ClusterVersion]]) -> None:
+        if versions:
+            session.applied_tables.update(each for each in versions if each[0] in session.sent_tables)
+            self.withdrawals.node_changed(session.node_id)
+
+    def _send_pace(self, session: AgentSession) -> list[Effect]:
+        """Tell an agent how to spare the leader, whenever the cluster has become much larger or smaller."""
+        nodes = len(self.liveness.deadline_ms)
+        size = nodes - nodes % limits.large_cluster_nodes
+        if size == session.paced_for or not session.takes_batches:
+            return []
+        session.paced_for = size
+        return [SendPace(session.id, self.liveness.period_ms, reconnect_spread_ms(size))]
 
     def _report(self, session: AgentSession, event: StatusesReported) -> Sequence[Effect]:
         """Queue an agent's reports to be written. Ends the session if too many are in flight, to bound the memory."""
@@ -239,7 +275,11 @@ class Sessions:
     def _acknowledge(self, session_id: str, sequence: int) -> AcknowledgeStatuses:
         session = self.sessions[session_id]
         session.unacknowledged = [number for number in session.unacknowledged if number > sequence]
-        return AcknowledgeStatuses(session_id, sequence)
+        waiting = sequence - session.acknowledged_at_once
+        can_wait = bool(session.paced_for) and waiting < limits.status_reports_in_flight_max // 2
+        if not can_wait:
+            session.acknowledged_at_once = sequence
+        return AcknowledgeStatuses(session_id, sequence, can_wait)
 
     def _sign_off(self, node_id: str) -> Sequence[Effect]:
         self.liveness.step(NodeForgotten(node_id))
@@ -249,7 +289,7 @@ class Sessions:
 
     def _end_session(self, node_id: str, reason: str) -> list[Effect]:
         """End a node's session, if it has one."""
-        session = self._session_of(node_id)
+        session = self.by_node.get(node_id)
         if session is None:
             return []
         self._close(session)
@@ -261,7 +301,9 @@ class Sessions:
         self.lost_log.sent[session.node_id] = self._version()
         self.clones.session_ended(session.node_id)
         self.acknowledgements.pop(session.id, None)
-        if self.by_node.get(session.node_id) == session.id:
+        self.delivery.session_ended(session)
+        self.withdrawals.node_changed(session.node_id)
+        if self.by_node.get(session.node_id) is session:
             del self.by_node[session.node_id]
 
     def _version(self) -> ClusterVersion:
@@ -272,10 +314,10 @@ class Sessions:
         node = self.view.get(Node, event.node_id)
         if node is None:
             return [EndSession(event.session_id, f"node {event.node_id} is not a member of this cluster")]
-        if (held := self.clones.hold_back(event, node, self._session_of(node.id))) is not None:
+        if (held := self.clones.hold_back(event, node, self.by_node.get(node.id))) is not None:
             return held
         effects = self._end_session(node.id, "the node opened another session")
-        if why := _address_family_mismatch(self.view, node.id, event.description.data_address):
+        if why := self.ready.family_mismatch(node.id, event.description.data_address):
             return [*effects, WriteNode(node.id, NodeState.DOWN, why), EndSession(event.session_id, why)]
         self.silence.returned(node.id, self.now_ms)
         self.liveness.step(NodeHeard(node.id))
@@ -283,39 +325,42 @@ class Sessions:
             self.liveness.step(ConnectionClosed(node.id))  # its agent asks again, with backoff
             return [*effects, *refusal]
         session = AgentSession(
-            event.session_id, node.id, host_of(event), event.description, reported_tables=dict(event.tables)
+            event.session_id, node.id, host_of(event), event.description, event.takes_batches
         )
-        self.sessions[session.id] = session
-        self.by_node[node.id] = session.id
+        self.sessions[session.id] = self.by_node[node.id] = session
         self.clones.admitted(node, session.host)
         effects.append(WriteNode(node.id, NodeState.READY, "", event.address, event.description))
-        return [*effects, *self._start(session)]
+        return [*effects, *self._start(session, event)]
 
     def _register_challengers(self) -> list[Effect]:
         due, self.clones.due = self.clones.due, []
         return [effect for event in due for effect in self._register(event)]
 
-    def _start(self, session: AgentSession) -> list[Effect]:
-        """Send a new session everything."""
+    def _start(self, session: AgentSession, event: Registered) -> list[Effect]:
+        """Send a new session everything that its agent lacks."""
         session.version = version = self._version()
-        session.assign(assignment_set(self.view, session.node_id))
-        period_ms = heartbeat_period_ms(len(self.sessions), self._configured_period_ms())
-        self.liveness.period_ms = max(self.liveness.period_ms, period_ms)
+        session.assigned = assignment_set(self.view, session.node_id)
+        period_ms = max(self.liveness.period_ms, self._period_ms(len(self.liveness.deadline_ms)))
+        self.liveness.period_ms = period_ms
         effects: list[Effect] = [StartSession(session.id, period_ms, version, self.managers)]
+        effects.extend(self._send_pace(session))
         effects.extend(self._send_membership((session.node_id,)))
         effects.extend(self.volume_keeping.session_started(session))
         effects.append(SendUpdate(session.id, full_assignments(session.assigned, version)))
-        effects.extend(self._send_tables(session))
-        session.reported_tables = {}  # the agent drops the tables of networks that its node is not on
+        effects.extend(self.delivery.follow(session, version, dict(event.tables), dict(event.digests)))
         self.withdrawals.session_started(session.node_id, session.sent_tables)
         return effects
 
     def _committed(self, commit: Commit) -> Sequence[Effect]:
         self.dirty_set.add(self.view, commit)
-        self.dirty_set.networks &= self.tables.keys()  # no agent has the others' tables
+        self.index = max(self.index, commit.index)
         self.withdrawals.committed(commit)
-        effects: list[Effect] = list(self.volume_keeping.committed(commit, self.sessions))
+        effects: list[Effect] = list(self.volume_keeping.committed(commit, self.by_node))
         for change in commit.changes:
+            if change.kind is Node:
+                self.ready.changed(change.id)
+            elif change.kind is not Cluster:
+                continue
             if isinstance(change.before, Node) and isinstance(change.after, Node):
                 if change.before.role is not change.after.role:
                     effects.extend(self._send_membership((change.after.id,)))
@@ -326,7 +371,7 @@ class Sessions:
                 self.lost_log.sent.pop(change.before.id, None)
             elif _raises_epoch(change):
                 # A lost history may have had other tables with the same versions.
-                self.tables, self.delta_history = {}, DeltaHistory()
+                self.delivery = TableDelivery(self.view, self.sessions)
                 effects.extend(self._begin_anew("the cluster has begun a new epoch"))
             elif _changes_heartbeat(change):
                 effects.extend(self._begin_anew("the heartbeat period has changed"))
@@ -338,7 +383,9 @@ class Sessions:
 
     def _begin_anew(self, reason: str) -> list[Effect]:
         """Have all agents connect again at once: they learn the heartbeat period when a session starts."""
-        self.liveness.period_ms = heartbeat_period_ms(len(self.sessions), self._configured_period_ms())
+        self.liveness.period_ms = self._period_ms(len(self.liveness.deadline_ms))
+        for node_id in self.by_node:
+            self.liveness.step(NodeExpected(node_id))
         return [effect for node_id in list(self.by_node) for effect in self._end_session(node_id, reason)]
 
     def _store_descriptions(self) -> Iterator[Effect]:
@@ -367,12 +414,9 @@ class Sessions:
             effects.extend(self._end_session(node_id, "no heartbeat came within the grace period"))
         effects.extend(self.clones.tick())
         effects.extend(self._register_challengers())
-        due = self.flush_at_ms
-        if due is not None and now_ms >= due:
-            self.flushed_at_ms = now_ms
-            if self.reports or self.acknowledgements:
-                effects.append(WriteStatuses(tuple(self.reports), tuple(self.acknowledgements.items())))
-                self.reports, self.acknowledgements = [], {}
+        if (self.reports or self.acknowledgements) and now_ms >= self.write_at_ms:
+            effects.append(self._write_statuses())
+        if (send_at_ms := self._send_at_ms) is not None and now_ms >= send_at_ms:
             effects.extend(self._flush())
         if self.withdrawals.has_work:
             may_lag = partial(self._may_lag, self._version().epoch)
@@ -380,13 +424,26 @@ class Sessions:
             effects.extend(SendWithdrawn(session_id, task_ids) for session_id, task_ids in told)
         return effects
 
+    def _write_statuses(self) -> WriteStatuses:
+        """Take the reports that wait. The more nodes report, the longer the next ones are collected."""
+        write = WriteStatuses(tuple(self.reports), tuple(self.acknowledgements.items()))
+        batch_ms = min(STATUS_BATCH_MS_PER_NODE * len(self.acknowledgements), limits.status_batch_ms_max)
+        self.write_at_ms = self.now_ms + max(batch_ms, limits.status_batch_ms)
+        self.reports, self.acknowledgements = [], {}
+        return write
+
+    def _nodes_on(self, network_id: str) -> Iterator[str]:
+        """List the nodes that follow a network's table, and those of which that is unknown."""
+        yield from (session.node_id for session in self.delivery.followers(network_id))
+        yield from self.ready.ids.difference(self.by_node)
+
     def _may_lag(self, epoch: int, node_id: str, point: DrainPoint) -> bool:
         """Tell whether a node may still send to endpoints that drain since a drain point.
 
         A node that is up and has no session may, if it is on the network: nobody knows which table it follows.
         """
         network_id, index = point
-        session = self._session_of(node_id)
+        session = self.by_node.get(node_id)
         if session is not None:
             behind = session.applied_version(network_id) < ClusterVersion(epoch, index)
             return network_id in session.sent_tables and behind
@@ -396,85 +453,42 @@ class Sessions:
         return any(each.network_id == network_id for each in self.view.find(Endpoint, BY_NODE, node_id))
 
     def _flush(self) -> list[Effect]:
-        """Send every agent what has changed for it. After a number of tasks, the rest waits for the next flush.
+        """Send agents what has changed for them: first assignments, each with its node's tables, then other tables.
 
-        Agents that were updated longest ago come first, so that none waits for ever.
+        After a number of tasks, the rest waits for the next flush. Agents that were updated longest ago come first, so
+        that none waits for ever.
         """
         changed, self.dirty_set = self.dirty_set, DirtySet()
         version, effects = self._version(), list[Effect]()
-        started = [self.sessions[id] for id in self.by_node.values()]
+        if self.index != version.index:  # a table must have all changes up to its version
+            for rows in changed.networks.values():
+                rows.whole = True
+        self.delivery.update(changed.networks, version, self.now_ms)
         compared_tasks = 0
-        outdated = [session for session in started if session.node_id in changed.nodes]
-        for session in sorted(outdated, key=lambda session: session.updated_at_ms):
+        outdated = [self.by_node[id] for id in changed.nodes if id in self.by_node]
+        for session in sorted(outdated, key=lambda session: (session.updated_at_ms, session.node_id)):
             if compared_tasks >= FLUSH_TASKS_MAX:
                 self.dirty_set.nodes.add(session.node_id)
                 continue
             session.updated_at_ms = self.now_ms
             effects.extend(self._send_assignments(session, version))
             compared_tasks += len(session.assigned.tasks) + 1
-        self.flushed_all = not self.dirty_set.nodes
-        deltas = self._rebuild_tables(changed.networks, version)
-        for session in started:
-            effects.extend(self._send_deltas(session, deltas))
-            if session.sent_tables.keys() != session.networks:
-                effects.extend(self._send_tables(session))
+        self.delivery.forget_unused(changed.networks)
+        effects.extend(self.delivery.take_due(self.now_ms))
+        self.flushed_at_ms = self.now_ms
+        self.flushed_all = not (self.dirty_set.nodes or self.delivery.is_urgent)
         return effects
 
     def _send_assignments(self, session: AgentSession, version: ClusterVersion) -> list[Effect]:
         assigned = assignment_set(self.view, session.node_id)
         message = assignments_delta(session.assigned, assigned, session.version, version)
-        session.assign(assigned)
-        self.withdrawals.versions_changed = True  # a node that has left a network blocks nothing there
+        session.assigned = assigned
         if message is None:
             return []
         session.version = version
-        return [SendUpdate(session.id, message)]
-
-    def _rebuild_tables(self, networks: set[str], version: ClusterVersion) -> dict[str, NetworkTableDelta]:
-        """Rebuild the tables that agents have of these networks; return the deltas by network."""
-        deltas: dict[str, NetworkTableDelta] = {}
-        for network_id in sorted(networks & self.tables.keys()):
-            old, network = self.tables[network_id], self.view.get(Network, network_id)
-            if network is None or self._is_unused(network_id):
-                del self.tables[network_id]
-                self.delta_history.forget(network_id)
-                continue
-            new = network_table(self.view, network, version)
-            delta = table_delta(old, new)
-            if not delta.empty:
-                self.tables[network_id] = new
-                deltas[network_id] = delta
-                self.delta_history.record(delta)
-        return deltas
-
-    def _is_unused(self, network_id: str) -> bool:
-        """Tell whether no node is on a network any more. Its services would else cost as much as if they ran there."""
-        sent = any(network_id in session.sent_tables for session in self.sessions.values())
-        return not sent and not self.view.find(Endpoint, BY_NETWORK, network_id)
-
-    def _send_deltas(self, session: AgentSession, deltas: dict[str, NetworkTableDelta]) -> list[Effect]:
-        effects: list[Effect] = []
-        for network_id in sorted(session.sent_tables.keys() & deltas.keys()):
-            delta = deltas[network_id]
-            if session.sent_tables[network_id] == delta.applies_to:
-                session.sent_tables[network_id] = delta.version
-                effects.append(SendUpdate(session.id, delta))
-            else:
-                del session.sent_tables[network_id]
-        return effects
-
-    def _send_tables(self, session: AgentSession) -> list[Effect]:
-        """Send the tables of the networks that the node is on and was not sent a table of."""
-        effects: list[Effect] = []
-        for network in session.assigned.networks:
-            if network.id not in session.sent_tables:
-                table = self.tables.get(network.id)
-                if table is None:
-                    table = self.tables[network.id] = network_table(self.view, network, self._version())
-                session.sent_tables[network.id] = table.version
-                missing = self.delta_history.missing_since(table, session.reported_tables.get(network.id))
-                effects.extend(SendUpdate(session.id, each) for each in missing)
-        return effects
+        self.withdrawals.node_changed(session.node_id)  # a node that has left a network blocks nothing there
+        tables = self.delivery.follow(session, version, {}, {})
+        return [SendUpdate(session.id, message), *tables, *self.delivery.catch_up(session)]
 
 
 def _changes_heartbeat(change: Change) -> bool:
@@ -504,23 +518,6 @@ def _raises_feature_level(change: Change) -> bool:
             return before < after
         case _:
             return False
-
-
-def _address_family_mismatch(view: View, node_id: str, data_address: str) -> str:
-    """Say what is wrong if no other node that is up has a data address of the same IP version; "" if one has.
-
-    Such a node would look fine, but overlay traffic could not reach it, and its services would fail now and then.
-    """
-    up = (each for each in view.all(Node) if each.id != node_id and each.status.state is NodeState.READY)
-    others_have_ipv6 = {is_ipv6(address) for each in up if (address := each.description.data_address)}
-    has_ipv6 = is_ipv6(data_address)
-    if not data_address or has_ipv6 in others_have_ipv6 or not others_have_ipv6:
-        return ""
-    own, others = ("IPv6", "IPv4") if has_ipv6 else ("IPv4", "IPv6")
-    return (
-        f"the node's data address {data_address} is {own}, but all other nodes use {others}, so overlay traffic cannot "
-        f"reach it; give it an {others} address: covey node set-address --data-path-addr ADDRESS"
-    )
 
 
 _: type[StateMachine[Event, Effect]] = Sessions

@@ -77,19 +77,28 @@ def is_leaving(task: Task | None) -> bool:
 
 @dataclass(slots=True)
 class Withdrawals:
-    """The tasks that leave, and which nodes block them. `view` is the store's; it is only read."""
+    """The tasks that leave, and which nodes block them. `view` is the store's; it is only read.
+
+    `nodes_on` lists, by the id of a network, at least the nodes that may lag behind on it.
+    """
 
     view: View
+    nodes_on: Callable[[str], Iterable[str]]
     leaving: dict[str, _LeavingTask] = field(default_factory=dict[str, _LeavingTask])
     blockers: dict[DrainPoint, _Blocker] = field(default_factory=dict[DrainPoint, _Blocker])
     changed_tasks: set[str] = field(default_factory=set[str])
-    versions_changed: bool = False  # some node may follow a newer table, or be gone
+    changed_nodes: set[str] = field(default_factory=set[str])  # may follow a newer table, or be gone
     withdrawn: set[str] = field(default_factory=set[str])  # tasks whose agents are yet to be told
 
     @property
     def has_work(self) -> bool:
         """Tell whether `take_withdrawn` has something to do."""
-        return bool(self.changed_tasks or self.withdrawn or (self.versions_changed and self.blockers))
+        return bool(self.changed_tasks or self.withdrawn or self.changed_nodes)
+
+    def node_changed(self, node_id: str) -> None:
+        """Take note that a node may have stopped lagging."""
+        if self.blockers:
+            self.changed_nodes.add(node_id)
 
     def committed(self, commit: Commit) -> None:
         """Note which tasks a commit concerns. It has been applied to the view."""
@@ -100,8 +109,9 @@ class Withdrawals:
                         self.changed_tasks.add(id)
                     case Endpoint(task_id=id) if id in self.leaving:
                         self.changed_tasks.add(id)
-                    case Node():
-                        self.versions_changed = True
+                        self.node_changed(item.node_id)
+                    case Endpoint(node_id=id) | Node(id=id):
+                        self.node_changed(id)
                     case _:
                         pass
 
@@ -114,7 +124,7 @@ class Withdrawals:
         for point, blocker in self.blockers.items():
             if point.network_id in joined:
                 blocker.nodes.add(node_id)
-        self.versions_changed = True
+        self.node_changed(node_id)
 
     def take_withdrawn(
         self, may_lag: MayLag, session_id_of: SessionIdOf, outdated_nodes: AbstractSet[str]
@@ -127,11 +137,10 @@ class Withdrawals:
         for task_id in sorted(self.changed_tasks):
             self._check_task(task_id, may_lag)
         self.changed_tasks.clear()
-        if self.versions_changed:
-            self.versions_changed = False
-            for point in list(self.blockers):
-                if point in self.blockers:  # else it was deleted with the last of its tasks
-                    self._check_blocker(point, may_lag)
+        for point in list(self.blockers) if self.changed_nodes else ():
+            if point in self.blockers:  # else it was deleted with the last of its tasks
+                self._check_blocker(point, may_lag)
+        self.changed_nodes.clear()
         return self._announce(session_id_of, outdated_nodes)
 
     def _check_task(self, task_id: str, may_lag: MayLag) -> None:
@@ -155,15 +164,16 @@ class Withdrawals:
 
     def _blocker_at(self, point: DrainPoint, may_lag: MayLag) -> _Blocker:
         if point not in self.blockers:
-            lagging = {node.id for node in self.view.all(Node) if may_lag(node.id, point)}
+            lagging = {id for id in self.nodes_on(point.network_id) if may_lag(id, point)}
             self.blockers[point] = _Blocker(lagging)
         return self.blockers[point]
 
     def _check_blocker(self, point: DrainPoint, may_lag: MayLag) -> None:
         """Drop the nodes that have caught up, and withdraw the tasks that waited for the last of them."""
         blocker = self.blockers[point]
-        blocker.nodes = {node_id for node_id in blocker.nodes if may_lag(node_id, point)}
-        if not blocker.nodes:
+        caught_up = {id for id in blocker.nodes & self.changed_nodes if not may_lag(id, point)}
+        blocker.nodes -= caught_up
+        if caught_up and not blocker.nodes:
             for task_id in list(blocker.tasks):
                 self._withdraw_if_unblocked(task_id)
 

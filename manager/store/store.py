@@ -69,6 +69,11 @@ class Watch:
                 return commits
             await self._changed.wait()
 
+    def take(self) -> list[Commit]:
+        """Give the commits that are there, in order, without waiting for any."""
+        taken, self._taken = self._taken[::-1], []
+        return taken + (self._queue.take() or [])
+
     def close(self) -> None:
         """Stop watching."""
         self._forget(self)

@@ -68,7 +68,9 @@ class AgentStream:
         description, seen = message.description, message.last_seen
         tables = tuple((each.network_id, each.version) for each in message.tables)
         name = self.agent.name
-        leading.handle(events.Registered(self.session_id, name, name, description, seen, tables))
+        digests = tuple((each.network_id, each.digest) for each in message.tables)
+        held = tables, digests, message.takes_batches
+        leading.handle(events.Registered(self.session_id, name, name, description, seen, *held))
 
     def _event(self, message: messages.OutgoingMessage) -> events.Event:
         match message:
@@ -83,7 +85,9 @@ class AgentStream:
                 return events.NodeDescribed(self.session_id, message)
             case _:
                 assert isinstance(message, messages.Heartbeat), message
-                return events.HeartbeatReceived(self.session_id, message.sent_ns, message.clock_offset_ns)
+                versions = tuple((each.network_id, each.version) for each in message.tables)
+                times = message.sent_ns, message.clock_offset_ns
+                return events.HeartbeatReceived(self.session_id, *times, versions)
 
     def send_to_agent(self, message: messages.IncomingMessage) -> None:
         """Send a message from the manager to the agent."""

@@ -142,6 +142,8 @@ class SimulatedLeader:
                     )
                 case events.AnswerHeartbeat(id, sent_ns, common_ns):
                     self._send(id, messages.Alive(sent_ns, self.manager.wall_ns(), common_ns))
+                case events.SendPace(id, period_ms, spread_ms):
+                    self._send(id, messages.Pace(period_ms, spread_ms))
                 case events.SendMembership(id, role, _):
                     self._send(id, messages.NodeMembership(role, self.world.addresses()))
                 case events.SendUpdate(id, message):
