@@ -17,6 +17,7 @@ from random import Random
 
 import msgspec
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from agent.session import events, manager_session, manager_streams
 from agent.session.manager_session import ManagerSession, SessionPhase
@@ -29,15 +30,16 @@ from covey.model.assignments import Assignments, TaskReport, VolumeReport
 from covey.model.objects import NodeDescription, NodeNetworking, TaskStatus
 from covey.model.specs import Platform, Resources
 from covey.model.states import Availability, TaskState
+from covey.model.tables import EndpointRow
 from covey.statemachine import Tick
 from covey.wire.channel import connect_control
+from covey.wire.codec import from_message
 from manager.gc_tuning import freeze_survivors
 from node.manager_client import join
 
 SUBNET = "10.78.0.0/16"  # of their addresses
 JOINS_AT_ONCE = 8
 SHARED_RESULTS_MAX = 5_000
-SHARED_BYTES_MIN = 200
 
 
 class Order(Struct):
@@ -207,12 +209,14 @@ class Fleet:
 
 
 def share_work(totals: Counter[str]) -> None:
-    """Have one stand-in decode each message and apply each delta for all, and count the messages.
+    """Have one stand-in decode each row, apply each delta and hash each table for all, and count the messages.
 
-    Real agents do this on a host each. Both functions are pure, so the sessions notice nothing.
+    Real agents do this on a host each. The functions are pure, so the sessions notice nothing.
     """
-    decode, apply_delta = manager_streams.decode, manager_session.apply_delta
+    unpack, decode = manager_streams.unpack, manager_streams.decode
+    apply_delta, table_digest = manager_session.apply_delta, manager_session.table_digest
     results: dict[object, object] = {}
+    rows: dict[bytes, EndpointRow] = {}
 
     def once(key: object, compute: Callable[[], object]) -> object:
         if key not in results:
@@ -221,20 +225,36 @@ def share_work(totals: Counter[str]) -> None:
             results[key] = compute()
         return results[key]
 
-    def decode_once(message):
-        data = message.SerializeToString()
+    def count_and_unpack(message):
         totals["messages received"] += 1
-        totals[message.WhichOneof("kind")] += 1
+        return unpack(message)
+
+    def decode_table(message, table):
+        endpoints = [
+            rows.get(data := row.SerializeToString()) or rows.setdefault(data, from_message(row, EndpointRow))
+            for row in table.endpoints
+        ]
+        del table.endpoints[:]
+        return replace(decode(message), endpoints=tuple(endpoints))
+
+    def decode_once(message):
+        kind, data = message.WhichOneof("kind"), message.SerializeToString()
+        totals[kind] += 1
         totals["bytes received"] += len(data)
-        return decode(message) if len(data) < SHARED_BYTES_MIN else once(data, lambda: decode(message))
+        if kind in ("table", "table_delta"):
+            return once(hash(data), lambda: decode_table(message, getattr(message, kind)))
+        return decode(message)
 
     def apply_delta_once(table, delta):
         if table is None or table.version != delta.applies_to:
             return apply_delta(table, delta)
-        key = delta.network_id, delta.applies_to, delta.version
-        return once(key, lambda: apply_delta(table, delta))
+        return once((delta.network_id, delta.version), lambda: apply_delta(table, delta))
 
-    manager_streams.decode, manager_session.apply_delta = decode_once, apply_delta_once
+    manager_streams.unpack, manager_streams.decode = count_and_unpack, decode_once
+    manager_session.apply_delta = apply_delta_once
+    manager_session.table_digest = lambda table: once(
+        (table.version, table.network_id), lambda: table_digest(table)
+    )
 
 
 async def serve(manager: str) -> None:

@@ -85,7 +85,7 @@ def test_a_redirect_to_the_leader_is_followed_at_once(seed: int) -> None:
     assert dialled(effects) == [leader]
     assert session.failures == 0
     assert list(session.step(StreamOpened(session.number))) == [
-        SendToManager(session.number, Register(NodeDescription(), NEVER))
+        SendToManager(session.number, Register(NodeDescription(), NEVER, takes_batches=True))
     ]
 
 

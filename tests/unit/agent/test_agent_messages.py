@@ -20,7 +20,7 @@ from covey.wire.codec import fields_of, from_message, to_message
 
 def test_every_kind_of_message_has_its_struct() -> None:
     assert set(OUTGOING_KINDS.values()) == {f.name for f in AgentMessage.DESCRIPTOR.fields}
-    assert set(INCOMING_KINDS) == {f.name for f in ManagerMessage.DESCRIPTOR.fields}
+    assert {*INCOMING_KINDS, "batch"} == {f.name for f in ManagerMessage.DESCRIPTOR.fields}
     assert set(OUTGOING_KINDS) == set(typing.get_args(OutgoingMessage))
     assert set(INCOMING_KINDS.values()) == set(typing.get_args(IncomingMessage))
 

@@ -80,7 +80,9 @@ def sent(effects: list[Effect]) -> list[object]:
 def test_the_agent_connects_and_registers() -> None:
     session = new(last_seen=ClusterVersion(1, 7))
     assert session.step(Tick(0)) == (OpenStream(1, "m1:2377"),)
-    assert session.step(StreamOpened(1)) == (SendToManager(1, Register(ME, ClusterVersion(1, 7))),)
+    assert session.step(StreamOpened(1)) == (
+        SendToManager(1, Register(ME, ClusterVersion(1, 7), takes_batches=True)),
+    )
 
 
 def test_heartbeats_are_sent_once_a_period() -> None:

@@ -25,7 +25,7 @@ from covey.v1.dispatcher_pb2 import (
 )
 from covey.wire.codec import to_message
 from covey.wire.method import Caller, Role
-from manager.dispatcher.dispatcher import Dispatcher, PendingWrites, SendQueue
+from manager.dispatcher.dispatcher import Dispatcher, PendingWrites
 from manager.dispatcher.dispatcher_server import DispatcherServer
 from manager.dispatcher.events import HeartbeatReceived, WriteNode, WriteStatuses
 from manager.dispatcher.node_writes import REPORTS_PER_COMMIT_MAX, split_writes, write_statuses
@@ -153,20 +153,6 @@ def test_a_dispatcher_that_fell_behind_has_every_agent_register_again() -> None:
         await session.aclose()  # type: ignore[attr-defined]
 
     with_dispatcher(scenario, before)
-
-
-def test_an_agent_that_is_too_far_behind_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("manager.dispatcher.dispatcher.SESSION_QUEUE_MESSAGES_MAX", 2)
-
-    async def run() -> None:
-        queue = SendQueue()
-        for _ in range(5):
-            queue.put(ManagerMessage())
-        queue.end("something else")
-        assert await queue.next() is None
-        assert "2 messages behind" in queue.reason
-
-    asyncio.run(run())
 
 
 GOOD_KEY = b64encode(bytes(range(32))).decode()

@@ -150,7 +150,7 @@ def test_a_second_session_ends_the_first() -> None:
     register(sessions, "s1", "n1")
     assert register(sessions, "s2", "n1")[0] == EndSession("s1", "the node opened another session")
     assert sessions.step(HeartbeatReceived("s1")) == ()
-    assert sessions.by_node == {"n1": "s2"}
+    assert sessions.session_id_of("n1") == "s2"
 
 
 def test_removed_and_unknown_nodes_get_no_session() -> None:
@@ -313,7 +313,7 @@ def held_by(
     return [each for each in sent if isinstance(each, NetworkTable | NetworkTableDelta)]
 
 
-def test_an_agent_that_reconnects_gets_only_missing_deltas() -> None:
+def test_an_agent_that_reconnects_gets_one_delta_with_what_it_lacks() -> None:
     tables = two_nodes_one_service()
     sessions = Sessions(tables)
     (whole,) = held_by(sessions, "s1")
@@ -321,10 +321,12 @@ def test_an_agent_that_reconnects_gets_only_missing_deltas() -> None:
     assert held_by(sessions, "s2", whole.version) == [], "it has it"
     for number in (2, 3):
         commit(sessions, tables, endpoint(f"e{number}", "t1", "n1", f"10.0.0.{number}"), now_ms=number * 1000)
-    first, second = held_by(sessions, "s3", whole.version)
-    assert isinstance(first, NetworkTableDelta)
-    assert (first.applies_to, second.version) == (whole.version, sessions.tables["net"].version)
-    assert held_by(sessions, "s4", first.version) == [second]
+    (both,) = held_by(sessions, "s3", whole.version)
+    assert isinstance(both, NetworkTableDelta)
+    assert (both.applies_to, both.version) == (whole.version, sessions.tables["net"].version)
+    assert [row.endpoint_id for row in both.endpoints] == ["e2", "e3"]
+    (last,) = held_by(sessions, "s4", ClusterVersion(1, both.version.index - 1))
+    assert [row.endpoint_id for row in last.endpoints] == ["e3"]
     assert held_by(sessions, "s5", ClusterVersion(0, 1)) == [sessions.tables["net"]], (
         "nobody remembers that one"
     )

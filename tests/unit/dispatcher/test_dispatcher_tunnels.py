@@ -80,7 +80,7 @@ def test_a_key_rotation_changes_only_encrypted_networks() -> None:
     change(tables, turned)
     dirt = DirtySet()
     dirt.add(tables, Commit(2, 0, (Change(Cluster, cluster, turned),)))
-    assert dirt.networks == {"net"}
+    assert dirt.networks.keys() == {"net"}
     delta = table_delta(old, network_table(tables, network, ClusterVersion(1, 2)))
     assert not delta.empty
     assert {row.generation for row in delta.peers} == {4}

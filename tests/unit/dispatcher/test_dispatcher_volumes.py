@@ -24,7 +24,7 @@ from covey.model.objects import (
     VolumeMove,
 )
 from covey.v1 import assignments_pb2
-from covey.v1.dispatcher_pb2 import AgentMessage
+from covey.v1.dispatcher_pb2 import AgentMessage, ManagerMessage
 from covey.wire.codec import to_message
 from manager.dispatcher.encoding import Encoder
 from manager.dispatcher.events import CommitApplied, Effect, Registered, SendKeptVolumes, WriteVolumes
@@ -180,9 +180,9 @@ def test_the_volumes_of_services_are_encoded_once_and_not_sent_to_older_agents()
     cluster = DataCluster()
     db = cluster.deploy()
     sessions, encoder = Sessions(cluster.tables), Encoder()
-    a, b = (encoder.encode(start(sessions, each)[-1].message, 0) for each in "ab")
+    a, b = (encoder.encode(start(sessions, each)[-1].message) for each in "ab")
     assert a is b
-    assert len(a.named_volumes.services) == 1
+    assert len(ManagerMessage.FromString(a).named_volumes.services) == 1
     assert start(sessions, "c", level=2) == []
     service = cluster.tables.get(Service, db)
     assert service is not None

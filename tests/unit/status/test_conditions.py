@@ -83,6 +83,6 @@ def test_peers_are_told_not_to_probe_a_node_that_is_down() -> None:
     put(tables, node(1))
     down = replace(node(1), status=NodeStatus(NodeState.DOWN))
     dirty.add(tables, put(tables, down))
-    assert dirty.networks == {"net"}
+    assert dirty.networks.keys() == {"net"}
     assert is_probed(node(1))
     assert not is_probed(down)
