@@ -16,6 +16,11 @@ if TYPE_CHECKING:
 
 METADATA_BYTES_MAX = 32 * 1024  # enough for such a message in any script
 
+STREAM_WINDOW_BYTES = 4 * 1024 * 1024  # in flight on one stream: 60 MB/s at a round trip of 50 ms
+
+# Left to find the window by itself, grpc answers most messages with a ping. That nearly doubles what a heartbeat costs.
+_FIXED_WINDOW = (("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", STREAM_WINDOW_BYTES))
+
 LoadIdentity = Callable[[], "NodeIdentity"]
 
 
@@ -91,6 +96,7 @@ def bootstrap_channel_credentials(trusted_pem: bytes) -> Any:
 def server_options() -> list[tuple[str, int]]:
     """Return the options of every server: limits, keepalive, and an error if another process uses the port."""
     return [
+        *_FIXED_WINDOW,
         ("grpc.so_reuseport", 0),
         ("grpc.max_receive_message_length", limits.request_bytes_max),
         ("grpc.max_send_message_length", limits.message_bytes_max),
@@ -108,6 +114,7 @@ def bootstrap_server_options() -> list[tuple[str, int]]:
     """Return the options of the bootstrap port. Anybody can connect to it, so its limits are low."""
     bounds = {
         "grpc.max_receive_message_length": limits.bootstrap_request_bytes_max,
+        "grpc.http2.lookahead_bytes": limits.bootstrap_request_bytes_max,
         "grpc.max_connection_idle_ms": limits.bootstrap_idle_ms,
         "grpc.max_connection_age_ms": limits.bootstrap_connection_ms,
         "grpc.max_connection_age_grace_ms": limits.bootstrap_idle_ms,
@@ -119,6 +126,7 @@ def bootstrap_server_options() -> list[tuple[str, int]]:
 def channel_options(*, verified: bool) -> list[tuple[str, int | str]]:
     """Return the options of every channel. With TLS (`verified`), the server must be a manager of the cluster."""
     options: list[tuple[str, int | str]] = [
+        *_FIXED_WINDOW,
         ("grpc.max_receive_message_length", limits.message_bytes_max),
         ("grpc.max_send_message_length", limits.request_bytes_max),
         ("grpc.max_metadata_size", METADATA_BYTES_MAX),
