@@ -53,6 +53,7 @@ from agent.tasks.lifecycle import ActionKind
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.table_queue import NetworkUpdate, UpdateRequested
 from agent.tunnels.tunnels import Tunnels
+from agent.usage_sampler import UsageSampler
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.io import call_errors
 from covey.io.clock import now_ms
@@ -192,6 +193,7 @@ class Agent:
                 self._spawn(report_resources(told, read, self._inbox.put_nowait), "resources")
             self._spawn(self._report_tunnel_keys(), "keys of tunnels")
             self._spawn(report_volumes(self._parts.runtime.volumes, self._inbox.put_nowait), "volumes")
+            self._spawn(UsageSampler(self.tasks, self._inbox.put_nowait).run(), "samples")
             self._spawn(self._health_ports.run(), "health ports")
             self._spawn(self._follow_resolv_conf(), "resolv.conf")
             while True:

@@ -16,7 +16,7 @@ The packages are layers, and each imports only those below it (`pyproject.toml` 
     control                       the control API, with `--plan` and `service why`
     ca | group | metrics          certificates of nodes; the group of managers; metrics and traces
     leader | dispatcher           what only the leader does: it plans, and serves the agents
-    orchestrator, scheduler, allocator       the planners
+    autoscaler, orchestrator, scheduler, allocator       the planners
     volumes | images              which node has the data of a slot; which nodes hold the cluster's images
     store, raft                   the state, and the log that makes it durable
 

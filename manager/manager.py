@@ -34,6 +34,7 @@ from manager.allocator.allocator import Allocator
 from manager.api.audit.cluster_audit_server import ClusterAuditServer
 from manager.api.autolock.key_reporter import KeyReporter
 from manager.api.autolock.unlock_key_server import UnlockKeyServer
+from manager.api.autoscaling_server import autoscaling_bindings
 from manager.api.backup.backup_server import BackupServer
 from manager.api.feed.feed_server import FeedServer
 from manager.api.forwarding import Forwarding, LeaderConnection
@@ -194,6 +195,9 @@ class _Manager:
         bindings += [*status.bindings(), *BackupServer(self._store).bindings()]
         bindings += [*self._audit.bindings(), *self._files.bindings(), *self._feed.bindings()]
         bindings += [*self._logins.bindings(), *self._rotation.bindings()]
+        bindings += autoscaling_bindings(
+            lambda id: self._planner.autoscaler.explain(id) if self._planner else ()
+        )
         bindings += UnlockKeyServer(self._store, self._key_reporter).bindings()
         bindings += [*self._remote_access.bindings(), *self._node_calls.people_bindings()]
         return self._forwarding.wrap([*bindings, *self._logs.reader_bindings()])
@@ -279,7 +283,12 @@ class _Manager:
             async with asyncio.TaskGroup() as parts:
                 parts.create_task(dispatcher.run(), name="dispatcher")
                 planning = lead(
-                    self._store, self._rng, self._set_planner, dispatcher.boot_id_of, self._planning
+                    self._store,
+                    self._rng,
+                    self._set_planner,
+                    dispatcher.boot_id_of,
+                    self._planning,
+                    dispatcher.core.samples,
                 )
                 parts.create_task(planning, name="planners")
                 parts.create_task(run_roles(self._store, self._backend.group), name="roles")

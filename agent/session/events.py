@@ -6,6 +6,7 @@ Every stream has a number. Events of a stream that is not the current one any mo
 from msgspec import Struct
 
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, TaskReport, VolumeReport
+from covey.model.autoscaling import UsageSample
 from covey.model.objects import AuditSummary, ClusterVersion, NodeCondition, NodeDescription, TunnelKey
 from covey.model.specs import Resources
 from covey.model.tables import NetworkTable, NetworkTableDelta
@@ -103,6 +104,12 @@ class VolumesListed(Struct, frozen=True):
     report: VolumeReport
 
 
+class UsageSampled(Struct, frozen=True):
+    """The tasks of autoscaled services have used this much lately."""
+
+    samples: tuple[UsageSample, ...]
+
+
 class MembershipApplied(Struct, frozen=True):
     """coveyd has done what `ApplyMembership` asked for, or has failed to (not `ok`)."""
 
@@ -135,6 +142,7 @@ Event = (
     | ConditionsChanged
     | KeysChanged
     | VolumesListed
+    | UsageSampled
     | MembershipApplied
     | AuditFinished
     | SelfAudited

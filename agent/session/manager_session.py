@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import PeerFault
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, VolumeReport
+from covey.model.autoscaling import UsageSample
 from covey.model.objects import ClusterVersion, NodeDescription, NodeNetworking
 from covey.model.tables import NetworkTable, NetworkTableDelta, table_digest
 from covey.statemachine import StateMachine, Tick
@@ -51,6 +52,7 @@ from .events import (
     TableInForce,
     TasksDropped,
     UpdateLogSubscription,
+    UsageSampled,
     VolumesListed,
 )
 from .manager_selector import ManagerSelector
@@ -127,6 +129,7 @@ class ManagerSession:
     outbox: StatusOutbox = field(default_factory=StatusOutbox)
     manager_timeout_at_ms: int | None = None  # when to give the manager up unless it sends something
     volumes: VolumeReport | None = None  # None until they have been listed
+    samples: tuple[UsageSample, ...] = ()  # for the next heartbeat
     takes_volumes: bool = False  # said by the manager of this session
     clock: ClockOffset = field(default_factory=ClockOffset)
     selector: ManagerSelector = field(init=False)
@@ -194,6 +197,9 @@ class ManagerSession:
             case VolumesListed(volumes):
                 changed, self.volumes = volumes != self.volumes, volumes
                 return self._send_volumes() if changed else ()
+            case UsageSampled(samples):
+                self.samples = samples
+                return ()
             case AuditFinished(answer):
                 return (SendToManager(self.number, answer),) if self.phase is SessionPhase.OPEN else ()
             case SelfAudited(summary):
@@ -430,7 +436,12 @@ class ManagerSession:
         if self.now_ms >= self.heartbeat_at_ms:
             self.heartbeat_at_ms = self._next_heartbeat_ms()
             versions = self.applied.take() if self.spread_ms else ()
-            effects.append(SendToManager(self.number, replace(self.clock.heartbeat(), tables=versions)))
+            effects.append(
+                SendToManager(
+                    self.number, replace(self.clock.heartbeat(), tables=versions, samples=self.samples)
+                )
+            )
+            self.samples = ()
         if (self.applied.is_urgent or not self.spread_ms) and (versions := self.applied.take()):
             effects.append(SendToManager(self.number, TablesApplied(versions)))
         while (report := self.outbox.take(self.now_ms)) is not None:

@@ -7,6 +7,7 @@ are sent as they are.
 from covey import limits
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, TaskReport, VolumeReport
 from covey.model.audit import AuditReport
+from covey.model.autoscaling import UsageSample
 from covey.model.host_files import HostFile
 from covey.model.objects import ClusterVersion, NodeDescription, NodeTrust, Part
 from covey.model.states import NodeRole
@@ -36,6 +37,7 @@ class Heartbeat(Part, frozen=True):
     sent_ns: int = 0
     clock_offset_ns: int = 0
     tables: tuple[TableVersion, ...] = ()
+    samples: tuple[UsageSample, ...] = ()
 
 
 class StatusReport(Part, frozen=True):

@@ -35,7 +35,7 @@ from covey.parse import (
     ports,
     security,
 )
-from covey.parse.labelled_options import DATA_WAIT, LINGER
+from covey.parse.labelled_options import AUTOSCALE, DATA_WAIT, LINGER
 
 from .options import BoundedInt, EnumChoice, ParsedType
 from .spec.fields import bounds_of
@@ -166,6 +166,13 @@ SINGLE_OPTIONS = (
         "--drain-time",
         DURATION,
         "How long the open connections of a task may continue before it is told to stop. [default: 5s]",
+    ),
+    SingleOption(
+        "--autoscale",
+        ParsedType("settings", AUTOSCALE.checked),
+        "Let the service choose its number of replicas, as in min=2,max=10,cpu=70%. Targets for each task: cpu and "
+        "memory (an amount, or a percentage of the reservation), connections. Also window (5m) and warmup (15s). "
+        "none ends it.",
     ),
     SingleOption(
         "--linger",

@@ -69,6 +69,7 @@ class Plan(Part, frozen=True):
     warnings: tuple[str, ...] = ()
     rollout: str = ""
     lingering: str = ""
+    notes: tuple[str, ...] = ()
 
 
 class ResolveImages(IntEnum):
@@ -133,7 +134,8 @@ class TaskExplanation(Part, frozen=True):
 class Explanation(Part, frozen=True):
     """Why a service's tasks are where they are. `open` are the nodes that would take one more.
 
-    If a task waits for its data, the nodes are judged for that one, and `nodes_for` is its name.
+    If a task waits for its data, the nodes are judged for that one, and `nodes_for` is its name. `notes` say what
+    the service does by itself.
     """
 
     service_id: str = ""
@@ -144,6 +146,8 @@ class Explanation(Part, frozen=True):
     open: tuple[str, ...] = ()
     nodes: int = 0
     nodes_for: str = ""
+    notes: tuple[str, ...] = ()
+    scales_itself: bool = False
 
 
 class Progress(Part, frozen=True):

@@ -255,11 +255,20 @@ def word(*known: str) -> Callable[[StackItem], str]:
     return reader
 
 
-def checked(parse: Callable[[str], Any]) -> Callable[[StackItem], str]:
+def settings(item: StackItem) -> str:
+    """Read `KEY=VALUE,KEY=VALUE`, which may be written as a map."""
+    if not isinstance(item.node.value, dict):
+        return text(item)
+    return ",".join(f"{key}={text(each)}" for key, each in item.entries())
+
+
+def checked(
+    parse: Callable[[str], Any], read: Callable[[StackItem], str] = text
+) -> Callable[[StackItem], str]:
     """Return a reader of text that `parse` accepts. The text stays as it is."""
 
     def reader(item: StackItem) -> str:
-        found = text(item)
+        found = read(item)
         parse(found)
         return found
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from covey.errors import InvalidArgument
 from covey.model import predefined
 from covey.parse import addresses, container
-from covey.parse.labelled_options import DATA_WAIT, LINGER
+from covey.parse.labelled_options import AUTOSCALE, DATA_WAIT, LINGER
 
 from .items import (
     Reader,
@@ -25,6 +25,7 @@ from .items import (
     optional_pairs,
     pairs,
     part,
+    settings,
     size,
     text,
     texts,
@@ -362,6 +363,7 @@ _ELSEWHERE: Mapping[str, Reader] = {
     "gpus": _gpus,
     DATA_WAIT.key: checked(DATA_WAIT.parse),
     LINGER.key: checked(LINGER.parse),
+    AUTOSCALE.key: checked(AUTOSCALE.parse, settings),
 }
 """Keys whose values belong to fields with other names. Most are those of plain Compose files."""
 
@@ -380,6 +382,7 @@ def service(item: StackItem) -> tuple[ComposeService, dict[str, str | None]]:
         deploy=_with_short_keys(own.deploy, found),
         data_wait=found.get(DATA_WAIT.key, ""),
         linger=found.get(LINGER.key, ""),
+        autoscale=found.get(AUTOSCALE.key, ""),
     )
     return complete, _with_values(item, found.get("env_file", {}))
 

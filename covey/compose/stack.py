@@ -10,7 +10,7 @@ from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
 from msgspec import Struct, field
 
-from covey.parse.labelled_options import DATA_WAIT, LINGER, LabelledOption
+from covey.parse.labelled_options import AUTOSCALE, DATA_WAIT, LINGER, LabelledOption
 
 DEFAULT_NETWORK = "default"
 
@@ -278,11 +278,12 @@ class ComposeService(ComposePart, frozen=True):
     profiles: tuple[str, ...] = ()
     data_wait: str = field(default="", name=DATA_WAIT.key)
     linger: str = field(default="", name=LINGER.key)
+    autoscale: str = field(default="", name=AUTOSCALE.key)
     build: ComposeBuild | None = None
 
     def labelled_options(self) -> dict[LabelledOption, str]:
         """Return what the keys of the options that also have labels say; empty for those that are left out."""
-        return {DATA_WAIT: self.data_wait, LINGER: self.linger}
+        return {DATA_WAIT: self.data_wait, LINGER: self.linger, AUTOSCALE: self.autoscale}
 
 
 PASS_THROUGH: dict[str, tuple[Any, PassThrough]] = {

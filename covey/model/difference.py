@@ -14,9 +14,11 @@ import msgspec
 
 from covey.option import DeclaredField, fields_of
 
+from .autoscaling import autoscale_text, scales_itself
 from .objects import Part
 from .quantity import cpus_text, size_text, wait_text
 from .specs import (
+    Autoscale,
     Dependency,
     FileReference,
     GenericResource,
@@ -24,6 +26,7 @@ from .specs import (
     NetworkAttachmentSpec,
     Platform,
     PortConfig,
+    RegistryAuth,
     ServiceSpec,
     SpreadPreference,
     Ulimit,
@@ -32,7 +35,6 @@ from .states import MeshMode, PublishMode, ServiceModeKind
 
 _HIDDEN: Final = "(hidden)"
 _PASSWORD: Final = re.compile(r"\bpass(?:word)?=(?:[^,]|,,)*")  # CIFS writes a comma in it twice
-_CREDENTIALS: Final = "task.container.registry_auth"
 _IMAGE, _DIGEST = "image", "image-digest"
 
 
@@ -52,6 +54,8 @@ def changes(
     `networks` maps ids to names. Without a name, the id is shown. For credentials, only the fact of a change is shown.
     """
     old, new = flat(before, networks), flat(after, networks)
+    if scales_itself(after) and before.mode.replicas:  # nobody has asked for that number
+        old["replicas"] = new["replicas"]
     found = [
         FieldChange(path, old.get(path, ""), new.get(path, ""))
         for path in {**new, **old}
@@ -88,7 +92,7 @@ def _hidden(spec: ServiceSpec) -> dict[str, object]:
 def _leaves(value: msgspec.Struct, fields: Sequence[DeclaredField]) -> Iterator[tuple[DeclaredField, Any]]:
     for field in fields:
         item = getattr(value, field.name)
-        if isinstance(item, msgspec.Struct) and field.path != _CREDENTIALS:
+        if isinstance(item, msgspec.Struct) and type(item) not in _WHOLE:
             yield from _leaves(item, field.fields)
         else:
             yield field, item
@@ -106,8 +110,8 @@ def _texts(field: DeclaredField, value: Any, networks: Mapping[str, str]) -> Ite
     path = field.path
     if value is None or value == "" or value == ():
         return
-    if path == _CREDENTIALS:
-        yield "", _HIDDEN
+    if type(value) in _WHOLE:
+        yield "", _WHOLE[type(value)](value)
     elif path == "task.container.seccomp_profile":
         import hashlib  # here, because it loads all of OpenSSL, which most commands never need
 
@@ -216,6 +220,9 @@ _ENTRIES: Final[dict[type, Callable[[Any], tuple[str, str]]]] = {
     FileReference: describe_file,
     Dependency: _dependency,
 }
+
+_WHOLE: Final[dict[type, Callable[[Any], str]]] = {RegistryAuth: lambda _: _HIDDEN, Autoscale: autoscale_text}
+"""The structs that have one text, not one for each field."""
 
 
 def _plain(path: str, value: Any) -> str:

@@ -344,8 +344,17 @@ class Service(Part, frozen=True):
     leased: Annotated[bool, Option(since=3)] = False
 
 
+class Scaling(Part, frozen=True):
+    """One change of the number of replicas by the autoscaler. `reason` has its arithmetic."""
+
+    at_ns: int = 0
+    before: int = 0
+    after: int = 0
+    reason: str = ""
+
+
 class Revision(Part, frozen=True):
-    """One version of a service's spec. Nothing but its wording ever changes.
+    """One version of a service's spec. Nothing changes but its wording and, with the latest `scalings`, its replicas.
 
     `number` starts at 1. If two revisions have the same `restart_generation`, they differ only in what needs no
     new tasks (the number of replicas, labels, a constraint that tasks still satisfy). Every revision of a job
@@ -365,6 +374,7 @@ class Revision(Part, frozen=True):
     author: str = ""
     restores: int = 0
     docker_wording: Annotated[str, Option(since=3, managers_only=True)] = ""
+    scalings: Annotated[tuple[Scaling, ...], Option(since=3)] = ()
 
 
 class TaskStatus(Part, frozen=True):

@@ -1,4 +1,4 @@
-"""Specs: what people ask for. Covey stores them as they are and never changes them.
+"""Specs: what people ask for. Covey stores them as they are, and changes nothing but autoscaled replicas.
 
 Durations are in nanoseconds, sizes in bytes, CPUs in billionths of a CPU. The defaults are those of Docker
 Swarm, so that the same request means the same. An `Option` declares a field's feature level, label and bounds.
@@ -38,6 +38,7 @@ FOREVER_NS = 2**63 - 1
 
 _NO_PREFIX = Option(label="")
 _NO_LIMIT = not_negative("0 means no limit")
+_NO_TARGET = not_negative("0 means no target")
 _DATA_WAIT = Bounds(0, FOREVER_NS, "is not a time to wait; use 0s or more, or forever", shown=duration_text)
 _LINGER = Bounds(0, limits.linger_ns_max, "is out of range; use 0s to 1h, or auto", shown=duration_text)
 _FILE_MODE = Bounds(0, 0o7777, "is not a file mode; write one like 1770", shown=oct)
@@ -460,6 +461,28 @@ class Dependency(Spec, frozen=True):
     condition: DependencyCondition = DependencyCondition.SERVICE_STARTED
 
 
+class Autoscale(Spec, frozen=True):
+    """Lets the leader choose the number of replicas, so that each task uses about as much as the targets say.
+
+    A target of 0 is none. `covey.model.autoscaling` says what the percentages are of. The service shrinks once it has
+    needed fewer for `window_ns`. A task counts as starting until it has run for `warmup_ns`.
+    """
+
+    min_replicas: Annotated[int, Option(label="autoscale min", bounds=between(1, limits.replicas_max))] = 1
+    max_replicas: Annotated[int, Option(label="autoscale max", bounds=between(1, limits.replicas_max))] = 1
+    nano_cpus: Annotated[int, Option(label="autoscale cpu", bounds=_CPUS)] = 0
+    cpu_percent: Annotated[int, Option(label="autoscale cpu %", bounds=_NO_TARGET)] = 0
+    memory_bytes: Annotated[int, Option(label="autoscale memory", bounds=_NO_TARGET)] = 0
+    memory_percent: Annotated[int, Option(label="autoscale memory %", bounds=_NO_TARGET)] = 0
+    connections: Annotated[int, Option(label="autoscale connections", bounds=_NO_TARGET)] = 0
+    window_ns: Annotated[int, Option(label="autoscale window", bounds=not_negative("0 shrinks at once"))] = (
+        limits.autoscale_window_ns
+    )
+    warmup_ns: Annotated[int, Option(label="autoscale warmup", bounds=not_negative("0 counts at once"))] = (
+        limits.autoscale_warmup_ns
+    )
+
+
 class OneOff(Spec, frozen=True):
     """Makes a service a one-off task (`covey.model.one_offs`). With `auto_remove`, it is removed when it has ended."""
 
@@ -480,6 +503,7 @@ class ServiceSpec(Spec, frozen=True):
     grants: Annotated[tuple[str, ...], Option(since=3, label="allow", managers_only=True)] = ()
     """What the service has by `covey stack deploy --allow`. Later deploys of its stack find the grants here."""
     one_off: Annotated[OneOff | None, Option(since=3, in_stack_files=False)] = None
+    autoscale: Annotated[Autoscale | None, Option(since=3, managers_only=True)] = None
 
 
 def files_of(spec: ServiceSpec) -> tuple[FileReference, ...]:

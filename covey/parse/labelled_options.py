@@ -5,7 +5,7 @@ The option NAME is the flag `--NAME`, the key `x-NAME` of stack files, and the l
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -14,16 +14,17 @@ from covey.errors import InvalidArgument
 from covey.model.specs import ServiceSpec
 
 from .amounts import duration_ns
+from .autoscale import autoscale
 from .data_wait import service_wait_ns
 
 
 @dataclass(frozen=True, slots=True)
 class LabelledOption:
-    """One such option. Its value is a duration in nanoseconds, or None if it is not set."""
+    """One such option. Its value is what `parse` returns and `put` takes; None if it is not set."""
 
     name: str
-    parse: Callable[[str], int | None]
-    put: Callable[[ServiceSpec, int | None], ServiceSpec]
+    parse: Callable[[str], Any]
+    put: Callable[[ServiceSpec, Any], ServiceSpec]
 
     @property
     def label(self) -> str:
@@ -40,7 +41,7 @@ class LabelledOption:
         self.parse(text)
         return text
 
-    def labelled(self, labels: Mapping[str, str]) -> int | None:
+    def labelled(self, labels: Mapping[str, str]) -> Any:
         """Return the value that labels ask for."""
         try:
             return self.parse(labels[self.label]) if self.label in labels else None
@@ -71,7 +72,8 @@ def _put_linger(spec: ServiceSpec, ns: int | None) -> ServiceSpec:
 
 DATA_WAIT: Final = LabelledOption("data-wait", service_wait_ns, _put_data_wait)
 LINGER: Final = LabelledOption("linger", _linger_ns, _put_linger)
-LABELLED_OPTIONS: Final = (DATA_WAIT, LINGER)
+AUTOSCALE: Final = LabelledOption("autoscale", autoscale, lambda spec, value: replace(spec, autoscale=value))
+LABELLED_OPTIONS: Final = (DATA_WAIT, LINGER, AUTOSCALE)
 
 
 def follow_labels(spec: ServiceSpec, labels_before: Mapping[str, str]) -> ServiceSpec:

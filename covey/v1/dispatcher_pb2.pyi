@@ -84,14 +84,30 @@ class Register(_message.Message):
     def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., last_seen: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ..., tables: _Optional[_Iterable[_Union[TableVersion, _Mapping]]] = ..., takes_batches: _Optional[bool] = ...) -> None: ...
 
 class Heartbeat(_message.Message):
-    __slots__ = ("sent_ns", "clock_offset_ns", "tables")
+    __slots__ = ("sent_ns", "clock_offset_ns", "tables", "samples")
     SENT_NS_FIELD_NUMBER: _ClassVar[int]
     CLOCK_OFFSET_NS_FIELD_NUMBER: _ClassVar[int]
     TABLES_FIELD_NUMBER: _ClassVar[int]
+    SAMPLES_FIELD_NUMBER: _ClassVar[int]
     sent_ns: int
     clock_offset_ns: int
     tables: _containers.RepeatedCompositeFieldContainer[TableVersion]
-    def __init__(self, sent_ns: _Optional[int] = ..., clock_offset_ns: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[TableVersion, _Mapping]]] = ...) -> None: ...
+    samples: _containers.RepeatedCompositeFieldContainer[UsageSample]
+    def __init__(self, sent_ns: _Optional[int] = ..., clock_offset_ns: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[TableVersion, _Mapping]]] = ..., samples: _Optional[_Iterable[_Union[UsageSample, _Mapping]]] = ...) -> None: ...
+
+class UsageSample(_message.Message):
+    __slots__ = ("task_id", "nano_cpus", "memory_bytes", "connections", "running_ms")
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    NANO_CPUS_FIELD_NUMBER: _ClassVar[int]
+    MEMORY_BYTES_FIELD_NUMBER: _ClassVar[int]
+    CONNECTIONS_FIELD_NUMBER: _ClassVar[int]
+    RUNNING_MS_FIELD_NUMBER: _ClassVar[int]
+    task_id: str
+    nano_cpus: int
+    memory_bytes: int
+    connections: int
+    running_ms: int
+    def __init__(self, task_id: _Optional[str] = ..., nano_cpus: _Optional[int] = ..., memory_bytes: _Optional[int] = ..., connections: _Optional[int] = ..., running_ms: _Optional[int] = ...) -> None: ...
 
 class StatusReport(_message.Message):
     __slots__ = ("sequence", "reports")

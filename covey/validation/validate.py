@@ -19,6 +19,7 @@ from covey.model.specs import (
 from covey.model.stacks import GRANTS
 from covey.model.states import Affinity, EndpointMode, MeshMode, Protocol, PublishMode
 
+from .autoscale import check_autoscale
 from .containers import check_container
 from .errors import (
     check_alias,
@@ -45,6 +46,7 @@ def check_service(
     check_labels("labels", spec.labels)
     check_bounds(spec)
     check_mode(spec.mode)
+    check_autoscale(spec)
     check_container(spec)
     _check_task(spec.task)
     check_placement(spec.task.placement, spec.mode.kind)

@@ -227,6 +227,9 @@ class ControlService:
         OPERATORS,
         ServedBy.UP_TO_DATE,
     )
+    explain_scaling = Unary(
+        name, "ExplainScaling", control_pb2.ExplainScalingRequest, control_pb2.ExplainScalingResponse, READERS
+    )
     explain_service = Unary(
         name,
         "ExplainService",

@@ -9,6 +9,7 @@ from msgspec import Struct
 from covey.client.views import ObjectChange, StateChange, StoredObject
 from covey.docker_json.containers import image
 from covey.errors import InvalidArgument
+from covey.model.autoscaling import new_scaling
 from covey.model.names import node_name
 from covey.model.objects import Network, Node, Revision, Service, StoredFile
 from covey.model.states import ServiceModeKind
@@ -91,6 +92,13 @@ def _event(at_ns: int, change: ObjectChange, revisions: Mapping[str, Revision]) 
             kind, name = "service", item.name
         case Node():
             kind, name = "node", node_name(item)
+        case Revision() if scaling := new_scaling(before, after):
+            told = {
+                "name": item.spec.name,
+                "replicas.old": str(scaling.before),
+                "replicas.new": str(scaling.after),
+            }
+            return _cluster_event("service", "update", DockerActor(item.service_id, told), at_ns)
         case Network():
             kind, name = "network", item.spec.name
         case StoredFile():
@@ -105,8 +113,11 @@ def _event(at_ns: int, change: ObjectChange, revisions: Mapping[str, Revision]) 
             return None
         attributes |= differences
         action = "update"
-    seconds = at_ns // 1_000_000_000
-    return DockerEvent(kind, action, DockerActor(item.id, attributes), "swarm", seconds, at_ns)
+    return _cluster_event(kind, action, DockerActor(item.id, attributes), at_ns)
+
+
+def _cluster_event(kind: str, action: str, actor: DockerActor, at_ns: int) -> DockerEvent:
+    return DockerEvent(kind, action, actor, "swarm", at_ns // 1_000_000_000, at_ns)
 
 
 def _present(stored: StoredObject | None) -> Item | None:

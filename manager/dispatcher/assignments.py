@@ -100,8 +100,8 @@ def _for_templates(node: Node | None) -> tuple[Node, ...]:
 def _with_current_settings(revision: Revision, view: View) -> Revision:
     """Return a revision with the settings that its service can change without new tasks, as agents know no services.
 
-    These are the published port numbers, once they are allocated, the drain time, and whether new tasks start before
-    old ones stop: the service's current values count, not those from when the task was created.
+    These are the published port numbers, once they are allocated, the drain time, autoscaling, and whether new tasks
+    start before old ones stop: the service's current values count, not those from when the task was created.
     """
     service = view.get(Service, revision.service_id)
     current = view.get(Revision, service.revision_id) if service is not None else None
@@ -111,6 +111,8 @@ def _with_current_settings(revision: Revision, view: View) -> Revision:
             spec, update=replace(spec.update, order=update), rollback=replace(spec.rollback, order=rollback)
         )
         revision = replace(revision, spec=spec)
+    if current is not None and current.spec.autoscale != revision.spec.autoscale:
+        revision = replace(revision, spec=replace(revision.spec, autoscale=current.spec.autoscale))
     endpoint = revision.spec.endpoint
     drain_ns = (current or revision).spec.endpoint.drain_ns
     if all(port.published_port for port in endpoint.ports) and endpoint.drain_ns == drain_ns:

@@ -11,7 +11,7 @@ from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Serv
 from covey.model.states import TaskState
 from manager.dispatcher.network_table import awaits_health, is_probed
 from manager.store.transaction import Change, Commit
-from manager.store.view import BY_NETWORK, BY_NODE, BY_TASK, View
+from manager.store.view import BY_NETWORK, BY_NODE, BY_SERVICE, BY_TASK, View
 
 
 @dataclass(slots=True)
@@ -77,6 +77,8 @@ class DirtySet:
             self.nodes.update((before.node_id, after.node_id))  # assignments do not have the state
 
     def _add_service(self, view: View, change: Change) -> None:
+        if _autoscale(view, change.before) != _autoscale(view, change.after):  # agents begin or end sampling
+            self.nodes.update(task.node_id for task in view.find(Task, BY_SERVICE, change.id))
         for item in (change.before, change.after):
             if isinstance(item, Service):
                 for network_id in _networks_of(view, item):
@@ -84,6 +86,11 @@ class DirtySet:
             elif isinstance(item, Revision):  # its service may be gone from the view, which may be ahead
                 for attachment in item.spec.task.networks:
                     self.networks[attachment.target].services.add(item.service_id)
+
+
+def _autoscale(view: View, item: object) -> object:
+    revision = view.get(Revision, item.revision_id) if isinstance(item, Service) else None
+    return revision and revision.spec.autoscale
 
 
 def _is_own_report(change: Change) -> bool:

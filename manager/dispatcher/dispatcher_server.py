@@ -15,6 +15,7 @@ from covey import limits
 from covey.errors import FailedPrecondition, NotLeader, PeerFault
 from covey.ids import new_id
 from covey.model.assignments import TaskReport, VolumeReport
+from covey.model.autoscaling import UsageSample
 from covey.model.conditions import bounded
 from covey.model.objects import ClusterVersion, NodeDescription
 from covey.model.tunnels import wrong_with
@@ -140,7 +141,10 @@ def _event(message: AgentMessage, session_id: str, caller: Caller) -> Event:
     match message.WhichOneof("kind"):
         case "heartbeat":
             beat = message.heartbeat
-            return HeartbeatReceived(session_id, beat.sent_ns, beat.clock_offset_ns, _versions(beat.tables))
+            samples = tuple(from_message(each, UsageSample) for each in beat.samples)
+            return HeartbeatReceived(
+                session_id, beat.sent_ns, beat.clock_offset_ns, _versions(beat.tables), samples
+            )
         case "status_report":
             report = message.status_report
             if len(report.reports) > limits.status_report_tasks_max:

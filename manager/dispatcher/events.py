@@ -6,6 +6,7 @@ Events say what has happened; effects say what the dispatcher has to do.
 from dataclasses import dataclass, field
 
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, TaskReport, VolumeReport
+from covey.model.autoscaling import UsageSample
 from covey.model.objects import ClusterVersion, NodeDescription, NodeHost, NodeTrust
 from covey.model.states import NodeRole, NodeState
 from covey.model.tables import NetworkTable, NetworkTableDelta
@@ -44,6 +45,7 @@ class HeartbeatReceived:
     sent_ns: int = 0
     clock_offset_ns: int = 0
     versions: tuple[tuple[str, ClusterVersion], ...] = ()
+    samples: tuple[UsageSample, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,6 +16,7 @@ from covey.model.root_rotation import wanted_trust
 from covey.model.states import NodeState
 from covey.model.tables import NetworkTable
 from covey.statemachine import StateMachine, Tick
+from manager.autoscaler.samples import Samples
 from manager.dispatcher.agent_session import AgentSession
 from manager.dispatcher.assignments import assignment_set, assignments_delta, full_assignments
 from manager.dispatcher.clock_offsets import ClockOffsets
@@ -89,6 +90,7 @@ class Sessions:
     ready: ReadyNodes = field(init=False)
     dirty_set: DirtySet = field(default_factory=DirtySet)
     clock_offsets: ClockOffsets = field(default_factory=ClockOffsets)
+    samples: Samples = field(default_factory=Samples)
     clones: Clones = field(init=False)
     lost_log: LostLog = field(init=False)
     withdrawals: Withdrawals = field(init=False)
@@ -228,7 +230,9 @@ class Sessions:
                 return self._report(session, event)
             case TableVersionsApplied(_, versions):
                 self._applied(session, versions)
-            case HeartbeatReceived(_, sent_ns, offset_ns, versions):
+            case HeartbeatReceived(_, sent_ns, offset_ns, versions, samples):
+                if samples:
+                    self.samples.record(session.node_id, samples, self.now_ms)
                 self._applied(session, versions)
                 self.clock_offsets.note(session.id, offset_ns)
                 alive = AnswerHeartbeat(session.id, sent_ns, self.clock_offsets.common_ns(len(self.sessions)))

@@ -7,9 +7,10 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
+from covey.model.autoscaling import new_scaling, scaling_text
 from covey.model.missing_data import awaited_data, left_data, left_text
 from covey.model.names import listed
-from covey.model.objects import Node, Object, Service, Task
+from covey.model.objects import Node, Object, Revision, Service, Task
 from covey.model.refused_nodes import clone_text
 from covey.model.states import NodeState, TaskState, UpdateState
 from manager.store.lookup import name_of_node, name_of_service
@@ -58,6 +59,8 @@ def describe_decisions(view: View, commit: Commit) -> Iterator[tuple[bool, str]]
             case Node() as before, Node() as after:
                 for clone in set(after.status.clones) - set(before.status.clones):
                     yield True, clone_text(name_of_node(view, after.id), after.status.address, clone.address)
+            case Revision() as before, Revision() as after if scaling := new_scaling(before, after):
+                yield False, f"service {after.spec.name} {scaling_text(scaling)}"
             case Service() as before, Service() as after:
                 state = after.update_status.state
                 if state is not before.update_status.state and state is not UpdateState.NONE:

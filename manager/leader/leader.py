@@ -9,6 +9,8 @@ from covey import errors
 from covey.model.objects import KINDS, Object, Service, Task
 from covey.statemachine import StateMachine, Tick
 from manager.allocator.allocator import Allocator
+from manager.autoscaler.autoscaler import Autoscaler
+from manager.autoscaler.samples import Samples
 from manager.orchestrator.orchestrator import Orchestrator
 from manager.orchestrator.outage import BootIdOf
 from manager.scheduler.scheduler import Scheduler
@@ -59,7 +61,8 @@ class Leader:
     With `in_turns` other things run in the same process: the store is read in small steps (`load`), and each `Tick`
     runs one planner alone. So heartbeats of managers and agents wait for one planner at most, and a few quick ones.
 
-    `boot_id_of` says which nodes have registered with this leader (see `manager.orchestrator.outage`).
+    `boot_id_of` says which nodes have registered with this leader (see `manager.orchestrator.outage`). Without
+    `samples`, as in a dry run, nothing is autoscaled.
     """
 
     def __init__(
@@ -70,6 +73,7 @@ class Leader:
         clock_ns: Callable[[], int],
         in_turns: bool = False,
         boot_id_of: BootIdOf | None = None,
+        samples: Samples | None = None,
     ) -> None:
         self._view = view
         self._in_turns = in_turns
@@ -77,6 +81,7 @@ class Leader:
         self._scheduler = Scheduler(view)
         self._orchestrator = Orchestrator(view, rng, boot_id_of)
         self._allocator = Allocator(rng)
+        self.autoscaler = Autoscaler(view, samples)
         self._in_flight: Transaction | None = None
         # How many objects each planner may write in a pass. Smaller plans conflict less often, so this is halved after
         # a refusal, and doubled again after a commit.
@@ -139,6 +144,7 @@ class Leader:
         return None if self._in_flight is not None else self._plan_at_ms
 
     def _observe(self, changes: Sequence[Change]) -> None:
+        self.autoscaler.observe(changes)
         self._orchestrator.observe(changes)
         self._allocator.observe(changes)
         self._scheduler.observe(changes)
@@ -154,7 +160,7 @@ class Leader:
             soon = max(self._now_ms + debounce_ms, self._hold_until_ms)
             self._plan_at_ms = soon if self._plan_at_ms is None else min(self._plan_at_ms, soon)
             return
-        timers = (self._orchestrator.wake_at_ms, self._scheduler.wake_at_ms)
+        timers = (self.autoscaler.wake_at_ms, self._orchestrator.wake_at_ms, self._scheduler.wake_at_ms)
         due = [max(ms, self._hold_until_ms) for ms in timers if ms is not None]
         self._plan_at_ms = min(due, default=None)
 
@@ -169,6 +175,7 @@ class Leader:
         self._steps = [self._orchestrate, self._allocate, self._assign]
 
     def _orchestrate(self, draft: Draft) -> None:
+        self.autoscaler.plan(draft, self._now_ms, self._clock_ns())
         self._orchestrator.plan(draft, self._now_ms, self._clock_ns(), self._objects_max)
 
     def _allocate(self, draft: Draft) -> None:

@@ -12,6 +12,7 @@ from covey import errors
 from covey.io.clock import now_ms
 from covey.model.objects import Task
 from covey.statemachine import Tick
+from manager.autoscaler.samples import Samples
 from manager.orchestrator.outage import BootIdOf
 from manager.store.store import PLANNER_THREAD_TASKS, Store, Watch
 from manager.store.watch_queue import Lagged
@@ -32,13 +33,16 @@ async def lead(
     begun: Callable[[Leader], None] = lambda _: None,
     boot_id_of: BootIdOf | None = None,
     stats: PlanningStats | None = None,
+    samples: Samples | None = None,
 ) -> None:
     """Plan until cancelled, or until the store is closed. If the store failed, its error is raised."""
     stats = stats or PlanningStats()
     while True:
         watch = store.watch()
         try:
-            leader = Leader(store, rng, now_ms(), time.time_ns, in_turns=True, boot_id_of=boot_id_of)
+            leader = Leader(
+                store, rng, now_ms(), time.time_ns, in_turns=True, boot_id_of=boot_id_of, samples=samples
+            )
             _index, objects = store.objects()  # no await since the watch began, so there is no gap
             for _turn in leader.load(objects):
                 await asyncio.sleep(0)

@@ -132,6 +132,17 @@ def _service_families(objects: ObjectsByKind, tasks: Iterable[Task]) -> Iterator
         rollouts,
         ("service", "state"),
     )
+    yield gauge(
+        "covey_service_autoscale_replicas",
+        "The bounds (min, max) between which a service scales itself.",
+        {
+            (service.name, bound): replicas
+            for service in shown
+            if (wanted := revisions[service.revision_id].spec.autoscale) is not None
+            for bound, replicas in (("min", wanted.min_replicas), ("max", wanted.max_replicas))
+        },
+        ("service", "bound"),
+    )
     yield from _data_families(objects, {service.name: by_service[service.id] for service in shown})
     yield gauge(
         "covey_services_without_metrics",

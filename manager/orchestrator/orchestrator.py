@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.feature_level import LINGERING, SILENT_TASKS
+from covey.model.autoscaling import new_scaling
 from covey.model.conditions import for_planners, is_unreachable
 from covey.model.objects import Cluster, Network, Node, Object, Revision, Service, Task, VolumeLocation
 from covey.model.states import NodeState, TaskState
@@ -88,6 +89,8 @@ class Orchestrator:
                 self._observe_service(change.id, before, after)
             elif kind is Node:
                 self._observe_node(change.id, before, after)
+            elif isinstance(after, Revision) and new_scaling(before, after):
+                self._dirty[after.service_id] = None
             elif kind is VolumeLocation:
                 self._moves.observe(change.id, after if isinstance(after, VolumeLocation) else None)
                 self._observe_location(before, after)

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.ids import new_id
+from covey.model.autoscaling import with_kept_replicas
 from covey.model.history import goes_back_to, other_tasks
 from covey.model.objects import Revision, Service, UpdateStatus
 from covey.model.specs import ServiceSpec
@@ -145,7 +146,7 @@ def rollback_revision(
         service_id=service.id,
         number=number,
         restart_generation=number if to.spec.mode.kind.job else to.restart_generation,
-        spec=replace(to.spec, mode=current.spec.mode),
+        spec=with_kept_replicas(replace(to.spec, mode=current.spec.mode)),
         author=author,
         restores=to.number,
         docker_wording=to.docker_wording,

@@ -26,6 +26,7 @@ from covey import limits
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.model.specs import (
+    Autoscale,
     ContainerSpec,
     EndpointSpec,
     NetworkAttachmentSpec,
@@ -143,6 +144,21 @@ class LargeCluster:
         started = self.order().totals["tasks started"] + REPLICAS
         with self._step(lambda now: now.totals["tasks started"] >= started) as cost:
             self.ask(lambda client: client.update_service(service.id, service.meta.version, changed))
+        return cost
+
+    def autoscale(self, services: int) -> Cost:
+        """Let so many services scale themselves, by a target that their tasks meet; until samples come."""
+        settings = Autoscale(max_replicas=2 * REPLICAS, connections=stand_ins.CONNECTIONS)
+
+        async def change(client: ClusterClient) -> None:
+            for spec in self._specs[-services:]:
+                service = (await client.get_service(spec.name)).service
+                await client.update_service(
+                    service.id, service.meta.version, replace(spec, autoscale=settings)
+                )
+
+        with self._step(lambda now: now.totals.get("samples", 0) > 2 * services * REPLICAS) as cost:
+            self.ask(change)
         return cost
 
     def kill_leader(self) -> Cost:
@@ -312,6 +328,10 @@ def main() -> None:
             "deploy": lambda: large.deploy(asked.tasks),
             "rest": large.rest,
             "update": large.update_published_service,
+            "a tenth of the services scale themselves": lambda: large.autoscale(
+                asked.tasks // REPLICAS // 10
+            ),
+            "rest with them": large.rest,
         }
         if asked.faults and asked.managers > 1:
             steps["the leader dies"] = large.kill_leader

@@ -22,11 +22,13 @@ from msgspec.structs import replace
 from agent.session import events, manager_session, manager_streams
 from agent.session.manager_session import ManagerSession, SessionPhase
 from agent.session.manager_streams import ManagerStreams
+from agent.session.messages import Heartbeat
 from covey import limits
 from covey.feature_level import FEATURE_LEVEL
 from covey.identity import NodeIdentity
 from covey.identity.certificates import new_key
 from covey.model.assignments import Assignments, TaskReport, VolumeReport
+from covey.model.autoscaling import UsageSample
 from covey.model.objects import NodeDescription, NodeNetworking, TaskStatus
 from covey.model.specs import Platform, Resources
 from covey.model.states import Availability, TaskState
@@ -38,6 +40,7 @@ from manager.gc_tuning import freeze_survivors
 from node.manager_client import join
 
 SUBNET = "10.78.0.0/16"  # of their addresses
+CONNECTIONS = 10  # of each task
 JOINS_AT_ONCE = 8
 SHARED_RESULTS_MAX = 5_000
 
@@ -89,6 +92,9 @@ class StandIn:
         self.states: dict[str, TaskState] = {}
         self._to_start: dict[str, TaskState] = {}
         self._to_stop: dict[str, int] = {}  # with the time until which each waits to be withdrawn
+        self._revisions: dict[str, str] = {}  # by task
+        self._sampled: set[str] = set()
+        self._sample_at_ms = 0
         self._totals = fleet.totals
         self._streams = ManagerStreams(lambda to: connect_control(to, identity), fleet.spawn, self._post)
         self._inbox: deque[events.Event] = deque([events.VolumesListed(VolumeReport())])
@@ -127,6 +133,8 @@ class StandIn:
         for effect in effects:
             match effect:
                 case events.SendToManager(number, message):
+                    if isinstance(message, Heartbeat):
+                        self._sample()
                     self._totals["messages sent"] += 1
                     self._streams.send(number, message)
                 case events.ApplyTable(table, _):
@@ -143,8 +151,22 @@ class StandIn:
                     self._totals["streams closed"] += 1
                     self._streams.close(number)
 
+    def _sample(self) -> None:
+        """Have each task of an autoscaled service use its target, as often as an agent would sample."""
+        if self._sampled and now_ms() >= self._sample_at_ms:
+            self._sample_at_ms = now_ms() + limits.autoscale_period_ms - self.session.period_ms // 2
+            running = [id for id in self._sampled if self.states.get(id) is TaskState.RUNNING]
+            samples = tuple(UsageSample(id, connections=CONNECTIONS, running_ms=10**6) for id in running)
+            self._totals["samples"] += len(samples)
+            self._inbox.append(events.UsageSampled(samples))
+
     def _assign(self, assignments: Assignments) -> None:
         tasks = assignments.changed.tasks
+        self._revisions |= {task.id: task.revision_id for task in tasks}
+        scaled = {each.id for each in assignments.changed.revisions if each.spec.autoscale}
+        self._sampled |= {
+            task_id for task_id, revision_id in self._revisions.items() if revision_id in scaled
+        }
         gone = self.states.keys() - {task.id for task in tasks} if assignments.full else ()
         for id in (*gone, *assignments.removed_tasks):
             self._totals["tasks stopped"] += self.states.pop(id, None) is TaskState.RUNNING

@@ -41,6 +41,10 @@ def test_ten_times_the_cluster(table: Benchmark) -> None:
             rest = large.rest()
             table.add(f"... at rest, at {nodes:,} nodes", CPU, "% of a core", 100 * rest.cpu_s / rest.seconds)
             table.add(f"... at rest, at {nodes:,} nodes", "Leader's memory", "MB", rest.leader_mb)
+            large.autoscale(nodes // 10)
+            rest = large.rest()
+            row = f"... at rest, with {nodes // 10} autoscaled services"
+            table.add(row, CPU, "% of a core", 100 * rest.cpu_s / rest.seconds)
             assert not large.marked_down()
     table.add("the three steps, large cluster against small", CPU, "times", cpu_s[LARGE] / cpu_s[SMALL])
 

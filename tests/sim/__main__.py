@@ -23,7 +23,7 @@ PROFILES = (
     "rollout",
     "members",
     "data",
-    "cluster",
+    "automatic",
     "drain",
     "elections",
     "jobs",

@@ -87,7 +87,7 @@ class AgentStream:
                 assert isinstance(message, messages.Heartbeat), message
                 versions = tuple((each.network_id, each.version) for each in message.tables)
                 times = message.sent_ns, message.clock_offset_ns
-                return events.HeartbeatReceived(self.session_id, *times, versions)
+                return events.HeartbeatReceived(self.session_id, *times, versions, message.samples)
 
     def send_to_agent(self, message: messages.IncomingMessage) -> None:
         """Send a message from the manager to the agent."""

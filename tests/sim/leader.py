@@ -39,7 +39,14 @@ class SimulatedLeader:
         self.sessions = Sessions(manager.tables)
         self.times = AssignmentTimes()
         boot_id_of = self.sessions.boot_id_of
-        self.planners = Leader(manager.tables, rng, self._now(), manager.wall_ns, boot_id_of=boot_id_of)
+        self.planners = Leader(
+            manager.tables,
+            rng,
+            self._now(),
+            manager.wall_ns,
+            boot_id_of=boot_id_of,
+            samples=self.sessions.samples,
+        )
         self.streams: dict[str, AgentStream] = {}
         self._writes: list[
             events.WriteNode | events.WriteClones | events.WriteStatuses | events.WriteVolumes

@@ -9,7 +9,7 @@ from tests.sim.client import Client
 if TYPE_CHECKING:
     from tests.sim.faults import Faults
 
-ORCHESTRATION = ("rollout", "drain", "jobs", "secrets", "data")
+ORCHESTRATION = ("rollout", "drain", "jobs", "secrets", "data", "automatic")
 WITH_AGENTS = ("cluster", *ORCHESTRATION)
 
 Request = Callable[[Client], None]
@@ -67,6 +67,15 @@ _REQUESTS: dict[str, tuple[tuple[int, Request], ...]] = {
         (2, requests.change_availability),
         (1, requests.change_label),
     ),
+    "automatic": (
+        (6, requests.create),
+        (2, requests.change_image),
+        (2, requests.fix_image),
+        (1, requests.scale),
+        (1, requests.roll_back),
+        (1, requests.stop_or_start),
+        (1, requests.change_availability),
+    ),
 }
 
 
@@ -89,6 +98,8 @@ def configure_orchestration(faults: "Faults") -> None:
     faults.request_interval_ms, faults.services_max = (200.0, 3_000.0), 4
     if profile in ("secrets", "data"):
         faults.request_interval_ms = (50.0, 1_000.0)  # so that many requests arrive during rollouts
+    if profile == "automatic":  # what services do by themselves takes time
+        faults.duration_ms, faults.interval_ms, faults.request_interval_ms = 40_000, 4_000, (500.0, 6_000.0)
     faults.world.network.stream_delay_ms_max = 300.0
     nodes, partitions, leaders = (
         [faults.crash_node] * 4 + [faults.restart_agent] * 2,
@@ -103,5 +114,6 @@ def configure_orchestration(faults: "Faults") -> None:
         "jobs": [*leaders, faults.crash_node, faults.partition_agent],
         "secrets": [*leaders, *nodes],
         "data": [*nodes, *partitions[:5], faults.crash, faults.transfer_leadership],
+        "automatic": [*leaders, *nodes, *partitions[:2]],
     }
     faults.kinds = mixed[profile] + [faults.heal] * 3 + [faults.kill_conmon, faults.skew_clock]

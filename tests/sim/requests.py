@@ -36,6 +36,7 @@ from manager.store.draft import Draft
 from manager.store.transaction import Commit
 from manager.store.view import BY_SERVICE
 from tests.sim.acknowledged import Expectation
+from tests.sim.autoscaling import with_autoscale
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -159,6 +160,8 @@ def _create(client: "Client", kind: ServiceModeKind) -> None:
         return
     world.services_created += 1
     spec = service_spec(rng, world.new_name("service"), kind)
+    if world.profile == "automatic":
+        spec = with_autoscale(world, spec)
 
     def change(draft: Draft, expected: list[Expectation]) -> None:
         complete = replace(
@@ -187,7 +190,8 @@ def _linger_ns(world: "World", spec: ServiceSpec) -> int | None:
 
 
 def _expectations(id: str, spec: ServiceSpec) -> list[Expectation]:
-    return [(id, "image", spec.task.container.image), (id, "replicas", spec.mode.replicas)]
+    replicas = [] if spec.autoscale else [(id, "replicas", spec.mode.replicas)]
+    return [(id, "image", spec.task.container.image), *replicas]
 
 
 def one_service(client: "Client", draft: Draft) -> Service | None:

@@ -55,6 +55,8 @@ _EVENTS: dict[str, Callable[[World], bool]] = {
     "tasks wait on silent nodes": lambda world: any(
         task.node_id and awaited_data(task) for task in world.history.tasks.values()
     ),
+    "services grow": lambda world: world.autoscaling.growths > 0,
+    "services shrink": lambda world: world.autoscaling.shrinks > 0,
     "services are rolled back": lambda world: any(r.restores for r in world.history.revisions.values()),
 }
 
@@ -68,6 +70,7 @@ _EVENTS: dict[str, Callable[[World], bool]] = {
             {"nodes are marked down", "lost tasks keep running", "tasks on drained nodes are replaced"},
         ),
         ("jobs", {"nodes are marked down", "leaders change", "jobs complete"}),
+        ("automatic", {"services grow", "services shrink", "leaders change"}),
         ("data", {"slots leave their data", "tasks wait on silent nodes"}),
         (
             "secrets",

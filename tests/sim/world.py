@@ -32,6 +32,7 @@ from manager.store.tables import Tables
 from manager.store.transaction import Commit
 from tests.sim.acknowledged import AcknowledgedRequests
 from tests.sim.agent import Agent, AgentStream
+from tests.sim.autoscaling import Autoscaling
 from tests.sim.checkers import InvariantViolation, Register, SafetyChecker, digest_of
 from tests.sim.client import REGISTERS, Client
 from tests.sim.clock import Clock
@@ -62,6 +63,7 @@ class World:
         self.history, self.containers = History(), ContainerChecker(self)
         self.rollouts, self.acknowledged = RolloutChecker(self), AcknowledgedRequests()
         self.lingering = LingerChecker(self)
+        self.autoscaling = Autoscaling(self)
         self.volumes = VolumeChecker(self)
         self.registers = [Register() for _ in range(REGISTERS)]
         self.faults = Faults(self)
@@ -137,6 +139,8 @@ class World:
     def _run(self) -> None:
         self.start()
         self.faults.inject()
+        if self.profile == "automatic":
+            self.autoscaling.sample()
         for number in range(3):
             Client(self, f"client{number}")
         self.clock.run(6_000 + self.faults.duration_ms)
@@ -249,4 +253,5 @@ class World:
         if self.profile in WITH_AGENTS and self.history.committed(commit, tables, self.clock.now_ms):
             self.rollouts.committed(commit, tables)
             self.lingering.committed(commit, tables)
+            self.autoscaling.committed(commit)
             self.volumes.on_commit(commit)

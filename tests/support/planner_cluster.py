@@ -32,6 +32,7 @@ from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec, NodeSpec, Pl
 from covey.model.states import Availability, NodeState, TaskState
 from covey.model.volumes import local_mounts, volume_name
 from covey.statemachine import Tick
+from manager.autoscaler.samples import Samples
 from manager.leader.invariants import validate
 from manager.leader.leader import PLANNER_DEBOUNCE_MS, Changed, Leader, PlanCommitted, PlanRefused
 from manager.orchestrator import revisions
@@ -328,7 +329,10 @@ class PlannerCluster:
     def new_leader(self, boot_id_of: BootIdOf | None = None) -> None:
         """Start a new leader, which knows only the store and the boot ids of registered agents."""
         self.undelivered.clear()
-        self.leader = Leader(self.tables, self.rng, self.now_ms, self.now_ns, self.in_turns, boot_id_of)
+        self.samples = Samples()
+        self.leader = Leader(
+            self.tables, self.rng, self.now_ms, self.now_ns, self.in_turns, boot_id_of, self.samples
+        )
         if self.in_turns:
             for _turn in self.leader.load(self.tables.objects()):
                 pass

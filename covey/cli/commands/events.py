@@ -65,7 +65,8 @@ def events(
     """Print what happens in the cluster, as it happens.
 
     Services, nodes, networks, secrets and configs are created, updated and removed; tasks change their state.
-    Tasks with volumes may also be `waiting-for-data`, or have `started-without-data`.
+    Tasks with volumes may also be `waiting-for-data`, or have `started-without-data`. The event `autoscale` says
+    that a service has scaled itself, and why.
     """
     times = ParsedType("time", lambda text: amounts.since_ns(text, time.time_ns()))
     since_ns, until_ns = (times.convert(text, None, None) or 0 for text in (since, until))

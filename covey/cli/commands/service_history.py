@@ -6,6 +6,7 @@ import click
 from click import echo
 
 from covey.client.cluster import connect
+from covey.client.explanations import explain_fully
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 
@@ -113,7 +114,7 @@ def why(host: Host, target: str, form: str | ListTemplate) -> None:
 
     async def work() -> None:
         async with connect(host) as cluster:
-            answer = await cluster.explain(target)
+            answer = await explain_fully(cluster, target, stale=host.stale is not None)
         echo(formatted(form, [answer], lambda: why_text(answer)))
 
     run(work)

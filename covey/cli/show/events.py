@@ -6,9 +6,10 @@ from typing import Any
 from msgspec import Struct
 
 from covey.client.views import ObjectChange, StateChange, StoredObject
+from covey.model.autoscaling import new_scaling
 from covey.model.missing_data import awaited_data, left_data, left_text
 from covey.model.names import node_name
-from covey.model.objects import MissingData, Network, Node, Service, StoredFile, Task
+from covey.model.objects import MissingData, Network, Node, Revision, Service, StoredFile, Task
 
 from ..options import enum_text
 from .jsonable import date
@@ -19,7 +20,7 @@ KINDS = ("service", "task", "node", "network", "secret", "config")
 class ClusterEvent(Struct, frozen=True):
     """Something that happened to an object. `action` is create, update or remove; for a task, its new state.
 
-    A task may also be `waiting-for-data`, or have `started-without-data`.
+    A task may also be `waiting-for-data`, or have `started-without-data`; a service may `autoscale`.
     """
 
     at_ns: int
@@ -71,6 +72,14 @@ class EventReader:
                 (self._present_nodes.discard if after is None else self._present_nodes.add)(present.id)
             case Task():
                 yield from self._task_events(at_ns, before, after) if after is not None else ()
+                return
+            case Revision() if scaling := new_scaling(before, after):
+                told = {
+                    "replicas": str(scaling.after),
+                    "before": str(scaling.before),
+                    "reason": scaling.reason,
+                }
+                yield ClusterEvent(at_ns, "service", "autoscale", present.service_id, present.spec.name, told)
                 return
             case Network() | StoredFile():
                 pass

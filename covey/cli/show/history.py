@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from covey.client.views import ServiceDetail
+from covey.model.autoscaling import scaling_text
 from covey.model.difference import FieldChange, changes
 from covey.model.history import goes_back_to
 from covey.model.objects import Revision
@@ -13,6 +14,7 @@ from .plan import changes_text
 from .text import ago, table
 
 _FORCE = "force"  # a counter that only makes two revisions different
+_AUTOSCALER = "autoscaler"
 _HEADERS = ("REVISION", "WHEN", "WHO", "WHAT")
 
 
@@ -52,6 +54,10 @@ def history_table(found: Sequence[HistoryEntry], now_ns: int) -> str:
         first, *more = what_changed(entry)
         when = ago(revision.meta.created_at_ns, now_ns)
         number = f"{revision.number} {entry.mark}".rstrip()
+        rows += [
+            ("", ago(each.at_ns, now_ns), _AUTOSCALER, scaling_text(each))
+            for each in reversed(revision.scalings)
+        ]
         rows.append((number, when, revision.author or "unknown", first))
         rows += [("", "", "", line) for line in more]
     return table(_HEADERS, rows)
@@ -83,6 +89,10 @@ def history_json(found: Sequence[HistoryEntry]) -> list[dict[str, object]]:
             "author": entry.revision.author,
             "restores": entry.revision.restores,
             "changes": list(entry.changed),
+            "scalings": [
+                {"at": date(each.at_ns), "before": each.before, "after": each.after, "reason": each.reason}
+                for each in entry.revision.scalings
+            ],
         }
         for entry in found
     ]

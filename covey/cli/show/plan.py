@@ -53,6 +53,7 @@ def task_lines(plan: Plan, name: str, kind: ServiceModeKind) -> Iterator[str]:
         yield f"Rollout: {plan.rollout}"
     if plan.lingering:
         yield f"Lingering: {plan.lingering}"
+    yield from (f"Note: {note}" for note in plan.notes)
 
 
 def _rest(steps: Sequence[PlanStep]) -> Iterator[str]:

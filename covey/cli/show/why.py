@@ -16,6 +16,7 @@ def why_text(explanation: Explanation) -> str:
 
 def _lines(explanation: Explanation) -> Iterator[str]:
     yield explanation.summary
+    yield from (f"  {note}" for note in explanation.notes)
     yield from (f"To do: {advice}" for advice in explanation.advice)
     alone = len(explanation.tasks) == 1 and explanation.tasks[0].text in explanation.summary
     if explanation.tasks and not alone:

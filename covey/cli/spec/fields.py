@@ -13,11 +13,13 @@ from covey.model import constraint
 from covey.model.specs import FileReference, ServiceSpec
 from covey.option import fields_of, leaves
 
+_SET_AS_A_WHOLE = ("autoscale.",)
 _FIELDS = {
     field.label.replace("-", "_"): field
     for field in leaves(fields_of(ServiceSpec))
     if field.path
     not in ("mode.total_completions", "task.resources.limits.generic")  # another field has their label
+    and not field.path.startswith(_SET_AS_A_WHOLE)
 }
 _COMMANDS = ("entrypoint", "args", "health_cmd")  # lists that one option sets as a whole
 _OWN_RULES = ("force", "log_driver", "log_opt", "publish", "cap_add", "cap_drop", "data_wait", "linger")

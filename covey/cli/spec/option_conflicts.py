@@ -5,6 +5,7 @@ from typing import Any
 
 from covey import limits
 from covey.errors import InvalidArgument
+from covey.model.autoscaling import autoscale_text, scales_itself
 from covey.model.quantity import size_text
 from covey.model.specs import ServiceSpec, published_twice
 from covey.model.states import Affinity, EndpointMode, PublishMode, ServiceModeKind
@@ -13,6 +14,7 @@ from covey.model.states import Affinity, EndpointMode, PublishMode, ServiceModeK
 def check_conflicts(spec: ServiceSpec, given: Mapping[str, Any]) -> None:
     """Raise InvalidArgument for the first conflict between the given options, or with the spec."""
     _check_mode(given.get("mode", spec.mode.kind), given)
+    _check_autoscale(spec, given)
     _check_health(given)
     _check_resources(spec, given)
     _check_ports(spec, given)
@@ -41,6 +43,14 @@ def _check_mode(mode: ServiceModeKind, given: Mapping[str, Any]) -> None:
         flag = rollout.replace("_", "-")
         raise InvalidArgument(
             f"--{flag}: an update restarts a {name} as a whole, without a rollout; leave it out"
+        )
+
+
+def _check_autoscale(spec: ServiceSpec, given: Mapping[str, Any]) -> None:
+    if spec.autoscale and scales_itself(spec) and given.get("replicas") and "autoscale" not in given:
+        raise InvalidArgument(
+            f"{spec.name} scales itself ({autoscale_text(spec.autoscale)}), so it cannot be given {given['replicas']} "
+            f"replicas; change min and max with `covey service update --autoscale`, or add `--autoscale none` there"
         )
 
 

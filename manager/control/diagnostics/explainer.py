@@ -5,6 +5,7 @@
 from collections.abc import Sequence
 
 from covey import limits
+from covey.model.autoscaling import scales_itself
 from covey.model.conditions import first_texts, in_effect
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.objects import Node, Revision, Service, Task
@@ -13,6 +14,7 @@ from covey.v1 import objects_pb2
 from covey.v1.control_pb2 import ExplainServiceResponse, RuledOut, TaskExplanation
 from covey.wire.codec import to_message
 from manager.control.lingering_notes import lingering_advice, lingering_text
+from manager.control.service_notes import service_notes
 from manager.orchestrator.slots import SlotKey, is_live, slot_key
 from manager.scheduler.feasibility import check_feasibility
 from manager.store.io.store_copy_worker import StoreCopyWorker
@@ -77,6 +79,8 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         ],
         open=[info.name for info in feasibility.feasible],
         nodes=len(feasibility.feasible) + sum(map(len, feasibility.ruled_out.values())),
+        notes=[] if isinstance(target, Task) else service_notes(view, service, revision),
+        scales_itself=isinstance(target, Service) and scales_itself(revision.spec),
         nodes_for="" if waiting is None else task_name(view, service, waiting),
     )
 

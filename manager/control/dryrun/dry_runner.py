@@ -11,6 +11,7 @@ from covey.model.objects import Revision, Service
 from covey.model.specs import ServiceSpec
 from covey.v1.control_pb2 import PlanStep
 from manager.control.lingering_notes import lingering_advice, lingering_text
+from manager.control.service_notes import service_notes
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import IsCancelled, StoreCopyWorker
 from manager.store.tables import Tables
@@ -37,6 +38,7 @@ class DryRunResult:
     rollout: str
     warnings: list[str]
     lingering: str
+    notes: list[str]
 
 
 class DryRunner:
@@ -96,6 +98,7 @@ def _result(
             *lingering_advice(tables, revision.spec),
         ],
         lingering_text(tables, revision.spec),
+        service_notes(tables, service, revision),
     )
 
 

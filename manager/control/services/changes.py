@@ -15,6 +15,7 @@ from covey.feature_level import DOCKER_WORDING, cluster_level
 from covey.ids import new_id
 from covey.model import network_options, predefined, reference
 from covey.model.addressing import is_ipv6
+from covey.model.autoscaling import with_kept_replicas
 from covey.model.objects import Cluster, Network, Revision, Service, UpdateStatus
 from covey.model.specs import NetworkAttachmentSpec, ServiceSpec, files_of
 from covey.model.states import PublishMode
@@ -53,6 +54,7 @@ def create_service(
     docker_wording: str = "",
 ) -> Service:
     """Store a new service with its first revision. The spec has been validated."""
+    spec = with_kept_replicas(spec)
     if spec.one_off is not None:
         raise InvalidArgument("one-off: such a service is created together with its task; use `covey run`")
     return put_service(draft, spec, rng, author, together=together, docker_wording=docker_wording)
@@ -144,7 +146,7 @@ def requested_spec(draft: Draft, current: Revision, spec: ServiceSpec, *, force:
         raise InvalidArgument(
             "mode: the mode of a service cannot be changed; remove the service and create it again"
         )
-    spec = _with_networks(draft, _with_credentials(spec, current.spec))
+    spec = _with_networks(draft, _with_credentials(with_kept_replicas(spec, current.spec), current.spec))
     spec = with_files(draft, spec, files_of(current.spec))
     if force:
         spec = replace(spec, task=replace(spec.task, force_update=current.spec.task.force_update + 1))
@@ -174,7 +176,7 @@ def roll_back_service(
     to = find_rollback(current, draft.find(Revision, BY_SERVICE, service.id), number)
     revision = rollback_revision(service, current, to, rng, author=author)
     if with_replicas:
-        revision = replace(revision, spec=to.spec)
+        revision = replace(revision, spec=with_kept_replicas(to.spec, current.spec))
     revision = with_present_files(draft, current, revision)
     spec = _with_networks(draft, revision.spec)  # they may have been removed
     check_feasible(draft, spec, current.spec)

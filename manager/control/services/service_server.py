@@ -17,6 +17,7 @@ from covey.v1 import control_pb2 as pb
 from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
+from manager.control.autoscale_notes import kept_replicas_warnings
 from manager.control.diagnostics.explainer import Explainer
 from manager.control.dryrun.dry_runner import DryRunner, WriteChange
 from manager.control.paging import split_pages
@@ -116,6 +117,8 @@ class ServiceServer:
                 docker_wording=request.docker_wording,
             )
         )
+        if spec.autoscale is not None and (service := self._store.get(Service, request.service_id)):
+            warnings += kept_replicas_warnings(spec, details.current_revision(self._store, service).spec)
         log.info("%s updated service %s", caller, spec.name)
         return pb.UpdateServiceResponse(warnings=warnings)
 
@@ -174,6 +177,7 @@ class ServiceServer:
             warnings=[*warnings, *result.warnings, *_left_out(len(result.steps))],
             rollout=result.rollout,
             lingering=result.lingering,
+            notes=result.notes,
         )
 
     async def _change_to_plan(self, request: pb.PlanServiceRequest) -> tuple[WriteChange, list[str]]:

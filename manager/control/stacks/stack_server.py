@@ -161,6 +161,7 @@ class StackServer:
                 warnings=result.warnings,
                 rollout=result.rollout,
                 lingering=result.lingering,
+                notes=result.notes,
             )
             for name, result in zip(changing, results, strict=True)
         }

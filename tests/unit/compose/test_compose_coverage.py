@@ -42,6 +42,7 @@ services:
     pull_policy: always
     x-data-wait: forever
     x-linger: 30s
+    x-autoscale: {min: 2, max: 9, cpu: 1, memory: 1g, connections: 5, window: 1m, warmup: 1s}
     dns: [10.0.0.53]
     dns_search: [example.com]
     dns_opt: [rotate]
@@ -62,6 +63,10 @@ services:
     security_opt: [seccomp=unconfined]
     network_mode: host
     deploy: {mode: replicated-job}
+  scaled:
+    image: web:1
+    x-autoscale: max=3,cpu=50%,memory=50%
+    deploy: {resources: {limits: {cpus: "1", memory: 1g}}}
 volumes: {data: {driver: local, driver_opts: {type: tmpfs, device: tmpfs}}}
 secrets: {key: {content: x}}
 configs: {conf: {content: x}}

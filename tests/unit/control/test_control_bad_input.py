@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.specs import (
+    Autoscale,
     ContainerSpec,
     Dependency,
     DnsConfig,
@@ -464,6 +465,7 @@ BAD: dict[str, object] = {
     "task.placement.preferences[].spread": "zone",
     "task.placement.max_replicas_per_node": -1,
     "task.placement.data_wait_ns": -1,
+    **{f"autoscale.{name}": -1 for name in Autoscale.__struct_fields__},
     "endpoint.linger_ns": 3601 * 10**9,
     "task.placement.platforms[].os": "a b",
     "task.placement.platforms[].architecture": "a b",
@@ -560,6 +562,7 @@ BAD: dict[str, object] = {
 
 ELEMENTS: dict[str, msgspec.Struct] = {
     "one_off": OneOff(),
+    "autoscale": Autoscale(connections=1),
     "depends_on[]": Dependency("db"),
     "endpoint.ports[]": PortConfig(target_port=80),
     "task.container.mounts[]": Mount(source="/srv", target="/d"),

@@ -36,7 +36,7 @@ def test_the_methods_of_viewers() -> None:
     assert allowed == {
         *("GetCluster", "GetClusterStatus", "AuditCluster", "WatchChanges"),
         *("ListNodes", "GetNode", "ListVolumeLocations", "CallNode", "ListClusterImages", "ReadImageBlob"),
-        *("ListServices", "GetService", "ExplainService", "ListRevisions", "WatchService"),
+        *("ListServices", "GetService", "ExplainService", "ExplainScaling", "ListRevisions", "WatchService"),
         *("ListTasks", "ReadLogs", "ListNetworks", "GetNetwork", "InspectNetwork", "ListFiles", "GetFile"),
     }
 

@@ -1,0 +1,11 @@
+"""The autoscaler decides how many replicas the services have that ask for that (`--autoscale`).
+
+Agents sample the tasks of these services, and send the samples with their heartbeats. They stay in the leader's memory.
+
+* `samples`: the latest sample of each task.
+* `recommendation`: how many replicas the samples call for, by the rules of Kubernetes.
+* `autoscaler`: the planner. It lets a service grow at once and shrink after its window, and writes the number into the
+  service's current revision. The orchestrator does the rest, as for any other number of replicas.
+
+A new leader has no samples and no history: it changes nothing until samples come, and every window begins again.
+"""

@@ -1,0 +1,88 @@
+"""How many replicas the samples of a service's tasks call for. The rules are those of Kubernetes' autoscaler."""
+
+from collections.abc import Callable, Iterable
+from math import ceil
+from typing import NamedTuple
+
+from covey.model.autoscaling import Target, UsageSample, targets_of
+from covey.model.objects import Task
+from covey.model.specs import ServiceSpec
+from covey.model.states import TaskState
+
+TOLERANCE = 0.1  # usage this close to the target changes nothing
+
+
+class Measured(NamedTuple):
+    """The replicas of a service: those with samples, those that run without one, and those that are starting."""
+
+    samples: list[UsageSample]
+    missing: int
+    starting: int
+
+    @property
+    def replicas(self) -> int:
+        """All of them."""
+        return len(self.samples) + self.missing + self.starting
+
+
+class Recommendation(NamedTuple):
+    """What one target calls for, with the arithmetic as text."""
+
+    replicas: int
+    arithmetic: Callable[[], str]
+
+
+def measure(
+    spec: ServiceSpec, tasks: Iterable[Task], sample_of: Callable[[Task], UsageSample | None]
+) -> Measured:
+    """Sort the replicas of a service. Each slot counts once, so the extra tasks of a rollout add no replicas."""
+    assert spec.autoscale is not None, "only such services are measured"
+    by_slot: dict[int, UsageSample | None] = {}
+    for task in tasks:
+        if task.status.state is TaskState.RUNNING and task.desired_state is TaskState.RUNNING:
+            sample = sample_of(task)
+            if sample is None:
+                by_slot.setdefault(task.slot, None)
+            elif sample.running_ms * 1_000_000 >= spec.autoscale.warmup_ns:
+                by_slot[task.slot] = sample
+    counted = [by_slot[slot] for slot in sorted(by_slot)][: spec.mode.replicas]
+    samples = [each for each in counted if each is not None]
+    return Measured(samples, len(counted) - len(samples), spec.mode.replicas - len(counted))
+
+
+def recommend(spec: ServiceSpec, measured: Measured) -> list[Recommendation]:
+    """Return what each target calls for, the most replicas first. That one counts."""
+    found = (_for_target(target, measured) for target in targets_of(spec))
+    return sorted(found, key=lambda each: each.replicas, reverse=True)
+
+
+def _for_target(target: Target, measured: Measured) -> Recommendation:
+    """Divide the usage by the target. Tasks without a sample are assumed to use what speaks against a change."""
+    metric, (samples, missing, starting) = target.metric, measured
+    if not samples:
+        return Recommendation(measured.replicas, lambda: f"{metric.name}: no task has a sample yet")
+    used = sum(getattr(each, metric.field) for each in samples)
+    grows = used > len(samples) * target.amount
+    assumed = 0.0 if grows else max(target.amount, target.whole)
+    counted = len(samples) + missing + (starting if grows else 0)
+    needed = (used + missing * assumed) / target.amount
+    ratio = needed / counted
+    holds = round(abs(ratio - 1), 9) <= TOLERANCE or (ratio > 1) is not grows
+    replicas = measured.replicas if holds else ceil(round(needed, 9))
+
+    def arithmetic() -> str:
+        parts = [f"{_tasks(len(samples))} {'uses' if len(samples) == 1 else 'use'} {metric.text(used)}"]
+        if missing:
+            parts.append(f"{missing} without a sample taken as {metric.text(missing * assumed)}")
+        if starting:
+            parts.append(f"{starting} starting {'taken as idle' if grows else 'left out'}")
+        result = (
+            f"{ratio:.0%} of the target, so no change" if holds else f"{needed:.1f}, so {_tasks(replicas)}"
+        )
+        return f"{metric.name}: {', '.join(parts)}; at {metric.text(target.amount)} each that is {result}"
+
+    return Recommendation(replicas, arithmetic)
+
+
+def _tasks(count: int) -> str:
+    return f"{count} task" if count == 1 else f"{count} tasks"

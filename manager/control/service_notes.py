@@ -1,0 +1,11 @@
+"""What `--plan` and `covey service why` say of the things that a service does by itself, a sentence each."""
+
+from covey.model.objects import Revision, Service
+from manager.store.view import View
+
+from .autoscale_notes import autoscale_note
+
+
+def service_notes(view: View, service: Service, revision: Revision) -> list[str]:
+    """Return the notes of a service with this current revision."""
+    return list(filter(None, (autoscale_note(revision.spec),)))

@@ -1,0 +1,93 @@
+"""How people write autoscaling, and what is refused."""
+
+import pytest
+from msgspec.structs import replace
+
+from covey.cli.spec.apply_options import scale_spec, update_spec
+from covey.docker_json.parse.services import updated_service
+from covey.docker_json.services import service_spec
+from covey.errors import InvalidArgument
+from covey.model.autoscaling import autoscale_text, with_replicas
+from covey.model.difference import FieldChange, changes
+from covey.model.specs import (
+    Autoscale,
+    ContainerSpec,
+    NetworkAttachmentSpec,
+    ServiceMode,
+    ServiceSpec,
+    TaskSpec,
+)
+from covey.model.states import ServiceModeKind
+from covey.parse.autoscale import autoscale
+from covey.validation.validate import check_service
+
+WEB = ServiceSpec("web", task=TaskSpec(ContainerSpec(image="web:1")))
+SCALED = replace(WEB, autoscale=Autoscale(max_replicas=5, connections=10))
+
+
+@pytest.mark.parametrize(
+    "text", ["min=2,max=10,cpu=70%", "min=1,max=3,cpu=0.5,memory=80%,connections=100,window=0s,warmup=1m"]
+)
+def test_settings_read_back_as_they_were_written(text: str) -> None:
+    assert autoscale_text(autoscale(text)) == text
+    assert autoscale(text.replace(",", " , ").replace("max=", "MAX = ")) == autoscale(text)
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ("", "has no maximum; write it like"),
+        ("10", "'10' is not KEY=VALUE with min, max"),
+        ("max=3,max=4", "has max twice"),
+        ("max=-1", "max: '-1' is not a whole number"),
+        ("max=3,cpu=0%", "the target for cpu is 0"),
+        ("max=3,cpu=500m", "not a number of CPUs"),
+        ("max=3,connections=5%", "not a whole number"),
+        ("max=3,cpu=1,window=5", "not a duration"),
+        ("max=3", "has no target; add cpu=70%"),
+        ("min=5,max=3,cpu=1", "minimum above its maximum; lower min to 3, or raise max to 5"),
+        ("min=0,max=3,cpu=1", "autoscale min: 0 is out of range"),
+        ("max=3,cpu=70%", "neither reserve any nor have a limit; set --reserve-cpu"),
+        ("max=3,memory=70%", "set --reserve-memory"),
+    ],
+)
+def test_bad_settings_are_refused_with_the_remedy(text: str, said: str) -> None:
+    with pytest.raises(InvalidArgument, match=said):
+        check_service(replace(WEB, autoscale=autoscale(text)))
+
+
+@pytest.mark.parametrize("kind", [kind for kind in ServiceModeKind if kind is not ServiceModeKind.REPLICATED])
+def test_only_replicated_services_scale_themselves(kind: ServiceModeKind) -> None:
+    with pytest.raises(InvalidArgument, match="use mode replicated"):
+        check_service(replace(SCALED, mode=ServiceMode(kind)))
+
+
+def test_connections_are_not_counted_on_the_network_of_the_host() -> None:
+    with pytest.raises(InvalidArgument, match="use cpu or memory"):
+        check_service(replace(SCALED, task=replace(WEB.task, networks=(NetworkAttachmentSpec("host"),))))
+
+
+def test_scaling_by_hand_is_refused_but_for_zero() -> None:
+    with pytest.raises(InvalidArgument, match=r"web scales itself .* `--autoscale none`"):
+        scale_spec(SCALED, 3)
+    assert scale_spec(scale_spec(SCALED, 0), 3).mode.replicas == 3
+    assert update_spec(SCALED, {"autoscale": "none", "replicas": 3}) == with_replicas(WEB, 3)
+
+
+def test_docker_clients_keep_the_setting_and_set_it_by_a_label() -> None:
+    assert (
+        updated_service(SCALED, replace(service_spec(SCALED), Labels={"a": "b"}), {}).autoscale
+        == SCALED.autoscale
+    )
+    labelled = updated_service(
+        WEB, replace(service_spec(WEB), Labels={"covey.autoscale": "max=5,connections=10"}), {}
+    )
+    assert labelled.autoscale == SCALED.autoscale
+    assert updated_service(labelled, service_spec(WEB), {}) == WEB
+
+
+def test_differences_have_the_settings_and_not_what_the_autoscaler_did() -> None:
+    assert changes(WEB, with_replicas(SCALED, 4)) == [
+        FieldChange("autoscale", "", "min=1,max=5,connections=10")
+    ]
+    assert changes(SCALED, with_replicas(SCALED, 0)) == [FieldChange("replicas", "1", "0")]
