@@ -202,6 +202,7 @@ async def _serve(config: NodeConfig) -> None:
                 read_resources=partial(read_resources, config),
                 note_clone=partial(_note_clone, config.run / CLONE_FILE),
                 blobs=BlobStore(config.state / "blobs"),
+                registries=config.registries,
             )
             session = _session(config, networking, stored, rng)
             agent = Agent(parts, session, NodeTasks(_node_facts(config)), stored)

@@ -62,6 +62,7 @@ from covey.metrics.family import MetricFamily
 from covey.model.audit import AuditReport, summary
 from covey.model.host_files import HostFile
 from covey.model.objects import ClusterVersion
+from covey.model.registries import DEFAULTS, RegistrySettings
 from covey.model.specs import Resources
 from covey.wire.channel import Channel
 
@@ -101,6 +102,7 @@ class Parts:
     note_clone: Callable[[str], None] = lambda _reason: None
     disks: DiskWatcher | None = None
     blobs: BlobStore | None = None
+    registries: RegistrySettings = DEFAULTS
 
 
 _CANCELLABLE: dict[type[task_events.Effect], ActionKind] = {
@@ -228,6 +230,7 @@ class Agent:
                 kept_volumes=lambda: self._kept_volumes,
                 blobs=parts.blobs,
                 cluster_blobs=self._cluster_blobs,
+                registries=parts.registries,
             )
         )
 

@@ -1,4 +1,4 @@
-"""Finds, writes and reads the blobs of the cluster's images on this node."""
+"""Finds, writes and reads the blobs of the cluster's images on this node, and pushes those to registries."""
 
 # shell: waits for the caller's data and for the disk
 
@@ -7,10 +7,15 @@ from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing
 
 from agent.images.blobs import BlobStore
+from agent.images.pushes import push
 from covey import limits
 from covey.errors import Unavailable
+from covey.model.reference import parse
+from covey.model.registries import RegistrySettings
+from covey.model.specs import RegistryAuth
 from covey.v1.images_pb2 import BlobList
 from covey.v1.node_calls_pb2 import NodeCallResponse
+from covey.wire.codec import from_message
 
 from .received_call import Operations, ReceivedCall
 
@@ -18,12 +23,18 @@ from .received_call import Operations, ReceivedCall
 class BlobOperations:
     """What calls can do with blobs."""
 
-    def __init__(self, blobs: BlobStore) -> None:
+    def __init__(self, blobs: BlobStore, registries: RegistrySettings) -> None:
+        self._registries = registries
         self._blobs = blobs
 
     def operations(self) -> Operations:
         """List the operations."""
-        return {"find_blobs": self.find_blobs, "write_blob": self.write_blob, "read_blob": self.read_blob}
+        return {
+            "find_blobs": self.find_blobs,
+            "write_blob": self.write_blob,
+            "read_blob": self.read_blob,
+            "push_image": self.push_image,
+        }
 
     async def find_blobs(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Say which blobs are missing."""
@@ -45,6 +56,16 @@ class BlobOperations:
         async with aclosing(self._blobs.read(wanted.digest, max(0, wanted.offset))) as pieces:
             async for piece in pieces:
                 yield NodeCallResponse(data=piece)
+
+    async def push_image(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Push an image to a registry."""
+        wanted = call.request.push_image
+        auth = from_message(wanted.auth, RegistryAuth) if wanted.HasField("auth") else None
+        async with aclosing(
+            push(self._blobs, wanted.digest, parse(wanted.reference), auth, self._registries)
+        ) as steps:
+            async for step in steps:
+                yield NodeCallResponse(push_progress=step)
 
 
 async def _input(call: ReceivedCall) -> AsyncIterator[bytes]:

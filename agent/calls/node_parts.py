@@ -13,6 +13,7 @@ from agent.network.networks import Networks
 from agent.runtime.runtime import Runtime
 from agent.tasks.kept_volumes import VolumesToKeep
 from agent.tasks.node_tasks import NodeTasks
+from covey.model.registries import DEFAULTS, RegistrySettings
 
 from .node_events import NodeEvents
 
@@ -42,3 +43,4 @@ class NodeParts:
     kept_volumes: Callable[[], VolumesToKeep] = VolumesToKeep
     blobs: BlobStore | None = None
     cluster_blobs: ClusterBlobs | None = None
+    registries: RegistrySettings = DEFAULTS

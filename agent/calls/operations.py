@@ -16,7 +16,7 @@ def all_operations(node: NodeParts) -> Operations:
     """Return the operations by the name of their field in `NodeCallRequest`."""
     return {
         **ArchiveOperations(node).operations(),
-        **(BlobOperations(node.blobs).operations() if node.blobs else {}),
+        **(BlobOperations(node.blobs, node.registries).operations() if node.blobs else {}),
         **ContainerOperations(node).operations(),
         **ImageOperations(node).operations(),
         **ExecOperations(node).operations(),

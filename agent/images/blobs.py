@@ -11,9 +11,10 @@ import errno
 import hashlib
 import logging
 import os
+import shutil
 import tempfile
 import threading
-from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Iterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
@@ -47,8 +48,8 @@ class BlobStore:
             threading.Lock()
         )  # two writes must not count on the same room, nor a load on what is removed
         try:
-            for leftover in self._partial.glob("*"):
-                leftover.unlink()
+            if self._partial.exists():
+                shutil.rmtree(self._partial)
         except OSError as error:  # the agent has to start on a broken disk, to report it
             log.warning("cannot empty %s: %s", self._partial, error)
 
@@ -150,6 +151,21 @@ class BlobStore:
             await asyncio.to_thread(self.remove, digest)
             raise Corrupt(f"{self.path(digest)} was damaged, and is removed; check the disk of this node")
         yield piece[offset:]
+
+    @contextmanager
+    def linked(self, digests: Mapping[str, str]) -> Iterator[Path]:
+        """Yield a temporary folder that has blobs under these names, also if they are removed meanwhile."""
+        self.require_room(0)
+        with self._disk_errors():
+            folder = tempfile.TemporaryDirectory(dir=self._partial)
+        with folder as place:
+            with self._disk_errors():
+                for name, digest in digests.items():
+                    try:
+                        os.link(self.path(digest), Path(place, name))
+                    except FileNotFoundError:
+                        raise NotFound(f"this node does not have blob {digest}") from None
+            yield Path(place)
 
     def _allocate(self, file: BinaryIO, size: int) -> None:
         with self._lock:

@@ -60,7 +60,7 @@ _COMMANDS = {
     "port-forward": LazyCommand(
         "port_forward", "Forward ports of this machine to a task, until the command is interrupted."
     ),
-    "image": LazyCommand("image", "Manage the images on the nodes."),
+    "image": LazyCommand("image", "Manage images: those that the cluster keeps, and those on the nodes."),
     "build": LazyCommand("build", "Build an image from a Dockerfile, and load it into the cluster."),
     "login": LazyCommand("registry_logins", "Log the whole cluster in at a registry."),
     "logout": LazyCommand("registry_logins", "Remove the cluster's login at a registry."),

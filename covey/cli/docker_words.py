@@ -19,6 +19,10 @@ COMMANDS_HERE = {
     "pull": "image pull",
     "rmi": "image rm",
     **{f"{group} build": "build" for group in ("image", "builder", "buildx")},
+    "load": "image load",
+    "save": "image save",
+    "tag": "image tag",
+    "push": "image push",
     "system events": "events",
 }
 """Commands of the same meaning."""
@@ -35,9 +39,6 @@ OF_CONTAINERS = {
 """`docker container NAME`, and the short name of the same command."""
 
 _SERVICES = "containers belong to services, so use covey service"
-_PUSHED = (
-    "covey builds and pushes no images; push them to a registry with skopeo copy or the tool that built them"
-)
 _HOSTS = "choose a cluster with -H or COVEY_HOST, such as ssh://HOST, tcp://HOST or the socket of a coveyd"
 _HISTORY = "use docker history on a node that has the image, or skopeo inspect --config docker://IMAGE"
 _IMPORT = "write a Dockerfile with the lines FROM scratch and ADD ARCHIVE /, and use covey build"
@@ -73,10 +74,6 @@ INSTEAD = {
     "restart": "use covey service restart, or for a one-off task covey stop and covey start",
     "kill": "use covey service stop, or for a one-off task covey stop -t 0",
     "update": f"{_SERVICES} update",
-    "push": _PUSHED,
-    "tag": _PUSHED,
-    "image push": _PUSHED,
-    "image tag": _PUSHED,
 }
 """Commands without a counterpart of the same meaning."""
 

@@ -74,10 +74,11 @@ async def image_to_push(channel: Channel, wanted: str, target: str = "") -> tupl
     except NotFound:
         raise not_kept(wanted) from None
     name = image_name(target) if target else find_image([listed.image], wanted)[1]
-    if "/" not in name:  # Docker Hub's library takes nobody's pushes
+    # Docker Hub's library takes nobody's pushes, and `localhost` is what podman puts before a name that has no registry.
+    if "/" not in name or name.startswith("localhost/"):
         raise InvalidArgument(
             f"{name or wanted} does not say to which registry or account it goes; name that, as in "
-            f"`covey image push {wanted} registry.example.com/team/{name or 'web:1'}`"
+            f"`covey image push {wanted} registry.example.com/team/{name.rpartition('/')[2] or 'web:1'}`"
         )
     return listed, name
 

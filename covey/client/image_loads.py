@@ -58,6 +58,11 @@ class LoadedImage:
     size_bytes: int
     sent_bytes: int
 
+    @property
+    def lines(self) -> list[str]:
+        """What Docker prints after a load. Scripts read it."""
+        return [f"Loaded image: {name}" for name in self.names] or [f"Loaded image ID: sha256:{self.id}"]
+
 
 @dataclass(slots=True)
 class _Wanted:

@@ -104,6 +104,7 @@ async def run(
     env: Mapping[str, str] | None = None,
     pass_fds: Sequence[int] = (),
     advances: Callable[[int], bool] | None = None,
+    on_start: Callable[[int], None] = lambda _pid: None,
 ) -> ProcessResult:
     """Run the command `argv`, whose first word is an absolute path, and return its output.
 
@@ -116,6 +117,7 @@ async def run(
     try:
         child = _spawn(argv, out, err, env, pass_fds)
         try:
+            on_start(child.pid)
             code = await _wait_advancing(child, timeout_s, advances)
         except TimeoutError:
             message = f"{argv[0]} did not end within {timeout_s:g} s and was killed"

@@ -78,6 +78,16 @@ def change_answer(done: DockerAnswer) -> web.Response:
     return json_answer(done.status, done.body)
 
 
+def json_line(content: object) -> bytes:
+    """Return one message of a stream about a pull, a push or a load."""
+    return msgspec.json.encode(content) + b"\r\n"
+
+
+def error_line(error: CoveyError) -> bytes:
+    """Return the message that ends such a stream with an error."""
+    return json_line({"errorDetail": {"message": str(error)}, "error": str(error)})
+
+
 def json_answer(status: int, body: object) -> web.Response:
     """Answer in JSON."""
     # Docker's client compares the content type as a whole, so it must not name a charset.

@@ -82,7 +82,7 @@ def test_docker_manages_the_images_of_a_node(dev: DevCluster) -> None:
     assert (busy.returncode, "is needed by task" in busy.stderr) == (1, True)
     docker(api, "image", "prune", "-af")
     assert shown(api, "images", "--format", form, image) == [image]
-    assert "push it to a registry" in docker(api, "tag", image, "other:1").stderr
+    assert "Ask a manager" in docker(api, "tag", image, "other:1").stderr
     usage = json.loads(dev.covey("system", "df", "--node", "w1", "--format", "json"))[0]
     assert (usage["images_in_use"], usage["containers_running"]) == (1, 1)
     assert 0 < usage["free_bytes"] < usage["disk_bytes"]

@@ -1,27 +1,36 @@
-"""`covey image`: the images on the nodes."""
+"""`covey image`: the images on the nodes, and those that the cluster keeps."""
 
 import time
 from collections.abc import Sequence
+from functools import partial
 
 import click
 from click import echo
 
 from covey.client.all_nodes import NodeAnswer
+from covey.client.cluster_images import ClusterImages
 from covey.client.host import Host
+from covey.client.image_lists import find_anywhere
+from covey.client.image_removal import remove_cluster_image
+from covey.client.manager_connection import open_manager
 from covey.docker_json.images import is_called
 from covey.errors import InvalidArgument, NotFound
+from covey.gotemplate import Template
+from covey.model import names as words
+from covey.model.cluster_images import ListedImage, find_image
 from covey.model.reference import parse
 from covey.parse import amounts
-from covey.v1.images_pb2 import ListImages, PullImage, RemoveImages
+from covey.v1.images_pb2 import Image, ListImages, PullImage, RemoveImages
 from covey.v1.node_calls_pb2 import NodeCallRequest
 
-from ..app import SomeFailedError, as_usage_error, run
-from ..docker_compat import DockerCompatGroup
+from ..app import SomeFailedError, as_usage_error, print_notes, print_warnings, run
+from ..lazy_group import LazyCommand, LazyGroup
 from ..options import (
     Filters,
     example,
     filters,
     has_label,
+    inspect_options,
     matches_filters,
     no_trunc,
     output_format,
@@ -33,10 +42,28 @@ from ..show.jsonable import json_array
 from ..show.templates import ListTemplate
 from .ask_nodes import ask, of_nodes, print_problem, those_that_answered
 
+_LAZY = {
+    "load": LazyCommand(
+        "image_transfers", "Load the images of an archive into the cluster, so that all nodes can run them."
+    ),
+    "save": LazyCommand(
+        "image_transfers",
+        "Write images of the cluster to an archive, which Docker, skopeo and Covey can load.",
+    ),
+    "tag": LazyCommand("image_transfers", "Give an image of the cluster one more name."),
+    "push": LazyCommand(
+        "image_transfers", "Push an image of the cluster to a registry, under its name or as TARGET."
+    ),
+}
 
-@click.group(cls=DockerCompatGroup)
+
+@click.group(cls=LazyGroup, lazy=_LAZY)
 def image() -> None:
-    """Manage the images on the nodes. Nodes pull what their tasks need, and remove what nothing needs."""
+    """Manage images: those that the cluster keeps, and those on the nodes.
+
+    The cluster keeps what is loaded or built into it. Nodes pull what their tasks need, from there or from a registry,
+    and remove what nothing needs.
+    """
 
 
 @image.command(epilog=example("covey image ls", "covey image ls --node node1 --filter dangling=true"))
@@ -56,11 +83,14 @@ def ls(
     no_trunc: bool,
     nodes: Sequence[str],
 ) -> None:
-    """List the images on all nodes, or only those with the name REFERENCE."""
+    """List the images of the cluster and on all nodes, or only those with the name REFERENCE.
+
+    FROM is `cluster` for those that were loaded or built into it, and `registry` for those that nodes have pulled.
+    """
     if reference is not None:
         filters = (*filters, ("reference", reference))
-    answers = run(lambda: ask(host, nodes, NodeCallRequest(list_images=ListImages())))
-    found = [each for each in show.images_of_nodes(those_that_answered(answers)) if _wanted(each, filters)]
+    found = [each for each in run(lambda: _all_images(host, nodes)) if _wanted(each, filters)]
+    print_warnings(listed.problem for each in found for listed in each.kept if listed.problem)
     fields = show.image_fields(found, time.time_ns(), whole=no_trunc)
     if isinstance(form, ListTemplate):
         echo(form.render(fields, show.IMAGE_HEADERS), nl=False)
@@ -70,6 +100,53 @@ def ls(
         echo(json_array([show.image_entry(each) for each in found]))
     else:
         echo(show.image_table(fields))
+
+
+async def _all_images(host: Host, nodes: Sequence[str]) -> list[ClusterImage]:
+    """Return the images on these nodes or, without any, all there are."""
+    answers = those_that_answered(await ask(host, nodes, NodeCallRequest(list_images=ListImages())))
+    async with open_manager(host) as channel:
+        found = show.images_of_nodes(answers, await ClusterImages(channel).list())
+    asked = {each.name for each in answers}
+    return [each for each in found if not nodes or asked.intersection(each.nodes)]
+
+
+def _find(images: Sequence[ClusterImage], wanted: str) -> tuple[ClusterImage, ListedImage | None]:
+    of_nodes = [Image(id=each.image.id, tags=each.tags, digests=each.digests) for each in images]
+    try:
+        found, listed = find_anywhere(of_nodes, [listed for each in images for listed in each.kept], wanted)
+    except NotFound:
+        raise NotFound(f"No such image: {wanted}; covey image ls lists them") from None
+    return next(each for each in images if each.image.id == found.id), listed
+
+
+@image.command(
+    epilog=example("covey image inspect web:1", "covey image inspect --format '{{.Config.Cmd}}' 4edc04093ea7")
+)
+@click.argument("references", nargs=-1, required=True, metavar="IMAGE...")
+@inspect_options
+@click.pass_obj
+def inspect(host: Host, references: Sequence[str], readable: bool, form: str | Template) -> None:
+    """Show the details of images: where they are from, who has them, and their configuration."""
+
+    async def work() -> list[ClusterImage]:
+        images = await _all_images(host, ())
+        found = [_find(images, reference)[0] for reference in references]
+        async with open_manager(host) as channel:
+            for each in found:
+                if not each.image.configuration:
+                    each.image.configuration = await ClusterImages(channel).configuration(
+                        each.kept[0].image.id
+                    )
+        return found
+
+    found = run(work)
+    if isinstance(form, Template):
+        echo("\n".join(form.render(show.docker_image(each)) for each in found))
+    elif readable:
+        echo("\n\n".join(show.image_text(each) for each in found))
+    else:
+        echo(json_array([show.inspected_image(each) for each in found]))
 
 
 def _wanted(each: ClusterImage, filters: Filters) -> bool:
@@ -114,9 +191,15 @@ def pull(host: Host, reference: str, nodes: Sequence[str]) -> None:
 @of_nodes
 @click.pass_obj
 def rm(host: Host, references: Sequence[str], force: bool, nodes: Sequence[str]) -> None:
-    """Remove images from all nodes. Those that a task needs stay."""
+    """Remove images from all nodes, or a name of an image that the cluster keeps.
+
+    Those that a task needs stay. So do those of the cluster while they have another name, or a revision of a service
+    refers to them. With --node, only what these nodes have pulled is removed.
+    """
     failed = False
     for reference in references:
+        if not nodes and run(partial(_remove_from_cluster, host, reference, force)):
+            continue
         request = NodeCallRequest(remove_images=RemoveImages(references=[reference], force=force))
         answers = run(lambda request=request: ask(host, nodes, request))  # type: ignore[misc]
         there = [each for each in answers if not isinstance(each.error, NotFound)]
@@ -130,6 +213,29 @@ def rm(host: Host, references: Sequence[str], force: bool, nodes: Sequence[str])
                 echo(f"{answer.name}: {name}")
     if failed:
         raise SomeFailedError
+
+
+async def _remove_from_cluster(host: Host, reference: str, force: bool) -> bool:
+    """Remove a name of one of the cluster's images. Returns False if another image is meant."""
+    async with open_manager(host) as channel:
+        try:
+            found = await ClusterImages(channel).find(reference)
+        except NotFound:
+            return False
+        is_name = bool(find_image([found.image], reference)[1])
+        if not is_name and _find(await _all_images(host, ()), reference)[1] is None:
+            return False  # `db` is the name of an image on the nodes, and only by chance the beginning of a digest
+        removal = await remove_cluster_image(channel, found, reference, force=force)
+    for name in removal.names:
+        echo(f"Untagged: {name}")
+    if removal.is_deleted:
+        echo(f"Deleted: {found.image.config.digest}")
+    if removal.services:
+        print_notes(
+            [f"the cluster keeps the image while revisions of {words.listed(removal.services)} refer to it"]
+        )
+    print_warnings(f"{each.name} may still have it unpacked: {each.error}" for each in removal.problems)
+    return True
 
 
 @image.command(epilog=example("covey image prune", "covey image prune -a --filter until=24h"))
@@ -148,7 +254,7 @@ def prune(host: Host, every: bool, force: bool, filters: Filters, nodes: Sequenc
     """Remove images that no task needs from all nodes.
 
     Images that services use have a digest, but no tag, on the nodes. `until=24h` keeps those that a task has used in the
-    last 24 hours.
+    last 24 hours. What the cluster keeps stays: `covey image rm` removes that.
     """
     request = as_usage_error(lambda: prune_request(filters, every=every))
     if not force:

@@ -1,19 +1,22 @@
 """Formats images and the use of disks, over all nodes. Sizes are written as Docker writes them."""
 
+import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from covey.client.all_nodes import NodeAnswer
-from covey.docker_json.images import familiar_name
+from covey.client.image_lists import as_node_image
+from covey.docker_json.images import DockerImage, familiar_name, image_details
 from covey.gotemplate import Fields
+from covey.model.cluster_images import ListedImage
 from covey.v1.images_pb2 import DiskUsage, Image
 
 from . import text
 from .jsonable import date
 from .sizes import data_size
 
-HEADERS = ("REPOSITORY", "TAG", "IMAGE ID", "CREATED", "SIZE", "NODES")
+HEADERS = ("REPOSITORY", "TAG", "IMAGE ID", "CREATED", "SIZE", "NODES", "FROM")
 IMAGE_HEADERS: Mapping[str, Any] = {
     "ID": "IMAGE ID",
     "Repository": "REPOSITORY",
@@ -24,6 +27,7 @@ IMAGE_HEADERS: Mapping[str, Any] = {
     "Size": "SIZE",
     "Containers": "CONTAINERS",
     "Nodes": "NODES",
+    "From": "FROM",
 }
 USAGE_HEADERS: Mapping[str, Any] = {
     "Node": "NODE",
@@ -38,17 +42,26 @@ _NONE = "<none>"
 
 @dataclass(slots=True)
 class ClusterImage:
-    """An image, the names of the nodes that have it, and the ids of the tasks that need it."""
+    """An image, the names of the nodes that have it, and the ids of the tasks that need it.
+
+    `kept` is what the cluster has of it, if it was loaded: the same image can have several manifests.
+    """
 
     image: Image
     nodes: list[str] = field(default_factory=list[str])
     tasks: list[str] = field(default_factory=list[str])
     tags: set[str] = field(default_factory=set[str])
     digests: set[str] = field(default_factory=set[str])
+    kept: list[ListedImage] = field(default_factory=list[ListedImage])
+
+    def origin(self, name: str = "") -> str:
+        """Say where the image is from, or one of its tags, which may have been pulled though the image was loaded."""
+        is_pulled = not self.kept or (name and not any(name in each.image.names for each in self.kept))
+        return "registry" if is_pulled else "cluster"
 
 
-def images_of_nodes(answers: Iterable[NodeAnswer]) -> list[ClusterImage]:
-    """Put together what the nodes have, the newest image first."""
+def images_of_nodes(answers: Iterable[NodeAnswer], kept: Iterable[ListedImage] = ()) -> list[ClusterImage]:
+    """Put together what the nodes have and what the cluster keeps, the newest image first."""
     found = dict[str, ClusterImage]()
     for answer in answers:
         for response in answer.responses:
@@ -58,6 +71,13 @@ def images_of_nodes(answers: Iterable[NodeAnswer]) -> list[ClusterImage]:
                 each.tasks += image.task_ids
                 each.tags.update(image.tags)
                 each.digests.update(image.digests)
+    for listed in kept:
+        image = as_node_image(listed.image)
+        each = found.setdefault(image.id, ClusterImage(image))
+        each.kept.append(listed)
+        each.nodes = sorted({*each.nodes, *(holder.name for holder in listed.holders)})
+        each.tags.update(image.tags)
+        each.digests.update(image.digests)
     return sorted(found.values(), key=lambda each: (-each.image.created_ns, each.image.id))
 
 
@@ -83,6 +103,7 @@ def image_fields(images: Iterable[ClusterImage], now_ns: int, *, whole: bool = F
                     Size=data_size(each.image.size_bytes),
                     Containers=str(len(each.tasks)),
                     Nodes=",".join(each.nodes) if whole else text.first_few(each.nodes),
+                    From=each.origin("" if tag == _NONE else f"{repository}:{tag}"),
                 )
             )
     return items
@@ -90,7 +111,7 @@ def image_fields(images: Iterable[ClusterImage], now_ns: int, *, whole: bool = F
 
 def image_table(fields: Iterable[Fields]) -> str:
     """Return the table of `image ls`."""
-    columns = ("Repository", "Tag", "ID", "CreatedSince", "Size", "Nodes")
+    columns = ("Repository", "Tag", "ID", "CreatedSince", "Size", "Nodes", "From")
     return text.table(HEADERS, [[str(item[column]) for column in columns] for item in fields])
 
 
@@ -105,7 +126,59 @@ def image_entry(each: ClusterImage) -> dict[str, Any]:
         "labels": dict(each.image.labels),
         "nodes": each.nodes,
         "tasks": each.tasks,
+        "from": each.origin(),
+        "kept": [
+            {
+                "digest": listed.image.id,
+                "names": list(listed.image.names),
+                "holders": [holder.name for holder in listed.holders],
+                "services": list(listed.services),
+                "problem": listed.problem,
+            }
+            for listed in each.kept
+        ],
     }
+
+
+def docker_image(each: ClusterImage) -> DockerImage:
+    """Return what `docker image inspect` shows."""
+    image = Image()
+    image.CopyFrom(each.image)
+    image.tags[:], image.digests[:] = sorted(each.tags), sorted(each.digests)
+    return image_details(image)
+
+
+def inspected_image(each: ClusterImage) -> dict[str, Any]:
+    """Return an image with its configuration for JSON."""
+    details = docker_image(each)
+    platform = "/".join(part for part in (details.Os, details.Architecture, details.Variant) if part)
+    return {
+        **image_entry(each),
+        "platform": platform,
+        "layers": details.RootFS.Layers,
+        "config": details.Config,
+    }
+
+
+def image_text(each: ClusterImage) -> str:
+    """Return the details of an image for people."""
+    entry = inspected_image(each)
+    config: dict[str, Any] = entry["config"]
+    command = [*(config.get("Entrypoint") or ()), *(config.get("Cmd") or ())]
+    lines = [
+        ("ID", entry["id"]),
+        ("Names", ", ".join(familiar_name(name) for name in entry["tags"])),
+        ("From", entry["from"]),
+        ("Platform", entry["platform"]),
+        ("Created", entry["created"]),
+        ("Size", f"{data_size(entry['bytes'])} in {len(entry['layers'])} layers"),
+        ("Command", shlex.join(map(str, command))),
+        ("Nodes", ", ".join(each.nodes)),
+    ]
+    for kept in entry["kept"]:
+        lines += [("Digest", kept["digest"]), ("Kept on", ", ".join(kept["holders"]))]
+        lines += [("Kept for", ", ".join(kept["services"])), ("Problem", kept["problem"])]
+    return "\n".join(f"{title + ':':<10}{value}" for title, value in lines if value)
 
 
 def usage_entry(name: str, usage: DiskUsage) -> dict[str, Any]:

@@ -1,17 +1,24 @@
-"""The images of this node: `docker images`, `pull`, `rmi`, `image inspect` and `image prune`."""
+"""The images of this node: `docker images`, `pull`, `rmi`, `image inspect` and `image prune`.
+
+On a manager, all but `pull` and `prune` also see the images that the cluster keeps.
+"""
 
 # shell: asks the agent of this node
 
+import asyncio
 import time
 from collections.abc import AsyncGenerator, Sequence
 from datetime import datetime
 
-import msgspec
 from aiohttp import web
 
+from covey.client.cluster_images import ClusterImages
+from covey.client.image_lists import find_among, find_anywhere, with_cluster_images
+from covey.client.image_removal import remove_cluster_image
 from covey.docker_json import images as shown
 from covey.docker_json.parse.registry import registry_auth
-from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.model.cluster_images import ListedImage
 from covey.model.reference import Reference, parse
 from covey.parse.amounts import duration_ns
 from covey.v1 import specs_pb2
@@ -23,16 +30,13 @@ from covey.wire.codec import to_message
 from ..docker_request import TRUE, is_set
 from ..errors import NotServed
 from ..filters import DockerFilters, check_values, labelled, parse_filters
-from ..http_answers import json_answer, stream_answer
-from .local_request import LocalHandler, LocalRequest, LocalRoute
+from ..http_answers import error_line, json_answer, json_line, stream_answer
+from .cluster_images import kept_images, manager_of
+from .local_request import LocalRequest, LocalRoute
 
-_BUILT_ELSEWHERE = "push it to a registry from where it was built, with docker push or skopeo copy"
-_TEXT = {
-    "tag": f"Covey's nodes have images only as registries name them; {_BUILT_ELSEWHERE}",
-    "push": f"Covey's nodes push no images; {_BUILT_ELSEWHERE}",
-    "load": f"Covey's nodes pull all images from registries; {_BUILT_ELSEWHERE}",
-    "get": "Covey's nodes export no images; copy it from its registry with skopeo copy",
-}
+_NO_IMPORT = (
+    "Covey imports no plain archives; use covey build with a Dockerfile of FROM scratch and ADD ARCHIVE /"
+)
 
 
 async def _images(request: LocalRequest) -> Sequence[Image]:
@@ -45,29 +49,14 @@ async def image_list(request: LocalRequest) -> ImageList:
         return next(iter([response.images async for response in call.responses]), ImageList())
 
 
-def _find(images: Sequence[Image], wanted: str) -> Image:
-    """Return the image that somebody means: by its name, its id, or the beginning of its id."""
-    try:
-        name = parse(wanted).pull_name
-    except InvalidArgument:
-        name = ""
-    id = wanted.removeprefix("sha256:")
-    found = [each for each in images if name in (*each.tags, *each.digests)]
-    found = found or [each for each in images if id and each.id.startswith(id)]
-    if len(found) > 1:
-        raise InvalidArgument(f"image {wanted} is ambiguous ({len(found)} matches found)")
-    if not found:
-        raise NotFound(f"No such image: {wanted}")
-    return found[0]
-
-
 async def _list(request: LocalRequest) -> web.StreamResponse:
     known = ("reference", "label", "dangling", "before", "since", "until")
     filters = dict(parse_filters(request.query.get("filters", ""), known))
     check_values(filters, "dangling", ("true", "false", "1", "0"))
     if pattern := request.query.get("filter"):  # clients of API 1.24 and older
         filters["reference"] = [pattern]
-    images = await _images(request)
+    of_node, kept = await asyncio.gather(_images(request), kept_images(request))
+    images = with_cluster_images(of_node, (each.image for each in kept or ()))
     wanted = [each for each in images if _is_wanted(each, filters, images, time.time_ns())]
     shared = is_set(request.query, "shared-size")
     newest_first = sorted(wanted, key=lambda each: -each.created_ns)
@@ -82,8 +71,8 @@ def _is_wanted(image: Image, filters: DockerFilters, images: Sequence[Image], no
         (not patterns or any(shown.is_called(names, pattern) for pattern in patterns))
         and (not dangling or (dangling[0] in TRUE) is not bool(image.tags))
         and labelled(filters, "label", image.labels)
-        and all(created_ns < _find(images, each).created_ns for each in filters.get("before", ()))
-        and all(created_ns > _find(images, each).created_ns for each in filters.get("since", ()))
+        and all(created_ns < find_among(images, each).created_ns for each in filters.get("before", ()))
+        and all(created_ns > find_among(images, each).created_ns for each in filters.get("since", ()))
         and all(created_ns < now_ns - _age_ns(each, now_ns) for each in filters.get("until", ()))
     )
 
@@ -103,18 +92,39 @@ def _age_ns(text: str, now_ns: int) -> int:
         ) from None
 
 
+async def _find(request: LocalRequest) -> tuple[Image, ListedImage | None]:
+    of_node, kept = await asyncio.gather(_images(request), kept_images(request))
+    try:
+        return find_anywhere(of_node, kept or (), request.wanted[0])
+    except NotFound:
+        if kept is None:
+            raise Unavailable(
+                f"this node does not have image {request.wanted[0]}, and the managers do not say whether the cluster "
+                "does; see `covey cluster status`"
+            ) from None
+        raise
+
+
+async def _described(request: LocalRequest) -> Image:
+    image, listed = await _find(request)
+    if listed is not None and not image.configuration:
+        async with manager_of(request) as channel:
+            image.configuration = await ClusterImages(channel).configuration(listed.image.id)
+    return image
+
+
 async def _inspect(request: LocalRequest) -> web.StreamResponse:
-    return json_answer(200, shown.image_details(_find(await _images(request), request.wanted[0])))
+    return json_answer(200, shown.image_details(await _described(request)))
 
 
 async def _history(request: LocalRequest) -> web.StreamResponse:
-    return json_answer(200, shown.image_history(_find(await _images(request), request.wanted[0])))
+    return json_answer(200, shown.image_history(await _described(request)))
 
 
 async def _create(request: LocalRequest) -> web.StreamResponse:
     """Pull an image. Errors before the first line have a status code; later ones are a line, as with Docker."""
     if "fromSrc" in request.query:
-        raise NotServed(_TEXT["load"])
+        raise NotServed(_NO_IMPORT)
     name, tag = request.query.get("fromImage", ""), request.query.get("tag", "")
     if tag:
         name += f"@{tag}" if ":" in tag else f":{tag}"
@@ -139,30 +149,32 @@ async def _pull(
                 if response.pull_progress.seconds:
                     if not begun:
                         begun = True
-                        yield _line(beginning)
+                        yield json_line(beginning)
                     passed = {"current": response.pull_progress.seconds, "units": "s"}
-                    yield _line({"status": "Downloading", "progressDetail": passed, "id": tag})
+                    yield json_line({"status": "Downloading", "progressDetail": passed, "id": tag})
                 for image in response.images.images:
                     if not begun:
-                        yield _line(beginning)
+                        yield json_line(beginning)
                     digest = next((each.partition("@")[2] for each in image.digests), "")
                     new = "Image is up to date" if image.id in before else "Downloaded newer image"
-                    yield _line({"status": f"Digest: {digest}"})
-                    yield _line({"status": f"Status: {new} for {reference.familiar}"})
+                    yield json_line({"status": f"Digest: {digest}"})
+                    yield json_line({"status": f"Status: {new} for {reference.familiar}"})
     except CoveyError as error:
         if not begun:
             raise
-        yield _line({"errorDetail": {"message": str(error)}, "error": str(error)})
-
-
-def _line(content: object) -> bytes:
-    return msgspec.json.encode(content) + b"\r\n"
+        yield error_line(error)
 
 
 async def _remove(request: LocalRequest) -> web.StreamResponse:
     wanted = RemoveImages(references=[request.wanted[0]], force=is_set(request.query, "force"))
+    image, listed = await _find(request)
     try:
-        removed = await _removed(request, NodeCallRequest(remove_images=wanted))
+        if listed is None:
+            removed = await _removed(request, NodeCallRequest(remove_images=wanted))
+        else:
+            async with manager_of(request) as channel:
+                gone = await remove_cluster_image(channel, listed, request.wanted[0], force=wanted.force)
+            removed = Removed(names=[*gone.names, *([f"sha256:{image.id}"] if gone.is_deleted else [])])
     except FailedPrecondition as error:
         return json_answer(409, {"message": str(error)})
     return json_answer(200, _removed_items(removed))
@@ -201,24 +213,12 @@ async def _prune_builds(_: LocalRequest) -> web.StreamResponse:
     return json_answer(200, {"CachesDeleted": None, "SpaceReclaimed": 0})
 
 
-def _refusing(what: str) -> LocalHandler:
-    async def refuse(_: LocalRequest) -> web.StreamResponse:
-        raise NotServed(_TEXT[what])
-
-    return refuse
-
-
 ROUTES: tuple[LocalRoute, ...] = (
     ("GET", "/images/json", _list),
-    ("GET", "/images/get", _refusing("get")),
-    ("GET", "/images/(.+)/get", _refusing("get")),
     ("GET", "/images/(.+)/json", _inspect),
     ("GET", "/images/(.+)/history", _history),
     ("POST", "/images/create", _create),
     ("POST", "/images/prune", _prune),
-    ("POST", "/images/load", _refusing("load")),
-    ("POST", "/images/(.+)/tag", _refusing("tag")),
-    ("POST", "/images/(.+)/push", _refusing("push")),
     ("DELETE", "/images/(.+)", _remove),
     ("POST", "/build/prune", _prune_builds),
 )

@@ -2,12 +2,13 @@
 
 import re
 
-from . import archives, containers, disk_usage, images, usage, volumes
+from . import archives, cluster_images, containers, disk_usage, images, usage, volumes
 from . import exec as exec_routes
 from .local_request import LocalHandler, LocalRoute
 
 _ROUTES: tuple[LocalRoute, ...] = (
     *archives.ROUTES,
+    *cluster_images.ROUTES,
     *containers.ROUTES,
     *disk_usage.ROUTES,
     *exec_routes.ROUTES,

@@ -26,7 +26,7 @@ from covey.model.reference import parse
 from covey.model.states import NodeState
 from covey.v1 import specs_pb2
 from covey.v1.dispatcher_pb2 import ManagerMessage
-from covey.v1.images_pb2 import PullImage
+from covey.v1.images_pb2 import PullImage, PushImage
 from covey.v1.incoming_call_pb2 import IncomingCall
 from covey.v1.node_calls_pb2 import (
     CallEnd,
@@ -119,6 +119,8 @@ class NodeCallServer:
         self._address(first)
         if first.HasField("pull_image"):
             self._prepare_pull(first.pull_image, first.node_id)
+        if first.HasField("push_image"):
+            self._add_login(first.push_image)
         first.caller = str(caller)
         target = f" of task {first.task_id}" if first.task_id else ""
         log.info("%s calls %s%s on %s", caller, first.WhichOneof("kind"), target, self._name(first.node_id))
@@ -160,8 +162,8 @@ class NodeCallServer:
             )
         pull.reference = f"{pull.reference.partition('@')[0]}@{image.id}"
 
-    def _add_login(self, pull: PullImage) -> None:
-        """Give an agent the cluster's login for an image that somebody has pulled without one."""
+    def _add_login(self, pull: PullImage | PushImage) -> None:
+        """Give an agent the cluster's login for an image that somebody pulls or pushes without one."""
         auth = None if pull.HasField("auth") else find_login(self._store, parse(pull.reference).registry)
         if auth is not None:
             pull.auth.CopyFrom(to_message(auth, specs_pb2.RegistryAuth))

@@ -1,0 +1,195 @@
+"""The images that the cluster keeps: `docker load`, `save`, `tag` and `push`. They need this host's manager."""
+
+# shell: passes on archives between clients and the cluster
+
+import asyncio
+import logging
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from contextlib import aclosing, asynccontextmanager
+
+import msgspec
+from aiohttp import web
+
+from covey import limits
+from covey.client.cluster_images import ClusterImages
+from covey.client.image_exports import image_to_push, images_to_save, not_kept, push_image, save_images
+from covey.client.image_loads import READING, BlobProgress, load_images
+from covey.client.manager_connection import open_manager
+from covey.docker_json.parse.registry import registry_auth
+from covey.errors import Bug, CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.model.cluster_images import ListedImage
+from covey.model.reference import parse
+from covey.wire.channel import Channel
+
+from ..docker_request import is_set
+from ..http_answers import HEADERS, error_line, json_line, stream_answer
+from ..membership import why_no_manager
+from .local_request import LocalRequest, LocalRoute
+
+PROGRESS_EVERY_S = 0.25
+LIST_WAIT_S = 3.0  # for the managers; then a list has only the images of this node
+
+log = logging.getLogger(__name__)
+
+
+class _Platform(msgspec.Struct, frozen=True):
+    architecture: str
+    os: str = "linux"
+
+
+@asynccontextmanager
+async def manager_of(request: LocalRequest) -> AsyncIterator[Channel]:
+    """Connect to this host's manager, in the name of the client. Raises `Unavailable` on a worker."""
+    await _require_manager(request)
+    async with open_manager(request.host) as channel:
+        yield channel
+
+
+async def kept_images(request: LocalRequest) -> Sequence[ListedImage] | None:
+    """Return the cluster's images; none on a worker. None: the managers do not answer, which must not hide the node's."""
+    try:
+        request.host.check_manager()
+    except FailedPrecondition:
+        return ()
+    try:
+        async with asyncio.timeout(LIST_WAIT_S), open_manager(request.host) as channel:
+            return await ClusterImages(channel).list()
+    except (Unavailable, FailedPrecondition, TimeoutError) as error:
+        log.warning(
+            "%s is answered without the cluster's images: %s", request.http.path, str(error) or "no answer"
+        )
+        return None
+
+
+async def _require_manager(request: LocalRequest) -> None:
+    if problem := await why_no_manager(request.host):
+        raise Unavailable(problem)
+
+
+async def _load(request: LocalRequest) -> web.StreamResponse:
+    await _require_manager(request)
+    return await stream_answer(request.http, "application/json", _load_lines(request))
+
+
+async def _load_lines(request: LocalRequest) -> AsyncGenerator[bytes, None]:
+    """Yield Docker's lines about a load. None comes before the whole archive has: clients stop sending when one does."""
+    latest, warnings, begun = BlobProgress(READING), list[str](), False
+
+    def note(progress: BlobProgress) -> None:
+        nonlocal latest
+        if progress.warning:
+            warnings.append(f"Warning: {progress.warning}")
+        else:
+            latest = progress
+
+    platform = _platform(request.query.get("platform", ""))
+    load = asyncio.ensure_future(load_images(request.host, _body(request), platform=platform, progress=note))
+    try:
+        while not (await asyncio.wait([load], timeout=PROGRESS_EVERY_S))[0]:
+            if latest.total_bytes and not is_set(request.query, "quiet"):
+                begun = True
+                yield _progress_line("Loading", "layers", latest.done_bytes, latest.total_bytes)
+        for line in (*warnings, *(line for each in load.result() for line in each.lines)):
+            yield json_line({"stream": f"{line}\n"})
+    except CoveyError as error:
+        if not begun or isinstance(error, Bug):
+            raise
+        yield error_line(error)
+    finally:
+        load.cancel()
+        await asyncio.gather(load, return_exceptions=True)
+
+
+def _platform(text: str) -> str:
+    try:
+        read = msgspec.json.decode(text, type=_Platform) if text else None
+    except msgspec.DecodeError:
+        raise InvalidArgument(
+            f'invalid platform {text[:100]!r}; write it like {{"os":"linux","architecture":"amd64"}}'
+        ) from None
+    return f"{read.os}/{read.architecture}" if read else ""
+
+
+async def _body(request: LocalRequest) -> AsyncIterator[bytes]:
+    while True:
+        try:
+            async with asyncio.timeout(limits.blob_stall_s * 10):  # `docker save` may prepare for minutes
+                piece = await request.http.content.readany()
+        except TimeoutError:
+            raise InvalidArgument("the rest of the archive did not come; load it again") from None
+        if not piece:
+            return
+        yield piece
+
+
+def _progress_line(status: str, id: str, done: int, total: int) -> bytes:
+    return json_line({"status": status, "progressDetail": {"current": done, "total": total}, "id": id})
+
+
+async def _save(request: LocalRequest) -> web.StreamResponse:
+    references = request.wanted or request.http.query.getall("names", ())
+    if not references:
+        raise InvalidArgument("the request names no image; add ?names=web:1")
+    async with manager_of(request) as channel:
+        images = await images_to_save(channel, references)
+        response = web.StreamResponse(headers={**HEADERS, "Content-Type": "application/x-tar"})
+        await response.prepare(request.http)
+        try:
+            async with aclosing(save_images(channel, images)) as pieces:
+                async for piece in pieces:
+                    await response.write(piece)
+        except CoveyError as error:
+            log.warning("%s ended early: %s", request.http.path, error)
+            if request.http.transport is not None:
+                request.http.transport.abort()  # else the client would take the archive for complete
+        except ConnectionError:
+            pass  # the client has gone
+        return response
+
+
+async def _tag(request: LocalRequest) -> web.StreamResponse:
+    name, tag = request.query.get("repo", ""), request.query.get("tag", "")
+    async with manager_of(request) as channel:
+        try:
+            await ClusterImages(channel).tag(request.wanted[0], f"{name}:{tag}" if tag else name)
+        except NotFound:
+            raise not_kept(request.wanted[0]) from None
+    return web.Response(status=201, headers=HEADERS)
+
+
+async def _push(request: LocalRequest) -> web.StreamResponse:
+    """Push one tag or, as with Docker, all tags of a repository if none is named."""
+    name, tag = request.wanted[0], request.query.get("tag", "")
+    async with manager_of(request) as channel:
+        found = await images_to_save(channel, [f"{name}:{tag}" if tag else name])
+        names = [each for image in found for each in image.names] or [name]
+        pushes = [await image_to_push(channel, each) for each in names]
+        return await stream_answer(request.http, "application/json", _push_lines(request, channel, pushes))
+
+
+async def _push_lines(
+    request: LocalRequest, channel: Channel, pushes: list[tuple[ListedImage, str]]
+) -> AsyncGenerator[bytes, None]:
+    auth = registry_auth(request.http.headers.get("X-Registry-Auth", ""))
+    yield json_line({"status": f"The push refers to repository [{parse(pushes[0][1]).name}]"})
+    try:
+        for listed, name in pushes:
+            tag = parse(name).tag
+            async with aclosing(push_image(channel, listed, name, auth)) as steps:
+                async for step in steps:
+                    if step.digest:
+                        yield json_line({"status": f"{tag}: digest: {step.digest}"})
+                        yield json_line({"progressDetail": {}, "aux": {"Tag": tag, "Digest": step.digest}})
+                    elif step.done_bytes:
+                        yield _progress_line("Pushing", tag, step.done_bytes, step.total_bytes)
+    except CoveyError as error:
+        yield error_line(error)
+
+
+ROUTES: tuple[LocalRoute, ...] = (
+    ("GET", "/images/get", _save),
+    ("GET", "/images/(.+)/get", _save),
+    ("POST", "/images/load", _load),
+    ("POST", "/images/(.+)/tag", _tag),
+    ("POST", "/images/(.+)/push", _push),
+)
