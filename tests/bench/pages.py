@@ -46,6 +46,7 @@ SECTIONS = {
         "Where `net.bridge.bridge-nf-call-iptables` is 1 (Docker sets it), frames of the routing mesh pass the host's "
         "firewall a second time on the task's node. Covey does not change this setting in the host's own namespace.",
     ),
+    "test_image_speed.py": ("Images without a registry", ""),
     "test_dns_speed.py": ("DNS", ""),
     "test_forming.py": ("Forming a cluster", ""),
     "test_command_speed.py": ("The `covey` command", ""),

@@ -121,7 +121,10 @@ class _Reader:
         _check_layer_count(settings, len(files))
         layers = [_describe_layer(*pair) for pair in zip(files, settings.diff_ids, strict=True)]
         manifest = Manifest(2, documents.OCI_MANIFEST, config, layers)
-        blobs = {config.digest: raw, **{each.digest: file for each, file in zip(layers, files, strict=True)}}
+        blobs: dict[str, Extent | bytes] = {
+            config.digest: raw,
+            **{each.digest: file for each, file in zip(layers, files, strict=True)},
+        }
         return _archived(msgspec.json.encode(manifest), manifest, documents.OCI_MANIFEST, settings, blobs)
 
     def _image(self, raw: bytes, manifest: Manifest, media_type: str) -> Iterator[ArchivedImage]:

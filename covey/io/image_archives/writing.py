@@ -38,12 +38,14 @@ def _header(name: str, size: int) -> bytes:
 
 def _indexed(image: ClusterImage) -> list[Descriptor]:
     names = [parse(name) for name in image.names]
-    annotated = [{documents.FULL_NAME: str(each), documents.REFERENCE_NAME: each.tag} for each in names]
+    annotated: list[dict[str, str] | None] = [
+        {documents.FULL_NAME: str(each), documents.REFERENCE_NAME: each.tag} for each in names
+    ]
     return [
         Descriptor(
             media_type=image.media_type, digest=image.id, size=image.manifest.size_bytes, annotations=each
         )
-        for each in annotated or [None]
+        for each in annotated or (None,)
     ]
 
 
