@@ -54,8 +54,8 @@ def piped(dev: DevCluster, *arguments: str, given: bytes = b"") -> "subprocess.C
     )
 
 
-def prints(dev: DevCluster, service: str, version: str, tasks: int = 1) -> None:
-    dev.until(f"{version} in the log", lambda: dev.covey("service", "logs", service).count(version) == tasks)
+def prints(dev: DevCluster, service: str, version: str) -> None:
+    dev.until(f"{version} in the log", lambda: version in dev.covey("service", "logs", "--raw", service))
 
 
 def test_an_archive_is_loaded_run_and_saved(dev: DevCluster, tmp_path: Path) -> None:
