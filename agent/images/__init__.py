@@ -7,7 +7,8 @@ it at the same time.
 The implementations: `store/` uses skopeo and containers/storage below `STATE/images`. This store is our own, so that a
 `podman system prune` of a user does not reach it.
 
-`blobs.py` keeps the original layers of the images that were loaded into the cluster.
+`blobs.py` keeps the original layers of the images that were loaded into the cluster. `cluster_blobs.py` fetches them
+from their holders, and collects those that this node need not hold.
 
 Rules:
 

@@ -69,6 +69,7 @@ class ClusterBlobs:
         self._failed_s: dict[str, float] = {}  # when a manager last failed
         self._writing = WeakValueDictionary[str, asyncio.Lock]()  # by digest, so that no blob travels twice
         self._holds_some = True  # until a manager says otherwise
+        self._has_checked = False
 
     # --- pulls ---
 
@@ -164,25 +165,34 @@ class ClusterBlobs:
             return
         try:
             async with self._connect(address) as channel:
-                request = pb.ListHeldImagesRequest()
-                answers = channel.stream(ClusterImagesService.list_held_images, request, limits.rpc_timeout_s)
-                async with aclosing(answers):
-                    images = [from_message(each.image, ClusterImage) async for each in answers]
-                present = {blob.digest: blob.size for blob in await asyncio.to_thread(self._store.list)}
-                if lost := [
-                    each.id for each in images if self._node_id in each.holders and _lacks(each, present)
-                ]:
-                    await channel.call(
-                        ClusterImagesService.report_lost_images, pb.ReportLostImagesRequest(digests=lost)
-                    )
+                spare = await self._compare(channel)
         except Unavailable:
             self._failed_s[address] = time.monotonic()
             raise
-        self._holds_some = bool(images)
-        needed = {blob.digest for image in images for blob in image.blobs}
-        for digest in present.keys() - needed:
+        # Not the first time: just after a restore, holders that are gone may still count as ready.
+        removable, self._has_checked = spare if self._has_checked else (), True
+        for digest in removable:
             if await asyncio.to_thread(self._store.remove, digest, since_ns):
                 log.info("removed blob %s, which this node need not hold", digest)
+
+    async def _compare(self, channel: Channel) -> Iterable[str]:
+        """Compare the store with what this node must hold, and report differences. Returns the blobs to remove."""
+        answers = channel.stream(
+            ClusterImagesService.list_held_images, pb.ListHeldImagesRequest(), limits.rpc_timeout_s
+        )
+        async with aclosing(answers):
+            images = [from_message(each.image, ClusterImage) async for each in answers]
+        self._holds_some = bool(images)
+        present = {blob.digest for blob in await asyncio.to_thread(self._store.list)}
+        held = [image for image in images if self._node_id in image.holders]
+        lost = [image.id for image in held if any(blob.digest not in present for blob in image.blobs)]
+        spare = present - {blob.digest for image in images for blob in image.blobs}
+        if not lost and not spare:
+            return ()
+        answer = await channel.call(
+            ClusterImagesService.report_blobs, pb.ReportBlobsRequest(lost=lost, present=present)
+        )
+        return () if answer.holds_more else spare
 
     # --- reading ---
 
@@ -221,10 +231,6 @@ class ClusterBlobs:
                 ):  # what a manager says tells more than a lost connection
                     reason = str(error) or f"{address} has stopped sending"
         raise Unavailable(reason or "this node knows no manager")
-
-
-def _lacks(image: ClusterImage, present: Mapping[str, int]) -> bool:
-    return any(blob.digest not in present for blob in image.blobs)
 
 
 async def _download(path: Path, digest: str, pieces: AsyncGenerator[bytes, None]) -> None:

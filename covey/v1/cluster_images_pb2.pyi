@@ -131,12 +131,16 @@ class ListHeldImagesResponse(_message.Message):
     image: _objects_pb2.ClusterImage
     def __init__(self, image: _Optional[_Union[_objects_pb2.ClusterImage, _Mapping]] = ...) -> None: ...
 
-class ReportLostImagesRequest(_message.Message):
-    __slots__ = ("digests",)
-    DIGESTS_FIELD_NUMBER: _ClassVar[int]
-    digests: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, digests: _Optional[_Iterable[str]] = ...) -> None: ...
+class ReportBlobsRequest(_message.Message):
+    __slots__ = ("lost", "present")
+    LOST_FIELD_NUMBER: _ClassVar[int]
+    PRESENT_FIELD_NUMBER: _ClassVar[int]
+    lost: _containers.RepeatedScalarFieldContainer[str]
+    present: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, lost: _Optional[_Iterable[str]] = ..., present: _Optional[_Iterable[str]] = ...) -> None: ...
 
-class ReportLostImagesResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+class ReportBlobsResponse(_message.Message):
+    __slots__ = ("holds_more",)
+    HOLDS_MORE_FIELD_NUMBER: _ClassVar[int]
+    holds_more: bool
+    def __init__(self, holds_more: _Optional[bool] = ...) -> None: ...

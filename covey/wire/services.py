@@ -204,11 +204,11 @@ class ClusterImagesService:
         NODES,
         ServedBy.UP_TO_DATE,
     )
-    report_lost_images = Unary(
+    report_blobs = Unary(
         name,
-        "ReportLostImages",
-        cluster_images_pb2.ReportLostImagesRequest,
-        cluster_images_pb2.ReportLostImagesResponse,
+        "ReportBlobs",
+        cluster_images_pb2.ReportBlobsRequest,
+        cluster_images_pb2.ReportBlobsResponse,
         NODES,
     )
 

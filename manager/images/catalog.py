@@ -1,12 +1,13 @@
 """Finds the cluster's images, and says what refers to them and whether copies are missing."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 
 from covey import limits
 from covey.model.cluster_images import ImageHolder, ListedImage, find_image, is_pinned_name
 from covey.model.names import listed, node_name
 from covey.model.objects import ClusterImage, Node, Revision, Task
 from covey.model.reference import parse
+from covey.model.states import NodeState
 from manager.store.view import BY_IMAGE, BY_NODE, View
 
 from .holders import available_holders, knows_images
@@ -67,6 +68,20 @@ def only_copies_on(view: View, node_id: str) -> list[ClusterImage]:
         image
         for image in view.find(ClusterImage, BY_NODE, node_id)
         if [each.id for each in _holders(view, image)] == [node_id] and is_in_use(view, image)
+    ]
+
+
+def orphans_among(view: View, blobs: Container[str], node_id: str) -> list[ClusterImage]:
+    """List the images in use that have no ready holder, and that a node could hold with these blobs.
+
+    A host that has left the cluster and is restored, or joins again, is a new node with the blobs of the old one.
+    """
+    return [
+        image
+        for image in images_in_use(view)
+        if node_id not in image.holders
+        and all(node.status.state is not NodeState.READY for node in _holders(view, image))
+        and all(blob.digest in blobs for blob in image.blobs)
     ]
 
 

@@ -143,6 +143,14 @@ def add_holder(draft: Draft, digest: str, node_id: str) -> None:
         draft.put(replace(image, holders=(*image.holders, node_id), receivers=receivers))
 
 
+def adopt_image(draft: Draft, digest: str, node_id: str) -> None:
+    """Note that a node has all blobs of an image, which nobody has asked it to get."""
+    image = draft.get(ClusterImage, digest)
+    if image is not None and node_id not in image.holders:
+        draft.put(replace(image, receivers=(*image.receivers, node_id)))
+        add_holder(draft, digest, node_id)
+
+
 def lose_holder(draft: Draft, digest: str, node_id: str) -> None:
     """Note that a node lacks blobs of an image. As a receiver, it keeps the others."""
     image = draft.get(ClusterImage, digest)

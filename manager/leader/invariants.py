@@ -10,8 +10,10 @@ from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
 
 from covey.model.addressing import addresses_of, number_of
+from covey.model.cluster_images import cluster_image_of
 from covey.model.jobs import extent
 from covey.model.objects import (
+    ClusterImage,
     Endpoint,
     FileContent,
     Network,
@@ -41,7 +43,19 @@ from manager.store.view import BY_SERVICE, BY_TASK, View
 
 def validate(view: View, *, at_rest: bool = True) -> list[str]:
     """List everything that is wrong."""
-    always = (_references, _files, _addresses, _subnets, _ports, _slots, _jobs, _held, _nodes, _volumes)
+    always = (
+        _references,
+        _files,
+        _addresses,
+        _subnets,
+        _ports,
+        _slots,
+        _jobs,
+        _held,
+        _nodes,
+        _volumes,
+        _images,
+    )
     checks = (*always, _endpoints, _stopped, _capacity) if at_rest else always
     return [wrong for check in checks for wrong in check(view)]
 
@@ -283,3 +297,14 @@ def _volumes(view: View) -> Iterator[str]:
     for (service, slot, name), times in claimed.items():
         if times > 1:
             yield f"{service}.{slot} claims {times} copies of volume {name}"
+
+
+def _images(view: View) -> Iterator[str]:
+    """The cluster keeps the images of all revisions that have theirs from it, and a name stands for one image."""
+    for revision in view.all(Revision):
+        for digest in cluster_image_of(revision.spec):
+            if view.get(ClusterImage, digest) is None:
+                yield f"revision {revision.id} refers to image {digest}, which the cluster does not keep"
+    for name, times in Counter(name for image in view.all(ClusterImage) for name in image.names).items():
+        if times > 1:
+            yield f"{times} images are called {name}"

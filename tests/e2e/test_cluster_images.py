@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 import signal
+import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
@@ -25,6 +26,22 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 LARGE = 120_000_000
 CHECKS_S = 4 * limits.cluster_image_check_s
 COLLECTION_S = 2 * limits.cluster_image_grace_s + CHECKS_S
+_READ_AS_WORKER = """
+import asyncio, pathlib, sys
+from covey.client.cluster_images import ClusterImages
+from covey.errors import PermissionDenied
+from covey.identity import node_identity
+from covey.wire.channel import connect_control
+
+async def read(state, manager, digest):
+    async with connect_control(f"{manager}:2377", node_identity.load(pathlib.Path(state, "identity"))) as channel:
+        try:
+            await ClusterImages(channel).configuration(digest)
+        except PermissionDenied as error:
+            print(error)
+
+asyncio.run(read(*sys.argv[1:]))
+"""
 
 
 @pytest.fixture
@@ -176,6 +193,39 @@ def test_holders_die_while_a_node_pulls(three: SeveralManagers) -> None:
     dev.until_none(f"blobs on {worker}", lambda: _blobs(dev, worker), CHECKS_S)
 
 
+def _received_bytes(dev: DevCluster, node: str) -> int:
+    return int(dev.exec(node, "cat", "/proc/net/dev").partition(" eth0:")[2].split()[0])
+
+
+def _peak_bytes(dev: DevCluster) -> dict[str, int]:
+    """The most memory that each agent and manager has had."""
+    return {
+        f"{module} of {node}": 1024
+        * int(Path(f"/proc/{pid}/status").read_text().partition("VmHWM:")[2].split()[0])
+        for node in dev.config.nodes
+        for module in ("agent", "manager")
+        for pid in members.processes_of_module(dev.paths, node, module)
+    }
+
+
+@pytest.mark.campaign
+def test_only_missing_layers_travel_and_none_is_kept_in_memory(three: SeveralManagers) -> None:
+    dev, before = three, _peak_bytes(three)
+    load(dev, "large", "1", 2 * LARGE)
+    dev.covey("service", "create", "--detach", "--name", "app", *SHORT_DELAYS, "--mode", "global", "large")
+    until_prints(dev, "app", "1")
+    grown = {name: size - before[name] for name, size in _peak_bytes(dev).items() if name in before}
+    received = {node: _received_bytes(dev, node) for node in dev.config.nodes}
+    assert received["w1"] > 2 * LARGE
+    load(dev, "large", "2", 2 * LARGE)
+    dev.covey("service", "update", "--image", "large", "app", timeout_s=300)
+    until_prints(dev, "app", "2")
+    more = {node: _received_bytes(dev, node) - size for node, size in received.items()}
+    print(f"memory has grown by {grown}; the second version took {more} bytes")
+    assert max(grown.values()) < LARGE
+    assert max(more.values()) < LARGE / 20
+
+
 @pytest.mark.campaign
 def test_a_load_goes_on_when_the_leader_and_a_receiver_die(three: SeveralManagers) -> None:
     dev, leader = three, three.leader()
@@ -205,6 +255,9 @@ def test_lost_and_damaged_blobs_are_copied_again(three: SeveralManagers) -> None
     whole = blob_file(dev, "m3", layer).read_bytes()
     for node in ("m1", "m2"):
         blob_file(dev, node, layer).write_bytes(whole[:1000] + b"damage" + whole[1006:])
+    assert "neither holds image" in dev.exec(
+        "w1", sys.executable, "-c", _READ_AS_WORKER, str(dev.paths.state("w1")), address_of("m3"), digest
+    )
     dev.covey("image", "pull", "--node", "w1", "app")
     dev.create("app", "--mode", "global", "app")
     until_prints(dev, "app", "1")
@@ -244,7 +297,8 @@ def test_a_late_node_runs_it_after_a_loss_and_a_restore_says_what_is_missing(tmp
         nodes.boot(dev.paths, "m1")
         nodes.wait_for_answer(dev.paths, "m1")
         advertise = ("--advertise-addr", address_of("m1"))
-        dev.covey("cluster", "restore", *advertise, str(tmp_path / "backup"), node="m1", timeout_s=120)
+        said = dev.covey("cluster", "restore", *advertise, str(tmp_path / "backup"), node="m1", timeout_s=120)
+        assert "no layers of the cluster's images (app:latest)" in said
         dev.until(
             "a warning", lambda: "image app:latest is only on nodes that are down" in _advice(dev), CHECKS_S
         )
@@ -253,6 +307,19 @@ def test_a_late_node_runs_it_after_a_loss_and_a_restore_says_what_is_missing(tmp
             "the task to say why", lambda: "load it again" in dev.covey("service", "why", "app"), CHECKS_S
         )
         assert load(dev, "app", "1") == digest
+        until_prints(dev, "app", "1")
+
+
+@pytest.mark.campaign
+def test_a_host_that_left_and_is_restored_holds_its_images_again(tmp_path: Path) -> None:
+    with several_managers("k", managers=1, workers=0) as dev:
+        digest = load(dev, "app", "1")
+        dev.covey("cluster", "backup", str(tmp_path / "backup"))
+        dev.covey("leave", "--force")
+        advertise = ("--advertise-addr", address_of("m1"))
+        dev.covey("cluster", "restore", *advertise, str(tmp_path / "backup"), node="m1", timeout_s=120)
+        dev.until("the new node to hold it", lambda: len(listed(dev)[digest].holders) == 2, CHECKS_S)
+        dev.covey("service", "create", "--detach", "--name", "app", "app")
         until_prints(dev, "app", "1")
 
 

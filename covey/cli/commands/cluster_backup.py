@@ -10,11 +10,14 @@ import click
 from click import echo
 
 from covey.client.cluster import connect
+from covey.client.cluster_images import ClusterImages
 from covey.client.daemon import connect_daemon
 from covey.client.host import Host
+from covey.client.manager_connection import open_manager
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.io import encrypted_file, files
 from covey.io.text_files import read_text
+from covey.model.names import listed
 from covey.model.quantity import size_text
 
 from ..address_options import advertise, data_path
@@ -149,6 +152,12 @@ async def _say_what_next(host: Host, in_etcd: bool) -> None:
             if (await manager.cluster()).spec.autolock:
                 echo(
                     "- autolock is on, with the unlock key from the time of the backup; `covey unlock-key` shows it"
+                )
+        async with open_manager(host) as channel:
+            if images := [each.image.title for each in await ClusterImages(channel).list()]:
+                echo(
+                    f"- the backup has no layers of the cluster's images ({listed(images)}); load those again whose "
+                    "holders do not return, which `covey cluster status` names"
                 )
     except CoveyError:  # the cluster has been restored in any case
         return

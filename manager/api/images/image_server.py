@@ -61,7 +61,7 @@ class ImageServer:
             bind(ClusterImagesService.untag_image, self._untag),
             bind(ClusterImagesService.read_image_blob, self._relay.read),
             bind(ClusterImagesService.list_held_images, self._list_held),
-            bind(ClusterImagesService.report_lost_images, self._report_lost),
+            bind(ClusterImagesService.report_blobs, self._report_blobs),
         ]
 
     async def run_copies(self) -> None:
@@ -135,10 +135,12 @@ class ImageServer:
         for image in self._store.find(ClusterImage, BY_NODE, caller.node_id):
             yield pb.ListHeldImagesResponse(image=to_message(image, objects_pb2.ClusterImage))
 
-    async def _report_lost(
-        self, request: pb.ReportLostImagesRequest, caller: Caller
-    ) -> pb.ReportLostImagesResponse:
-        for digest in request.digests:
+    async def _report_blobs(self, request: pb.ReportBlobsRequest, caller: Caller) -> pb.ReportBlobsResponse:
+        for digest in request.lost:
             await self._store.update(partial(changes.lose_holder, digest=digest, node_id=caller.node_id))
             log.warning("%s has lost blobs of image %s", caller, digest[:80])
-        return pb.ReportLostImagesResponse()
+        found = catalog.orphans_among(self._store, set(request.present), caller.node_id)
+        for image in found:
+            await self._store.update(partial(changes.adopt_image, digest=image.id, node_id=caller.node_id))
+            log.info("%s has all blobs of image %s, which had no holder", caller, image.title)
+        return pb.ReportBlobsResponse(holds_more=bool(found))

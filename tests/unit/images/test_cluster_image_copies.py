@@ -31,6 +31,7 @@ from manager.control.services.changes import create_service
 from manager.control.services.spec_checker import SpecChecker
 from manager.images import catalog, changes
 from manager.images.copy_planner import COPY_RETRY_MS, CopyPlanner, ImageCopy
+from manager.leader.invariants import validate
 from manager.store.draft import Draft
 from manager.store.store import Store
 from manager.store.tables import Tables
@@ -70,6 +71,7 @@ class Bed:
         draft = Draft(self.tables)
         result = change(draft)
         self.tables.commit(draft.transaction())
+        assert not [each for each in validate(self.tables, at_rest=False) if "image" in each]
         return result
 
     def join(self, name: str, level: int = 3) -> None:
@@ -168,7 +170,8 @@ def test_a_holder_that_stays_down_is_replaced_and_dropped_only_then() -> None:
     bed = Bed("m1 m2 m3 a")
     digest = bed.load("1", "web:latest")
     bed.set("m2", status=DOWN)
-    assert not bed.plan() and not bed.plan(DOWN_MS - 1), "it may be rebooting"
+    assert not bed.plan()
+    assert not bed.plan(DOWN_MS - 1), "it may be rebooting"
     assert bed.plan(1) == ["a"]
     assert bed.holders(digest) == "m1 m2 m3"
     bed.settle()
@@ -221,7 +224,8 @@ def test_the_last_copy_is_guarded_and_its_loss_is_told() -> None:
     ]
     bed.set("b", status=DOWN)
     bed.plan()
-    assert not bed.plan(10 * GRACE_MS) and bed.holders(digest) == "a b"
+    assert not bed.plan(10 * GRACE_MS)
+    assert bed.holders(digest) == "a b"
     assert "only on nodes that are down" in catalog.advice_on_images(bed.tables)[0]
     bed.write(lambda draft: remove_node(draft, "a", force=False))
     with pytest.raises(FailedPrecondition, match="only copy of image web:latest"):
@@ -232,11 +236,25 @@ def test_the_last_copy_is_guarded_and_its_loss_is_told() -> None:
     assert bed.holders(bed.load("1", "web:latest")) == "m1"
 
 
+def test_a_node_with_all_blobs_adopts_only_an_image_without_a_ready_holder() -> None:
+    bed = Bed("m1")
+    digest = bed.load("1", "web:latest")
+    blobs = [each.digest for each in image("1").blobs]
+    bed.join("m2")
+    assert not catalog.orphans_among(bed.tables, blobs, "m2")
+    bed.set("m1", status=NodeStatus(NodeState.UNKNOWN))
+    assert not catalog.orphans_among(bed.tables, blobs[:-1], "m2")
+    assert catalog.orphans_among(bed.tables, blobs, "m2") == [bed.get(digest)]
+    bed.write(lambda draft: changes.adopt_image(draft, digest, "m2"))
+    assert (bed.holders(digest), bed.get(digest).receivers) == ("m1 m2", ())
+
+
 def test_a_load_stays_while_it_is_renewed_and_is_neither_listed_nor_copied() -> None:
     bed = Bed("m1 m2")
     for _ in range(3):
         bed.begin("1")
-        assert not bed.plan() and not bed.plan(GRACE_MS - 1)
+        assert not bed.plan()
+        assert not bed.plan(GRACE_MS - 1)
         assert bed.get(image("1").id).receivers == ("m1",)
     assert not catalog.images_in_use(bed.tables)
     assert not bed.pinned(f"web@{image('1').id}")[0].image_from_cluster

@@ -9,10 +9,11 @@ import pytest
 from covey.errors import PermissionDenied
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2, types_pb2
+from covey.v1.cluster_images_pb2 import ReadImageBlobRequest
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.wire.authorization import authorize, authorize_docker
 from covey.wire.method import Caller, Role
-from covey.wire.services import ControlService, NodeCallsService, all_methods
+from covey.wire.services import ClusterImagesService, ControlService, NodeCallsService, all_methods
 from covey.wire.viewer_responses import for_viewer
 from gateway.docker_api.changes import routes as change_routes
 from gateway.docker_api.local import routes as local_routes
@@ -29,6 +30,12 @@ def allows(check: Any, *what: object) -> bool:
         check(VIEWER, *what)
         return True
     return False
+
+
+def test_viewers_read_the_configuration_of_an_image_but_no_layer() -> None:
+    read = ClusterImagesService.read_image_blob
+    assert allows(authorize, read, ReadImageBlobRequest(image_digest="sha256:a"))
+    assert not allows(authorize, read, ReadImageBlobRequest(image_digest="sha256:a", blob_digest="sha256:b"))
 
 
 def test_the_methods_of_viewers() -> None:
