@@ -37,7 +37,7 @@ MEMORY: Final = Metric("memory", "memory_bytes", lambda size: f"{size / 2**20:.1
 CONNECTIONS: Final = Metric("connections", "connections", lambda count: f"{count:.4g} connections")
 
 
-class Target(NamedTuple):
+class UsageTarget(NamedTuple):
     """How much of a metric each task should use. If that is a percentage, `whole` is 100 % of it; 0 if there is none."""
 
     metric: Metric
@@ -45,11 +45,11 @@ class Target(NamedTuple):
     whole: float
 
 
-def targets_of(spec: ServiceSpec) -> list[Target]:
+def targets_of(spec: ServiceSpec) -> list[UsageTarget]:
     """Return the targets of a service. A percentage is one of the task's reservation, or else of its limit."""
     if (wanted := spec.autoscale) is None:
         return []
-    found, resources = list[Target](), spec.task.resources
+    found, resources = list[UsageTarget](), spec.task.resources
     for metric, amount, percent in (
         (CPU, wanted.nano_cpus, wanted.cpu_percent),
         (MEMORY, wanted.memory_bytes, wanted.memory_percent),
@@ -57,9 +57,9 @@ def targets_of(spec: ServiceSpec) -> list[Target]:
     ):
         if percent:
             whole = getattr(resources.reservations, metric.field) or getattr(resources.limits, metric.field)
-            found.append(Target(metric, whole * percent / 100, whole))
+            found.append(UsageTarget(metric, whole * percent / 100, whole))
         elif amount:
-            found.append(Target(metric, amount, amount))
+            found.append(UsageTarget(metric, amount, amount))
     return found
 
 

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable
 from math import ceil
 from typing import NamedTuple
 
-from covey.model.autoscaling import Target, UsageSample, targets_of
+from covey.model.autoscaling import UsageSample, UsageTarget, targets_of
 from covey.model.objects import Task
 from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
@@ -56,7 +56,7 @@ def recommend(spec: ServiceSpec, measured: Measured) -> list[Recommendation]:
     return sorted(found, key=lambda each: each.replicas, reverse=True)
 
 
-def _for_target(target: Target, measured: Measured) -> Recommendation:
+def _for_target(target: UsageTarget, measured: Measured) -> Recommendation:
     """Divide the usage by the target. Tasks without a sample are assumed to use what speaks against a change."""
     metric, (samples, missing, starting) = target.metric, measured
     if not samples:

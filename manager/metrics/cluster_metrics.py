@@ -1,7 +1,7 @@
 """Counts what the store has: nodes, services, tasks, findings of audits."""
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, cast
 
@@ -132,22 +132,27 @@ def _service_families(objects: ObjectsByKind, tasks: Iterable[Task]) -> Iterator
         rollouts,
         ("service", "state"),
     )
-    yield gauge(
-        "covey_service_autoscale_replicas",
-        "The bounds (min, max) between which a service scales itself.",
-        {
-            (service.name, bound): replicas
-            for service in shown
-            if (wanted := revisions[service.revision_id].spec.autoscale) is not None
-            for bound, replicas in (("min", wanted.min_replicas), ("max", wanted.max_replicas))
-        },
-        ("service", "bound"),
-    )
+    yield from _automatic_families([(each, revisions[each.revision_id]) for each in shown])
     yield from _data_families(objects, {service.name: by_service[service.id] for service in shown})
     yield gauge(
         "covey_services_without_metrics",
         f"Services left out of the metrics by service, which only the {limits.metrics_services_max} oldest have.",
         len(services) - len(shown),
+    )
+
+
+def _automatic_families(services: Sequence[tuple[Service, Revision]]) -> Iterator[MetricFamily]:
+    """Return the metrics of what services do by themselves. Each comes with its current revision."""
+    yield gauge(
+        "covey_service_autoscale_replicas",
+        "The bounds (min, max) between which a service scales itself.",
+        {
+            (service.name, bound): replicas
+            for service, revision in services
+            if (wanted := revision.spec.autoscale) is not None
+            for bound, replicas in (("min", wanted.min_replicas), ("max", wanted.max_replicas))
+        },
+        ("service", "bound"),
     )
 
 
