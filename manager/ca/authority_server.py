@@ -11,7 +11,7 @@ from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, ResourceExhausted
 from covey.identity import Identity, RootAuthority, node_id_of, read_certificate, sign_request
 from covey.io.logs import RepeatFilter
-from covey.model.objects import Cluster
+from covey.model.objects import Cluster, Node
 from covey.model.root_rotation import certificates_pem, other_roots
 from covey.model.states import Availability
 from covey.v1 import bootstrap_pb2, ca_pb2, types_pb2
@@ -109,23 +109,21 @@ class AuthorityServer:
         """Sign the request of a host with a valid token, and make it a node."""
         self.limit_rate(caller)
         try:
-            signing_request = request.signing_request_pem.encode()
-            node_id = node_id_of(signing_request)
+            node_id = node_id_of(request.signing_request_pem.encode())
             availability = _availability(request.availability)
             if self._join_refusal:
                 role_of_token(get_cluster(self._store), request.token)  # the reason is not for anybody
                 raise FailedPrecondition(self._join_refusal)
             check_clock(get_cluster(self._store), request.now_ns, time.time_ns())
-            cluster, identity = await self._store.update(
-                lambda draft: admit(
-                    draft, request.token, node_id, request.hostname, availability, request.feature_level or 1
-                )
+            cluster, identity, certificate = await self._store.update(
+                lambda draft: _admit_and_sign(draft, request, node_id, availability)
             )
         except CoveyError as error:
             log.warning("%s was refused a certificate: %s", caller.host, error)
             raise
-        certificate = _sign(cluster, signing_request, identity)
-        await self._record(certificate)
+        await self._record(
+            certificate
+        )  # of a host that asks again; for a new one there is nothing left to write
         log.info("node %s (%s, %s) joined", identity.node_id, request.hostname, caller.host)
         return bootstrap_pb2.IssueNodeCertificateResponse(
             certificate_pem=certificate,
@@ -219,6 +217,19 @@ def _availability(number: int) -> Availability:
         return Availability(number)
     except ValueError:
         raise InvalidArgument(f"availability {number} is unknown; use active, pause or drain") from None
+
+
+def _admit_and_sign(
+    draft: Draft, request: bootstrap_pb2.IssueNodeCertificateRequest, node_id: str, availability: Availability
+) -> tuple[Cluster, Identity, str]:
+    """Write a new node together with the times of its certificate, so that a join is one commit."""
+    is_new = draft.get(Node, node_id) is None
+    level = request.feature_level or 1
+    cluster, identity = admit(draft, request.token, node_id, request.hostname, availability, level)
+    certificate = _sign(cluster, request.signing_request_pem.encode(), identity)
+    if is_new:
+        record_expiry(draft, read_certificate(certificate.encode()))
+    return cluster, identity, certificate
 
 
 def _sign(cluster: Cluster, signing_request: bytes, identity: Identity) -> str:

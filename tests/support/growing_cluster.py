@@ -101,7 +101,7 @@ class GrowingCluster:
         self._leader: Leader | None = None
         self._parts: list[asyncio.Task[None]] = []
         # By its clock a second passes with each request, so its rate limit refuses nobody.
-        self._authority = AuthorityServer(store, tuple, clock_s=count().__next__)
+        self.authority = AuthorityServer(store, tuple, clock_s=count().__next__)
         control = ControlServer(store, self._rng, _resolve, _no_token)
         self._handlers = {each.method: each.handler for each in control.bindings()}
 
@@ -156,7 +156,7 @@ class GrowingCluster:
         )
 
     async def join(self, request: bootstrap_pb2.IssueNodeCertificateRequest) -> None:
-        joined = await self._authority.issue_node_certificate(request, Caller(Role.ANYONE))
+        joined = await self.authority.issue_node_certificate(request, Caller(Role.ANYONE))
         node = self.store.get(Node, joined.node_id)
         assert node is not None
         await self.write([ready(node, next(self._numbers))])

@@ -7,9 +7,10 @@ import pytest
 from msgspec.structs import replace
 
 from covey.model.conditions import EFFECT_RANK_LAST
-from covey.model.objects import AuditSummary, Node, NodeCondition, Task
+from covey.model.objects import AuditSummary, Node, NodeCondition, Object, Task
 from covey.model.specs import Placement, ServiceMode, ServiceSpec, SpreadPreference, TaskSpec
 from covey.model.states import NodeState, TaskState
+from covey.wire.method import Caller, Role
 from manager.store.view import BY_NODE, BY_STATE
 from tests.support.counted_lines import counted_lines
 from tests.support.growing_cluster import (
@@ -143,3 +144,16 @@ def count_networks(networks: int) -> float:
 
 def test_a_network_that_is_created_with_others_is_not_compared_with_each_of_them() -> None:
     assert count_networks(LARGE) < 1.25 * count_networks(SMALL)
+
+
+def test_a_host_is_admitted_in_one_commit_with_the_times_of_its_certificate() -> None:
+    async def admitted() -> list[Object | None]:
+        async with growing_cluster() as cluster:
+            await cluster.step_down()
+            request, watch = cluster.join_request(), cluster.store.watch()
+            await cluster.authority.issue_node_certificate(request, Caller(Role.ANYONE))
+            return [change.after for commit in await watch.batch() for change in commit.changes]
+
+    (node,) = asyncio.run(admitted())
+    assert isinstance(node, Node)
+    assert node.certificate_begins_at_ns < node.meta.created_at_ns < node.certificate_expires_at_ns
