@@ -27,6 +27,7 @@ health_check_ns_min = 1_000_000  # same as Docker: at most one check per millise
 # --- the store ---------------------------------------------------------------------------------------
 entry_bytes_max = 4 * 1024 * 1024 - 64 * 1024  # below gRPC's default message size, with room for a frame
 feed_commits_kept = 4096  # by each manager, for readers that connect again
+feed_changes_kept = 100_000  # changes of objects in those commits
 log_entries_between_snapshots = 10_000
 log_entries_kept_for_followers = 500
 log_bytes_between_snapshots = 64 * 1024 * 1024  # a restart reads at most about twice this much

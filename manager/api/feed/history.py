@@ -12,18 +12,24 @@ from manager.store.transaction import Change, Commit
 class CommitHistory:
     """Commits after the log index `start`, the newest last; `index` is that of the last one."""
 
-    def __init__(self, start: int, bound: int = limits.feed_commits_kept) -> None:
+    def __init__(
+        self, start: int, bound: int = limits.feed_commits_kept, changes_max: int = limits.feed_changes_kept
+    ) -> None:
         self.start = self.index = start
         self._bound = bound
+        self._changes_left = changes_max
         self._commits: deque[Commit] = deque()
 
     def add(self, commit: Commit) -> None:
-        """Add the next commit, without the hidden kinds. Forgets the oldest one if there are too many."""
+        """Add the next commit, without the hidden kinds. Forgets the oldest ones if there are too many."""
         self.index = commit.index
         changes = tuple(change for change in commit.changes if change.kind not in HIDDEN_KINDS)
         self._commits.append(Commit(commit.index, commit.at_ns, changes))
-        if len(self._commits) > self._bound:
-            self.start = self._commits.popleft().index
+        self._changes_left -= len(changes)
+        while len(self._commits) > self._bound or (self._changes_left < 0 and len(self._commits) > 1):
+            oldest = self._commits.popleft()
+            self.start = oldest.index
+            self._changes_left += len(oldest.changes)
 
     def after(self, index: int) -> Sequence[Commit] | None:
         """Return the commits after `index`; None if some of them are forgotten."""

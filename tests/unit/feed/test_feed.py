@@ -26,7 +26,7 @@ from covey.wire.method import Caller, Role
 from manager.api.feed.feed_server import FeedServer
 from manager.api.feed.history import CommitHistory
 from manager.store.store import Store
-from manager.store.transaction import Commit
+from manager.store.transaction import Change, Commit
 from tests.fakes.fake_log import FakeLog
 
 Feed = Callable[..., AsyncIterator[StateChange]]
@@ -234,3 +234,11 @@ def test_a_history_knows_what_it_has_forgotten() -> None:
     assert history.after(14) == []
     assert history.index_before(14) == 12
     assert history.index_before(1) == 11
+
+
+def test_the_history_keeps_fewer_commits_if_they_are_large_but_always_the_last() -> None:
+    history = CommitHistory(0, changes_max=5)
+    for index, size, kept in ((1, 2, [1]), (2, 3, [1, 2]), (3, 1, [2, 3]), (4, 9, [4]), (5, 1, [5])):
+        changes = tuple(Change(Node, None, Node(id=f"n{n}")) for n in range(size))
+        history.add(Commit(index, at_ns=index, changes=changes))
+        assert [commit.index for commit in history.after(history.start) or ()] == kept
