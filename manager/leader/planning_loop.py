@@ -10,11 +10,10 @@ from random import Random
 
 from covey import errors
 from covey.io.clock import now_ms
-from covey.model.objects import Task
 from covey.statemachine import Tick
 from manager.autoscaler.samples import Samples
 from manager.orchestrator.outage import BootIdOf
-from manager.store.store import PLANNER_THREAD_TASKS, Store, Watch
+from manager.store.store import Store, Watch
 from manager.store.watch_queue import Lagged
 
 from .decisions import describe_decisions
@@ -87,7 +86,9 @@ async def _plan(store: Store, watch: Watch, leader: Leader, stats: PlanningStats
 
 async def _turn(store: Store, leader: Leader, stats: PlanningStats) -> Sequence[CommitPlan]:
     """Run the next planner; in another thread if that may take long. As long as little time has passed, run the next."""
-    may_take_long = store.count(Task) >= PLANNER_THREAD_TASKS
+    at_ms, wake_at_ms = now_ms(), leader.wake_at_ms
+    if wake_at_ms is None or wake_at_ms > at_ms:
+        return leader.step(Tick(at_ms))  # it only learns the time, which needs no other thread
 
     def plan() -> Sequence[CommitPlan]:
         took_s = 0.0
@@ -96,7 +97,7 @@ async def _turn(store: Store, leader: Leader, stats: PlanningStats) -> Sequence[
             effects = leader.step(Tick(now_ms()))
             stats.turns.add(turn_s := time.monotonic() - begun)
             took_s += turn_s
-            if may_take_long or not leader.in_pass or took_s * 1000 > PLANNER_QUICK_MS:
+            if not leader.in_pass or took_s * 1000 > PLANNER_QUICK_MS:
                 return effects
 
     return await store.read(plan)

@@ -92,7 +92,6 @@ def test_leading_ends_with_the_store() -> None:
 
 def test_planners_in_another_thread_plan_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("manager.store.store.PLANNER_THREAD_TASKS", 0)
-    monkeypatch.setattr("manager.leader.planning_loop.PLANNER_THREAD_TASKS", 0)
     test_a_service_is_planned_and_removed()
 
 
