@@ -131,8 +131,9 @@ class ControlServer:
     async def _list_nodes(
         self, request: pb.ListNodesRequest, caller: Caller
     ) -> AsyncIterator[pb.ListNodesResponse]:
-        for page in split_pages([to_message(node, objects_pb2.Node) for node in self._store.all(Node)]):
-            yield pb.ListNodesResponse(nodes=page)
+        for page in split_pages(list(self._store.all(Node))):
+            yield pb.ListNodesResponse(nodes=[to_message(node, objects_pb2.Node) for node in page])
+            await asyncio.sleep(0)  # there may be thousands, and heartbeats must not wait
 
     async def _get_node(self, request: pb.GetNodeRequest, caller: Caller) -> pb.GetNodeResponse:
         return pb.GetNodeResponse(node=to_message(find_node(self._store, request.node), objects_pb2.Node))

@@ -74,6 +74,9 @@ class Draft:
         assert id, f"a {kind_name(kind)} has an id"
         table, deleted = self._written[kind], self._deleted[kind]
         before = table.rows.get(id)
+        if not obj.meta.version and id not in deleted and (before is None or not before.meta.version):
+            table.put(obj)  # it is new, like most objects of a large plan
+            return
         present = self._base.get(kind, id)
         if id in deleted:
             # Created again after it was deleted here: for everybody else that is an update.

@@ -4,6 +4,7 @@ Several logs may share one `FakeLogDisk`, as managers share the Raft log; the te
 """
 
 import asyncio
+from bisect import bisect
 from collections.abc import AsyncIterator, Iterable, Sequence
 from weakref import WeakSet
 
@@ -121,7 +122,7 @@ class FakeLog:
                 f"the log has entries {first} to {self.disk.last_index}, and not those after {after}"
             )
         while not self._closed:
-            fresh = [record for record in self.disk.records if record.index > after]
+            fresh = self.disk.records[bisect(self.disk.records, after, key=lambda record: record.index) :]
             if (installed := self._installed) is not None:
                 self._installed = None
                 after = installed.index
