@@ -224,11 +224,14 @@ class ServiceServer:
     async def _list_services(
         self, request: pb.ListServicesRequest, caller: Caller
     ) -> AsyncIterator[pb.ListServicesResponse]:
-        # A service that is being removed has given up its name, and is no longer found by it either.
-        present = [service for service in self._store.all(Service) if not service.pending_delete]
-        listed = [details.service_detail(self._store, service) for service in present]
-        for page in split_pages(listed):
-            yield pb.ListServicesResponse(services=page)
+        for page in split_pages([service.id for service in self._store.all(Service)]):
+            found = (self._store.get(Service, id) for id in page)  # as they are now, like their tasks
+            # A service that is being removed has given up its name, and is no longer found by it either.
+            present = [service for service in found if service is not None and not service.pending_delete]
+            yield pb.ListServicesResponse(
+                services=[details.service_detail(self._store, each) for each in present]
+            )
+            await asyncio.sleep(0)  # there may be thousands, and heartbeats must not wait
 
     async def _list_revisions(
         self, request: pb.ListRevisionsRequest, caller: Caller
