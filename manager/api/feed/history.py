@@ -12,12 +12,10 @@ from manager.store.transaction import Change, Commit
 class CommitHistory:
     """Commits after the log index `start`, the newest last; `index` is that of the last one."""
 
-    def __init__(
-        self, start: int, bound: int = limits.feed_commits_kept, changes_max: int = limits.feed_changes_kept
-    ) -> None:
+    def __init__(self, start: int, bound: int = limits.feed_commits_kept) -> None:
         self.start = self.index = start
         self._bound = bound
-        self._changes_left = changes_max
+        self._changes_left = limits.feed_changes_kept
         self._commits: deque[Commit] = deque()
 
     def add(self, commit: Commit) -> None:

@@ -236,8 +236,11 @@ def test_a_history_knows_what_it_has_forgotten() -> None:
     assert history.index_before(1) == 11
 
 
-def test_the_history_keeps_fewer_commits_if_they_are_large_but_always_the_last() -> None:
-    history = CommitHistory(0, changes_max=5)
+def test_the_history_keeps_fewer_commits_if_they_are_large_but_always_the_last(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("covey.limits.feed_changes_kept", 5)
+    history = CommitHistory(0)
     for index, size, kept in ((1, 2, [1]), (2, 3, [1, 2]), (3, 1, [2, 3]), (4, 9, [4]), (5, 1, [5])):
         changes = tuple(Change(Node, None, Node(id=f"n{n}")) for n in range(size))
         history.add(Commit(index, at_ns=index, changes=changes))
