@@ -323,6 +323,7 @@ gateway_read_timeout_s = 8.0  # above `failover_timeout_s`, so that Docker's cli
 gateway_query_bytes_max = 256 * 1024  # clients put the ids of all services that they ask for into one line
 gateway_body_bytes_max = 4 * 1024 * 1024  # the data of a config is a third larger in JSON
 gateway_body_timeout_s = 30.0
+gateway_unstarted_s = 600.0  # then a container of `docker create --rm` that nobody has started is removed
 gateway_network_removal_s = 60.0  # how long a new network waits for the end of one with its name
 
 # --- metrics -----------------------------------------------------------------------------------------

@@ -8,7 +8,7 @@ from agent.tasks.events import ActionFinished, ContainerExited
 from agent.tasks.lifecycle import ActionKind, ContainerPhase
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.task_record import TaskRecord
-from covey.model.names import task_name
+from covey.model.names import container_id, container_name
 from covey.model.signals import signal_number
 from covey.model.states import HealthState
 from covey.model.swarm_labels import swarm_labels
@@ -72,16 +72,17 @@ class ContainerObserver:
     def _learn(self, record: TaskRecord) -> None:
         task = record.task
         revision = self.tasks.assignments.revisions.get(task.revision_id)
-        attributes = {"name": task.id}
+        attributes, shown_id = {"name": task.id}, task.id
         if revision is not None:
+            shown_id = container_id(revision.spec, task)
             container = revision.spec.task.container
             attributes = {
                 **container.labels,
                 **swarm_labels(revision.spec, task),
                 "image": image_reference(container),
-                "name": task_name(revision.spec, task),
+                "name": container_name(revision.spec, task),
             }
-        self.events.learn(task.id, attributes)
+        self.events.learn(task.id, attributes, shown_id)
         self._health[task.id] = record.health
 
     def _check_health(self, task_id: str) -> None:

@@ -21,16 +21,16 @@ class NodeEvents:
     def __init__(self) -> None:
         self._last: deque[ContainerEvent] = deque(maxlen=limits.node_events_kept)
         self._watchers: set[asyncio.Queue[ContainerEvent]] = set()
-        self._containers: dict[str, Mapping[str, str]] = {}
+        self._containers: dict[str, tuple[str, Mapping[str, str]]] = {}
 
-    def learn(self, container_id: str, attributes: Mapping[str, str]) -> None:
-        """Take what all events of a container say of it."""
-        self._containers[container_id] = attributes
+    def learn(self, container_id: str, attributes: Mapping[str, str], shown_id: str = "") -> None:
+        """Take what all events of a container say of it. `shown_id`: clients know it by another id."""
+        self._containers[container_id] = (shown_id or container_id, attributes)
 
     def tell(self, container_id: str, action: str, **attributes: str) -> None:
         """Publish an event of a container, unless it was removed."""
         if (known := self._containers.get(container_id)) is not None:
-            self.publish("container", action, container_id, {**known, **attributes})
+            self.publish("container", action, known[0], {**known[1], **attributes})
 
     def removed(self, container_id: str) -> None:
         """Tell that a container was removed. That is told once, however often it is tried."""

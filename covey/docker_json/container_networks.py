@@ -142,9 +142,13 @@ def mount_points(container: NodeContainer) -> tuple[DockerMountPoint, ...]:
 
 
 def node_ports(container: NodeContainer) -> tuple[PortConfig, ...]:
-    """Return the ports that the container has published on its node. Those of the routing mesh belong to the service."""
-    ports = container.revision.spec.endpoint.ports
-    return tuple(each for each in ports if each.publish_mode is PublishMode.HOST and each.published_port)
+    """Return the ports that the container has published on its node.
+
+    Those of the routing mesh belong to the service, unless that is a one-off task.
+    """
+    spec = container.revision.spec
+    own = (each for each in spec.endpoint.ports if spec.one_off or each.publish_mode is PublishMode.HOST)
+    return tuple(each for each in own if each.published_port)
 
 
 def bindings(container: NodeContainer) -> PortBindings:

@@ -3,10 +3,9 @@
 from msgspec import field
 
 from covey.client.node_containers import ContainerHealth, ContainerStage, NodeContainer
-from covey.model import predefined
-from covey.model.names import task_name
-from covey.model.specs import ContainerSpec
-from covey.model.states import HealthState
+from covey.model import names, predefined
+from covey.model.specs import ContainerSpec, ServiceSpec
+from covey.model.states import HealthState, RestartCondition
 from covey.model.swarm_labels import swarm_labels
 
 from .common import NEVER, DockerPart, always, date
@@ -29,6 +28,11 @@ from .durations import human_duration
 
 UNKNOWN_EXIT_CODE = 255
 """What Docker says if nobody saw how a container ended."""
+_RESTARTS = {
+    RestartCondition.NONE: "no",
+    RestartCondition.ON_FAILURE: "on-failure",
+    RestartCondition.ANY: "always",
+}
 _SHM_BYTES = 64 * 1024 * 1024
 
 
@@ -100,7 +104,7 @@ class DockerLogConfig(DockerPart, frozen=True):
 
 
 class DockerContainerRestarts(DockerPart, frozen=True):
-    """Whether the engine restarts the container: never, as its service replaces it."""
+    """When a one-off task is restarted. Other containers never are, as their services replace them."""
 
     Name: str = always("")
     MaximumRetryCount: int = always(0)
@@ -255,8 +259,13 @@ class DockerInspectedContainer(DockerPart, frozen=True):
 
 
 def container_name(container: NodeContainer) -> str:
-    """Return the name of a container: that of its task."""
-    return task_name(container.revision.spec, container.task)
+    """Return the name of a container."""
+    return names.container_name(container.revision.spec, container.task)
+
+
+def container_id(container: NodeContainer) -> str:
+    """Return the id by which clients know a container."""
+    return names.container_id(container.revision.spec, container.task)
 
 
 def container_labels(container: NodeContainer) -> dict[str, str]:
@@ -299,7 +308,7 @@ def _network_mode(container: NodeContainer) -> str:
 def listed_container(container: NodeContainer, now_ns: int) -> DockerListedContainer:
     """Translate a container into the form that lists have."""
     return DockerListedContainer(
-        Id=container.id,
+        Id=container_id(container),
         Names=(f"/{container_name(container)}",),
         Image=image(container.revision.spec.task.container),
         ImageID=_image_id(container),
@@ -324,7 +333,7 @@ def inspected_container(container: NodeContainer) -> DockerInspectedContainer:
     """Translate a container into the form of `docker inspect`."""
     path, *args = container.argv or ("",)
     return DockerInspectedContainer(
-        Id=container.id,
+        Id=container_id(container),
         Created=date(container.created_ns),
         Path=path,
         Args=tuple(args),
@@ -377,7 +386,7 @@ def _host_config(container: NodeContainer) -> DockerHostConfig:
     spec = container_spec(container.revision.spec.task.container, defaults=False)
     limits = container.revision.spec.task.resources.limits
     reserved = container.revision.spec.task.resources.reservations
-    dns = spec.DNSConfig
+    dns, one_off = spec.DNSConfig, container.revision.spec.one_off
     published: PortBindings = {
         port_name(each): (DockerPortBinding(each.published_address, str(each.published_port)),)
         for each in node_ports(container)
@@ -385,6 +394,8 @@ def _host_config(container: NodeContainer) -> DockerHostConfig:
     return DockerHostConfig(
         NetworkMode=_network_mode(container),
         PortBindings=published,
+        RestartPolicy=_restarts(container.revision.spec),
+        AutoRemove=one_off is not None and one_off.auto_remove,
         CapAdd=spec.CapabilityAdd or None,
         CapDrop=spec.CapabilityDrop or None,
         Dns=(dns.Nameservers or None) if dns else None,
@@ -406,6 +417,13 @@ def _host_config(container: NodeContainer) -> DockerHostConfig:
         Mounts=spec.Mounts,
         Init=spec.Init,
     )
+
+
+def _restarts(spec: ServiceSpec) -> DockerContainerRestarts:
+    if spec.one_off is None:
+        return DockerContainerRestarts()
+    policy = spec.task.restart
+    return DockerContainerRestarts(_RESTARTS[policy.condition], policy.max_attempts)
 
 
 def _security(spec: ContainerSpec) -> tuple[str, ...]:
@@ -430,6 +448,8 @@ def _config(container: NodeContainer) -> DockerContainerConfig:
         User=container.user,
         ExposedPorts={each: {} for each in ports},
         Tty=spec.tty,
+        OpenStdin=spec.open_stdin,
+        StdinOnce=spec.stdin_once,
         Env=container.env,
         Cmd=command or None,
         Healthcheck=None

@@ -39,6 +39,16 @@ def task_name(spec: ServiceSpec, task: Task) -> str:
     return f"{spec.name}.{place_name(spec.mode.kind, task)}.{task.id}"
 
 
+def container_name(spec: ServiceSpec, task: Task) -> str:
+    """Return what Docker's clients call the container of a task. A one-off task has the name that it was given."""
+    return task_name(spec, task) if spec.one_off is None else spec.name
+
+
+def container_id(spec: ServiceSpec, task: Task) -> str:
+    """Return the id of a task's container for Docker's clients. That of a one-off task stays when it is started again."""
+    return task.id if spec.one_off is None else task.service_id
+
+
 def node_name(node: Node) -> str:
     """Return the name of a node: its hostname, or its id while the hostname is unknown."""
     return node.description.hostname or node.id

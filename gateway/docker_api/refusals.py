@@ -25,7 +25,6 @@ _REFUSALS = (
         "a container keeps the networks that it was started with; run it again without, "
         "or for a service use `docker service update --network-rm NETWORK SERVICE`",
     ),
-    ("POST /containers/create", "containers belong to services; use `covey service create`"),
     (
         "POST /containers/[^/]+/update",
         "a container keeps the settings that it was started with; run it again with others, "
@@ -62,11 +61,11 @@ _REFUSALS = (
 )
 
 
-def check_served(method: str, path: str, query: Mapping[str, str]) -> None:
+def check_served(method: str, path: str, user_agent: str) -> None:
     """Raise `NotServed`, with what to use instead, for a request of Docker's API that no node serves."""
     for pattern, advice in _REFUSALS:
         if re.fullmatch(pattern, f"{method} {path}"):
-            raise NotServed(_COMPOSE if _COMPOSE_LABEL in query.get("labels", "") else advice)
+            raise NotServed(_COMPOSE if user_agent.startswith("compose/") else advice)
 
 
 def check_not_of_compose(labels: Mapping[str, str]) -> None:

@@ -112,9 +112,9 @@ class DockerServer:
         response = await self._handle_anywhere(request, path)
         if response is not None:
             return response
-        check_served(request.method, path, request.query)
+        check_served(request.method, path, request.headers.get("User-Agent", ""))
         if route := local.find_route(request.method, path):
-            return await route[0](local.LocalRequest(request, host, route[1]))
+            return await route[0](local.LocalRequest(request, host, self._follower, route[1]))
         problem = await membership.why_no_manager(self._host)
         if request.method == "GET" and path == "/events":
             found = events(host, self._follower, request.query, manages=not problem)

@@ -27,22 +27,22 @@ def client_version() -> int:
     return int(printed.stdout.removeprefix("Docker version ").partition(".")[0])
 
 
+def environment_for(api: Path) -> dict[str, str]:
+    """What leads `docker` to a socket, and never to that of a Docker daemon on this machine."""
+    return {"PATH": os.environ["PATH"], "DOCKER_HOST": f"unix://{api}", "DOCKER_CONFIG": "/nonexistent"}
+
+
 def docker(
     api: Path, *arguments: str, stdin: str = "", folder: Path | None = None, timeout_s: float = 60
 ) -> subprocess.CompletedProcess[str]:
-    """Run `docker` against a socket, and never against that of a Docker daemon on this machine."""
-    environment = {
-        "PATH": os.environ["PATH"],
-        "DOCKER_HOST": f"unix://{api}",
-        "DOCKER_CONFIG": "/nonexistent",
-    }
+    """Run `docker` against a socket."""
     return subprocess.run(
         ["docker", *arguments],
         input=stdin,
         capture_output=True,
         text=True,
         timeout=timeout_s,
-        env=environment,
+        env=environment_for(api),
         cwd=folder,
         check=False,
     )

@@ -14,8 +14,10 @@ from covey.client.host import Host
 from covey.client.manager_connection import open_manager
 from covey.client.node_calls import call_node
 from covey.client.node_containers import node_containers
+from covey.client.one_offs import IsService, OneOffs
 from covey.errors import InvalidArgument, NotFound
 from covey.gotemplate import Template
+from covey.ids import SHORT_LENGTH
 from covey.model.names import listed, node_name, task_name
 from covey.model.objects import Task
 from covey.model.states import FileKind
@@ -52,7 +54,8 @@ def inspect(
 ) -> None:
     """Show the details of objects of any kind as JSON.
 
-    A task is named by its id, or as `web.1`. Templates get the fields of its container.
+    A task is named by its id, as `web.1`, or by the name that `covey run` gave it. Templates
+    get the fields of its container.
     """
     text_of = partial(_text, ctx, kind.replace("container", "task")) if kind else partial(_text_of_any, ctx)
     shown = list[str]()
@@ -145,8 +148,14 @@ async def _task_text(host: Host, name: str, readable: bool, form: str | Template
 
 
 async def _find_task(cluster: ClusterClient, text: str) -> Task:
-    """Return a task in any state: by its id or the beginning of it, or the newest one with a name such as `web.1`."""
+    """Return a task in any state: by its id or the beginning of it, or the newest one with a name such as `web.1`.
+
+    A one-off task is also found by the name and id of its service.
+    """
     name, dot, _ = text.partition(".")
+    with suppress(NotFound, IsService, InvalidArgument):
+        if text in ((once := await OneOffs(cluster).get(text)).name, once.id, once.id[:SHORT_LENGTH]):
+            return once.task
     if dot:
         service = await cluster.get_service(name)
         found = [

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 
 from covey.client.node_containers import ContainerStage, NodeContainer
-from covey.docker_json import container_labels, container_name
+from covey.docker_json import container_id, container_labels, container_name
 from covey.docker_json.container_networks import bindings
 from covey.errors import InvalidArgument, NotFound
 from covey.model.reference import parse
@@ -53,14 +53,16 @@ def _matches(container: NodeContainer, filters: DockerFilters) -> bool:
     name, health = container_name(container), container.health
     code = str(container.exit_code) if container.phase is ContainerStage.EXITED else ""
     return (
-        contains(filters, "id", container.id)
+        contains(filters, "id", container_id(container))
         and (
             "name" not in filters or contains(filters, "name", name) or contains(filters, "name", f"/{name}")
         )
         and one_of(filters, "status", container.phase.name.lower())
         and one_of(filters, "exited", code)
         and one_of(filters, "health", health.state.name.lower() if health is not None else "none")
-        and all(each in TRUE for each in filters.get("is-task", ()))
+        and all(
+            (each in TRUE) is (container.revision.spec.one_off is None) for each in filters.get("is-task", ())
+        )
         and labelled(filters, "label", container_labels(container))
         and _any(filters, "ancestor", _images(container))
         and _any(filters, "volume", (each for m in container.mounts for each in (m.name, m.source, m.target)))
@@ -106,6 +108,8 @@ def _has_port(filters: DockerFilters, key: str, ports: Iterable[str]) -> bool:
 
 def _find(containers: Sequence[NodeContainer], wanted: str) -> NodeContainer:
     for each in containers:
-        if wanted and (each.id.startswith(wanted) or container_name(each) == wanted.removeprefix("/")):
+        if wanted and (
+            container_id(each).startswith(wanted) or container_name(each) == wanted.removeprefix("/")
+        ):
             return each
     raise NotFound(f"No such container: {wanted}")

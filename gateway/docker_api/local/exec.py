@@ -19,9 +19,10 @@ from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 
 from ..docker_request import is_set
 from ..http_answers import json_answer
+from . import one_offs
 from .exec_instances import ExecInstance, ExecInstances
 from .hijack import Hijacked, HijackedStream, hijack
-from .local_request import LocalRequest, LocalRoute
+from .local_request import LocalRequest, LocalRoute, is_one_off, name_of
 
 _INSTANCES = ExecInstances()  # of this process: a client may use another connection for each request
 _FOLLOWED: set[asyncio.Task[None]] = set()  # detached commands
@@ -145,13 +146,13 @@ async def _converse(
     """Pass on input and output until the command has ended. `first` may say why it did not begin."""
     helpers = [asyncio.create_task(stream.watch())]
     if instance.wanted.interactive:
-        helpers.append(asyncio.create_task(_feed(stream, call)))
+        helpers.append(asyncio.create_task(stream.feed(call)))
     try:
         if first.exited.reason:
             await stream.write(f"{first.exited.reason}\r\n".encode())
             return
         while (response := await call_errors.unless_failed(helpers, anext(call.responses, None))) is not None:
-            await _write(stream, response, stdout=instance.stdout, stderr=instance.stderr)
+            await stream.write_output(response, stdout=instance.stdout, stderr=instance.stderr)
             if response.HasField("exited"):
                 instance.end(response.exited.code)
     except Unavailable as error:  # the agent has ended
@@ -162,31 +163,31 @@ async def _converse(
         await asyncio.gather(*helpers, return_exceptions=True)
 
 
-async def _feed(stream: HijackedStream, call: NodeCall) -> None:
-    while data := await stream.read():
-        await call.send(data)
-    await call.end_input()
-
-
-async def _write(stream: HijackedStream, response: NodeCallResponse, *, stdout: bool, stderr: bool) -> None:
-    if response.data and stdout:
-        await stream.write(response.data)
-    elif response.error_data and stderr:
-        await stream.write(response.error_data, stderr=True)
-
-
 async def _resize(request: LocalRequest) -> web.StreamResponse:
     instance = _INSTANCES.find(request.wanted[0])
-    sizes = [request.query.get(name, "") for name in ("h", "w")]
-    if not all(each.isdecimal() and len(each) < 6 for each in sizes):
-        raise InvalidArgument(f"invalid size of a terminal: h={sizes[0]!r}, w={sizes[1]!r}")
-    rows, columns = map(int, sizes)
+    rows, columns = _wanted_size(request)
     if not instance.wanted.HasField("terminal"):
         raise FailedPrecondition(f"exec {instance.id} has no terminal")
     instance.wanted.terminal.CopyFrom(TerminalSize(rows=rows, columns=columns))
     if instance.call is not None:
         await instance.call.resize(rows, columns)
     return web.Response(status=200)
+
+
+async def _resize_container(request: LocalRequest) -> web.StreamResponse:
+    container, size = await request.find_container(), _wanted_size(request)
+    if not container.revision.spec.task.container.tty:
+        raise FailedPrecondition(f"container {name_of(container)} has no terminal")
+    if container.phase != ContainerPhase.CONTAINER_PHASE_EXITED:
+        await one_offs.resize_terminal(request, container.id, *size)
+    return web.Response(status=200)
+
+
+def _wanted_size(request: LocalRequest) -> tuple[int, int]:
+    rows, columns = (request.query.get(name, "") for name in ("h", "w"))
+    if not all(each.isdecimal() and len(each) < 6 for each in (rows, columns)):
+        raise InvalidArgument(f"invalid size of a terminal: h={rows!r}, w={columns!r}")
+    return int(rows), int(columns)
 
 
 async def _inspect(request: LocalRequest) -> web.StreamResponse:
@@ -218,6 +219,8 @@ async def _inspect(request: LocalRequest) -> web.StreamResponse:
 async def _attach(request: LocalRequest) -> web.StreamResponse:
     await request.body()
     container = await request.find_container()
+    if is_one_off(container):
+        return await one_offs.attach(request, container)
     query = request.query
     if is_set(query, "stdin"):
         raise InvalidArgument(
@@ -234,7 +237,7 @@ async def _attach(request: LocalRequest) -> web.StreamResponse:
         watching = asyncio.create_task(stream.watch())
         try:
             async for response in call.responses:
-                await _write(stream, response, stdout=stdout, stderr=stderr)
+                await stream.write_output(response, stdout=stdout, stderr=stderr)
         finally:
             watching.cancel()
     return Hijacked()
@@ -264,5 +267,6 @@ ROUTES: tuple[LocalRoute, ...] = (
     ("POST", "/exec/([^/]+)/resize", _resize),
     ("GET", "/exec/([^/]+)/json", _inspect),
     ("POST", "/containers/([^/]+)/attach", _attach),
+    ("POST", "/containers/([^/]+)/resize", _resize_container),
     ("GET", "/containers/([^/]+)/top", _top),
 )

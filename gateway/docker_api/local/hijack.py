@@ -16,6 +16,8 @@ from contextlib import suppress
 from aiohttp import web
 
 from covey import limits
+from covey.client.node_calls import NodeCall
+from covey.v1.node_calls_pb2 import NodeCallResponse
 
 from ..connection import DockerConnection
 from ..http_answers import HEADERS
@@ -59,6 +61,19 @@ class HijackedStream(asyncio.Protocol):
             self._transport.write(bytes([2 if stderr else 1, 0, 0, 0]) + len(data).to_bytes(4))
         self._transport.write(data)
         await self._writable.wait()
+
+    async def feed(self, call: NodeCall) -> None:
+        """Send all that the client sends as the input of a call."""
+        while data := await self.read():
+            await call.send(data)
+        await call.end_input()
+
+    async def write_output(self, response: NodeCallResponse, *, stdout: bool, stderr: bool) -> None:
+        """Send the output in a response of the agent, if the client wants that stream."""
+        if response.data and stdout:
+            await self.write(response.data)
+        elif response.error_data and stderr:
+            await self.write(response.error_data, stderr=True)
 
     async def watch(self) -> None:
         """End the connection if the client is gone. After a half-close, only polling detects that."""

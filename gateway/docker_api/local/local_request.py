@@ -5,26 +5,28 @@
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Container, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from aiohttp import web
 
 from covey import limits
+from covey.client.cluster import ClusterClient, connect
 from covey.client.connection import open_socket
 from covey.client.host import Host
 from covey.client.node_calls import NodeCall, call_agent
 from covey.errors import InvalidArgument, NotFound, Unavailable
 from covey.ids import is_id
 from covey.io.unix_socket import is_served
-from covey.model.names import task_name
+from covey.model.names import container_name
 from covey.model.objects import Revision, Task
 from covey.v1.containers_pb2 import ContainerDetails, ListContainers
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.codec import from_message
 
 from ...callers import find_caller
+from ...follower import Follower
 from ..http_answers import read_body
-from ..membership import is_node
+from ..membership import is_node, why_no_manager
 
 _AGENT_CHECK_S = 0.05
 
@@ -35,6 +37,7 @@ class LocalRequest:
 
     http: web.BaseRequest
     host: Host
+    follower: Follower
     wanted: tuple[str, ...] = ()
 
     @property
@@ -55,9 +58,19 @@ class LocalRequest:
         async with open_socket(self.host, "agent") as channel, call_agent(channel, request) as call:
             yield call
 
+    @asynccontextmanager
+    async def manager(self, instead: str = "") -> AsyncIterator[ClusterClient]:
+        """Connect to this host's manager, in the name of the client. `instead` says what to do if it has none."""
+        if problem := await why_no_manager(self.host):
+            raise Unavailable(f"{problem.removesuffix('.')}. {instead}".strip())
+        caller = await asyncio.to_thread(find_caller, self.http.transport)
+        async with connect(replace(self.host, user=caller.user(self.follower.tables))) as cluster:
+            yield cluster
+
     async def containers(self, *, sizes: bool = False) -> list[ContainerDetails]:
-        """Return all containers of this node. A host that is in no cluster has none."""
-        return await list_containers(self.host, sizes=sizes)
+        """Return all containers of this node; of a one-off task, the newest. A host that is in no cluster has none."""
+        found = sorted(await list_containers(self.host, sizes=sizes), key=lambda each: each.created_ns)
+        return list({id_of(each): each for each in found}.values())
 
     async def find_container(self) -> ContainerDetails:
         """Return the container that the path names: by its id, its name, or the beginning of its id.
@@ -73,8 +86,10 @@ class LocalRequest:
                 if found := [each for each in containers if wanted in (each.id, name_of(each))]:
                     return found[0]
         containers = await self.containers()
-        found = [each for each in containers if wanted in (each.id, name_of(each))]
-        found = found or [each for each in containers if each.id.startswith(wanted)]
+        found = [each for each in containers if wanted in (id_of(each), name_of(each))]
+        found = found or [
+            each for each in containers if id_of(each).startswith(wanted) or each.id.startswith(wanted)
+        ]
         if not found:
             caller = await asyncio.to_thread(find_caller, self.http.transport)
             found = own_container(containers, caller.cgroups, wanted)
@@ -130,7 +145,17 @@ async def until_agent_listens(host: Host) -> None:
 
 def name_of(container: ContainerDetails) -> str:
     """Return a container's name, as `docker ps` shows it on a node of a swarm."""
-    return task_name(from_message(container.revision, Revision).spec, from_message(container.task, Task))
+    return container_name(from_message(container.revision, Revision).spec, from_message(container.task, Task))
+
+
+def is_one_off(container: ContainerDetails) -> bool:
+    """Return whether a container is that of a one-off task."""
+    return container.revision.spec.HasField("one_off")
+
+
+def id_of(container: ContainerDetails) -> str:
+    """Return the id by which clients know a container. `container.id` is that of its task, which the agent goes by."""
+    return container.task.service_id if is_one_off(container) else container.id
 
 
 LocalHandler = Callable[[LocalRequest], Awaitable[web.StreamResponse]]

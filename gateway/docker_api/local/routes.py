@@ -2,7 +2,7 @@
 
 import re
 
-from . import archives, cluster_images, containers, disk_usage, images, usage, volumes
+from . import archives, cluster_images, containers, disk_usage, images, one_off_create, usage, volumes
 from . import exec as exec_routes
 from .local_request import LocalHandler, LocalRoute
 
@@ -13,6 +13,7 @@ _ROUTES: tuple[LocalRoute, ...] = (
     *disk_usage.ROUTES,
     *exec_routes.ROUTES,
     *images.ROUTES,
+    *one_off_create.ROUTES,
     *usage.ROUTES,
     *volumes.ROUTES,
 )

@@ -13,7 +13,7 @@ from covey.v1.usage_pb2 import ContainerUsage, ReadUsage, UsageSamples
 
 from ..docker_request import is_set
 from ..http_answers import json_answer, stream_answer
-from .local_request import LocalRequest, LocalRoute, name_of
+from .local_request import LocalRequest, LocalRoute, id_of, name_of
 
 
 async def stats(request: LocalRequest) -> web.StreamResponse:
@@ -32,7 +32,7 @@ async def stats(request: LocalRequest) -> web.StreamResponse:
         async with request.call(NodeCallRequest(read_usage=asked)) as call:
             async for response in call.responses:
                 if streams or once or before.at_ns:
-                    yield docker_stats(container.id, name, before, response.usage)
+                    yield docker_stats(id_of(container), name, before, response.usage)
                 before = response.usage
 
     if not streams:

@@ -1,0 +1,145 @@
+"""`docker create`, the first half of `docker run`: a one-off task on this node, whose container waits for its start."""
+
+# shell: asks the manager and the agent of this node
+
+import json
+from collections.abc import Sequence
+from random import SystemRandom
+
+from aiohttp import web
+from msgspec import Struct
+from msgspec.structs import replace
+
+from covey.client.cluster import ClusterClient
+from covey.client.cluster_images import ClusterImages
+from covey.client.image_lists import find_anywhere
+from covey.client.one_offs import NotStarted, OneOffs
+from covey.docker_json.parse import decode
+from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honoured, one_off_spec
+from covey.errors import AlreadyExists, InvalidArgument, NotFound
+from covey.io.architecture import architecture
+from covey.model.cluster_images import is_pinned_name
+from covey.model.names import default_name
+from covey.model.one_offs import generated_name, on_node
+from covey.model.reference import parse
+from covey.model.specs import ServiceSpec
+from covey.v1.images_pb2 import Image
+
+from ..errors import NotServed
+from ..http_answers import json_answer
+from ..refusals import BUILD, check_not_of_compose
+from .images import image_list
+from .local_request import LocalRequest, LocalRoute
+from .one_off_leases import hold_until_started, remove_anyway
+from .one_offs import resize_terminal, start_error
+
+_ON_MANAGERS = (
+    "Only managers create containers; for one on a worker, use `covey run --constraint node.hostname==NAME`"
+)
+_BUILDER = "buildx_buildkit_"  # where an engine does not build, `docker build` tries to run a builder on it
+
+
+class _FoundImage(Struct, frozen=True):
+    """How a spec names an image, and the ports that the image exposes."""
+
+    name: str
+    digest: str
+    exposed: Sequence[str]
+
+
+async def _create(request: LocalRequest) -> web.StreamResponse:
+    body, name = await request.body(), request.query.get("name", "").removeprefix("/")
+    if name.startswith(_BUILDER):
+        raise NotServed(BUILD)
+    wanted = decode(body, DockerContainerCreate)
+    check_not_of_compose(wanted.Labels)
+    check_honoured(body, wanted)
+    _check_platform(request.query.get("platform", ""))
+    async with request.manager(_ON_MANAGERS) as cluster:
+        image = await _find_image(request, cluster, wanted.Image)
+        name = name or generated_name(default_name(image.name), SystemRandom())
+        spec = on_node(
+            one_off_spec(wanted, name, image.exposed), (await request.follower.read())[1].answered_by
+        )
+        container = replace(spec.task.container, image=image.name, image_digest=image.digest)
+        spec = replace(spec, task=replace(spec.task, container=container))
+        id, warnings = await _prepare(request, OneOffs(cluster), spec, wanted.HostConfig.ConsoleSize)
+    return json_answer(201, {"Id": id, "Warnings": warnings})
+
+
+async def _prepare(
+    request: LocalRequest, runs: OneOffs, spec: ServiceSpec, console: Sequence[int]
+) -> tuple[str, Sequence[str]]:
+    """Create the task, and wait for its container. If that fails or the client goes, nothing stays."""
+    removes = spec.one_off is not None and spec.one_off.auto_remove
+    try:
+        made = await runs.create(spec, resolve_image=False, held=removes)
+    except NotFound as error:  # such as a network; clients would take 404 for the image
+        raise InvalidArgument(str(error)) from error
+    except AlreadyExists as error:
+        raise AlreadyExists(
+            f'Conflict. The container name "/{spec.name}" is already in use: {error}. '
+            "Containers and services of all nodes share their names"
+        ) from error
+    if removes:
+        hold_until_started(request.host, made.service_id, made.task_id)
+    try:
+        await runs.wait_prepared(made.service_id, made.task_id)
+        if spec.task.container.tty and len(console) == 2 and all(0 < each <= 0xFFFF for each in console):
+            await resize_terminal(request, made.task_id, console[0], console[1])
+    except BaseException as error:
+        await remove_anyway(request.host, made.service_id)
+        if isinstance(error, NotStarted):
+            raise start_error(error) from error
+        raise
+    return made.service_id, made.warnings
+
+
+def _check_platform(wanted: str) -> None:
+    own = f"linux/{architecture()}"
+    if wanted and not f"{wanted}/".startswith((f"{own}/", f"{architecture()}/")) and wanted != "linux":
+        raise InvalidArgument(
+            f"platform {wanted} is not supported: this node runs {own}; leave out --platform"
+        )
+
+
+async def _find_image(request: LocalRequest, cluster: ClusterClient, text: str) -> _FoundImage:
+    """Find the image that the cluster keeps, or else the one that this node has: as with Docker, no registry is asked.
+
+    Raises `NotFound`, upon which clients pull it with their own credentials, and try again.
+    """
+    if not text:
+        raise InvalidArgument("no image specified; name one in the field Image")
+    images = ClusterImages(cluster.channel)
+    kept = await images.list() if is_pinned_name(text) or "@" in text else ()
+    found, listed = find_anywhere((await image_list(request)).images, kept, text)
+    if listed is None:
+        return _FoundImage(*_pinned(found, text), _exposed(found.configuration))
+    image = listed.image
+    name = text if _is_name(found, text) else next(iter(image.names), "unnamed")
+    return _FoundImage(name, image.id, _exposed(await images.configuration(image.id)))
+
+
+def _pinned(image: Image, text: str) -> tuple[str, str]:
+    """Return the name and digest by which tasks get this image of the node. `text` is its name, or its id."""
+    if not _is_name(image, text):
+        text = next(iter((*image.tags, *image.digests)), "")
+        if not text:
+            raise InvalidArgument(f"image {image.id[:12]} has no name any more; pull it again by its digest")
+    reference = parse(text)
+    digests = [parse(each).digest for each in image.digests if parse(each).name == reference.name]
+    return text, "" if reference.digest else next(iter(digests), "")
+
+
+def _is_name(image: Image, text: str) -> bool:
+    try:
+        return parse(text).pull_name in (*image.tags, *image.digests)
+    except InvalidArgument:  # such as a whole id
+        return False
+
+
+def _exposed(configuration: bytes) -> list[str]:
+    return list((json.loads(configuration or b"{}").get("config") or {}).get("ExposedPorts") or ())  # pyright: ignore
+
+
+ROUTES: tuple[LocalRoute, ...] = (("POST", "/containers/create", _create),)

@@ -1,0 +1,223 @@
+"""One-off tasks as Docker's containers: their start, their input and output, and their end.
+
+Clients know such a container by the id and the name of its service. Each start after the first has a new task with a new
+container, and the newest one stands for all.
+"""
+
+# shell: asks the manager and the agent of this node
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager, nullcontext, suppress
+
+from aiohttp import web
+
+from covey import limits
+from covey.client.node_calls import NodeCall
+from covey.client.one_offs import IsService, NotStarted, OneOffs, OneOffTask, attach_request
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.io import call_errors
+from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE, OneOffState
+from covey.v1.containers_pb2 import ContainerDetails, ContainerPhase, WatchContainers
+from covey.v1.node_calls_pb2 import NodeCallRequest
+
+from ..docker_request import is_set
+from ..errors import WrongState
+from ..membership import why_no_manager
+from .hijack import Hijacked, HijackedStream, hijack
+from .local_request import LocalRequest, id_of, list_containers, name_of
+from .one_off_leases import held_by_caller, held_while_starting
+
+_REMOVAL_CHECK_S = 0.05
+_WORDS = {NO_COMMAND: "executable file not found", NOT_EXECUTABLE: "permission denied"}
+"""The `docker` command takes its exit code from these words in a message."""
+
+_ATTACHING: dict[asyncio.Event, str] = {}
+"""Clients that wait for the next container of a service, by its id. The event is set once they are attached to that."""
+
+
+def start_error(error: NotStarted) -> CoveyError:
+    """Return the error for a command that was not started, in words from which clients get the right exit code."""
+    words = _WORDS.get(error.code, "")
+    return InvalidArgument(str(error) if words in str(error) else f"{error} ({words})")
+
+
+def _on_manager(verb: str, name: str) -> str:
+    return f"{name} is a one-off task of the cluster; use `covey {verb} {name}` on a manager"
+
+
+async def check_manager(request: LocalRequest, verb: str, name: str) -> None:
+    """Raise `Unavailable` unless this host has a manager, before something is done by half."""
+    async with request.manager(_on_manager(verb, name)):
+        pass
+
+
+async def find_without_container(request: LocalRequest) -> OneOffTask:
+    """Return the one-off task that has the name in the path, but no container on this node. Raises `NotFound`."""
+    wanted = request.wanted[0].removeprefix("/")
+    if not await why_no_manager(request.host):
+        with suppress(NotFound, IsService, InvalidArgument):
+            async with request.manager() as cluster:
+                found = await OneOffs(cluster).get(wanted)
+            if wanted in (found.id, found.name):
+                return found
+    raise NotFound(f"No such container: {wanted}")
+
+
+# --- the start -------------------------------------------------------------------------------------
+
+
+async def start(request: LocalRequest, id: str, name: str, ended_task_id: str = "") -> bool:
+    """Start a container, and wait until its command runs. Returns False if it ran already.
+
+    `ended_task_id` has ended on this node, which the managers may not know yet.
+    """
+    async with request.manager(_on_manager("start", name)) as cluster:
+        runs = OneOffs(cluster)
+        if ended_task_id:
+            await runs.wait_ended(id, ended_task_id)
+        found = await runs.get(id)
+        if found.state in (OneOffState.RUNNING, OneOffState.RESTARTING):
+            return False
+        removes = found.spec.one_off is not None and found.spec.one_off.auto_remove
+        try:
+            async with held_while_starting(request.host, runs, id) if removes else nullcontext():
+                task_id = (
+                    found.task.id if found.state is OneOffState.CREATED else await runs.prepare_again(id)
+                )
+                await runs.wait_prepared(id, task_id)
+                await _until_attached(id)
+                await runs.start(task_id)
+                await runs.wait_started(id, task_id)
+        except NotStarted as error:
+            raise start_error(error) from error
+    return True
+
+
+async def _until_attached(id: str) -> None:
+    with suppress(TimeoutError):  # then that client misses the beginning
+        async with asyncio.timeout(limits.rpc_timeout_s):
+            for attached in [event for event, each in _ATTACHING.items() if each == id]:
+                await attached.wait()
+
+
+async def next_container(request: LocalRequest, ended: ContainerDetails) -> ContainerDetails | None:
+    """Wait for the container of the next start; None if the one-off task is removed instead."""
+    async with request.call(NodeCallRequest(watch_containers=WatchContainers())) as call:
+        async for response in call.responses:
+            event = (
+                response.container_event
+            )  # the first one is empty, and says that none is missed from now on
+            if event.kind and (event.id != id_of(ended) or event.action not in ("create", "destroy")):
+                continue
+            found = next((each for each in await request.containers() if id_of(each) == id_of(ended)), None)
+            if found is not None and found.id != ended.id:
+                return found
+            if found is None and not await _exists(
+                request, id_of(ended)
+            ):  # the old one can go before the new one comes
+                return None
+    raise Unavailable("the agent of this node has ended; try again")
+
+
+async def _exists(request: LocalRequest, id: str) -> bool:
+    if await why_no_manager(request.host):
+        return False
+    async with request.manager() as cluster:
+        return any(each.id == id for each in await OneOffs(cluster).list())
+
+
+# --- input and output ------------------------------------------------------------------------------
+
+
+async def attach(request: LocalRequest, container: ContainerDetails) -> web.StreamResponse:
+    """Connect a client with a container until that ends. If it has ended already, with the one of the next start."""
+    spec, id = container.revision.spec, id_of(container)
+    stdin, frames = (
+        is_set(request.query, "stdin") and spec.task.container.open_stdin,
+        not spec.task.container.tty,
+    )
+    async with AsyncExitStack() as stack:
+        if container.phase != ContainerPhase.CONTAINER_PHASE_EXITED:
+            unstarted = container.phase != ContainerPhase.CONTAINER_PHASE_RUNNING
+            if unstarted and spec.one_off.auto_remove and not await why_no_manager(request.host):
+                await stack.enter_async_context(held_by_caller(request.host, id))
+            call = await stack.enter_async_context(_attached(request, container.id, stdin=stdin))
+            stream = await _hijack(request, stack, frames)
+        elif not is_set(request.query, "stream"):
+            await hijack(request.http, frames=frames)
+            return Hijacked()
+        else:
+            _ATTACHING[attached := asyncio.Event()] = id
+            try:
+                stream = await _hijack(request, stack, frames)
+                if (following := await next_container(request, container)) is None:
+                    return Hijacked()
+                call = await stack.enter_async_context(_attached(request, following.id, stdin=stdin))
+            finally:
+                attached.set()
+                del _ATTACHING[attached]
+        await _converse(request, stream, call, stdin=stdin)
+    return Hijacked()
+
+
+async def _hijack(request: LocalRequest, stack: AsyncExitStack, frames: bool) -> HijackedStream:
+    stream = await hijack(request.http, frames=frames)
+    stack.callback(asyncio.create_task(stream.watch()).cancel)
+    return stream
+
+
+@asynccontextmanager
+async def _attached(
+    request: LocalRequest, task_id: str, *, stdin: bool = False, terminal: tuple[int, int] | None = None
+) -> AsyncIterator[NodeCall]:
+    async with request.call(attach_request(task_id, stdin=stdin, terminal=terminal)) as call:
+        if await anext(call.responses, None) is None:
+            raise Unavailable("the agent of this node has ended; try again")
+        yield call
+
+
+async def _converse(request: LocalRequest, stream: HijackedStream, call: NodeCall, *, stdin: bool) -> None:
+    stdout, stderr = (is_set(request.query, name) for name in ("stdout", "stderr"))
+    feeding = [asyncio.create_task(stream.feed(call))] if stdin else []
+    try:
+        while (response := await call_errors.unless_failed(feeding, anext(call.responses, None))) is not None:
+            await stream.write_output(response, stdout=stdout, stderr=stderr)
+    except Unavailable as error:  # the agent has ended
+        await stream.write(f"{error}\r\n".encode(), stderr=True)
+    finally:
+        for each in feeding:
+            each.cancel()
+        await asyncio.gather(*feeding, return_exceptions=True)
+
+
+async def resize_terminal(request: LocalRequest, task_id: str, rows: int, columns: int) -> None:
+    """Set the size of a container's terminal."""
+    async with _attached(request, task_id, terminal=(rows, columns)):
+        pass
+
+
+# --- the end ---------------------------------------------------------------------------------------
+
+
+async def stop_restarts(request: LocalRequest, container: ContainerDetails, grace_ms: int | None) -> None:
+    """Stop a container that has a restart policy. Only the managers can keep it from starting again."""
+    async with request.manager(_on_manager("stop", name_of(container))) as cluster:
+        await OneOffs(cluster).stop(id_of(container), grace_ms)
+
+
+async def remove(request: LocalRequest, id: str, name: str, *, force: bool) -> None:
+    """Remove a one-off task, and wait until this node has no container of it."""
+    async with request.manager(_on_manager("rm", name)) as cluster:
+        try:
+            await OneOffs(cluster).remove(id, force=force)
+        except FailedPrecondition as error:
+            raise WrongState(str(error)) from error
+    try:
+        async with asyncio.timeout(limits.task_action_timeout_s):
+            while any(id_of(each) == id for each in await list_containers(request.host)):  # noqa: ASYNC110
+                await asyncio.sleep(_REMOVAL_CHECK_S)
+    except TimeoutError:
+        raise Unavailable(
+            f"{name} is removed, but this node still has its container; `covey system audit --local` says why"
+        ) from None

@@ -1,0 +1,27 @@
+"""Each command of Docker, typed to `covey`, works or has a hint of its own, and hints name what exists."""
+
+import re
+
+import pytest
+
+from covey.cli.app import OK, run_command
+from covey.cli.docker_words import INSTEAD
+from tests.support.docker_command import DOCKER_COMMANDS
+from tests.support.hints import check_covey_commands
+
+
+@pytest.mark.parametrize("typed", DOCKER_COMMANDS)
+def test_a_command_of_docker_works_or_has_its_own_hint(
+    typed: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    if run_command([*typed.split(), "--help"]) != OK:
+        refused = re.search("There is no `covey (.+?)`: ", capsys.readouterr().err)
+        assert refused is not None
+        assert refused[1].split()[-1] == typed.replace("container ls", "ps").split()[-1], (
+            "the hint is about something else"
+        )
+
+
+@pytest.mark.parametrize("name", INSTEAD)
+def test_hints_name_commands_and_flags_that_exist(name: str) -> None:
+    check_covey_commands(INSTEAD[name])

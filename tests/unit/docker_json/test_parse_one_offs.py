@@ -1,0 +1,102 @@
+"""The body of `POST /containers/create`."""
+
+import json
+
+import pytest
+
+from covey.docker_json.parse import decode
+from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honoured, one_off_spec
+from covey.errors import InvalidArgument
+from covey.model.specs import NetworkAttachmentSpec, OneOff, ServiceSpec
+from covey.model.states import MountKind, Protocol, RestartCondition
+
+
+def spec_of(exposed: tuple[str, ...] = (), **fields: object) -> ServiceSpec:
+    body = json.dumps({"Image": "alpine", **fields}).encode()
+    wanted = decode(body, DockerContainerCreate)
+    check_honoured(body, wanted)
+    return one_off_spec(wanted, "job", exposed)
+
+
+def test_what_clients_always_send_asks_for_nothing() -> None:
+    host = {
+        "NetworkMode": "default",
+        "MemorySwappiness": -1,
+        "OomKillDisable": False,
+        "BlkioWeightDevice": [],
+        "MaskedPaths": None,
+        "LogConfig": {"Type": "", "Config": {}},
+        "RestartPolicy": {"Name": "no", "MaximumRetryCount": 0},
+    }
+    endpoints = {"EndpointsConfig": {"default": {"IPAMConfig": {"IPv4Address": ""}, "GwPriority": 0}}}
+    assert spec_of(AttachStdout=True, Domainname="", HostConfig=host, NetworkingConfig=endpoints) == spec_of()
+
+
+@pytest.mark.parametrize(
+    ("fields", "says"),
+    [
+        ({"hostconfig": {"privileged": True}}, r"privileged \(--privileged\)"),
+        ({"HostConfig": {"Newer": 1, "PidMode": "host"}}, "Newer is not .*; PidMode"),
+        ({"HostConfig": {"MaskedPaths": []}}, "systempaths"),
+        ({"HostConfig": {"Memory": 5, "MemorySwap": -1}}, "MemorySwap"),
+        ({"HostConfig": {"NetworkMode": "container:db"}}, "container:NAME"),
+        ({"HostConfig": {"RestartPolicy": {"Name": "often"}}}, "'often' is not a restart policy"),
+        ({"HostConfig": {"PortBindings": {"80/tcp": [{"HostPort": "x"}]}}}, "'x' is not a port"),
+        ({"HostConfig": {"PortBindings": {"80/tcp": 5}}}, "invalid JSON"),
+        ({"HostConfig": {"SecurityOpt": ["label=disable"]}}, "SELinux"),
+        (
+            {"NetworkingConfig": {"EndpointsConfig": {"a": {"IPAMConfig": {"IPv4Address": "10.0.0.9"}}}}},
+            "--ip",
+        ),
+        ({"NetworkingConfig": {"EndpointsConfig": {"a": 5}}}, "invalid JSON"),
+        ({"Entrypoint": [""]}, "no command"),
+    ],
+)
+def test_what_cannot_be_honoured_is_refused_by_name(fields: dict[str, object], says: str) -> None:
+    with pytest.raises(InvalidArgument, match=says):
+        spec_of((), **fields)
+
+
+def test_settings() -> None:
+    host = {
+        "AutoRemove": True,
+        "Binds": ["data:/data:ro"],
+        "Tmpfs": {"/run": "size=1k"},
+        "NetworkMode": "front",
+        "ExtraHosts": ["db=10.0.0.7"],
+        "SecurityOpt": ["no-new-privileges"],
+    }
+    spec = spec_of(
+        Entrypoint=[""],
+        Cmd="date",
+        Env=["A=b", "UNSET"],
+        Volumes={"/data": {}, "/cache": {}},
+        HostConfig=host,
+        NetworkingConfig={"EndpointsConfig": {"front": {"aliases": ["api"]}, "back": None}},
+    )
+    container = spec.task.container
+    assert (container.command, container.args, container.env) == (("date",), (), ("A=b",))
+    assert (container.hosts, container.no_new_privileges) == (("db:10.0.0.7",), True)
+    assert [(each.kind, each.source, each.target) for each in container.mounts] == [
+        (MountKind.VOLUME, "data", "/data"),
+        (MountKind.TMPFS, "", "/run"),
+        (MountKind.VOLUME, "", "/cache"),
+    ]
+    assert spec.task.networks == (NetworkAttachmentSpec("front", ("api",)), NetworkAttachmentSpec("back"))
+    assert (spec.one_off, spec.task.restart.condition) == (OneOff(auto_remove=True), RestartCondition.NONE)
+
+
+def test_ports_and_restarts() -> None:
+    host = {
+        "PortBindings": {"80/tcp": [{"HostIp": "127.0.0.1", "HostPort": "8080"}]},
+        "PublishAllPorts": True,
+        "RestartPolicy": {"Name": "on-failure", "MaximumRetryCount": 3},
+    }
+    spec = spec_of(("80", "53/udp"), HostConfig=host)
+    assert [
+        (p.published_address, p.published_port, p.target_port, p.protocol) for p in spec.endpoint.ports
+    ] == [
+        ("127.0.0.1", 8080, 80, Protocol.TCP),
+        ("", 0, 53, Protocol.UDP),
+    ]
+    assert (spec.task.restart.condition, spec.task.restart.max_attempts) == (RestartCondition.ON_FAILURE, 3)
