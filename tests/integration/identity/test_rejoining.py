@@ -104,7 +104,8 @@ def test_a_join_with_a_wrong_clock_names_both_and_leaves_no_node(
 ) -> None:
     async def body(authority: Authority) -> None:
         monkeypatch.setattr(
-            f"{module}.time", SimpleNamespace(time_ns=lambda: time.time_ns() + hours * HOUR_NS)
+            f"{module}.time",
+            SimpleNamespace(monotonic=time.monotonic, time_ns=lambda: time.time_ns() + hours * HOUR_NS),
         )
         with pytest.raises(FailedPrecondition, match=r"clock of this host says 20.* manager's .* 20"):
             await authority.join()
@@ -122,7 +123,9 @@ def test_a_join_that_fails_on_the_host_leaves_no_node(
         def time_ns() -> int:
             return time.time_ns() - 3 * HOUR_NS * (len(list(authority.store.all(Node))) - 1)
 
-        monkeypatch.setattr("node.manager_client.time", SimpleNamespace(time_ns=time_ns))
+        monkeypatch.setattr(
+            "node.manager_client.time", SimpleNamespace(monotonic=time.monotonic, time_ns=time_ns)
+        )
         with pytest.raises(FailedPrecondition, match="correct the clock"):
             await authority.join()
         assert len(list(authority.store.all(Node))) == 1
@@ -157,7 +160,7 @@ def test_a_renewal_does_not_accept_a_certificate_from_the_future(
 ) -> None:
     async def body(authority: Authority) -> None:
         own = (await authority.join()).identity
-        ahead = SimpleNamespace(time_ns=lambda: time.time_ns() + 9 * HOUR_NS)
+        ahead = SimpleNamespace(monotonic=time.monotonic, time_ns=lambda: time.time_ns() + 9 * HOUR_NS)
         monkeypatch.setattr("manager.ca.authority_server.time", ahead)
         with pytest.raises(FailedPrecondition, match="correct the clock"):
             await manager_client.renew(own, (authority.control.address,))
