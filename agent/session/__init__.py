@@ -9,6 +9,7 @@ The agent sends heartbeats, numbered reports of task statuses, which tables are 
 * `status_outbox.py`: task statuses that the managers have not acknowledged yet.
 * `clock_offset.py`: whether this host's clock is off, by the times in heartbeats.
 * `tables.py`: applies a delta to a network table.
+* `applied_tables.py`: which tables are in force, and whether the leader must hear that at once.
 * `membership_sync.py`: tells coveyd the node's role and the managers' addresses.
 * `messages.py`: the messages as structs, field for field as in the proto.
 * `description.py`: what a node tells about itself.

@@ -11,7 +11,15 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import FailedPrecondition, NotLeader, PeerFault
 from covey.model.assignments import TaskReport
-from covey.model.objects import Node, NodeDescription, NodeNetworking, Task, TaskStatus, TunnelKey
+from covey.model.objects import (
+    ClusterVersion,
+    Node,
+    NodeDescription,
+    NodeNetworking,
+    Task,
+    TaskStatus,
+    TunnelKey,
+)
 from covey.model.states import NodeRole, NodeState, TaskState
 from covey.v1 import assignments_pb2, objects_pb2, types_pb2
 from covey.v1.dispatcher_pb2 import (
@@ -25,9 +33,9 @@ from covey.v1.dispatcher_pb2 import (
 )
 from covey.wire.codec import to_message
 from covey.wire.method import Caller, Role
-from manager.dispatcher.dispatcher import Dispatcher, PendingWrites
+from manager.dispatcher.dispatcher import REGISTRATIONS_PER_TURN, Dispatcher, PendingWrites
 from manager.dispatcher.dispatcher_server import DispatcherServer
-from manager.dispatcher.events import HeartbeatReceived, WriteNode, WriteStatuses
+from manager.dispatcher.events import HeartbeatReceived, Registered, WriteNode, WriteStatuses
 from manager.dispatcher.node_writes import REPORTS_PER_COMMIT_MAX, split_writes, write_statuses
 from manager.store.draft import Draft
 from manager.store.store import Store
@@ -309,6 +317,48 @@ def test_streams_are_not_read_while_the_event_queue_is_full(monkeypatch: pytest.
         assert not waiting.done()
         running = asyncio.create_task(dispatcher.run())
         await waiting
+        running.cancel()
+        await asyncio.gather(running, return_exceptions=True)
+        await store.close()
+
+    asyncio.run(run())
+
+
+def test_a_leader_whose_loop_lags_marks_no_node_down(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each turn of the loop takes less than a stall, but a heartbeat needs several of them to get through."""
+    clock_ms = [0]
+    monkeypatch.setattr("manager.dispatcher.dispatcher.now_ms", lambda: clock_ms[0])
+
+    async def scenario(harness: DispatcherHarness) -> None:
+        dispatcher = harness.dispatcher
+        said: asyncio.Queue[AgentMessage] = asyncio.Queue()
+        session = harness.session(said)
+        said.put_nowait(register())
+        await until_kind(session, "session_started")
+        for _ in range(10):
+            dispatcher.post(HeartbeatReceived("of another node"))
+            clock_ms[0] += 900
+            for _ in range(5):
+                await asyncio.sleep(0)
+        assert dispatcher.core.now_ms == 9_000
+        assert dispatcher.session_id_of("n1") is not None
+        await session.aclose()  # type: ignore[attr-defined]
+
+    with_dispatcher(scenario)
+
+
+def test_an_agent_that_gives_up_while_it_waits_for_its_turn_gets_no_session() -> None:
+    async def run() -> None:
+        store = await Store.start(FakeLog())
+        dispatcher = Dispatcher(store, lambda: (), 4789)
+        queues = [dispatcher.open(f"s{n}") for n in range(REGISTRATIONS_PER_TURN + 2)]
+        events = [Registered(f"s{n}", f"n{n}", "", DESCRIPTION, ClusterVersion()) for n in range(len(queues))]
+        *waiting, impatient = (asyncio.create_task(dispatcher.register(each)) for each in events)
+        await asyncio.sleep(0)
+        impatient.cancel()
+        running = asyncio.create_task(dispatcher.run())
+        await asyncio.gather(*waiting)
+        assert [bool(each.reason) for each in queues] == [True] * len(waiting) + [False], "judged, or not"
         running.cancel()
         await asyncio.gather(running, return_exceptions=True)
         await store.close()
