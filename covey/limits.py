@@ -78,8 +78,10 @@ mass_silence_release_ms = (
 )
 heartbeats_per_s_max = 500  # above this, managers make the heartbeat period longer
 large_cluster_nodes = 50  # from here on, confirmations that nothing waits for travel with heartbeats
-table_messages_per_s_max = 250  # for changes of tables that withdraw no endpoint; more are merged
-table_messages_burst = 250
+table_turns_per_s_max = (
+    250  # messages that have only changes of tables; further changes merge while they wait
+)
+urgent_deltas_per_s_max = 2_500  # of tables that take an endpoint out of service, over all nodes
 reconnects_per_s_max = 400  # agents of a large cluster spread their attempts to find a new leader
 status_batch_ms = 20
 status_batch_ms_max = 200  # on the leader, while many nodes report at once

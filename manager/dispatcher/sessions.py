@@ -69,7 +69,9 @@ from manager.store.transaction import Change, Commit
 from manager.store.view import BY_NODE, View
 
 ASSIGNMENT_BATCH_MS = 20
-FLUSH_TASKS_MAX = 1_000  # tasks that the dispatcher handles in one pass when it sends changes to nodes
+FLUSH_TASKS_MAX = (
+    1_000  # tasks and tables that the dispatcher handles in one pass when it sends changes to nodes
+)
 STATUS_BATCH_MS_PER_NODE = 4  # that had reports in the last write: the next one waits so much longer
 
 
@@ -142,6 +144,11 @@ class Sessions:
     def tables(self) -> dict[str, NetworkTable]:
         """The newest tables of the networks that agents follow, by network id."""
         return {id: table.whole() for id, table in self.delivery.tables().items()}
+
+    @property
+    def confirmation_delay_ms(self) -> int:
+        """How long agents may wait before they report a table in which no endpoint drains."""
+        return self.liveness.period_ms if reconnect_spread_ms(len(self.liveness.deadline_ms)) else 0
 
     def applied_on_nodes(self, network_id: str) -> dict[str, ClusterVersion]:
         """Return which version of a network's table each connected node has applied."""
@@ -467,7 +474,7 @@ class Sessions:
         if self.index != version.index:  # a table must have all changes up to its version
             for rows in changed.networks.values():
                 rows.whole = True
-        self.delivery.update(changed.networks, version, self.now_ms)
+        self.delivery.update(changed.networks, version, self.now_ms, self.liveness.period_ms)
         compared_tasks = 0
         outdated = [self.by_node[id] for id in changed.nodes if id in self.by_node]
         for session in sorted(outdated, key=lambda session: (session.updated_at_ms, session.node_id)):
@@ -475,8 +482,8 @@ class Sessions:
                 self.dirty_set.nodes.add(session.node_id)
                 continue
             session.updated_at_ms = self.now_ms
-            effects.extend(self._send_assignments(session, version))
-            compared_tasks += len(session.assigned.tasks) + 1
+            effects.extend(sent := self._send_assignments(session, version))
+            compared_tasks += len(session.assigned.tasks) + 1 + len(sent)
         self.delivery.forget_unused(changed.networks)
         effects.extend(self.delivery.take_due(self.now_ms))
         self.flushed_at_ms = self.now_ms

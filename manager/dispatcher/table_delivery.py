@@ -4,9 +4,10 @@ A message costs the leader far more than a row in it, and one change may concern
 sessions that follow the table as *outdated*. Each gets all that it lacks, of all its tables, at the first of these times:
 
 * when it is sent assignments or the answer to a heartbeat anyway;
-* at once, if an endpoint is to get no more connections: a task waits for that, or requests are being lost;
+* at once, if an endpoint is to get no more connections: a task waits for that, or requests are being lost. Only when
+  many nodes die are there more such deltas than the leader may send;
 * when it has its turn. Turns are rationed. A small cluster never uses them up. In a large and busy one, changes merge
-  while they wait, and networks with few nodes go first.
+  while they wait, and networks with few nodes go first. Those with so many that heartbeats are quicker get no turns.
 
 A session whose stream is backlogged gets no deltas until it has caught up, and then one for each table.
 """
@@ -23,9 +24,20 @@ from manager.dispatcher.events import SendUpdate
 from manager.dispatcher.versioned_table import VersionedTable
 from manager.store.view import BY_NETWORK, View
 
-URGENT_SESSIONS_MAX = 250  # served in one pass; then other work has a turn
+URGENT_DELTAS_MAX = 250  # sent in one pass; then other work has a turn
 
-_TURN_MS = 1000 // limits.table_messages_per_s_max
+
+@dataclass(slots=True)
+class _Ration:
+    """A token bucket. It holds as many as come in a second."""
+
+    per_s: int
+    left: float = 0
+    _filled_ms: int | None = None
+
+    def fill(self, now_ms: int) -> None:
+        passed_s = 1 if self._filled_ms is None else (now_ms - self._filled_ms) / 1000
+        self.left, self._filled_ms = min(self.per_s, self.left + self.per_s * passed_s), now_ms
 
 
 @dataclass(slots=True)
@@ -46,7 +58,8 @@ class TableDelivery:
         self._followed: dict[str, _Followed] = {}
         self._urgent: dict[str, AgentSession] = {}
         self._turns: list[tuple[int, str]] = []  # a heap; an entry counts if it is its session's `turn`
-        self._spent_until_ms: int | None = None  # turns are taken from the time since then
+        self._turn_ration = _Ration(limits.table_turns_per_s_max)
+        self._urgent_ration = _Ration(limits.urgent_deltas_per_s_max)
 
     def tables(self) -> dict[str, VersionedTable]:
         """Return the tables by network id."""
@@ -64,8 +77,8 @@ class TableDelivery:
 
     @property
     def is_urgent(self) -> bool:
-        """Whether sessions wait for a change that cannot wait."""
-        return bool(self._urgent)
+        """Whether sessions wait for a change that cannot wait, and may be sent it now."""
+        return bool(self._urgent) and self._urgent_ration.left > 0
 
     @property
     def has_work(self) -> bool:
@@ -111,14 +124,16 @@ class TableDelivery:
             followed.followers.pop(session.id, None)
             followed.current.pop(session.id, None)
 
-    def update(self, dirty: Mapping[str, DirtyRows], version: ClusterVersion, now_ms: int) -> None:
-        """Bring the tables up to date, and mark the sessions that follow those that have changed."""
+    def update(
+        self, dirty: Mapping[str, DirtyRows], version: ClusterVersion, now_ms: int, period_ms: int
+    ) -> None:
+        """Bring the tables up to date, and mark the sessions that follow changed ones. `period_ms`: of heartbeats."""
         for id in sorted(dirty.keys() & self._followed.keys()):
             followed, network = self._followed[id], self._view.get(Network, id)
             if network is None:
                 del self._followed[id]
             elif followed.table.update(network, dirty[id], version):
-                self._mark_outdated(id, followed, now_ms)
+                self._mark_outdated(id, followed, now_ms, period_ms)
 
     def forget_unused(self, network_ids: Mapping[str, object]) -> None:
         """Forget the tables of networks that no node is on. Their services would else cost as much as if they ran."""
@@ -126,11 +141,13 @@ class TableDelivery:
             if not self._followed[id].followers and not self._view.find(Endpoint, BY_NETWORK, id):
                 del self._followed[id]
 
-    def _mark_outdated(self, network_id: str, followed: _Followed, now_ms: int) -> None:
-        turn = now_ms + len(followed.followers) * _TURN_MS
+    def _mark_outdated(self, network_id: str, followed: _Followed, now_ms: int, period_ms: int) -> None:
+        round_ms = len(followed.followers) * 1000 // limits.table_turns_per_s_max
+        turn = now_ms + round_ms
         for session in followed.current.values():
             session.outdated_tables.add(network_id)
-            if session.turn is None or turn < session.turn:
+            needs_turn = round_ms < period_ms or not session.takes_batches
+            if needs_turn and (session.turn is None or turn < session.turn):
                 session.turn = turn
                 heappush(self._turns, (turn, session.id))
         followed.current.clear()
@@ -156,16 +173,15 @@ class TableDelivery:
     def take_due(self, now_ms: int) -> list[SendUpdate]:
         """Send what is urgent, and then to as many sessions as have a turn."""
         effects = list[SendUpdate]()
-        for session in list(self._urgent.values())[:URGENT_SESSIONS_MAX]:
-            effects += self.catch_up(session)
-        spent_ms = now_ms - limits.table_messages_burst * _TURN_MS
-        if self._spent_until_ms is not None:
-            spent_ms = max(spent_ms, self._spent_until_ms)
-        while self._turns and not self._urgent and spent_ms < now_ms:
+        self._urgent_ration.fill(now_ms)
+        self._turn_ration.fill(now_ms)
+        while self.is_urgent and len(effects) < URGENT_DELTAS_MAX:
+            effects += (updates := self.catch_up(next(iter(self._urgent.values()))))
+            self._urgent_ration.left -= len(updates)
+        while self._turns and not self.is_urgent and self._turn_ration.left > 0:
             turn, session_id = heappop(self._turns)
             session = self._sessions.get(session_id)
             if session is not None and session.turn == turn and (updates := self.catch_up(session)):
                 effects += updates
-                spent_ms += _TURN_MS * (1 if session.takes_batches else len(updates))
-        self._spent_until_ms = spent_ms
+                self._turn_ration.left -= 1 if session.takes_batches else len(updates)
         return effects

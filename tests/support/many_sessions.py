@@ -29,6 +29,7 @@ from covey.model.objects import (
 )
 from covey.model.specs import NetworkSpec
 from covey.model.states import EndpointState, NodeState, TaskState
+from covey.model.tables import NetworkTableDelta
 from covey.statemachine import Tick
 from manager.dispatcher import events
 from manager.dispatcher.encoding import Encoder
@@ -43,7 +44,7 @@ STEP_MS = 20
 
 
 class ManySessions:
-    """`counts` has the `messages` in both directions, and the `bytes` of tables and assignments."""
+    """`counts` has `messages` in both directions, `deltas` of tables, and `bytes` of tables and assignments."""
 
     def __init__(self) -> None:
         self.store, self.encoder, self.now_ms = Tables(), Encoder(), 0
@@ -144,6 +145,7 @@ class ManySessions:
                     self._send(id, messages.Pace(period_ms, spread_ms))
                 case events.SendUpdate(id, message):
                     self.counts["bytes"] += len(self.encoder.encode(message))
+                    self.counts["deltas"] += isinstance(message, NetworkTableDelta)
                     self._send(id, message)
                 case events.SendWithdrawn(id, task_ids):
                     self._send(id, messages.Withdrawn(task_ids))

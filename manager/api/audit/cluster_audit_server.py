@@ -162,9 +162,11 @@ class ClusterAuditServer:
         """Audit once what was being changed at the first audit has had time to settle.
 
         A node applies a table only between other changes of its networks, which takes seconds while many tasks start.
+        In a large cluster it says so only with its next heartbeat.
         """
         await asyncio.sleep(max(0.0, first_at_s + self.settle_ms / 1000 - time.monotonic()))
-        while time.monotonic() < first_at_s + limits.audit_table_wait_s:
+        wait_s = limits.audit_table_wait_s + self._leader_dispatcher().core.confirmation_delay_ms / 1000
+        while time.monotonic() < first_at_s + wait_s:
             if not store_audit.still_lagging(first, dict(self._leader_dispatcher().core.lagging_tables())):
                 break
             await asyncio.sleep(_TABLE_CHECK_PERIOD_S)

@@ -249,7 +249,7 @@ def test_a_node_that_is_slow_with_a_table_is_waited_for(
     looks = repeat(lag) if is_stuck else chain(repeat(lag, 2), repeat([]))
 
     async def work(harness: AuditHarness) -> None:
-        harness.core = SimpleNamespace(tables={}, lagging_tables=lambda: next(looks))
+        harness.core = SimpleNamespace(confirmation_delay_ms=0, tables={}, lagging_tables=lambda: next(looks))
         report = from_message((await harness.audit())[-1].managers, AuditReport)
         assert [each.kind for each in report.findings] == (["table"] if is_stuck else [])
 

@@ -1,5 +1,6 @@
 """Who gets the changes of tables when: in small clusters, behind a backlog, and from a new leader."""
 
+import pytest
 from msgspec.structs import replace
 
 from covey import limits
@@ -11,7 +12,7 @@ from manager.dispatcher import events
 from manager.dispatcher.sessions import Sessions
 from manager.dispatcher.versioned_table import CHANGED_ROWS_KEPT_MIN
 from tests.support.cluster_objects import change, endpoint, two_nodes_one_service
-from tests.support.many_sessions import ManySessions
+from tests.support.many_sessions import STEP_MS, ManySessions
 
 
 class OneAgent:
@@ -87,8 +88,27 @@ def test_in_a_small_cluster_each_change_is_sent_and_confirmed_at_once() -> None:
     for _ in range(5):
         cluster.join()
     cluster.run_until(cluster.is_settled)
-    for number in range(limits.table_messages_burst):
+    for number in range(limits.table_turns_per_s_max):
         cluster.put(Endpoint(id=f"e{number}", network_id="ingress", node_id="n0"))
         cluster.step()
         cluster.step()
         assert cluster.is_settled()
+
+
+@pytest.mark.parametrize(("state", "per_s"), [(EndpointState.ACTIVE, 40), (EndpointState.DRAINING, 100)])
+def test_changes_merge_when_there_are_more_than_the_leader_may_send(
+    state: EndpointState, per_s: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "table_turns_per_s_max", 40)
+    monkeypatch.setattr(limits, "urgent_deltas_per_s_max", 60)
+    cluster = ManySessions()
+    for _ in range(10):
+        cluster.join()
+    cluster.run_until(cluster.is_settled)
+    cluster.counts.clear()
+    for number in range(2_000 // STEP_MS):
+        cluster.put(Endpoint(id=f"e{number}", network_id="ingress", node_id="n0", state=state))
+        cluster.step()
+    # Two seconds and the burst; besides, each node gets two answers to heartbeats, and `n0` its assignments.
+    assert 2 * per_s < cluster.counts["deltas"] <= 3 * per_s + 2 * 10 + 2_000 // STEP_MS
+    cluster.run_until(cluster.is_settled)
