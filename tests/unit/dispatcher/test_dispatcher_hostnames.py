@@ -8,6 +8,7 @@ from covey.model.specs import ContainerSpec, NetworkAttachmentSpec, NetworkSpec,
 from covey.model.states import EndpointState, HealthState, TaskState
 from manager.dispatcher.dirty_set import DirtySet
 from manager.dispatcher.network_table import network_table
+from manager.dispatcher.versioned_table import VersionedTable
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
 from tests.support.cluster_objects import change, endpoint, task, two_nodes_one_service
@@ -58,3 +59,21 @@ def test_other_tasks_get_no_traffic_before_they_are_healthy(hostname: str) -> No
     tables = prepared(hostname)
     report(tables, TaskState.STARTING)
     assert active(tables) == []
+
+
+def test_a_table_that_follows_the_store_row_by_row_does_the_same() -> None:
+    tables = prepared("web")
+    network = tables.get(Network, "net")
+    table = VersionedTable(tables, network, ClusterVersion(1, tables.index))
+
+    def follow(commit: Commit) -> list[str]:
+        dirty = DirtySet()
+        dirty.add(tables, commit)
+        assert table.update(network, dirty.networks["net"], ClusterVersion(1, commit.index))
+        assert table.whole() == network_table(tables, network, table.version)
+        return active(tables)
+
+    assert follow(report(tables, TaskState.STARTING)) == ["t1"]
+    healthy = task("t2", "n2", TaskState.RUNNING), endpoint("e2", "t2", "n2", "10.0.0.6")
+    assert follow(change(tables, *healthy)) == ["t2"]
+    assert follow(change(tables, replace(tables.get(Endpoint, "e2"), state=EndpointState.DRAINING))) == ["t1"]
