@@ -9,6 +9,7 @@ leave no service behind. In place of the tutorials' cluster `first`, which a rea
 import os
 import re
 import subprocess
+from collections.abc import Sequence
 from pathlib import Path
 
 from devcluster.paths import ClusterPaths
@@ -49,13 +50,13 @@ ON_A_CLUSTER = [page for page in RUN if not makes_its_cluster(page)]
 WITH_THEIR_OWN = [page for page in RUN if makes_its_cluster(page)]
 
 
-def run_commands(page: Path, paths: ClusterPaths) -> str:
-    """Run a page's commands; returns what was printed."""
+def run_commands(page: Path, paths: ClusterPaths, under: Sequence[str] = ()) -> str:
+    """Run a page's commands, in a shell that `under` starts; returns what was printed."""
     text = "".join(CLUSTER_NAME.sub(f"--name {paths.name}", block) for block in blocks(page)[0])
     prelude = "" if makes_its_cluster(page) else f'eval "$(covey dev env --name {paths.name})"\n'
     script = f"set -eu\n{prelude}{text}"
     done = subprocess.run(
-        ["bash", "-c", script],
+        [*under, "bash", "-c", script],
         cwd=ROOT,
         env=os.environ | {"PATH": f"{ROOT}/.venv/bin:{os.environ['PATH']}"},
         capture_output=True,
@@ -75,7 +76,17 @@ def check_output(page: Path, output: str) -> None:
 
 # What each page must print, besides ending with exit code 0.
 EXPECTED = {
-    "first-cluster.md": (r"version=1 task=web\.", r"client\.1\..* \| version=1 ", r"web\.6 .*Running"),
+    "first-app.md": (
+        r"hello_web answers at http://localhost:3000\n",
+        r"Hello from hello_web\.1\S*\. This is visit 1\.",
+        r"Good morning from hello_web\.1\S*\. This is visit 2\.",
+    ),
+    "first-cluster.md": (
+        r"web answers at http://localhost:\d+",
+        r"version=1 task=web\.",
+        r"client\.1\..* \| version=1 ",
+        r"web\.6 .*Running",
+    ),
     "lock-managers.md": (r"Problem: this manager is locked", r"m1 +Ready", r"Autolock: off"),
     "try-on-one-machine.md": (r"version=1 task=web\.",),
     "publish-a-port.md": (
