@@ -18,6 +18,7 @@ from covey.client.host import Host
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.parse.build_options import is_remote
 
+from .buildah_cache import with_bound_files_in_key
 from .buildah_registries import write_registry_settings
 
 STANDARD_INPUT = "-"
@@ -55,6 +56,12 @@ class Build:
                 "default",
             ):  # buildah would look for a network of that name
                 yield from (f"{flag}={each}" for each in ((value,) if isinstance(value, str) else value))
+
+    def contexts(self) -> dict[str, str]:
+        """Return all contexts by their names. That of the main one is empty."""
+        others = self.flags.get("build_context")
+        named = (each.partition("=")[::2] for each in others) if isinstance(others, tuple) else ()
+        return {**dict(named), "": self.context}
 
     def find_dockerfile(self) -> str:
         """Return the path of the Dockerfile; empty if the builder finds it. Raises `InvalidArgument` if it is missing."""
@@ -95,21 +102,38 @@ class Builder(NamedTuple):
                 *self._own_options(host, build, folder),
             ]
             argv += build.arguments()
-            dockerfile = build.find_dockerfile()
-            if build.dockerfile_text:
-                dockerfile = str(folder / "Dockerfile")
-                Path(dockerfile).write_text(build.dockerfile_text)
-            if dockerfile:
-                argv.append(f"--file={dockerfile}")
+            argv += self._dockerfile_options(build, folder)
             is_path = build.context != STANDARD_INPUT and not is_remote(build.context)
             argv.append(os.path.abspath(build.context) if is_path else build.context)
-            reads_input = STANDARD_INPUT in (build.context, dockerfile)
+            reads_input = build.context == STANDARD_INPUT
             if code := self._run(argv, build.variables, quiet=quiet, reads_input=reads_input):
                 raise FailedPrecondition(
                     f"the build of {what} failed ({self.program} ended with exit code {code}), so nothing was changed "
                     "in the cluster; mend what the builder says above, and try again"
                 )
             return (folder / "id").read_text().strip()
+
+    def _dockerfile_options(self, build: Build, folder: Path) -> list[str]:
+        """Name the Dockerfile, or a copy in `folder` if it is no file or buildah needs a changed one."""
+        path = build.find_dockerfile()
+        is_file = os.path.isdir(build.context) and path not in ("", STANDARD_INPUT)
+        if not (is_file or build.dockerfile_text or path == STANDARD_INPUT):
+            return [f"--file={path}"] if path else []  # it is in a context that only the builder sees
+        try:
+            data = Path(path).read_bytes() if is_file else sys.stdin.buffer.read() if path else b""
+            text = original = build.dockerfile_text or os.fsdecode(data)
+            if self.program == "buildah":
+                text = with_bound_files_in_key(text, build.contexts())
+            if is_file and text == original and os.path.isfile(path):
+                return [f"--file={path}"]
+            (folder / "Dockerfile").write_bytes(os.fsencode(text))
+        except OSError as error:
+            raise FailedPrecondition(f"cannot use {error.filename or path}: {error.strerror}") from error
+        own_ignores = [f"{path}.dockerignore"] if is_file and self.program == "buildah" else []
+        return [
+            f"--file={folder / 'Dockerfile'}",
+            *(f"--ignorefile={each}" for each in own_ignores if os.path.exists(each)),
+        ]
 
     def _own_options(self, host: Host, build: Build, folder: Path) -> list[str]:
         if self.program == "docker":

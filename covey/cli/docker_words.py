@@ -50,7 +50,7 @@ INSTEAD = {
     "network disconnect": "use covey service update --network-rm NETWORK SERVICE",
     "volume update": "a volume keeps its options; copy its files to a new one with covey volume backup and restore",
     "builder": "covey build uses buildah or Docker on this machine, and has no builder of its own",
-    "builder prune": "the build cache belongs to the builder; use buildah prune, or docker builder prune",
+    "builder prune": "the build cache belongs to the builder; use buildah rmi --prune, or docker builder prune",
     "buildx": "use covey build, which runs buildah or Docker on this machine",
     "checkpoint": "Covey makes no checkpoints; keep the data in a volume, which covey volume backup saves",
     "manifest": "use skopeo inspect --raw docker://IMAGE to see one, and buildah manifest to make one",

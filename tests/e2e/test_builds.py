@@ -206,3 +206,17 @@ def test_standard_input(shop: Workshop, words: str) -> None:
     )
     shop.dev.create("site", "site")
     assert shop.inside("site", "cat", "/www/index.html") == "page"
+
+
+@pytest.mark.campaign
+def test_a_changed_file_that_a_step_only_binds_gives_a_new_image(shop: Workshop) -> None:
+    step = "RUN --mount=type=bind,source=list,target=/list cp /list /installed"
+    shop.write("Dockerfile", f"FROM {shop.dev.web}:1\n{step}\n")
+
+    def built(content: str) -> str:
+        shop.write("list", content)
+        return shop.covey("build", "-q", "-t", "bound", ".")
+
+    assert built("1") == built("1") != built("2")
+    shop.dev.create("bound", "bound")
+    assert shop.inside("bound", "cat", "/installed") == "2"

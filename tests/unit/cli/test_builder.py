@@ -1,10 +1,12 @@
 """Which builder is taken, and what it is told. Scripts stand for the programs."""
 
+import re
 import tomllib
 from pathlib import Path
 
 import pytest
 
+from covey.cli.buildah_cache import with_bound_files_in_key
 from covey.cli.buildah_registries import write_registry_settings
 from covey.cli.builder import Build, find_builder
 from covey.client.host import Host
@@ -81,3 +83,20 @@ def test_short_names_are_on_docker_hub_unless_the_machine_says_otherwise(tmp_pat
     assert settings == [{"unqualified-search-registries": ["docker.io"]}, {"aliases": {}}]
     (own / "registries.conf").write_text('unqualified-search-registries = ["registry.example.com"]')
     assert not write_registry_settings(host, home, tmp_path / "none")
+
+
+def test_a_step_that_binds_files_gets_their_digest(tmp_path: Path) -> None:
+    step = (
+        "RUN --mount=type=cache,target=/c \\\n  # why\n  --mount=type=bind,source=src,target=/s \\\n  make\n"
+    )
+    others = "FROM a\nRUN --mount=type=secret,id=a true\nRUN --mount=from=stage,target=/s true\n"
+    (tmp_path / "src").mkdir()
+
+    def keyed(name: str, content: str) -> str:
+        (tmp_path / name).write_text(content)
+        return with_bound_files_in_key(others + step, {"": str(tmp_path)})
+
+    first = keyed("src/a", "1")
+    assert re.fullmatch(f"{re.escape(others)}ARG \\w+=\\w+\n{re.escape(step)}", first)
+    assert keyed("unrelated", "1") == keyed("src/a", "1") == first
+    assert keyed("src/a", "2") != first

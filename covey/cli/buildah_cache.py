@@ -1,0 +1,54 @@
+"""Makes buildah's cache notice the files that a step reads through `RUN --mount=type=bind`.
+
+buildah 1.28 takes such a step from its cache whatever has become of the files, so a changed `requirements.txt` would
+give the old image. The value of an ARG is a part of the cache key of the steps after it.
+"""
+
+import hashlib
+import os
+import re
+import stat
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+_RUN = re.compile(
+    r"^[ \t]*RUN[ \t](?:.*\\[ \t\r]*\n(?:[ \t\r]*(?:#.*)?\n)*)*.*", re.IGNORECASE | re.MULTILINE
+)
+_MOUNT = re.compile(r"--mount=([^\s\\]+)")
+
+
+def with_bound_files_in_key(dockerfile: str, contexts: Mapping[str, str]) -> str:
+    """Put an ARG with the digest of its bound files before each step that has some.
+
+    `contexts` are folders by their names in `from=`; the main one has the empty name.
+    """
+
+    def keyed(step: re.Match[str]) -> str:
+        digest = hashlib.sha256()
+        sources = list(_bound_sources(step[0], contexts))
+        for source in sources:
+            for path in sorted((source, *source.rglob("*"))):
+                digest.update(os.fsencode(path.relative_to(source)) + b"\0" + _fingerprint(path))
+        return f"ARG COVEY_BOUND_FILES={digest.hexdigest()}\n{step[0]}" if sources else step[0]
+
+    return _RUN.sub(keyed, dockerfile)
+
+
+def _bound_sources(step: str, contexts: Mapping[str, str]) -> Iterator[Path]:
+    for mount in _MOUNT.findall(step):
+        options = dict(option.partition("=")[::2] for option in re.sub("[\"']", "", mount).split(","))
+        context = contexts.get(options.get("from", ""))
+        if options.get("type", "bind") == "bind" and context and os.path.isdir(context):
+            source = os.path.normpath("/" + (options.get("source") or options.get("src") or ""))
+            yield Path(context if "$" in source else context + source).resolve()
+
+
+def _fingerprint(path: Path) -> bytes:
+    try:
+        mode = path.lstat().st_mode
+        if not stat.S_ISREG(mode):
+            return b"%o " % mode + (os.fsencode(path.readlink()) if stat.S_ISLNK(mode) else b"")
+        with path.open("rb") as file:
+            return b"%o " % mode + hashlib.file_digest(file, "sha256").digest()
+    except OSError:
+        return b""  # if the step needs it, the builder says what is wrong
