@@ -210,7 +210,7 @@ def find_builder(environment: Mapping[str, str]) -> Builder:
     if choice != "buildah":
         # Attestations contain the time, so each build would be a new image.
         own = {"BUILDX_NO_DEFAULT_ATTESTATIONS": "1", **environment}
-        if (problem := _engine_problem(own)) == _IS_COVEY and own.pop("DOCKER_HOST", None):
+        if (problem := _engine_problem(own)) == _IS_COVEY and own.pop("DOCKER_HOST", ""):
             problem = _engine_problem(own) and _IS_COVEY  # this machine may have an engine of its own
         if not problem:
             return Builder("docker", own)
