@@ -14,12 +14,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, NamedTuple
 
-from covey.client.host import Host
+from covey.client.localhost import LocalhostForwards
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.parse.build_options import is_remote
 
 from .buildah_cache import with_bound_files_in_key
-from .buildah_registries import write_registry_settings
+from .buildah_registries import SETTINGS_VARIABLE, registry_settings
 
 STANDARD_INPUT = "-"
 _CHOICE = "COVEY_BUILDER"
@@ -89,24 +89,21 @@ class Builder(NamedTuple):
     program: str
     environment: Mapping[str, str]
 
-    def build(self, host: Host, build: Build, what: str, *, quiet: bool) -> str:
+    def build(self, build: Build, what: str, forwards: LocalhostForwards | None, *, quiet: bool) -> str:
         """Build an image in the builder's store, and return its id. The builder's output goes to standard error.
 
-        Raises `FailedPrecondition`, which calls the image `what`, if the build fails.
+        `forwards` are those of a dev cluster. Raises `FailedPrecondition`, which calls the image `what`, if it fails.
         """
         with work_folder() as folder:
-            argv = [
-                self.program,
-                "build",
-                f"--iidfile={folder / 'id'}",
-                *self._own_options(host, build, folder),
-            ]
-            argv += build.arguments()
-            argv += self._dockerfile_options(build, folder)
+            argv = [self.program, "build", f"--iidfile={folder / 'id'}", *self._own_options(build)]
+            argv += [*build.arguments(), *self._dockerfile_options(build, folder)]
             is_path = build.context != STANDARD_INPUT and not is_remote(build.context)
             argv.append(os.path.abspath(build.context) if is_path else build.context)
-            reads_input = build.context == STANDARD_INPUT
-            if code := self._run(argv, build.variables, quiet=quiet, reads_input=reads_input):
+            variables = dict(build.variables)
+            if self.program == "buildah" and (settings := registry_settings(self.environment, forwards)):
+                (folder / "registries.conf").write_text(settings)
+                variables[SETTINGS_VARIABLE] = str(folder / "registries.conf")
+            if code := self._run(argv, variables, quiet=quiet, reads_input=build.context == STANDARD_INPUT):
                 raise FailedPrecondition(
                     f"the build of {what} failed ({self.program} ended with exit code {code}), so nothing was changed "
                     "in the cluster; mend what the builder says above, and try again"
@@ -135,14 +132,11 @@ class Builder(NamedTuple):
             *(f"--ignorefile={each}" for each in own_ignores if os.path.exists(each)),
         ]
 
-    def _own_options(self, host: Host, build: Build, folder: Path) -> list[str]:
+    def _own_options(self, build: Build) -> list[str]:
         if self.program == "docker":
             return ["--pull"] if build.pull else []
         # As Docker: a cache of layers, and the format that has HEALTHCHECK and SHELL.
-        options = ["--layers", "--format=docker", *(["--pull=always"] if build.pull else [])]
-        if write_registry_settings(host, self.environment, folder / "registries"):
-            options.append(f"--registries-conf-dir={folder / 'registries'}")
-        return options
+        return ["--layers", "--format=docker", *(["--pull=always"] if build.pull else [])]
 
     def save(self, image_id: str, archive: Path) -> None:
         """Write an image of the builder's store as an archive. The same image gives the same layers each time."""
@@ -188,13 +182,14 @@ def work_folder() -> Iterator[Path]:
     """A private folder for the time of a build. It is not in /tmp, which often is memory: images are large."""
     parent = os.environ.get("TMPDIR") or "/var/tmp"  # noqa: S108
     try:
-        folder = tempfile.TemporaryDirectory(prefix="covey-build-", dir=parent)
+        with tempfile.TemporaryDirectory(prefix="covey-build-", dir=parent) as path:
+            yield Path(path)
+    except BrokenPipeError:
+        raise
     except OSError as error:
         raise FailedPrecondition(
-            f"cannot write to {parent}: {error.strerror}; set TMPDIR to another folder"
+            f"cannot work in {parent}: {error.strerror}; set TMPDIR to another folder"
         ) from error
-    with folder as path:
-        yield Path(path)
 
 
 def find_builder(environment: Mapping[str, str]) -> Builder:

@@ -65,8 +65,6 @@ def shop(dev: DevCluster, tmp_path: Path) -> Iterator[Workshop]:
         variables = {**os.environ, **builder, "COVEY_HOST": f"unix://{dev.paths.socket('m1')}"}
         made = Workshop(dev, tmp_path, variables | {warm_covey.STABLE_MS: "100"})
         yield made
-    dev.sweep()
-    dev.remove_cluster_images()
     assert not list(tmp_path.glob("builder/covey-build-*"))
 
 

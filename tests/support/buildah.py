@@ -4,6 +4,8 @@ import os
 import shutil
 from pathlib import Path
 
+from devcluster.paths import ClusterPaths
+
 
 def private_buildah(folder: Path, hub: str = "127.0.0.1:1") -> dict[str, str]:
     """Return the variables with which `covey` finds it. What it would pull from Docker Hub, it pulls from `hub`."""
@@ -11,7 +13,11 @@ def private_buildah(folder: Path, hub: str = "127.0.0.1:1") -> dict[str, str]:
     assert program, "buildah is not installed; run `make setup`"
     (folder / "bin").mkdir(parents=True)
     settings, wrapper = folder / "registries.conf", folder / "bin" / "buildah"
-    settings.write_text(f'[[registry]]\nprefix = "docker.io"\nlocation = "{hub}"\ninsecure = true\n')
+    # On this machine's own network, the address of the dev registry is somebody else's. Covey's entry replaces this one.
+    settings.write_text(
+        f'[[registry]]\nprefix = "docker.io"\nlocation = "{hub}"\ninsecure = true\n'
+        f'[[registry]]\nlocation = "{ClusterPaths().registry}"\nblocked = true\n'
+    )
     store = f"--root={folder}/store --runroot={folder}/run --storage-driver=vfs"  # vfs leaves no mounts
     wrapper.write_text(f'#!/bin/sh\nexec {program} {store} "$@"\n')
     wrapper.chmod(0o755)

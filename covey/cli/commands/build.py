@@ -19,6 +19,7 @@ from ..builder import Build, Builder, find_builder, work_folder
 from ..options import ParsedType, example
 from ..show.image_progress import printing_progress
 from ..show.sizes import data_size
+from .service_urls import forwards_or_warning
 
 
 @click.command(
@@ -117,7 +118,9 @@ def build(
     as_usage_error(wanted.find_dockerfile)
     builder = find_builder(os.environ)
     cluster_images(host)  # a cluster that does not answer shows before a long build
-    built_id = builder.build(host, wanted, names[0] if names else "the image", quiet=quiet)
+    built_id = builder.build(
+        wanted, names[0] if names else "the image", forwards_or_warning(host), quiet=quiet
+    )
     image_id, _ = load_built(host, builder, built_id, wanted.names, quiet=quiet)
     if iidfile:
         try:

@@ -24,6 +24,7 @@ from covey.parse import build_options
 from ..app import print_notes, print_warnings
 from ..builder import Build, find_builder
 from .build import cluster_images, load_built
+from .service_urls import forwards_or_warning
 from .stack_files import warnings_before_errors
 
 _NOT_BUILT_YET = f"sha256:{'0' * 64}"
@@ -149,11 +150,12 @@ def build_services(
     builds = _builds(name, loaded, keys, ComposeBuild(args=dict(args), no_cache=no_cache, pull=pull))
     builder = find_builder(os.environ)
     cluster_images(host)  # a cluster that does not answer shows before a long build
+    forwards = forwards_or_warning(host)
     by_image, ids = {build.names[0]: build for build in builds.values()}, dict[str, str]()
     for image, build in by_image.items():
         if not quiet:
             echo(f"Building {image} with {builder.program}", err=True)
-        ids[image] = builder.build(host, build, image, quiet=quiet)
+        ids[image] = builder.build(build, image, forwards, quiet=quiet)
     digests = {
         image: load_built(host, builder, ids[image], build.names, quiet=quiet)[1]
         for image, build in by_image.items()

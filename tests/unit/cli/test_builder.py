@@ -7,9 +7,8 @@ from pathlib import Path
 import pytest
 
 from covey.cli.buildah_cache import with_bound_files_in_key
-from covey.cli.buildah_registries import write_registry_settings
+from covey.cli.buildah_registries import SETTINGS_VARIABLE, registry_settings
 from covey.cli.builder import Build, find_builder
-from covey.client.host import Host
 from covey.errors import FailedPrecondition, InvalidArgument
 
 ENGINE, GATEWAY, SILENT = "echo Docker Engine", "echo Covey", "exit 1"
@@ -74,15 +73,14 @@ def test_what_is_missing_is_named_before_a_builder_runs(tmp_path: Path) -> None:
 
 
 def test_short_names_are_on_docker_hub_unless_the_machine_says_otherwise(tmp_path: Path) -> None:
-    own, host, home = tmp_path / ".config/containers", Host(tmp_path / "covey.sock"), {"HOME": str(tmp_path)}
-    (own / "registries.conf.d").mkdir(parents=True)
-    (own / "registries.conf").touch()
-    (own / "registries.conf.d/mine.conf").write_text("[aliases]")
-    assert write_registry_settings(host, home, tmp_path / "made")
-    settings = [tomllib.loads(file.read_text()) for file in sorted((tmp_path / "made").iterdir())]
-    assert settings == [{"unqualified-search-registries": ["docker.io"]}, {"aliases": {}}]
-    (own / "registries.conf").write_text('unqualified-search-registries = ["registry.example.com"]')
-    assert not write_registry_settings(host, home, tmp_path / "none")
+    def settings(text: str) -> object:
+        (tmp_path / "own.conf").write_text(text)
+        found = registry_settings({SETTINGS_VARIABLE: str(tmp_path / "own.conf")}, None)
+        return found and tomllib.loads(found)
+
+    assert settings("[aliases]") == {"unqualified-search-registries": ["docker.io"], "aliases": {}}
+    assert settings("unqualified-search-registries = []") == {"unqualified-search-registries": []}
+    assert settings("[registries.search]\nregistries = ['registry.example.com']") is None
 
 
 def test_a_step_that_binds_files_gets_their_digest(tmp_path: Path) -> None:
