@@ -115,7 +115,8 @@ def write(image: Image, directory: Path, tag: str = "latest", compression: int =
         "os": "linux",
         "config": image.config,
         "rootfs": {"type": "layers", "diff_ids": diff_ids},
-        "history": [{"created_by": "covey layout"} for _ in diff_ids],
+        # Without a time in each entry, buildah never finds in its cache what it has built on the image.
+        "history": [{"created": "1970-01-01T00:00:00Z", "created_by": "covey layout"} for _ in diff_ids],
     }
     manifest = {
         "schemaVersion": 2,

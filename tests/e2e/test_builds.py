@@ -1,5 +1,6 @@
 """`covey build` and `covey stack deploy --build`, with the real buildah."""
 
+import asyncio
 import json
 import os
 import re
@@ -12,8 +13,10 @@ from pathlib import Path
 
 import pytest
 
+from covey.client.cluster_images import ClusterImages
 from covey.client.host import Host
 from covey.client.localhost import localhost_forwards
+from covey.client.manager_connection import open_manager
 from tests.support import warm_covey
 from tests.support.buildah import private_buildah
 from tests.support.dev_cluster import DevCluster
@@ -56,6 +59,13 @@ class Workshop:
         return self.dev.covey("exec", service, *command)
 
 
+async def remove_cluster_images(host: Host) -> None:
+    async with open_manager(host) as channel:
+        images = ClusterImages(channel)
+        for each in await images.list():
+            await images.remove(each.image.id, force=True)
+
+
 @pytest.fixture
 def shop(dev: DevCluster, tmp_path: Path) -> Iterator[Workshop]:
     with forwarding(dev):
@@ -65,6 +75,8 @@ def shop(dev: DevCluster, tmp_path: Path) -> Iterator[Workshop]:
         variables = {**os.environ, **builder, "COVEY_HOST": f"unix://{dev.paths.socket('m1')}"}
         made = Workshop(dev, tmp_path, variables | {warm_covey.STABLE_MS: "100"})
         yield made
+    dev.sweep()
+    asyncio.run(remove_cluster_images(Host(dev.paths.socket("m1"))))
     assert not list(tmp_path.glob("builder/covey-build-*"))
 
 

@@ -12,6 +12,7 @@ from covey.client.host import Host
 from covey.client.image_loads import load_images
 from covey.client.manager_connection import open_manager
 from covey.model.cluster_images import ListedImage
+from covey.model.quantity import size_bytes
 from covey.parse import build_options
 
 from ..app import as_usage_error, print_notes, run
@@ -86,7 +87,11 @@ from .service_urls import forwards_or_warning
     metavar="NAME=PATH",
     help="One more context, for COPY --from=NAME; repeatable.",
 )
-@click.option("--shm-size", metavar="SIZE", help="Size of /dev/shm in RUN steps.")
+@click.option(
+    "--shm-size",
+    type=ParsedType("size", lambda text: str(size_bytes(text))),
+    help="Size of /dev/shm in RUN steps.",
+)
 @click.option(
     "--iidfile",
     type=click.Path(dir_okay=False, writable=True),

@@ -229,7 +229,7 @@ def _build(loaded: LoadedStack, key: str, image: str, asked: ComposeBuild) -> Bu
             "network": own.network,
             "add_host": tuple(each.replace("=", ":", 1) for each in own.extra_hosts),
             "build_context": _assignments(own.additional_contexts),
-            "shm_size": f"{own.shm_size}b" if own.shm_size else "",
+            "shm_size": str(int(own.shm_size)) if own.shm_size else "",
         },
     )
 
