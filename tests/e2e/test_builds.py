@@ -1,6 +1,5 @@
 """`covey build` and `covey stack deploy --build`, with the real buildah."""
 
-import asyncio
 import json
 import os
 import re
@@ -13,13 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from covey.client.cluster_images import ClusterImages
 from covey.client.host import Host
 from covey.client.localhost import localhost_forwards
-from covey.client.manager_connection import open_manager
 from tests.support import warm_covey
 from tests.support.buildah import private_buildah
 from tests.support.dev_cluster import DevCluster
+from tests.support.loaded_images import listed, remove_name
 from tests.support.localhost import forwarding, free_port, get
 from tests.support.waiting import TIMEOUT_S
 
@@ -59,13 +57,6 @@ class Workshop:
         return self.dev.covey("exec", service, *command)
 
 
-async def remove_cluster_images(host: Host) -> None:
-    async with open_manager(host) as channel:
-        images = ClusterImages(channel)
-        for each in await images.list():
-            await images.remove(each.image.id, force=True)
-
-
 @pytest.fixture
 def shop(dev: DevCluster, tmp_path: Path) -> Iterator[Workshop]:
     with forwarding(dev):
@@ -76,7 +67,8 @@ def shop(dev: DevCluster, tmp_path: Path) -> Iterator[Workshop]:
         made = Workshop(dev, tmp_path, variables | {warm_covey.STABLE_MS: "100"})
         yield made
     dev.sweep()
-    asyncio.run(remove_cluster_images(Host(dev.paths.socket("m1"))))
+    for name in {name for each in listed(dev).values() for name in each.image.names}:
+        remove_name(dev, name)
     assert not list(tmp_path.glob("builder/covey-build-*"))
 
 
