@@ -93,7 +93,7 @@ def run(host: Host, /, **options: Any) -> int:
     """
     try:
         model = app.run(lambda: _service(host, options["like"])) if options["like"] is not None else None
-        spec = app.as_usage_error(lambda: _spec(options, model))
+        spec = app.as_usage_error(lambda: spec_of(options, model))
     except CoveyError as error:
         app.print_error(error)
         return NOT_RUN
@@ -119,7 +119,7 @@ async def _service(host: Host, name: str) -> ServiceDetail:
         return await cluster.get_service(name)
 
 
-def _spec(options: dict[str, Any], model: ServiceDetail | None) -> ServiceSpec:
+def spec_of(options: dict[str, Any], model: ServiceDetail | None) -> ServiceSpec:
     """Return the spec of the container, as if it were for a service."""
     chosen = flattened(given_options(options))
     chosen.update(_command(options, model))

@@ -1,0 +1,128 @@
+"""What `covey run` makes of its options, and of how a task ended."""
+
+import shlex
+
+import pytest
+
+from covey.cli.app import run_command
+from covey.cli.commands.run import run, spec_of
+from covey.client.views import ServiceDetail
+from covey.model.objects import Revision, Service, Task, TaskStatus
+from covey.model.one_offs import as_one_off, exit_code_of, why_ended
+from covey.model.specs import (
+    ContainerSpec,
+    EndpointSpec,
+    FileReference,
+    HealthCheck,
+    Mount,
+    NetworkAttachmentSpec,
+    PortConfig,
+    ServiceSpec,
+    TaskSpec,
+)
+from covey.model.stacks import NAMESPACE_LABEL
+from covey.model.states import MountKind, TaskState
+from covey.validation.validate import check_service
+
+WEB = ServiceSpec(
+    name="shop_web",
+    labels={NAMESPACE_LABEL: "shop", "traefik.enable": "true"},
+    task=TaskSpec(
+        container=ContainerSpec(
+            image="web:1",
+            image_digest=f"sha256:{'a' * 64}",
+            args=("serve",),
+            env=("A=1", "B=2"),
+            labels={"traefik.enable": "true"},
+            mounts=(Mount(MountKind.VOLUME, "data", "/data"),),
+            secrets=(FileReference("id", "password", 2),),
+            health=HealthCheck(("CMD", "check")),
+        ),
+        networks=(NetworkAttachmentSpec("net", ("web",)),),
+    ),
+    endpoint=EndpointSpec(ports=(PortConfig(target_port=80, published_port=80),)),
+)
+
+
+def spec_for(typed: str, like: ServiceSpec | None = None) -> ServiceSpec:
+    model = like and ServiceDetail(Service(name=like.name), Revision(spec=like))
+    spec = as_one_off(spec_of(run.make_context("run", shlex.split(typed)).params, model))
+    check_service(spec)
+    return spec
+
+
+def test_dockers_flags_set_the_fields_of_a_service() -> None:
+    spec = spec_for(
+        "-it --rm=true -m 64m --cpus=0.5 -v data:/d:ro --tmpfs /run -l a=b --add-host db:10.0.0.1 -h box --net n "
+        "--network-alias x --stop-timeout 3 --group-add wheel reg.example/tools:1 sh -c 'ls -l' --rm"
+    )
+    container, limits = spec.task.container, spec.task.resources.limits
+    assert spec.name.startswith("tools-")
+    assert (limits.memory_bytes, limits.nano_cpus, container.stop_grace_ns) == (
+        64 << 20,
+        5 * 10**8,
+        3 * 10**9,
+    )
+    assert [(each.target, each.read_only) for each in container.mounts] == [("/d", True), ("/run", False)]
+    assert (spec.labels, container.labels, container.hostname) == ({}, {"a": "b"}, "box")
+    assert (container.hosts, container.groups) == (("db:10.0.0.1",), ("wheel",))
+    assert spec.task.networks == (NetworkAttachmentSpec("n", ("x",)),)
+    assert container.args == ("sh", "-c", "ls -l", "--rm")
+
+
+def test_a_task_like_a_service_has_nothing_that_brings_requests() -> None:
+    spec = spec_for("--like shop_web -e B=3 migrate", WEB)
+    container, model = spec.task.container, WEB.task.container
+    assert (container.image_digest, container.secrets) == (model.image_digest, model.secrets)
+    assert (container.env, container.args) == (("A=1", "B=3"), ("migrate",))
+    assert spec.task.networks == (NetworkAttachmentSpec("net"),)
+    assert spec.labels == {NAMESPACE_LABEL: "shop"}
+    assert not (spec.endpoint.ports or container.labels or container.mounts)
+    assert container.health == HealthCheck(("NONE",))
+
+
+@pytest.mark.parametrize(
+    ("typed", "entrypoint", "args"),
+    [("", (), ("serve",)), ("--entrypoint sh", ("sh",), ()), ("--entrypoint '' ls /", ("ls", "/"), ())],
+)
+def test_the_command_replaces_that_of_the_service(
+    typed: str, entrypoint: tuple[str, ...], args: tuple[str, ...]
+) -> None:
+    container = spec_for(f"--like shop_web {typed}", WEB).task.container
+    assert (container.command, container.args) == (entrypoint, args)
+
+
+@pytest.mark.parametrize(
+    ("typed", "says"),
+    [
+        ("", "the image is missing"),
+        ("--privileged img", "--privileged: tasks cannot be privileged"),
+        ("--pid=host img", "--pid: each task has its own namespaces"),
+        ("--blkio-weight 1 img", "--blkio-weight"),
+        ("--restart sometimes img", "'sometimes' is not a restart policy"),
+        ("--network-alias x img", "add --network"),
+        ("--entrypoint '' img", "add a command"),
+        ("-v a:/d --tmpfs /d img", "/d"),
+        ("img", "/nonexistent"),
+    ],
+)
+def test_covey_s_own_errors_are_125(typed: str, says: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert run_command(["-H", "unix:///nonexistent/covey.sock", "run", *shlex.split(typed)]) == 125
+    assert says in " ".join(capsys.readouterr().err.split())
+
+
+@pytest.mark.parametrize(
+    ("err", "exit_code", "code", "says_why"),
+    [
+        ("exit code 3", 3, 3, False),
+        ("exit code 137 (signal 9): it ran out of memory", 137, 137, True),
+        ('container x cannot be created: exec: "a": executable file not found in $PATH', None, 127, True),
+        ("container x cannot be created: /a needs the interpreter '/b', which is not there", None, 127, True),
+        ('container x cannot be created: exec: "/etc": permission denied', None, 126, True),
+        ("container x cannot be created: chdir to cwd: no such file or directory", None, 125, True),
+        ("image executable:1: not found", None, 125, True),
+    ],
+)
+def test_exit_codes_are_dockers(err: str, exit_code: int | None, code: int, says_why: bool) -> None:
+    task = Task(status=TaskStatus(TaskState.FAILED, err=err, exit_code=exit_code))
+    assert (exit_code_of(task), why_ended(task)) == (code, err if says_why else "")

@@ -1,0 +1,202 @@
+"""One-off tasks under the real planners: only a request makes or starts their task."""
+
+from collections.abc import Callable
+from random import Random
+
+import pytest
+from msgspec.structs import replace
+
+from covey import limits
+from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.objects import Service, Task
+from covey.model.one_offs import as_one_off
+from covey.model.specs import ContainerSpec, RestartPolicy, ServiceSpec, TaskSpec
+from covey.model.stacks import NAMESPACE_LABEL
+from covey.model.states import Availability, NodeState, RestartCondition, SilenceState, TaskState
+from manager.control.one_offs import changes
+from manager.control.one_offs.leases import Leases
+from manager.control.services import changes as service_changes
+from manager.control.stacks.deploy import WantedStack, deploy_stack
+from manager.store.draft import Draft
+from tests.support.planner_cluster import PlannerCluster
+
+PLAIN = ServiceSpec(name="once", task=TaskSpec(container=ContainerSpec(image="tools:1")))
+S = TaskState
+
+
+def cluster_of(*nodes: str) -> PlannerCluster:
+    world = PlannerCluster()
+    world.finishes = lambda _: False
+    for name in nodes:
+        world.node(name)
+        world.describe(name, feature_level=FEATURE_LEVEL)
+    return world
+
+
+def write(world: PlannerCluster, change: Callable[[Draft], Task]) -> Task:
+    made = list[Task]()
+    world.write(lambda draft: made.append(change(draft)))
+    return made[0]
+
+
+def create(world: PlannerCluster, spec: ServiceSpec, *, leased: bool = False) -> Task:
+    return write(world, lambda draft: changes.create(draft, spec, world.rng, world.now_ns(), leased=leased))
+
+
+def prepare(world: PlannerCluster, task: Task) -> Task:
+    return write(world, lambda draft: changes.prepare(draft, task.service_id, world.rng, world.now_ns()))
+
+
+def start(world: PlannerCluster, task: Task) -> Task:
+    world.write(lambda draft: changes.start(draft, task.id))
+    world.run(1)
+    return now(world, task)
+
+
+def now(world: PlannerCluster, task: Task) -> Task:
+    found = world.tables.get(Task, task.id)
+    assert found is not None
+    return found
+
+
+def test_a_task_is_prepared_and_waits_for_its_start() -> None:
+    world = cluster_of("a")
+    task = create(world, as_one_off(PLAIN, restart=RestartPolicy()))
+    world.run(10)
+    world.new_leader()
+    world.run(10)
+    assert now(world, task).status.state is S.READY
+    assert prepare(world, task).id == task.id
+    assert start(world, task).status.state is S.RUNNING
+
+
+def _fault(world: PlannerCluster, rng: Random, task: Task) -> None:
+    node = now(world, task).node_id or "a"
+    match rng.randrange(8):
+        case 0:
+            world.new_leader()
+        case 1:
+            world.silent.add(node)
+            world.set_node(node, NodeState.DOWN)
+        case 2:
+            world.silent.discard(node)
+            world.set_node(node, NodeState.READY, Availability.ACTIVE)
+        case 3:
+            world.set_node(node, availability=Availability.DRAIN, deadline_s=rng.choice((0, 1)))
+        case 4:
+            world.describe(node, boot_id=str(rng.random()))
+        case 5 if S.ASSIGNED <= now(world, task).status.state <= S.RUNNING:
+            world.report(task, rng.choice((S.COMPLETE, S.FAILED, S.REJECTED, S.SHUTDOWN)))
+        case 6:
+            world.now_ms += limits.orphan_after_ms
+        case _:
+            world.write(lambda draft: changes.start(draft, task.id))
+
+
+def _tasks_under_faults(seed: int, restart: RestartPolicy | None) -> int:
+    world, rng = cluster_of("a", "b"), Random(seed)
+    task = create(world, as_one_off(PLAIN, restart=restart))
+    seen = {task.id}
+    for _ in range(12):
+        if world.tables.get(Task, task.id) is not None:
+            _fault(world, rng, task)
+        world.run(rng.choice((0, 0.5, 6)), step_ms=rng.choice((250, 500)))
+        seen |= {each.id for each in world.tasks(task.service_id)}
+    return len(seen)
+
+
+def test_no_fault_brings_a_second_task() -> None:
+    assert {_tasks_under_faults(seed, None) for seed in range(40)} == {1}
+    retried = RestartPolicy(RestartCondition.ON_FAILURE)
+    assert any(_tasks_under_faults(seed, retried) > 1 for seed in range(40)), "these faults do restart others"
+
+
+def test_a_task_outlives_the_silence_of_its_node() -> None:
+    world = cluster_of("a", "b")
+    task = start(world, create(world, as_one_off(PLAIN)))
+    world.set_node(task.node_id, NodeState.DOWN)
+    world.run(5)
+    assert now(world, task).silence is SilenceState.KEPT
+    with pytest.raises(FailedPrecondition, match="has not ended"):
+        prepare(world, task)
+    world.set_node(task.node_id, NodeState.READY)
+    world.run(1)
+    assert [each.id for each in world.running(task.service_id)] == [task.id]
+
+
+@pytest.mark.parametrize("restart", [None, RestartPolicy(RestartCondition.ON_FAILURE), RestartPolicy()])
+def test_a_stopped_task_runs_again_only_when_asked(restart: RestartPolicy | None) -> None:
+    world = cluster_of("a")
+    first = start(world, create(world, as_one_off(PLAIN, restart=restart)))
+    world.write(lambda draft: service_changes.stop_service(draft, first.service_id))
+    world.run(10)
+    assert start(world, first).status.state is S.SHUTDOWN, "a start that is repeated late does nothing"
+    second = prepare(world, first)
+    world.run(10)
+    assert not world.running(first.service_id)
+    start(world, second)
+    world.run(10)
+    assert [each.id for each in world.live(first.service_id)] == [second.id]
+
+
+def test_restarts_follow_the_policy() -> None:
+    world = cluster_of("a")
+    policy = RestartPolicy(RestartCondition.ON_FAILURE, delay_ns=0, max_attempts=2)
+    task = start(world, create(world, as_one_off(PLAIN, restart=policy)))
+    world.fails = lambda each: S.FAILED if each.status.state is S.RUNNING else None
+    world.run(60, step_ms=500)
+    assert [each.status.state for each in world.tasks(task.service_id)] == [S.FAILED] * 3
+
+
+def test_an_ended_task_is_removed_once_it_has_no_lease() -> None:
+    world = cluster_of("a")
+    task = start(world, create(world, as_one_off(PLAIN, auto_remove=True), leased=True))
+    world.report(task, S.FAILED)
+    world.run(1)
+    assert not world.service(task.service_id).pending_delete
+    world.write(lambda draft: changes.set_leased(draft, task.service_id, leased=False))
+    world.run(1)
+    assert not [*world.tables.all(Service), *world.tables.all(Task)]
+
+
+def test_a_lease_ends_unless_it_is_renewed() -> None:
+    leases = Leases()
+    leases.advance(["kept", "silent", "released"], limits.one_off_lease_ms)
+    assert not leases.expired()
+    leases.renew("kept")
+    leases.advance(["kept", "silent", "new"], 1)
+    assert leases.expired() == ["silent"]
+
+
+def test_the_commands_of_services_do_not_run_it_again() -> None:
+    world = cluster_of("a")
+    spec = as_one_off(PLAIN)
+    id = create(world, spec).service_id
+    draft, version = Draft(world.tables), world.service(id).meta.version
+    for change in (
+        lambda: service_changes.update_service(draft, id, version, spec, world.rng, force=True),
+        lambda: service_changes.roll_back_service(draft, id, version, 0, world.rng, now_ns=0),
+        lambda: service_changes.start_service(draft, id),
+    ):
+        with pytest.raises(FailedPrecondition, match="`covey start once` runs it again"):
+            change()
+    with pytest.raises(InvalidArgument, match="use `covey run`"):
+        service_changes.create_service(draft, replace(spec, name="other"), world.rng)
+
+
+def test_a_deploy_neither_prunes_it_nor_takes_it_over() -> None:
+    world = cluster_of("a")
+    in_stack = replace(PLAIN, labels={NAMESPACE_LABEL: "shop"})
+    task = create(world, as_one_off(in_stack))
+
+    def deploy(name: str) -> None:
+        stack = WantedStack(
+            "shop", services=(replace(in_stack, name=name),), members=frozenset({name}), prune=True
+        )
+        world.write(lambda draft: deploy_stack(draft, stack, world.rng, world.now_ns()))
+
+    deploy("shop_web")
+    assert not world.service(task.service_id).pending_delete
+    with pytest.raises(AlreadyExists, match="covey rm once"):
+        deploy("once")
