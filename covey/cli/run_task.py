@@ -82,6 +82,23 @@ def with_exit_code(work: Callable[[], Awaitable[int]]) -> int:
         return error.code if isinstance(error, NotStarted) else NOT_RUN
 
 
+async def talk_to(
+    runs: OneOffs,
+    spec: ServiceSpec,
+    task_id: str,
+    *,
+    stdin: bool,
+    on_attached: Callable[[], Awaitable[None]] | None = None,
+) -> Exited | None:
+    """Connect our streams to those of a task, until it has ended. None: a signal has ended this before."""
+    tty = spec.task.container.tty
+    async with runs.attach(task_id, stdin=stdin, terminal=terminal.terminal_size() if tty else None) as call:
+        if on_attached is not None:
+            await on_attached()
+        with terminal.raw_terminal() if tty and stdin else nullcontext():
+            return await converse(call, stdin=stdin, tty=tty, first_process=True)
+
+
 @dataclass(slots=True)
 class TaskRun:
     """Takes a task that is being prepared to its start, or to its end.
@@ -168,14 +185,17 @@ class TaskRun:
 
     async def _follow(self, ending: "asyncio.Task[Task | None]", *, stdin: bool) -> int:
         """Stay attached until the task has ended. It outlives its agent and the managers, so attach again after those."""
-        lost: CoveyError | None = None
+        lost = False
         while not ending.done() or not self._started:
             try:
-                exited = await self._converse(stdin=stdin and (lost is None or self.spec.task.container.tty))
-            except (Unavailable, FailedPrecondition, NotFound) as error:
+                exited = await talk_to(
+                    self.runs, self.spec, self.task_id, stdin=stdin, on_attached=self._start
+                )
+            except (Unavailable, FailedPrecondition, NotFound):
                 if not self._started:
                     raise
-                lost = lost or error
+                container, lost = self.spec.task.container, True
+                stdin = stdin and (container.tty or not container.stdin_once)  # else it is closed now
                 await asyncio.wait([ending], timeout=ATTACH_AGAIN_S)
                 continue
             if exited is None:
@@ -191,21 +211,16 @@ class TaskRun:
             raise NotStarted(f"{self.spec.name} has no exit code: {why_ended(task)}", exit_code_of(task))
         return self._outcome(task.status.exit_code, why_ended(task), lost)
 
-    async def _converse(self, *, stdin: bool) -> Exited | None:
-        tty = self.spec.task.container.tty
-        size = terminal.terminal_size() if tty else None
-        async with self.runs.attach(self.task_id, stdin=stdin, terminal=size) as call:
-            if not self._started:
-                await self.runs.start(self.task_id)
-                self._started = True
-            with terminal.raw_terminal() if tty and stdin else nullcontext():
-                return await converse(call, stdin=stdin, tty=tty, first_process=True)
+    async def _start(self) -> None:
+        if not self._started:
+            await self.runs.start(self.task_id)
+            self._started = True
 
-    def _outcome(self, code: int, reason: str, lost: CoveyError | None) -> int:
+    def _outcome(self, code: int, reason: str, lost: bool) -> int:
         """Return our exit code. A script must not take a dump with a gap for a good one."""
         if reason:
             print_error(reason)
-        if lost is None:
+        if not lost:
             return code
         container = self.spec.task.container
         cut = ", and its input may have been cut off" if container.stdin_once and not container.tty else ""

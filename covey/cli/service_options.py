@@ -483,9 +483,8 @@ def some_options(wanted: Iterable[str]) -> Callable[[F], F]:
 
     With `=` after the long flag, it only has the others: `--host= --add-host`.
     """
-    table: dict[str, SingleOption | RepeatedOption] = {
-        each.flags.split()[-1]: each for each in (*SINGLE_OPTIONS, *REPEATED_OPTIONS)
-    }
+    known: tuple[SingleOption | RepeatedOption, ...] = (*SINGLE_OPTIONS, *REPEATED_OPTIONS)
+    table = {each.flags.split()[-1]: each for each in known}
 
     def add(command: F) -> F:
         for flag, *others in map(str.split, reversed(list(wanted))):

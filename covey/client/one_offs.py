@@ -19,7 +19,8 @@ from contextlib import aclosing, asynccontextmanager, suppress
 from typing import NamedTuple
 
 from covey import limits
-from covey.errors import CoveyError, FailedPrecondition, NotFound, Refused, Unavailable
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Refused, Unavailable
+from covey.ids import abbreviates
 from covey.model.objects import Task
 from covey.model.one_offs import (
     NOT_RUN,
@@ -302,6 +303,13 @@ class OneOffs:
         if task is None or detail.service.pending_delete:
             raise missing
         return OneOffTask(detail, task)
+
+    async def find(self, text: str) -> OneOffTask | None:
+        """Return the one-off task with this name, or this id as lists print it, if there is one."""
+        with suppress(NotFound, IsService, InvalidArgument):  # the last for a beginning of several ids
+            found = await self.get(text)
+            return found if text == found.name or abbreviates(text, found.id) else None
+        return None
 
     async def list(self) -> builtins.list[OneOffTask]:
         """Return all one-off tasks, the newest first."""

@@ -1,5 +1,6 @@
 """`covey run` on real nodes: streams, terminals and signals, and that no kill starts a command twice."""
 
+import asyncio
 import os
 import random
 import signal
@@ -7,11 +8,17 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import pytest
 
-from devcluster import nodes
+from covey.client.cluster import ClusterClient
+from covey.client.one_offs import OneOffs
+from covey.model.objects import Task
+from covey.model.one_offs import as_one_off
+from covey.model.specs import ContainerSpec, Mount, Placement, ServiceSpec, TaskSpec
+from devcluster import members, nodes
 from devcluster.fabric import Fabric
 from tests.support.dev_cluster import DevCluster
 from tests.support.managers import several_managers
@@ -140,6 +147,11 @@ def test_terminal_and_signals(dev: DevCluster) -> None:
         session.expect("^C")
         session.type("exit 5\r")
         assert session.end() == 5
+    dev.covey("run", "-dit", "--rm", "--name", "shell", dev.tools, "sh")
+    with in_terminal([*COVEY, "attach", "shell"], host_of(dev)) as session:
+        session.type("stty size; exit 6\r")
+        session.expect("30 100\r\n")
+        assert session.end() == 6
     script = "trap 'echo $((n += 1))' INT; trap 'exit 3' TERM; echo ready; while :; do sleep 0.1; done"
     with running(dev, "--rm", dev.tools, "sh", "-c", script) as process:
         process.terminate()
@@ -169,7 +181,8 @@ def test_a_task_like_a_service_of_a_stack(dev: DevCluster, tmp_path: Path) -> No
     (tmp_path / "password").write_text("anders")
     before = dev.tasks("twin")
     dev.covey("stack", "deploy", "--prune", "-c", str(file), "shop")
-    assert [each.id for each in dev.running("twin")] == [each.id for each in before]
+    assert [each.id for each in dev.tasks("twin")] == [each.id for each in before]
+    assert states(dev) == {"twin": "running"}
     assert "covey service stop shop_web" in dev.refused("stop", "shop_web")
     dev.covey("stack", "rm", "shop")
     assert not states(dev)
@@ -205,6 +218,36 @@ def test_no_fault_starts_a_command_twice(dev: DevCluster, tmp_path: Path, fault:
     dev.until_audit_is_clean()
     assert [each.id for each in dev.tasks("once")] == [task.id]
     assert (tmp_path / "starts").read_text() == "\n"
+
+
+@pytest.mark.campaign
+def test_a_kill_at_the_moment_of_the_start_starts_no_command_twice(dev: DevCluster, tmp_path: Path) -> None:
+    async def start_and_kill(cluster: ClusterClient, number: int) -> Task | None:
+        args = ("sh", "-c", f"echo >> /m/{number}")
+        container = ContainerSpec(
+            image=dev.tools, args=args, mounts=(Mount(source=str(tmp_path), target="/m"),)
+        )
+        task = TaskSpec(container, placement=Placement(("node.hostname==w1",)))
+        runs = OneOffs(cluster)
+        made = await runs.create(as_one_off(ServiceSpec(f"once{number}", task=task)))
+        await runs.wait_prepared(made.service_id, made.task_id)
+        victims = members.processes_of_module(dev.paths, "w1", "agent")
+        await runs.start(made.task_id)
+        await asyncio.sleep(number * 0.008)  # not a wait: each kill comes at another step
+        for pid in victims:
+            os.kill(pid, signal.SIGKILL)
+        if number % 2:
+            nodes.power_loss(dev.paths, "w1")
+        await asyncio.to_thread(dev.power_on)
+        return await runs.wait_ended(made.service_id, made.task_id)
+
+    for number in range(12):
+        ended = dev.call(partial(start_and_kill, number=number))
+        assert ended is not None
+        file = tmp_path / str(number)
+        starts = len(file.read_text()) if file.exists() else 0
+        assert starts == 1 if ended.status.exit_code == 0 else starts <= 1
+        assert len(dev.tasks(f"once{number}")) == 1
 
 
 @pytest.mark.campaign

@@ -6,10 +6,12 @@ from contextlib import asynccontextmanager, nullcontext
 
 import click
 
-from covey.client.cluster import ClusterClient
+from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
 from covey.client.node_calls import NodeCall, call_node
+from covey.client.one_offs import OneOffs, OneOffTask
+from covey.model.one_offs import OneOffState
 from covey.parse import environment
 from covey.v1.exec_pb2 import Attach, Exec, Exited, ListProcesses, TerminalSize
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -20,6 +22,7 @@ from ..app import INTERRUPTED, print_error, print_notes, run
 from ..conversation import converse, print_output
 from ..find_task import find_task
 from ..options import ParsedType, example
+from ..run_task import check_terminal, talk_to
 from ..show.text import table
 
 _VARIABLE = ParsedType("variable", lambda text: environment.variable(text, os.environ) or ())
@@ -111,16 +114,28 @@ def _exit_code(exited: Exited | None) -> int:
 def attach(host: Host, no_stdin: bool, target: str) -> int:
     """Show what a container writes from now on. Ends with the container, and with its exit code.
 
-    Ctrl-C ends only this command. Containers of services have no input; to type something, use `covey exec -it`.
+    A one-off task of `covey run -d -i` also gets your input and signals. Other containers have no input, and Ctrl-C ends
+    only this command; to type something, use `covey exec -it`.
     """
 
     async def work() -> int:
+        async with connect(host) as cluster:
+            runs = OneOffs(cluster)
+            if not no_stdin and (found := await runs.find(target)) is not None and _takes_input(found):
+                check_terminal(found.spec, stdin=True)
+                return _exit_code(await talk_to(runs, found.spec, found.task.id, stdin=True))
         async with _call_task(host, target, NodeCallRequest(attach=Attach())) as call:
             if not no_stdin and terminal.is_terminal(0):
                 print_notes(["containers of services have no input; Ctrl-C ends only this command"])
             return _exit_code(await print_output(call))
 
     return run(work)
+
+
+def _takes_input(found: OneOffTask) -> bool:
+    """Tell whether it runs, with a stdin that belongs to no other caller."""
+    container = found.spec.task.container
+    return found.state is OneOffState.RUNNING and container.open_stdin and not container.stdin_once
 
 
 @click.command(

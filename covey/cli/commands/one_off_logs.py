@@ -1,14 +1,12 @@
 """`covey logs`: `covey service logs`, which shows a one-off task as Docker shows a container."""
 
-from contextlib import suppress
 from typing import Any
 
 import click
 
 from covey.client.cluster import connect
 from covey.client.host import Host
-from covey.client.one_offs import IsService, OneOffs, OneOffTask
-from covey.errors import NotFound
+from covey.client.one_offs import OneOffs, OneOffTask
 from covey.model.one_offs import starts_once
 
 from ..app import run
@@ -32,6 +30,4 @@ def logs(ctx: click.Context, /, target: str, **options: Any) -> None:
 
 async def _one_off(host: Host, name: str) -> OneOffTask | None:
     async with connect(host) as cluster:
-        with suppress(NotFound, IsService):
-            return await OneOffs(cluster).get(name)
-    return None
+        return await OneOffs(cluster).find(name)

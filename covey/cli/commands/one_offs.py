@@ -124,9 +124,10 @@ def start(host: Host, names: tuple[str, ...], attach: bool, interactive: bool) -
     Each gets a new container, perhaps on another node. Of its files, only those in named volumes are still there.
     """
     if attach or interactive:
-        if len(names) > 1:
+        first, *others = names
+        if others:
             raise click.UsageError("only one task can be attached; name one, or leave out -a and -i")
-        return with_exit_code(lambda: _start_attached(host, names[0], interactive))
+        return with_exit_code(lambda: _start_attached(host, first, interactive))
 
     async def work() -> None:
         async with connect(host) as cluster:

@@ -134,6 +134,9 @@ def spec_of(options: dict[str, Any], model: ServiceDetail | None) -> ServiceSpec
     )
     chosen["env"] = variables_of(chosen)
     chosen["mount"] = (*options["mount"], *options["volume"], *options["tmpfs"])
+    targets = [each.target for each in chosen["mount"]]
+    if twice := next((each for each in targets if targets.count(each) > 1), None):
+        raise InvalidArgument(f"{twice} is mounted twice; give each mount its own target")
     if options["stop_timeout"] is not None:
         chosen["stop_grace_period"] = options["stop_timeout"] * 1_000_000_000
     if options["with_registry_auth"]:

@@ -77,7 +77,7 @@ def test_a_task_like_a_service_has_nothing_that_brings_requests() -> None:
     assert (container.env, container.args) == (("A=1", "B=3"), ("migrate",))
     assert spec.task.networks == (NetworkAttachmentSpec("net"),)
     assert spec.labels == {NAMESPACE_LABEL: "shop"}
-    assert not (spec.endpoint.ports or container.labels or container.mounts)
+    assert (spec.endpoint.ports, container.labels, container.mounts) == ((), {}, ())
     assert container.health == HealthCheck(("NONE",))
 
 
@@ -102,11 +102,11 @@ def test_the_command_replaces_that_of_the_service(
         ("--restart sometimes img", "'sometimes' is not a restart policy"),
         ("--network-alias x img", "add --network"),
         ("--entrypoint '' img", "add a command"),
-        ("-v a:/d --tmpfs /d img", "/d"),
+        ("-v a:/d --tmpfs /d img", "/d is mounted twice"),
         ("img", "/nonexistent"),
     ],
 )
-def test_covey_s_own_errors_are_125(typed: str, says: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_errors_of_covey_itself_are_125(typed: str, says: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert run_command(["-H", "unix:///nonexistent/covey.sock", "run", *shlex.split(typed)]) == 125
     assert says in " ".join(capsys.readouterr().err.split())
 

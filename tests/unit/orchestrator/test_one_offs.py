@@ -71,6 +71,14 @@ def test_a_task_is_prepared_and_waits_for_its_start() -> None:
     assert start(world, task).status.state is S.RUNNING
 
 
+def test_a_node_of_an_earlier_release_gets_none() -> None:
+    world = cluster_of("a")
+    world.describe("a", feature_level=2)
+    task = create(world, as_one_off(PLAIN))
+    world.run(1)
+    assert (now(world, task).node_id, "upgrade" in now(world, task).status.err) == ("", True)
+
+
 def _fault(world: PlannerCluster, rng: Random, task: Task) -> None:
     node = now(world, task).node_id or "a"
     match rng.randrange(8):
