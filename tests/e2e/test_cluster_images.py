@@ -61,7 +61,7 @@ def _blobs(dev: DevCluster, node: str) -> set[str]:
 
 
 def _advice(dev: DevCluster) -> str:
-    return " ".join(json.loads(dev.covey("cluster", "status", "--format", "json"))["advice"])
+    return " ".join(json.loads(dev.covey("cluster", "status", "--format", "json"))[0]["advice"])
 
 
 @pytest.mark.campaign
