@@ -6,6 +6,7 @@ from covey.io.registry import ResolvedImage
 from covey.model.reference import Reference
 from covey.model.specs import RegistryAuth
 from manager.control.services.spec_checker import SpecChecker
+from manager.store.tables import Tables
 from tests.unit.stacks.test_deploy_stack import service
 
 
@@ -18,7 +19,7 @@ def test_each_image_is_looked_up_once() -> None:
         return ResolvedImage(f"digest of {image.familiar}")
 
     async def look_up() -> list[str]:
-        specs = SpecChecker(None, resolve, lambda _level, _what: None).asking_once()  # type: ignore[arg-type]
+        specs = SpecChecker(Tables(), resolve, lambda _level, _what: None).asking_once()  # type: ignore[arg-type]
         wanted = [service(str(number), f"web:{number % 2}") for number in range(6)]
         found = await asyncio.gather(*(specs.with_digest(spec, resolve=True) for spec in wanted))
         return [spec.task.container.image_digest for spec, _ in found]
