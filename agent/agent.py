@@ -113,8 +113,10 @@ _CANCELLABLE: dict[type[task_events.Effect], ActionKind] = {
 
 
 def _cluster_blobs(parts: Parts, fetcher: FileFetcher, node: NodeFacts) -> ClusterBlobs | None:
+    if parts.blobs is None:
+        return None
     managers = partial(fetcher.managers_for_blobs, node.address)
-    return parts.blobs and ClusterBlobs(parts.blobs, parts.images, parts.connect, managers, node.node_id)
+    return ClusterBlobs(parts.blobs, parts.images, parts.connect, managers, node.node_id)
 
 
 class Agent:
