@@ -307,6 +307,7 @@ def test_a_late_node_runs_it_after_a_loss_and_a_restore_says_what_is_missing(tmp
             "the task to say why", lambda: "load it again" in dev.covey("service", "why", "app"), CHECKS_S
         )
         assert load(dev, "app", "1") == digest
+        dev.covey("node", "rm", "w2")  # and with it the task that it had
         until_prints(dev, "app", "1")
 
 

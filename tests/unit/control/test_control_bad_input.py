@@ -488,6 +488,7 @@ BAD: dict[str, object] = {
         for field, value in {
             "image": "demo/Web",
             "image_digest": "latest",
+            "image_from_cluster": None,
             "command": ("\0",),
             "args": ("\0",),
             "env": ("=",),
