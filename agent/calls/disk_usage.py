@@ -30,10 +30,11 @@ async def measure(node: NodeParts) -> DiskUsage:
     logs = await asyncio.to_thread(lambda: [log for folder in folders for log in folder.glob("log*")])
     sizes = await _sizes([*(folder / "upper" for folder in folders), *logs])
     disk = await asyncio.to_thread(disk_space, node.collector.directory)
+    blobs = await asyncio.to_thread(node.blobs.list) if node.blobs else ()
     return DiskUsage(
         images=len(contents.images),
         images_in_use=len(used),
-        image_bytes=sum(layer.bytes for layer in all_layers(contents)),
+        image_bytes=sum(layer.bytes for layer in all_layers(contents)) + sum(blob.size for blob in blobs),
         image_reclaimable_bytes=unused.bytes,
         containers=len(containers),
         containers_running=sum(each.state is ContainerState.RUNNING for each in containers),

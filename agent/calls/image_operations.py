@@ -191,6 +191,7 @@ class ImageOperations:
             last_used_ns=self._node.collector.last_used_ns.get(image.id, 0),
             shared_bytes=sum(layer.bytes for layer in image.layers if owners.get(layer, 0) > 1),
             layer_bytes=[layer.bytes for layer in image.layers],
+            from_cluster=image.from_cluster,
             configuration=self._configurations.get(image.id, b"{}"),
         )
 

@@ -79,6 +79,7 @@ class PresentImage(Struct, frozen=True):
     digest: str = ""
     created_ns: int = 0
     layers: tuple[ImageLayer, ...] = ()
+    from_cluster: bool = False
 
     @property
     def bytes(self) -> int:

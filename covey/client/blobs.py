@@ -1,12 +1,12 @@
-"""Finds, writes and reads the blobs of the cluster's images on a node. The channel is to a manager."""
+"""Finds and writes the blobs of the cluster's images on a node. The channel is to a manager."""
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 
 from covey import limits
 from covey.errors import Unavailable
-from covey.v1.images_pb2 import Blob, FindBlobs, ReadBlob
+from covey.v1.images_pb2 import Blob, FindBlobs
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.channel import Channel
 
@@ -40,20 +40,6 @@ async def write_blob(channel: Channel, node_id: str, blob: Blob, pieces: AsyncIt
     request = NodeCallRequest(node_id=node_id, write_blob=blob)
     async with _unless_stalled() as deadline, call_node(channel, request) as call:
         await call.upload(watched(), limits.archive_message_bytes)
-
-
-async def read_blob(
-    channel: Channel, node_id: str, digest: str, offset: int = 0
-) -> AsyncGenerator[bytes, None]:
-    """Yield a blob of a node in pieces. The node verifies it before it sends the last one."""
-    request = NodeCallRequest(node_id=node_id, read_blob=ReadBlob(digest=digest, offset=offset))
-    async with call_node(channel, request) as call:
-        while True:
-            async with _unless_stalled():
-                response = await anext(call.responses, None)
-            if response is None:
-                return
-            yield response.data
 
 
 @asynccontextmanager

@@ -4,9 +4,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from covey import limits
-from covey.errors import FailedPrecondition, NotFound
+from covey.errors import NotFound
 from covey.model.cluster_images import ClusterImage, ListedImage
-from covey.model.names import listed as in_words
 from covey.model.states import NodeState
 from covey.v1.images_pb2 import ListImages, RemoveImages
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -35,11 +34,6 @@ async def remove_cluster_image(
 ) -> ImageRemoval:
     """Remove the name `wanted` of an image or, if that is a digest, all of them."""
     removed = await ClusterImages(channel).remove(wanted, force)
-    if removed.services and not removed.names and not listed.image.nameless:
-        raise FailedPrecondition(
-            f"image {wanted} has no name any more, and is kept for revisions of {in_words(removed.services)}; it goes "
-            "with them"
-        )
     if removed.other_names or removed.services:
         return ImageRemoval(removed.names, services=() if removed.other_names else removed.services)
     return ImageRemoval(

@@ -110,13 +110,19 @@ def test_every_form_of_archive_is_loaded_and_only_what_is_missing_travels(
         dev.create(version.split()[0], name)
         prints(dev, version.split()[0], version)
     assert dev.covey("image", "rm", "mine") == "Untagged: mine:latest\n"
-    assert "is kept for revisions of of" in dev.refused("image", "rm", native.id)
+    assert "is kept for the revisions of" in dev.refused("image", "rm", native.id)
     dev.covey("image", "prune", "--all", "--force")
     assert "other:latest" in kept(dev)
     dev.sweep()
     dev.until_none("remains of tasks", dev.remains)
     assert "Deleted: sha256:" in dev.covey("rmi", "packed:1")
     assert dev.rows("image", "ls", "packed") == []
+    assert dev.covey("image", "ls", "--format", "{{.Tag}} {{.From}}", "mine") == "<none> cluster\n", (
+        "only unpacked now"
+    )
+    dev.covey("pull", "--node", "w1", f"{dev.web}:1")
+    assert dev.covey("image", "ls", "--format", "{{.From}}", f"{dev.web}:1") == "registry\n"
+    assert dev.rows("system", "df", "--node", "m1")[0]["image_bytes"] > 6 * MB  # type: ignore[operator]
 
 
 @pytest.mark.campaign

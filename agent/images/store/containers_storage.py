@@ -13,6 +13,9 @@ from agent.images.images import ImageConfig, ImageHealthcheck, ImageLayer, Prese
 from covey.errors import Corrupt
 from covey.model.reference import Reference
 
+FROM_CLUSTER = "covey-from-cluster"
+"""The name of a data item that only images from the cluster have."""
+
 _OPTION = "overlay.skip_mount_home=true"
 
 
@@ -167,9 +170,8 @@ def contents(image_list: bytes, layer_list: bytes, root: str) -> StoreContents:
             layer = layers[layer].parent
         needed.update(chain)
         own = tuple(_shown_layer(layers[each], root) for each in chain)
-        found.append(
-            PresentImage(image.id, tuple(sorted(image.names or ())), image.digest, _ns(image.created), own)
-        )
+        names, from_cluster = tuple(sorted(image.names or ())), FROM_CLUSTER in image.data
+        found.append(PresentImage(image.id, names, image.digest, _ns(image.created), own, from_cluster))
     # Those that are based on others come first, so that they can be removed in this order.
     leftovers = sorted((id for id in layers if id not in needed), key=lambda id: -_depth(layers, id))
     return StoreContents(tuple(found), tuple(_shown_layer(layers[id], root) for id in leftovers))

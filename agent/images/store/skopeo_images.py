@@ -24,6 +24,7 @@ from covey.model.registries import DEFAULTS, RegistrySettings
 from covey.model.specs import RegistryAuth
 
 from .containers_storage import (
+    FROM_CLUSTER,
     StoreCommands,
     StoredImage,
     configuration,
@@ -236,6 +237,7 @@ class SkopeoImages:
                 f"image {reference.familiar} of the cluster cannot be unpacked ({done.reason}); if this lasts, save or "
                 "build it anew, and load that"
             )
+        await self._storage("set-image-data", "--file", os.devnull, reference.pull_name, FROM_CLUSTER)
 
     async def _copy_fetched(self, reference: Reference, fetch: FetchImage) -> ProcessResult:
         """Fetch what this host lacks of an image, and run skopeo, which reads no layer that the store has."""

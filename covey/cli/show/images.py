@@ -56,8 +56,9 @@ class ClusterImage:
 
     def origin(self, name: str = "") -> str:
         """Say where the image is from, or one of its tags, which may have been pulled though the image was loaded."""
-        is_pulled = not self.kept or (name and not any(name in each.image.names for each in self.kept))
-        return "registry" if is_pulled else "cluster"
+        if name:
+            return "cluster" if any(name in each.image.names for each in self.kept) else "registry"
+        return "cluster" if self.kept or self.image.from_cluster else "registry"
 
 
 def images_of_nodes(answers: Iterable[NodeAnswer], kept: Iterable[ListedImage] = ()) -> list[ClusterImage]:
