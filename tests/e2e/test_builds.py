@@ -158,7 +158,7 @@ services:
       additional_contexts: {{more: ./more}}
       extra_hosts: {{far.example: 192.0.2.1}}
       shm_size: 2m
-      network: none
+      network: host
 secrets: {{token: {{file: token.txt}}, password: {{environment: PASSWORD}}}}
 """,
     )
