@@ -23,6 +23,7 @@ runtime=(
     iproute2=ip nftables=nft                                                    # tools for looking at the network
     wireguard-go=wireguard-go                    # encrypted networks, if the kernel has no WireGuard
     ca-certificates=/etc/ssl/certs/ca-certificates.crt
+    tzdata=/usr/share/zoneinfo/UTC               # time zones of scheduled jobs
 )
 # The oldest versions that will do. Programs that are not named may have any.
 declare -A oldest=([runc]=1.1 [crun]=1.4 [conmon]=2.1 [skopeo]=1.4 [python3]=3.11)

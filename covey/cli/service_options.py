@@ -35,7 +35,7 @@ from covey.parse import (
     ports,
     security,
 )
-from covey.parse.labelled_options import AUTOSCALE, DATA_WAIT, LINGER
+from covey.parse.labelled_options import AUTOSCALE, DATA_WAIT, LINGER, SCHEDULE
 
 from .options import BoundedInt, EnumChoice, ParsedType
 from .spec.fields import bounds_of
@@ -173,6 +173,12 @@ SINGLE_OPTIONS = (
         "Let the service choose its number of replicas, as in min=2,max=10,cpu=70%. Targets for each task: cpu and "
         "memory (an amount, or a percentage of the reservation), connections. Also window (5m) and warmup (15s). "
         "none ends it.",
+    ),
+    SingleOption(
+        "--schedule",
+        ParsedType("times", SCHEDULE.checked),
+        "Run a job at these times and not at once, as in '30 2 * * * zone=Europe/Berlin'. If the run before has not "
+        "ended: overlap=skip (default), wait or replace. none ends it, and runs the job once more.",
     ),
     SingleOption(
         "--linger",

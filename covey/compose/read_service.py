@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from covey.errors import InvalidArgument
 from covey.model import predefined
 from covey.parse import addresses, container
-from covey.parse.labelled_options import AUTOSCALE, DATA_WAIT, LINGER
+from covey.parse.labelled_options import AUTOSCALE, DATA_WAIT, LINGER, SCHEDULE
 
 from .items import (
     Reader,
@@ -364,6 +364,7 @@ _ELSEWHERE: Mapping[str, Reader] = {
     DATA_WAIT.key: checked(DATA_WAIT.parse),
     LINGER.key: checked(LINGER.parse),
     AUTOSCALE.key: checked(AUTOSCALE.parse, settings),
+    SCHEDULE.key: checked(SCHEDULE.parse),
 }
 """Keys whose values belong to fields with other names. Most are those of plain Compose files."""
 
@@ -383,6 +384,7 @@ def service(item: StackItem) -> tuple[ComposeService, dict[str, str | None]]:
         data_wait=found.get(DATA_WAIT.key, ""),
         linger=found.get(LINGER.key, ""),
         autoscale=found.get(AUTOSCALE.key, ""),
+        schedule=found.get(SCHEDULE.key, ""),
     )
     return complete, _with_values(item, found.get("env_file", {}))
 

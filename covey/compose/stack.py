@@ -10,7 +10,7 @@ from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
 from msgspec import Struct, field
 
-from covey.parse.labelled_options import AUTOSCALE, DATA_WAIT, LINGER, LabelledOption
+from covey.parse.labelled_options import AUTOSCALE, DATA_WAIT, LINGER, SCHEDULE, LabelledOption
 
 DEFAULT_NETWORK = "default"
 
@@ -279,11 +279,17 @@ class ComposeService(ComposePart, frozen=True):
     data_wait: str = field(default="", name=DATA_WAIT.key)
     linger: str = field(default="", name=LINGER.key)
     autoscale: str = field(default="", name=AUTOSCALE.key)
+    schedule: str = field(default="", name=SCHEDULE.key)
     build: ComposeBuild | None = None
 
     def labelled_options(self) -> dict[LabelledOption, str]:
         """Return what the keys of the options that also have labels say; empty for those that are left out."""
-        return {DATA_WAIT: self.data_wait, LINGER: self.linger, AUTOSCALE: self.autoscale}
+        return {
+            DATA_WAIT: self.data_wait,
+            LINGER: self.linger,
+            AUTOSCALE: self.autoscale,
+            SCHEDULE: self.schedule,
+        }
 
 
 PASS_THROUGH: dict[str, tuple[Any, PassThrough]] = {

@@ -17,6 +17,7 @@ from covey.option import DeclaredField, fields_of
 from .autoscaling import autoscale_text, scales_itself
 from .objects import Part
 from .quantity import cpus_text, size_text, wait_text
+from .schedules import schedule_text
 from .specs import (
     Autoscale,
     Dependency,
@@ -27,6 +28,7 @@ from .specs import (
     Platform,
     PortConfig,
     RegistryAuth,
+    Schedule,
     ServiceSpec,
     SpreadPreference,
     Ulimit,
@@ -221,7 +223,11 @@ _ENTRIES: Final[dict[type, Callable[[Any], tuple[str, str]]]] = {
     Dependency: _dependency,
 }
 
-_WHOLE: Final[dict[type, Callable[[Any], str]]] = {RegistryAuth: lambda _: _HIDDEN, Autoscale: autoscale_text}
+_WHOLE: Final[dict[type, Callable[[Any], str]]] = {
+    RegistryAuth: lambda _: _HIDDEN,
+    Autoscale: autoscale_text,
+    Schedule: schedule_text,
+}
 """The structs that have one text, not one for each field."""
 
 

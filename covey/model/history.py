@@ -6,6 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from covey.model.objects import Revision
+from covey.model.specs import ServiceMode, ServiceSpec
 
 AUTOMATIC: Final = "covey"
 """The author of an automatic rollback."""
@@ -37,5 +38,12 @@ def goes_back_to(current: Revision, revisions: Iterable[Revision]) -> Revision |
         if number is None:
             return None
         since = history[number]
-        if other_tasks(since, current) or replace(since.spec, mode=current.spec.mode) != current.spec:
+        if other_tasks(since, current) or _restored(since.spec) != _restored(current.spec):
             return since
+
+
+def _restored(spec: ServiceSpec) -> ServiceSpec:
+    """Return a spec without what a rollback keeps."""
+    return replace(
+        spec, mode=ServiceMode(), schedule=spec.schedule and replace(spec.schedule, suspended=False)
+    )

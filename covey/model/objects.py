@@ -29,6 +29,7 @@ from covey.model.states import (
     HealthState,
     NodeRole,
     NodeState,
+    RunState,
     SilenceState,
     TaskState,
     UpdateState,
@@ -312,6 +313,37 @@ class Hold(Part, frozen=True):
     serving_revision_id: str = ""
 
 
+class JobRun(Part, frozen=True):
+    """A run of a scheduled job: for the instant `due_ns`, or `requested_by` somebody, or both.
+
+    `skipped` counts the instants that passed because it had not ended.
+    """
+
+    number: int = 0
+    revision_id: str = ""
+    due_ns: int = 0
+    requested_by: str = ""
+    started_at_ns: int = 0
+    ended_at_ns: int = 0
+    state: RunState = RunState.RUNNING
+    skipped: int = 0
+
+
+class ScheduleState(Part, frozen=True):
+    """Where the schedule of a job stands. `runs` are the latest ones, oldest first.
+
+    `next_ns` is the next instant by the settings `times`, or 0; `error` says why the leader cannot find it. No instant
+    up to `last_ns` is due again. `requested_by` has asked for a run that has not begun.
+    """
+
+    times: str = ""
+    next_ns: int = 0
+    last_ns: int = 0
+    error: str = ""
+    requested_by: str = ""
+    runs: tuple[JobRun, ...] = ()
+
+
 class Service(Part, frozen=True):
     """A service. Its spec is in its current revision.
 
@@ -342,6 +374,7 @@ class Service(Part, frozen=True):
     hold: Annotated[Hold | None, Option(since=3)] = None
     unstarted: Annotated[bool, Option(since=3)] = False
     leased: Annotated[bool, Option(since=3)] = False
+    schedule: Annotated[ScheduleState | None, Option(since=3)] = None
 
 
 class Scaling(Part, frozen=True):
@@ -424,7 +457,7 @@ class Task(Part, frozen=True):
     is the number of previous tasks in the slot that failed in a row soon after they had started.
     `missing_data` is set while it waits for the node of its volume, and if it got another node instead. `silence`
     is set while its node is down and it is still meant to run. A task that `lingers` is to stop, but its node is not
-    told yet (`covey.model.lingering`).
+    told yet (`covey.model.lingering`). The tasks of a scheduled job have the number of their `run`.
     """
 
     id: str = ""
@@ -441,6 +474,7 @@ class Task(Part, frozen=True):
     missing_data: Annotated[MissingData | None, Option(since=3)] = None
     silence: Annotated[SilenceState, Option(since=3)] = SilenceState.NONE
     lingers: Annotated[bool, Option(since=3)] = False
+    run: Annotated[int, Option(since=3)] = 0
 
 
 class Subnet(Part, frozen=True):

@@ -19,6 +19,8 @@ def count_tasks(
 
     It looks at each task once: of 100,000 tasks, most are not in the processor's cache.
     """
+    if current.spec.schedule is not None:
+        return _count_last_run(list(tasks))
     running = live = 0
     succeeded: list[Task] = []
     for task in tasks:
@@ -38,6 +40,15 @@ def count_tasks(
         case _:
             desired = live
     return running, desired, completed
+
+
+def _count_last_run(tasks: Sequence[Task]) -> tuple[int, int, int]:
+    """Between its runs, a scheduled job should have no tasks."""
+    last = max((task.run for task in tasks), default=0)
+    own = [task for task in tasks if task.run == last]
+    live = [task for task in own if task.desired_state.wants_up and not task.status.state.terminal]
+    running = sum(task.status.state is TaskState.RUNNING and not task.silence for task in live)
+    return running, len(live), sum(task.status.state is TaskState.COMPLETE for task in own)
 
 
 def _completed(current: Revision, succeeded: Sequence[Task], revisions: Mapping[str, Revision]) -> int:

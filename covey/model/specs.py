@@ -21,6 +21,7 @@ from covey.model.states import (
     MeshMode,
     MountKind,
     NodeRole,
+    Overlap,
     Protocol,
     PublishMode,
     PullPolicy,
@@ -483,6 +484,15 @@ class Autoscale(Spec, frozen=True):
     )
 
 
+class Schedule(Spec, frozen=True):
+    """When a job runs: `cron` as in a crontab, perhaps with seconds first, in a time zone (empty: UTC)."""
+
+    cron: str = ""
+    zone: str = ""
+    overlap: Overlap = Overlap.SKIP
+    suspended: Annotated[bool, Option(in_stack_files=False)] = False
+
+
 class OneOff(Spec, frozen=True):
     """Makes a service a one-off task (`covey.model.one_offs`). With `auto_remove`, it is removed when it has ended."""
 
@@ -504,6 +514,7 @@ class ServiceSpec(Spec, frozen=True):
     """What the service has by `covey stack deploy --allow`. Later deploys of its stack find the grants here."""
     one_off: Annotated[OneOff | None, Option(since=3, in_stack_files=False)] = None
     autoscale: Annotated[Autoscale | None, Option(since=3, managers_only=True)] = None
+    schedule: Annotated[Schedule | None, Option(since=3, managers_only=True)] = None
 
 
 def files_of(spec: ServiceSpec) -> tuple[FileReference, ...]:

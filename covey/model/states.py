@@ -271,3 +271,21 @@ class EndpointState(IntEnum):
     JOINING = 0
     ACTIVE = 1
     DRAINING = 2
+
+
+class Overlap(IntEnum):
+    """What happens when a run of a scheduled job is due, and the one before has not ended."""
+
+    SKIP = 0
+    WAIT = 1
+    REPLACE = 2
+
+
+class RunState(IntEnum):
+    """How a run of a scheduled job stands. It has FAILED if a task has, and may not be restarted."""
+
+    RUNNING = 0
+    COMPLETE = 1
+    FAILED = 2
+    REPLACED = 3
+    STOPPED = 4

@@ -11,11 +11,12 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.specs import ServiceSpec
+from covey.model.specs import Schedule, ServiceSpec
 
 from .amounts import duration_ns
 from .autoscale import autoscale
 from .data_wait import service_wait_ns
+from .schedule import schedule
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,10 +71,17 @@ def _put_linger(spec: ServiceSpec, ns: int | None) -> ServiceSpec:
     return replace(spec, endpoint=replace(spec.endpoint, linger_ns=ns))
 
 
+def _put_schedule(spec: ServiceSpec, wanted: Schedule | None) -> ServiceSpec:
+    if wanted is not None and spec.schedule is not None:
+        wanted = replace(wanted, suspended=spec.schedule.suspended)
+    return replace(spec, schedule=wanted)
+
+
 DATA_WAIT: Final = LabelledOption("data-wait", service_wait_ns, _put_data_wait)
 LINGER: Final = LabelledOption("linger", _linger_ns, _put_linger)
 AUTOSCALE: Final = LabelledOption("autoscale", autoscale, lambda spec, value: replace(spec, autoscale=value))
-LABELLED_OPTIONS: Final = (DATA_WAIT, LINGER, AUTOSCALE)
+SCHEDULE: Final = LabelledOption("schedule", schedule, _put_schedule)
+LABELLED_OPTIONS: Final = (DATA_WAIT, LINGER, AUTOSCALE, SCHEDULE)
 
 
 def follow_labels(spec: ServiceSpec, labels_before: Mapping[str, str]) -> ServiceSpec:

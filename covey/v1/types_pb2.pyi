@@ -153,6 +153,20 @@ class EndpointState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     ENDPOINT_STATE_JOINING: _ClassVar[EndpointState]
     ENDPOINT_STATE_ACTIVE: _ClassVar[EndpointState]
     ENDPOINT_STATE_DRAINING: _ClassVar[EndpointState]
+
+class Overlap(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    OVERLAP_SKIP: _ClassVar[Overlap]
+    OVERLAP_WAIT: _ClassVar[Overlap]
+    OVERLAP_REPLACE: _ClassVar[Overlap]
+
+class RunState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    RUN_STATE_RUNNING: _ClassVar[RunState]
+    RUN_STATE_COMPLETE: _ClassVar[RunState]
+    RUN_STATE_FAILED: _ClassVar[RunState]
+    RUN_STATE_REPLACED: _ClassVar[RunState]
+    RUN_STATE_STOPPED: _ClassVar[RunState]
 TASK_STATE_NEW: TaskState
 TASK_STATE_PENDING: TaskState
 TASK_STATE_ASSIGNED: TaskState
@@ -234,3 +248,11 @@ HEALTH_STATE_UNHEALTHY: HealthState
 ENDPOINT_STATE_JOINING: EndpointState
 ENDPOINT_STATE_ACTIVE: EndpointState
 ENDPOINT_STATE_DRAINING: EndpointState
+OVERLAP_SKIP: Overlap
+OVERLAP_WAIT: Overlap
+OVERLAP_REPLACE: Overlap
+RUN_STATE_RUNNING: RunState
+RUN_STATE_COMPLETE: RunState
+RUN_STATE_FAILED: RunState
+RUN_STATE_REPLACED: RunState
+RUN_STATE_STOPPED: RunState

@@ -32,6 +32,7 @@ from .errors import (
 from .one_offs import check_one_off
 from .placement import check_placement
 from .rollouts import check_mode, check_rollouts
+from .schedules import check_schedule
 
 
 def check_service(
@@ -47,6 +48,7 @@ def check_service(
     check_bounds(spec)
     check_mode(spec.mode)
     check_autoscale(spec)
+    check_schedule(spec)
     check_container(spec)
     _check_task(spec.task)
     check_placement(spec.task.placement, spec.mode.kind)

@@ -154,6 +154,23 @@ def _automatic_families(services: Sequence[tuple[Service, Revision]]) -> Iterato
         },
         ("service", "bound"),
     )
+    schedules = [(service.name, service.schedule) for service, _ in services if service.schedule is not None]
+    yield gauge(
+        "covey_job_next_run_timestamp_seconds",
+        "When the next run of a scheduled job is due; 0 if none is.",
+        {name: state.next_ns / 1e9 for name, state in schedules},
+        ("service",),
+    )
+    yield gauge(
+        "covey_job_last_run_timestamp_seconds",
+        "When the latest run of a scheduled job in each state has begun, among the runs that are kept.",
+        {
+            (name, run.state.name.lower()): run.started_at_ns / 1e9
+            for name, state in schedules
+            for run in state.runs
+        },
+        ("service", "state"),
+    )
 
 
 def _data_families(objects: ObjectsByKind, tasks: Mapping[str, Iterable[Task]]) -> Iterator[MetricFamily]:

@@ -36,7 +36,7 @@ What is done for one service, in this order (`Orchestrator._reconcile`). Each st
 | | whether a move of a volume is called off, once for all services | `move_leases` |
 | | what becomes of tasks on nodes that are down | `silent_nodes` |
 | | which tasks must leave their node: it is lost, or they do not fit there any more | `eviction` |
-| 3 | which slots there should be | `wanted_slots` (of a job: `jobs`) |
+| 3 | which slots there should be | `wanted_slots` (of a job: `jobs`, `schedules`) |
 | | that a one-off task gets no other task, and when it is removed | `one_offs` |
 | 4 | what follows a task that ended, and how much later | `restart`, `backoff` |
 | 5 | which old tasks are replaced by new ones | `rollout` |
@@ -61,6 +61,6 @@ What always holds:
   is over and the tasks before it have stopped, or have had all the time they may take.
 * What matters is in the store. A new leader starts without trackers, waits for delays again, and continues.
 
-Where new things go: another kind of slot (a schedule, for example) is a file next to `jobs`, and a line in
+Where new things go: another kind of slot is a file next to `jobs`, and a line in
 `Orchestrator._reconcile`. Another reason to leave a node (rebalancing, priorities) goes next to `eviction`.
 """

@@ -1,7 +1,7 @@
 """Jobs: services whose tasks are meant to end, one completed task for each slot.
 
-Every revision of a job is an iteration, which runs the whole job again. Tasks of an older iteration are told to stop and
-count for nothing. In the current iteration a slot is in one of these states:
+Every revision of a job is an iteration, which runs the whole job again; of a scheduled job, every run is one. Tasks of an
+older iteration are told to stop and count for nothing. In the current iteration a slot is in one of these states:
 
 * *done*: a task of the iteration has completed in it;
 * *working*: it has a task that is to complete;
@@ -29,6 +29,28 @@ def is_done(ctx: ServiceContext, slot: Slot) -> bool:
 def proves_done(ctx: ServiceContext, task: Task) -> bool:
     """Tell whether a task is why its slot is done."""
     return ctx.is_job and task.status.state is TaskState.COMPLETE and not ctx.is_stale(task)
+
+
+def is_working(ctx: ServiceContext) -> bool:
+    """Tell whether the iteration goes on, after `run_job`."""
+    slots = [slot for slot in ctx.slots.values() if not is_done(ctx, slot)]
+    return any(slot.live or slot.unhandled or _count_stopping(ctx, slot) for slot in slots)
+
+
+def is_complete(ctx: ServiceContext) -> bool:
+    """Tell whether the iteration has had tasks, and is done wherever it has."""
+    used = [slot for slot in ctx.slots.values() if not all(map(ctx.is_stale, slot.tasks))]
+    return bool(used) and all(is_done(ctx, slot) for slot in used)
+
+
+def stop_all(ctx: ServiceContext) -> None:
+    """Stop what is left of a job that is not to run now."""
+    for slot in ctx.slots.values():
+        if ctx.plan.exhausted:
+            return
+        ctx.set_desired(
+            slot, [t for t in (*slot.live, *slot.unhandled) if not proves_done(ctx, t)], TaskState.SHUTDOWN
+        )
 
 
 def run_job(ctx: ServiceContext) -> None:

@@ -29,6 +29,7 @@ from . import (
     reaper,
     restart,
     rollout,
+    schedules,
     silent_nodes,
     slot_claims,
     start_order,
@@ -385,7 +386,9 @@ class Orchestrator:
         eviction.stop_lost_tasks(ctx)
         eviction.stop_unfit_tasks(ctx)
         eviction.stop_unplaced_tasks(ctx)
-        if ctx.service.stopped:
+        if (schedule := plan.revision(ctx.service.revision_id).spec.schedule) is not None:
+            schedules.run_on_schedule(ctx, schedule)
+        elif ctx.service.stopped:
             _stop_service(ctx)
         elif one_offs.is_left_to_people(ctx):
             one_offs.note_ends(ctx)

@@ -125,6 +125,7 @@ class PlanContext:
         missing_data: MissingData | None = None,
         *,
         after_ns: int = 0,
+        run: int = 0,
     ) -> Task:
         """Write a new task of `revision` into the draft.
 
@@ -141,6 +142,7 @@ class PlanContext:
             status=TaskStatus(state=TaskState.NEW, message=message, at_ns=self.now_ns),
             quick_ends=quick_ends,
             missing_data=missing_data,
+            run=run,
         )
         self.draft.put(task)
         self.objects_left -= _objects_of(revision)

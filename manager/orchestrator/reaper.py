@@ -38,7 +38,9 @@ def _kept_per_slot(ctx: ServiceContext) -> int:
     """
     if ctx.plan.history_per_slot < 0:
         return sys.maxsize
-    attempts = ctx.revision.spec.task.restart.max_attempts
+    attempts = ctx.restarts_max
+    if ctx.service.schedule is not None:  # the setting counts runs
+        return max(ctx.plan.history_per_slot, 1) * (attempts + 1)
     return max(ctx.plan.history_per_slot, attempts + 1 if attempts else 0, 1)
 
 
@@ -46,7 +48,7 @@ def _trim_history(ctx: ServiceContext, slot: Slot, kept: int) -> None:
     """Delete the oldest ended tasks of a slot, last those that count as attempts of the restart policy."""
     last = slot.newest  # it says why a spent slot stays empty
     assert last is not None, "a slot with too many tasks has some"
-    bounded = ctx.revision.spec.task.restart.max_attempts > 0
+    bounded = ctx.restarts_max > 0
     counted = {task.id for task in restart.attempts(ctx, slot, last)} if bounded else set[str]()
     excess = len(slot.tasks) - kept
     for task in sorted(slot.tasks, key=lambda t: (t.id in counted, age_key(t))):
@@ -66,6 +68,6 @@ def _prune_revisions(ctx: ServiceContext) -> None:
     if len(history) <= limits.revisions_kept_per_service:
         return
     in_use = {task.revision_id for slot in ctx.slots.values() for task in slot.tasks}
-    in_use.update(task.revision_id for task in ctx.removing)
+    in_use.update([ctx.revision.id, *(task.revision_id for task in ctx.removing)])
     for revision in revisions.prunable(ctx.service, history, in_use):
         ctx.plan.draft.delete(Revision, revision.id)

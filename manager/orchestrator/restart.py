@@ -80,7 +80,7 @@ def _is_allowed_now(ctx: ServiceContext, slot: Slot, last: Task) -> bool:
         return False
     changed = last.revision_id != ctx.revision.id
     policy = ctx.revision.spec.task.restart
-    depends_on_time = policy.max_attempts and policy.window_ns
+    depends_on_time = ctx.restarts_max and policy.window_ns
     return (changed or not depends_on_time) and _may_restart(ctx, slot, last)
 
 
@@ -103,7 +103,7 @@ def _create_replacement(
     task = ctx.create(slot, _replacement_revision(ctx, last), TaskState.READY, message, quick)
     tracker.start_at_ms[task.id] = now_ms + delay_ms
     if ended_by_itself(last) and ctx.revision.spec.task.restart.window_ns:
-        generation = ctx.plan.revision(last.revision_id).restart_generation
+        generation = ctx.iteration_of(last)
         tracker.note_restart(slot.key, generation, last.id, now_ms)
     rollout.note_replacement(ctx, slot, last, task)
 
@@ -131,19 +131,19 @@ def _may_restart(ctx: ServiceContext, slot: Slot, last: Task) -> bool:
         return False
     if policy.condition is RestartCondition.ON_FAILURE and last.status.state is TaskState.COMPLETE:
         return False
-    if policy.max_attempts == 0:
+    if ctx.restarts_max == 0:
         return True
     if policy.window_ns:
-        return _recent_restarts(ctx, slot, last, policy) < policy.max_attempts
-    return len(attempts(ctx, slot, last)) <= policy.max_attempts  # the first run is no restart
+        return _recent_restarts(ctx, slot, last, policy) < ctx.restarts_max
+    return len(attempts(ctx, slot, last)) <= ctx.restarts_max  # the first run is no restart
 
 
 def attempts(ctx: ServiceContext, slot: Slot, last: Task) -> list[Task]:
     """List the tasks up to `last` that ended by themselves in a slot, since its restart generation came there."""
-    generation = ctx.plan.revision(last.revision_id).restart_generation
+    generation = ctx.iteration_of(last)
     ended: list[Task] = []
     for task in sorted((t for t in slot.tasks if age_key(t) <= age_key(last)), key=age_key, reverse=True):
-        if ctx.plan.revision(task.revision_id).restart_generation != generation:
+        if ctx.iteration_of(task) != generation:
             break
         if ended_by_itself(task):
             ended.append(task)
@@ -153,7 +153,7 @@ def attempts(ctx: ServiceContext, slot: Slot, last: Task) -> list[Task]:
 def _recent_restarts(ctx: ServiceContext, slot: Slot, last: Task, policy: RestartPolicy) -> int:
     """Count the restarts in a slot within the policy's window, in the restart generation of `last`."""
     since_ms = ctx.plan.now_ms - policy.window_ns // 1_000_000
-    generation = ctx.plan.revision(last.revision_id).restart_generation
+    generation = ctx.iteration_of(last)
     return ctx.tracker.restarts_since(slot.key, generation, since_ms)
 
 

@@ -13,8 +13,8 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.ids import new_id
 from covey.model.autoscaling import with_kept_replicas
 from covey.model.history import goes_back_to, other_tasks
-from covey.model.objects import Revision, Service, UpdateStatus
-from covey.model.specs import ServiceSpec
+from covey.model.objects import Revision, ScheduleState, Service, UpdateStatus
+from covey.model.specs import Schedule, ServiceSpec
 from covey.model.states import UpdateState
 from covey.model.task_changes import needs_new_tasks
 
@@ -38,10 +38,11 @@ def next_revision(
     """Make the revision that follows `current`; with `force` it replaces all tasks in any case.
 
     A restart generation is the number of the revision that began it, so it is never used twice. Every
-    revision of a job begins one: it runs anew.
+    revision of a job begins one: it runs anew, unless it has a schedule.
     """
     number = service.last_revision_number + 1
-    restart = force or new_spec.mode.kind.job or needs_new_tasks(current.spec, new_spec)
+    runs_anew = new_spec.mode.kind.job and new_spec.schedule is None
+    restart = force or runs_anew or needs_new_tasks(current.spec, new_spec)
     return Revision(
         id=new_id(rng),
         service_id=service.id,
@@ -65,6 +66,8 @@ def adopt(service: Service, current: Revision | None, revision: Revision) -> Ser
     """
     if current is None:
         service = replace(service, awaited=revision.spec.depends_on)
+    schedule = revision.spec.schedule and (service.schedule or ScheduleState())
+    service = replace(service, schedule=schedule)
     anew = current is None or current.restart_generation != revision.restart_generation
     if not service.hold and (anew or service.update_status.state is UpdateState.ROLLBACK_COMPLETED):
         service = replace(service, update_status=UpdateStatus())
@@ -146,11 +149,19 @@ def rollback_revision(
         service_id=service.id,
         number=number,
         restart_generation=number if to.spec.mode.kind.job else to.restart_generation,
-        spec=with_kept_replicas(replace(to.spec, mode=current.spec.mode)),
+        spec=with_kept_replicas(
+            replace(to.spec, mode=current.spec.mode, schedule=_as_suspended(to, current))
+        ),
         author=author,
         restores=to.number,
         docker_wording=to.docker_wording,
     )
+
+
+def _as_suspended(to: Revision, current: Revision) -> Schedule | None:
+    """Return the schedule that a rollback restores: it neither suspends nor resumes."""
+    restored, present = to.spec.schedule, current.spec.schedule
+    return restored and replace(restored, suspended=present is not None and present.suspended)
 
 
 def begin_rollback(

@@ -8,6 +8,7 @@ from covey.model.constraint import parse_all
 from covey.model.lingering import linger_of
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.platforms import made_for
+from covey.model.schedules import last_run, running_run
 from covey.model.states import DataState, TaskState
 from covey.model.volumes import writes_files
 from manager.store.view import BY_SERVICE
@@ -65,6 +66,21 @@ class ServiceContext:
         return self.revision.spec.mode.kind.job
 
     @property
+    def run(self) -> int:
+        """The number of the latest run of a scheduled job; otherwise 0."""
+        return run.number if (run := last_run(self.service)) is not None else 0
+
+    @property
+    def restarts_max(self) -> int:
+        """How often the task of a slot is restarted; 0 means without end. A run must end, or no other one follows."""
+        default = limits.scheduled_restarts if self.service.schedule is not None else 0
+        return self.revision.spec.task.restart.max_attempts or default
+
+    def iteration_of(self, task: Task) -> int:
+        """Return a number that tasks share if restarts count together for them."""
+        return -task.run or self.plan.revision(task.revision_id).restart_generation
+
+    @property
     def target_state(self) -> TaskState:
         """The desired state of a task that may run."""
         return TaskState.COMPLETE if self.is_job else TaskState.RUNNING
@@ -74,7 +90,10 @@ class ServiceContext:
 
         It must if it belongs to another restart generation. Where the current revision has stricter placement rules,
         it must also if its node does not satisfy the constraints, or has more tasks of the service than is allowed.
+        Of a scheduled job, the tasks of earlier runs are stale.
         """
+        if self.service.schedule is not None:
+            return task.run != self.run
         stale = self.stale_revisions.get(task.revision_id)
         if stale is not None:
             return stale
@@ -195,7 +214,7 @@ class ServiceContext:
         number, node_id = slot.key
         after_ns = max((each.meta.created_at_ns for each in slot.tasks), default=0)
         task = self.plan.create(
-            revision, number, node_id, desired, message, quick_ends, released, after_ns=after_ns
+            revision, number, node_id, desired, message, quick_ends, released, after_ns=after_ns, run=self.run
         )
         slot.put(task)
         return task
@@ -234,8 +253,8 @@ def fits(revision: Revision, node: Node) -> bool:
 def build_service_context(
     plan: PlanContext, service: Service, tracker: ServiceTracker, tasks: Iterable[Task]
 ) -> ServiceContext:
-    """Sort the tasks of a service into its slots, and those into their order."""
-    revision = plan.revision(service.revision_id)
+    """Sort the tasks of a service into its slots, and those into their order. A run keeps its revision."""
+    revision = plan.revision((running_run(service) or service).revision_id)
     kind = revision.spec.mode.kind
     slots: dict[SlotKey, Slot] = {}
     removing: list[Task] = []

@@ -103,7 +103,9 @@ def is_up(plan: PlanContext, service: Service, condition: DependencyCondition) -
 
 
 def has_slots(plan: PlanContext, revision: Revision) -> bool:
-    """Tell whether a service with this revision is to have any task."""
+    """Tell whether a service with this revision is to have any task now. Nobody waits for a scheduled job."""
+    if revision.spec.schedule is not None:
+        return False
     if revision.spec.mode.kind.everywhere:
         return any(fits(revision, node) for node in plan.draft.all(Node))
     return revision.spec.mode.kind.job or revision.spec.mode.replicas > 0

@@ -46,6 +46,11 @@ class RunningContainer:
         return slot_key(self.task, self.revision)
 
 
+def iteration_of(task: Task, revision: Revision) -> int:
+    """Identify the iteration of a job's task: its run, if the job has a schedule."""
+    return task.run or revision.restart_generation
+
+
 def slot_key(task: Task, revision: Revision) -> SlotKey:
     """Identify a task's slot."""
     everywhere = revision.spec.mode.kind.everywhere
@@ -144,7 +149,7 @@ class ContainerChecker:
             and container.revision.spec.mode.kind.job
             and not self._is_lost(id)
         ):
-            key = container.slot, container.revision.restart_generation
+            key = container.slot, iteration_of(container.task, container.revision)
             other = self.completed.setdefault(key, id)
             if other != id and not self._is_lost(other):
                 raise InvariantViolation(
@@ -214,7 +219,7 @@ class ContainerChecker:
             )
 
     def _check_job(self, container: RunningContainer) -> None:
-        mode, iteration = container.revision.spec.mode, container.revision.restart_generation
+        mode, iteration = container.revision.spec.mode, iteration_of(container.task, container.revision)
         if not mode.kind.job:
             return
         other = self.completed.get((container.slot, iteration), "")
@@ -224,7 +229,7 @@ class ContainerChecker:
             )
         concurrent = 1 + sum(
             other.task.service_id == container.task.service_id
-            and other.revision.restart_generation == iteration
+            and iteration_of(other.task, other.revision) == iteration
             and not self._is_lost(id)
             for id, other in self.running.items()
         )

@@ -65,6 +65,9 @@ def _service_problems(world: "World", tables: Tables, service: Service) -> Itera
     status = service.update_status
     waiting = _pending(revision, tasks)
     yield from _needlessly_pending(world, tables, waiting)
+    if revision.spec.schedule is not None:
+        yield from world.schedules.problems(service, waits_for_nodes=bool(waiting))
+        return
     yield from _slot_problems(tables, service, revision, tasks, running)
     pending = bool(waiting)
     if status.state.in_progress and (pending or _keeps_failing(revision)) and "failure" in status.message:

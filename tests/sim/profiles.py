@@ -68,7 +68,9 @@ _REQUESTS: dict[str, tuple[tuple[int, Request], ...]] = {
         (1, requests.change_label),
     ),
     "automatic": (
-        (6, requests.create),
+        (5, requests.create),
+        (2, requests.create_job),
+        (1, requests.restart),
         (2, requests.change_image),
         (2, requests.fix_image),
         (1, requests.scale),

@@ -42,7 +42,7 @@ from manager.store.tables import Tables
 from manager.store.transaction import Commit, Transaction
 from manager.store.view import BY_SERVICE, BY_TASK
 from tests.sim.checkers import InvariantViolation
-from tests.sim.containers import SlotKey, slot_key
+from tests.sim.containers import SlotKey, iteration_of, slot_key
 
 if TYPE_CHECKING:
     from tests.sim.world import World
@@ -311,7 +311,7 @@ class RolloutChecker:
         mode = revision.spec.mode
         if not mode.kind.job:
             return
-        slot, iteration = slot_key(after, revision), revision.restart_generation
+        slot, iteration = slot_key(after, revision), iteration_of(after, revision)
         if before is None and mode.kind is ServiceModeKind.REPLICATED_JOB:
             total = mode.total_completions or mode.max_concurrent or 1
             if after.slot >= total:

@@ -46,6 +46,7 @@ from tests.sim.manager import Manager
 from tests.sim.network import Network as Net
 from tests.sim.profiles import ORCHESTRATION, WITH_AGENTS, requests_of
 from tests.sim.rollouts import RolloutChecker
+from tests.sim.schedules import ScheduleChecker
 from tests.sim.volumes import VolumeChecker
 
 
@@ -63,7 +64,7 @@ class World:
         self.history, self.containers = History(), ContainerChecker(self)
         self.rollouts, self.acknowledged = RolloutChecker(self), AcknowledgedRequests()
         self.lingering = LingerChecker(self)
-        self.autoscaling = Autoscaling(self)
+        self.autoscaling, self.schedules = Autoscaling(self), ScheduleChecker(self)
         self.volumes = VolumeChecker(self)
         self.registers = [Register() for _ in range(REGISTERS)]
         self.faults = Faults(self)
@@ -254,4 +255,5 @@ class World:
             self.rollouts.committed(commit, tables)
             self.lingering.committed(commit, tables)
             self.autoscaling.committed(commit)
+            self.schedules.committed(commit, tables)
             self.volumes.on_commit(commit)

@@ -66,7 +66,7 @@ def events(
 
     Services, nodes, networks, secrets and configs are created, updated and removed; tasks change their state.
     Tasks with volumes may also be `waiting-for-data`, or have `started-without-data`. The event `autoscale` says
-    that a service has scaled itself, and why.
+    that a service has scaled itself, and why; `run`, that a run of a scheduled job has begun or ended.
     """
     times = ParsedType("time", lambda text: amounts.since_ns(text, time.time_ns()))
     since_ns, until_ns = (times.convert(text, None, None) or 0 for text in (since, until))

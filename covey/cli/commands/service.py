@@ -41,6 +41,9 @@ _LAZY = {
     "timeline": LazyCommand(
         "service_timeline", "Show how long each step took from the request to a running task."
     ),
+    "runs": LazyCommand("service_schedule", "List the next and the last runs of a scheduled job."),
+    "suspend": LazyCommand("service_schedule", "Suspend the schedule of one or more jobs."),
+    "resume": LazyCommand("service_schedule", "Resume the schedule of one or more jobs."),
     "scale": LazyCommand("service_scale", "Change the number of replicas of one or more services."),
     "stop": LazyCommand("service_start_stop", "Stop all tasks of one or more services."),
     "start": LazyCommand("service_start_stop", "Start one or more stopped services."),

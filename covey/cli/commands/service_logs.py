@@ -17,7 +17,7 @@ from covey.model.objects import Task
 from covey.parse import amounts
 
 from ..app import print_warnings, run
-from ..options import ParsedType, example
+from ..options import BoundedInt, ParsedType, example
 from ..show.jsonable import date
 from ..show.log_writer import LogWriter
 from ..show.tasks import ServiceName, service_names, task_name
@@ -39,6 +39,7 @@ from ..show.text import short
     show_default=True,
     help="Number of lines to show from the end of the logs of each task.",
 )
+@click.option("--run", "number", type=BoundedInt(1, 10**18), help="Show only this run of a scheduled job.")
 @click.option("-t", "--timestamps", is_flag=True, help="Print the time of each line.")
 @click.option("--raw", is_flag=True, help="Print the lines without the name of their task.")
 @click.option("--no-resolve", is_flag=True, help="Print ids instead of names.")
@@ -51,6 +52,7 @@ def logs(
     follow: bool,
     since: str | None,
     tail: int,
+    number: int | None,
     timestamps: bool,
     raw: bool,
     no_resolve: bool,
@@ -67,10 +69,26 @@ def logs(
         async with connect(host) as cluster:
             service_id, task_id = await _find(cluster, target)
             sources = await SourceNames.read(cluster, service_id, no_resolve, no_task_ids, no_trunc)
+            of_run = None if number is None else await _tasks_of_run(cluster, service_id, target, number)
             async with aclosing(cluster.logs(wanted, service_id, task_id)) as lines:
-                await _print(lines, sources, timestamps, raw)
+                await _print(lines if of_run is None else _only(lines, of_run), sources, timestamps, raw)
 
     run(work)
+
+
+async def _tasks_of_run(cluster: ClusterClient, service_id: str, name: str, number: int) -> set[str]:
+    tasks = await cluster.tasks(service_id=service_id) if service_id else []
+    if found := {task.id for task in tasks if task.run == number}:
+        return found
+    raise NotFound(
+        f"no tasks of a run {number} of {name} are kept; `covey service runs JOB` lists the last runs"
+    )
+
+
+async def _only(lines: AsyncIterator[LogLine | str], task_ids: set[str]) -> AsyncIterator[LogLine | str]:
+    async for line in lines:
+        if isinstance(line, str) or line.task_id in task_ids:
+            yield line
 
 
 async def _print(

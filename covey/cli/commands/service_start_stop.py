@@ -88,7 +88,7 @@ async def _start_empty(cluster: ClusterClient, target: str, *, detach: bool) -> 
 @detach
 @click.pass_obj
 def restart(host: Host, services: tuple[str, ...], quiet: bool, detach: bool) -> None:
-    """Restart one or more services. Their tasks are replaced a few at a time; a job runs again."""
+    """Restart one or more services. Their tasks are replaced a few at a time; a job runs now."""
 
     async def act(cluster: ClusterClient, name: str) -> WaitTarget:
         detail = await cluster.get_service(name)

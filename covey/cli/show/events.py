@@ -10,6 +10,7 @@ from covey.model.autoscaling import new_scaling
 from covey.model.missing_data import awaited_data, left_data, left_text
 from covey.model.names import node_name
 from covey.model.objects import MissingData, Network, Node, Revision, Service, StoredFile, Task
+from covey.model.schedules import changed_runs
 
 from ..options import enum_text
 from .jsonable import date
@@ -20,7 +21,7 @@ KINDS = ("service", "task", "node", "network", "secret", "config")
 class ClusterEvent(Struct, frozen=True):
     """Something that happened to an object. `action` is create, update or remove; for a task, its new state.
 
-    A task may also be `waiting-for-data`, or have `started-without-data`; a service may `autoscale`.
+    A task may also be `waiting-for-data`, or have `started-without-data`; a service may `autoscale`, and a job `run`.
     """
 
     at_ns: int
@@ -67,6 +68,9 @@ class EventReader:
         match present:
             case Service():
                 self._services[present.id] = present.name
+                for run in changed_runs(before, after) if before is not None and after is not None else ():
+                    told = {"run": str(run.number), "state": enum_text(run.state)}
+                    yield ClusterEvent(at_ns, "service", "run", present.id, present.name, told)
             case Node():
                 self._nodes[present.id] = node_name(present)
                 (self._present_nodes.discard if after is None else self._present_nodes.add)(present.id)

@@ -73,7 +73,8 @@ def what_changed(entry: HistoryEntry) -> list[str]:
         return [*lines, "(the revision before this one is no longer kept)"]
     visible = [change for change in entry.changed if change.path != _FORCE]
     if len(visible) < len(entry.changed) and not revision.restores:
-        lines.append("all tasks replaced (restart, or update --force)")
+        what = "a run was asked for" if revision.spec.schedule else "all tasks replaced"
+        lines.append(f"{what} (restart, or update --force)")
     lines += changes_text(visible)
     return lines or ["(no visible changes)"]
 

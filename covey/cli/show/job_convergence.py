@@ -1,10 +1,13 @@
 """Whether a job is complete. Pure, like `service_convergence` for other services."""
 
+from msgspec.structs import replace
+
 from covey import limits
 from covey.client.views import Progress, ServiceDetail
 from covey.model.missing_data import counted_state
-from covey.model.objects import Task
-from covey.model.states import TaskState
+from covey.model.objects import ScheduleState, Task
+from covey.model.schedules import last_run, run_text
+from covey.model.states import RunState, TaskState
 
 from .convergence import Convergence, SlotProgress, allocation_text, crash_loop_text, error_of, removal_text
 from .tasks import wanted_completions
@@ -27,6 +30,25 @@ def assess_job(progress: Progress) -> Convergence:
         _problem(detail, failed, active, wanted),
         summary=f"job progress: {done} out of {wanted} complete",
         final=not per_node,  # more nodes may be found for a global job
+    )
+
+
+def assess_schedule(progress: Progress, *, after_update: bool) -> Convergence:
+    """Assess a scheduled job. There is nothing to wait for, unless the update has asked for a run."""
+    service = progress.detail.service
+    state, run = service.schedule or ScheduleState(), last_run(service)
+    if after_update and state.requested_by:
+        return Convergence(
+            (), 0, False, removal_text(progress.detail), summary="its run waits for the one before"
+        )
+    if not (after_update and run is not None and run.requested_by and run.revision_id == service.revision_id):
+        return Convergence((), 0, True, "", final=True)
+    own = replace(progress, tasks=tuple(task for task in progress.tasks if task.run == run.number))
+    slots = _slots(own, progress.detail.revision.spec.mode.kind.everywhere)
+    failure = f"{run_text(run)}; `covey service logs --run {run.number} {service.name}` shows its output"
+    failed = run.state not in (RunState.RUNNING, RunState.COMPLETE)
+    return Convergence(
+        slots, len(slots), run.state is RunState.COMPLETE, failure * failed, summary=run_text(run), final=True
     )
 
 

@@ -18,7 +18,7 @@ from .convergence import (
     error_of,
     removal_text,
 )
-from .job_convergence import assess_job
+from .job_convergence import assess_job, assess_schedule
 from .tasks import is_global
 from .text import short
 
@@ -75,6 +75,10 @@ def _assess_held(progress: Progress) -> Convergence:
 
 def _assess_tasks(progress: Progress, goal: ConvergeGoal, revision_before: int) -> Convergence:
     detail = progress.detail
+    if detail.revision.spec.schedule is not None:
+        return assess_schedule(
+            progress, after_update=detail.revision.number != revision_before and goal is ConvergeGoal.UPDATE
+        )
     if detail.revision.spec.mode.kind.job:
         return assess_job(progress)
     update = detail.service.update_status

@@ -9,6 +9,7 @@ from covey.model.jobs import extent
 from covey.model.missing_data import awaited_data, counted_state, waiting_summary
 from covey.model.names import place_name
 from covey.model.objects import Revision, Task
+from covey.model.schedules import last_run, run_text
 from covey.model.specs import PortConfig
 from covey.model.states import HealthState, PublishMode, ServiceModeKind, TaskState, UpdateState
 
@@ -136,7 +137,10 @@ def mode_word(detail: ServiceDetail) -> str:
 def replicas(detail: ServiceDetail) -> str:
     """Return `3/5`, or `2/5 (3/10 completed)` for a job, with notes such as `update paused`."""
     notes = []
-    if detail.revision.spec.mode.kind.job:
+    if (schedule := detail.revision.spec.schedule) is not None:
+        notes.append("suspended" if schedule.suspended else "scheduled")
+        notes += [run_text(run)] if (run := last_run(detail.service)) else []
+    elif detail.revision.spec.mode.kind.job:
         notes.append(f"{detail.completed}/{wanted_completions(detail)} completed")
     if detail.revision.spec.task.placement.max_replicas_per_node:
         notes.append(f"max {detail.revision.spec.task.placement.max_replicas_per_node} per node")

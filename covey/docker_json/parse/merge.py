@@ -30,6 +30,8 @@ def three_way_merge(current: T, base: T, wanted: T) -> T:
     """
     if wanted == base:
         return current
+    if base is None and isinstance(wanted, msgspec.Struct):  # the client has not seen what is there
+        base = type(wanted)()
     if isinstance(wanted, msgspec.Struct) and type(current) is type(base) is type(wanted):
         if getattr(wanted, "kind", None) != getattr(current, "kind", None):
             return wanted  # its other fields mean something else now

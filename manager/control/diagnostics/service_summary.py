@@ -48,6 +48,8 @@ def _counts(service: Service, revision: Revision, wanted: Sequence[Task], comple
     if service.stopped:
         left = f"; {len(wanted)} tasks still have to stop" if wanted else ""
         return f"{name} is stopped, and keeps its settings{left}"
+    if revision.spec.schedule is not None:
+        return f"{name} is a scheduled job, and {running} of its tasks run now"
     if mode.kind.job:
         total = f" of {extent(mode)[0]}" if not mode.kind.everywhere else ""
         return f"{completed}{total} tasks of job {name} have completed, {running} run"

@@ -144,12 +144,14 @@ def roll_services(
 ) -> Iterator[str]:
     """Update the services that use an older version, except those with the ids `without`. Returns their names.
 
-    Jobs and one-off tasks keep theirs: every revision of a job runs it anew.
+    One-off tasks keep theirs, and so do jobs without a schedule: every revision runs them anew.
     """
     newest = file.versions[-1].number
     for service in list(draft.all(Service)):
         current = current_revision(draft, service)
-        keeps = current.spec.mode.kind.job or current.spec.one_off is not None
+        keeps = (
+            current.spec.mode.kind.job and current.spec.schedule is None
+        ) or current.spec.one_off is not None
         if service.pending_delete or service.id in without or keeps:
             continue
         spec = _with_version(current.spec, file.id, newest)

@@ -95,7 +95,8 @@ def update_service(
 ) -> None:
     """Give a service a new spec, as a new revision. If nothing has changed, resume a paused update instead.
 
-    `force` replaces all tasks, even if nothing has changed. `docker_wording` comes with the updates of Docker's clients.
+    `force` replaces all tasks, even if nothing has changed, and runs a scheduled job now. `docker_wording` comes with
+    the updates of Docker's clients.
     """
     service = _get_unchanged(draft, service_id, version)
     current = current_revision(draft, service)
@@ -112,7 +113,10 @@ def update_service(
     refer_to_image(draft, spec)
     revision = next_revision(service, current, spec, rng, author=author)
     draft.put(_with_wording(draft, revision, docker_wording))
-    draft.put(adopt(after_update(draft, service, current.spec, spec), current, revision))
+    service = adopt(after_update(draft, service, current.spec, spec), current, revision)
+    if service.schedule is not None and spec.task.force_update > current.spec.task.force_update:
+        service = replace(service, schedule=replace(service.schedule, requested_by=author or "somebody"))
+    draft.put(service)
 
 
 def _updated_to_same(service: Service) -> Service:

@@ -62,6 +62,7 @@ services:
     image: job:1
     security_opt: [seccomp=unconfined]
     network_mode: host
+    x-schedule: "@daily zone=UTC overlap=wait"
     deploy: {mode: replicated-job}
   scaled:
     image: web:1

@@ -31,6 +31,7 @@ from covey.model.specs import (
     RegistryAuth,
     ResourceRequirements,
     Resources,
+    Schedule,
     ServiceMode,
     ServiceSpec,
     SpreadPreference,
@@ -466,6 +467,7 @@ BAD: dict[str, object] = {
     "task.placement.max_replicas_per_node": -1,
     "task.placement.data_wait_ns": -1,
     **{f"autoscale.{name}": -1 for name in Autoscale.__struct_fields__},
+    **{f"schedule.{name}": None for name in Schedule.__struct_fields__},  # of jobs: test_schedule_settings.py
     "endpoint.linger_ns": 3601 * 10**9,
     "task.placement.platforms[].os": "a b",
     "task.placement.platforms[].architecture": "a b",

@@ -1,0 +1,63 @@
+"""The instants of a schedule. Pure, but for the host's files of time zones."""
+
+from datetime import UTC, datetime, tzinfo
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from cronsim import CronSim, CronSimError
+
+from covey.errors import InvalidArgument
+
+from .specs import Schedule
+
+_SECOND_NS = 1_000_000_000
+_NICKNAMES = {
+    "@hourly": "0 * * * *",
+    "@daily": "0 0 * * *",
+    "@midnight": "0 0 * * *",
+    "@weekly": "0 0 * * 0",
+    "@monthly": "0 0 1 * *",
+    "@yearly": "0 0 1 1 *",
+    "@annually": "0 0 1 1 *",
+}
+_REMEDY = "write minute, hour, day, month and weekday, such as '30 2 * * *', or @hourly, @daily, @weekly or @monthly"
+
+
+def next_instant_ns(schedule: Schedule, after_ns: int) -> int:
+    """Return the first instant after a time. Raises `InvalidArgument` if the schedule has none, or cannot be read.
+
+    As with Debian's cron, a time of day that the clock skips is due when it has been skipped, and one that comes twice
+    is due once. In the hour that comes twice, cronsim may begin with the past.
+    """
+    after_s = after_ns // _SECOND_NS
+    start = datetime.fromtimestamp(after_s, _zone(schedule.zone))
+    try:
+        for instant in CronSim(_NICKNAMES.get(schedule.cron, schedule.cron).replace("?", "*"), start):
+            if instant.timestamp() > after_s:
+                return int(instant.timestamp()) * _SECOND_NS
+    except CronSimError as error:
+        why = "no month of it has that day" if str(error) == "Bad day-of-month" else str(error).lower()
+        raise InvalidArgument(f"schedule: {schedule.cron!r} cannot be used ({why}); {_REMEDY}") from None
+    raise InvalidArgument(f"schedule: {schedule.cron!r} is never due; {_REMEDY}")
+
+
+def local_text(schedule: Schedule, at_ns: int) -> str:
+    """Format a time in the zone of a schedule, or in UTC if this host does not know that."""
+    try:
+        zone = _zone(schedule.zone)
+    except InvalidArgument:
+        zone = _zone("")
+    return f"{datetime.fromtimestamp(at_ns // _SECOND_NS, zone):%Y-%m-%d %H:%M:%S %Z}"
+
+
+def _zone(name: str) -> tzinfo:
+    if name in ("", "UTC"):
+        return UTC
+    try:
+        if name[0].isupper():  # `localtime` is another zone on each manager
+            return ZoneInfo(name)
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        pass
+    raise InvalidArgument(
+        f"schedule: the time zone {name!r} is not known; use a name such as Europe/Berlin or UTC, and install the "
+        "package tzdata on all managers"
+    )

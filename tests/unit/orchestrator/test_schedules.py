@@ -1,0 +1,257 @@
+"""Scheduled jobs, with the real planners."""
+
+from datetime import UTC, datetime
+
+import pytest
+from msgspec.structs import replace
+
+from covey import limits
+from covey.model.objects import JobRun, Revision
+from covey.model.service_counts import count_tasks
+from covey.model.specs import ContainerSpec, Dependency, ServiceMode, ServiceSpec, TaskSpec
+from covey.model.states import DependencyCondition, ServiceModeKind, TaskState
+from covey.parse.schedule import schedule
+from manager.control.services import changes
+from manager.store.view import BY_SERVICE
+from tests.support.planner_cluster import PlannerCluster
+
+S = 10**9
+EACH_MINUTE = "* * * * *"
+
+
+def job(
+    times: str, image: str = "job:1", kind: ServiceModeKind = ServiceModeKind.REPLICATED_JOB
+) -> ServiceSpec:
+    return ServiceSpec(
+        "job", task=TaskSpec(ContainerSpec(image=image)), mode=ServiceMode(kind), schedule=schedule(times)
+    )
+
+
+class Scheduled(PlannerCluster):
+    """The time of day is `set_clock`'s, and goes on with the monotonic clock."""
+
+    offset_ns = 0
+
+    def __init__(self, spec: ServiceSpec, at: str = "2030-01-01T00:00:10+00:00") -> None:
+        super().__init__()
+        self.set_clock(at)
+        self.node("a")
+        self.node("b")
+        self.id = self.create(spec)
+        self.run(1)
+
+    def now_ns(self) -> int:
+        return super().now_ns() + self.offset_ns
+
+    def set_clock(self, at: str) -> None:
+        self.offset_ns = int(datetime.fromisoformat(at).timestamp()) * S - super().now_ns()
+
+    def go(self, seconds: float, step_ms: int = 1_000) -> list[str]:
+        """Return the states of all runs, oldest first."""
+        self.run(seconds, step_ms)
+        return [run.state.name.lower() for run in self.runs]
+
+    @property
+    def runs(self) -> tuple[JobRun, ...]:
+        return self.service(self.id).schedule.runs
+
+    def change(self, spec: ServiceSpec, force: bool = False) -> None:
+        version = self.service(self.id).meta.version
+        self.write(
+            lambda draft: changes.update_service(
+                draft, self.id, version, spec, self.rng, force=force, author="anna"
+            )
+        )
+
+    def suspend(self, suspended: bool) -> None:
+        spec = self.revision(self.id).spec
+        self.change(replace(spec, schedule=replace(spec.schedule, suspended=suspended)))
+
+    def due(self) -> list[str]:
+        return [f"{datetime.fromtimestamp(run.due_ns // S, UTC):%d %H:%M}" for run in self.runs]
+
+
+@pytest.mark.parametrize(
+    ("kind", "tasks"), [(ServiceModeKind.REPLICATED_JOB, 1), (ServiceModeKind.GLOBAL_JOB, 2)]
+)
+def test_it_runs_at_its_times_and_makes_no_revisions(kind: ServiceModeKind, tasks: int) -> None:
+    cluster = Scheduled(job(EACH_MINUTE, kind=kind))
+    assert cluster.go(45) == cluster.tasks(cluster.id) == []
+    assert cluster.go(75) == ["complete", "complete"]
+    assert cluster.due() == ["01 00:01", "01 00:02"]
+    assert sorted(task.run for task in cluster.tasks(cluster.id)) == [1] * tasks + [2] * tasks
+    assert count_tasks(cluster.revision(cluster.id), cluster.tasks(cluster.id), {}) == (0, 0, tasks)
+    cluster.node("late")
+    cluster.go(10)
+    assert len(cluster.tasks(cluster.id)) == 2 * tasks
+    assert len(cluster.tables.find(Revision, BY_SERVICE, cluster.id)) == 1
+
+
+def test_the_history_is_bounded() -> None:
+    cluster = Scheduled(job(EACH_MINUTE))
+    assert len(cluster.go(20 * 60, 5_000)) == limits.job_runs_kept
+    assert cluster.runs[-1].number == 20
+    assert limits.task_history_per_slot <= len(cluster.tasks(cluster.id)) < 20
+
+
+def test_updates_and_rollbacks_start_no_run_and_a_run_keeps_its_revision() -> None:
+    cluster = Scheduled(job(EACH_MINUTE))
+    cluster.change(job(EACH_MINUTE, "job:2"))
+    cluster.roll_back(cluster.id)
+    assert cluster.go(40) == []
+    cluster.finishes = lambda task: False
+    assert cluster.go(15) == ["running"]
+    (first,) = cluster.running(cluster.id)
+    cluster.change(job(EACH_MINUTE, "job:3"))
+    cluster.go(5)
+    assert cluster.running(cluster.id) == [first]
+    cluster.report(first, TaskState.FAILED)
+    cluster.go(10)
+    assert [task.revision_id for task in cluster.running(cluster.id)] == [first.revision_id]
+    cluster.finishes = lambda task: True
+    assert cluster.go(55) == ["complete", "complete"]
+    assert cluster.runs[-1].revision_id == cluster.service(cluster.id).revision_id
+
+
+def test_a_deploy_at_the_very_instant_gives_one_run_of_one_version() -> None:
+    cluster = Scheduled(job(EACH_MINUTE))
+    cluster.go(48)
+    cluster.interfere = lambda: cluster.change(job(EACH_MINUTE, "job:2"))
+    assert cluster.go(15) == ["complete"]
+    assert cluster.refusals
+    assert [task.revision_id for task in cluster.tasks(cluster.id)] == [
+        cluster.service(cluster.id).revision_id
+    ]
+
+
+@pytest.mark.parametrize(
+    ("overlap", "meanwhile", "afterwards", "skipped"),
+    [
+        ("skip", ["running"], ["complete"], 2),
+        ("wait", ["running"], ["complete", "complete"], 0),
+        ("replace", ["replaced", "replaced", "running"], ["replaced", "replaced", "complete"], 0),
+    ],
+)
+def test_overlap(overlap: str, meanwhile: list[str], afterwards: list[str], skipped: int) -> None:
+    cluster = Scheduled(job(f"{EACH_MINUTE} overlap={overlap}"))
+    cluster.finishes = lambda task: False
+    assert cluster.go(185) == meanwhile
+    assert len(cluster.running(cluster.id)) == 1
+    cluster.finishes = lambda task: True
+    assert cluster.go(20) == afterwards
+    assert cluster.runs[0].skipped == skipped
+
+
+def test_a_failing_run_ends_and_the_next_one_has_all_its_attempts() -> None:
+    cluster = Scheduled(job(EACH_MINUTE))
+    cluster.fails = lambda task: TaskState.FAILED
+    assert cluster.go(160) == ["failed", "failed"]
+    attempts = limits.scheduled_restarts + 1
+    assert sorted(task.run for task in cluster.tasks(cluster.id)) == [1] * attempts + [2] * attempts
+
+
+def test_new_leaders_and_clocks_that_are_set_back_repeat_no_instant() -> None:
+    cluster = Scheduled(job(EACH_MINUTE))
+    for _ in range(60):
+        cluster.new_leader()
+        cluster.go(1)
+    cluster.set_clock("2030-01-01T00:00:30+00:00")
+    cluster.new_leader()
+    cluster.change(job("*/1 * * * *"))
+    cluster.go(110)
+    assert cluster.due() == ["01 00:01", "01 00:02"]
+
+
+def test_one_run_makes_up_for_a_night_of_missed_ones() -> None:
+    cluster = Scheduled(job(EACH_MINUTE))
+    cluster.set_clock("2030-01-01T09:00:10+00:00")
+    assert cluster.go(40) == ["complete"]
+    cluster.go(20)
+    assert cluster.due() == ["01 00:01", "01 09:01"]
+
+
+def test_a_clock_that_was_years_ahead_does_not_end_the_schedule() -> None:
+    cluster = Scheduled(job(EACH_MINUTE))
+    cluster.set_clock("2040-01-01T00:00:10+00:00")
+    assert cluster.go(30) == ["complete"]
+    cluster.set_clock("2030-01-01T00:01:10+00:00")
+    assert cluster.go(70) == ["complete", "complete"]
+
+
+@pytest.mark.parametrize(
+    ("times", "since", "due"),
+    [
+        ("30 2 * * *", "2030-03-31T00:00:10+00:00", ["31 01:00"]),
+        ("30 2 * * *", "2030-10-27T00:00:10+00:00", ["27 00:30"]),
+        ("30 * * * *", "2030-10-27T00:00:10+00:00", ["27 00:30", "27 01:30", "27 02:30"]),
+        ("30 2 * * *", "2030-10-27T01:10:00+00:00", []),  # the second 02:10, which is after the first 02:30
+    ],
+)
+def test_changes_of_the_clock_in_spring_and_autumn(times: str, since: str, due: list[str]) -> None:
+    cluster = Scheduled(job(f"{times} zone=Europe/Berlin"), since)
+    for _ in range(17):
+        cluster.new_leader()
+        cluster.go(600, 60_000)
+    assert cluster.due() == due
+
+
+def test_a_suspended_job_finishes_its_run_and_makes_up_for_nothing() -> None:
+    cluster = Scheduled(job(EACH_MINUTE))
+    cluster.finishes = lambda task: False
+    cluster.go(60)
+    cluster.change(job(EACH_MINUTE, "job:2"))
+    cluster.suspend(True)
+    cluster.roll_back(cluster.id)
+    assert cluster.revision(cluster.id).spec.task.container.image == "job:1"
+    cluster.finishes = lambda task: True
+    assert cluster.go(180) == ["complete"]
+    cluster.suspend(False)
+    assert cluster.go(30) == ["complete"]
+    assert cluster.go(40) == ["complete", "complete"]
+
+
+def test_stopping_the_service_ends_its_run() -> None:
+    cluster = Scheduled(job(EACH_MINUTE))
+    cluster.finishes = lambda task: False
+    cluster.go(60)
+    cluster.stop(cluster.id)
+    assert cluster.go(120) == ["stopped"]
+    cluster.stop(cluster.id, stopped=False)
+    assert (cluster.go(30), cluster.live(cluster.id)) == (["stopped"], [])
+    assert cluster.go(30) == ["stopped", "running"]
+
+
+def test_a_run_that_is_asked_for_waits_for_the_one_before() -> None:
+    cluster = Scheduled(job("@yearly"))
+    cluster.finishes = lambda task: False
+    for _ in range(2):
+        cluster.change(cluster.revision(cluster.id).spec, force=True)
+        assert cluster.go(10) == ["running"]
+    cluster.finishes = lambda task: True
+    assert cluster.go(20) == ["complete", "complete"]
+    assert [(run.requested_by, run.due_ns, run.skipped) for run in cluster.runs] == [("anna", 0, 0)] * 2
+
+
+def test_a_schedule_is_added_and_removed() -> None:
+    cluster = Scheduled(job("none"))
+    cluster.run(10)
+    cluster.change(job(EACH_MINUTE))
+    assert cluster.go(55) == ["complete"]
+    cluster.change(job("none"))
+    cluster.run(120, 1_000)
+    assert cluster.service(cluster.id).schedule is None
+    assert sorted(task.run for task in cluster.tasks(cluster.id)) == [0, 0, 1]
+
+
+def test_nobody_waits_for_a_scheduled_job() -> None:
+    cluster = Scheduled(job("@yearly"))
+    needs = Dependency("job", DependencyCondition.SERVICE_COMPLETED_SUCCESSFULLY)
+    web = cluster.create(ServiceSpec("web", task=TaskSpec(ContainerSpec(image="web:1")), depends_on=(needs,)))
+    cluster.go(10)
+    assert cluster.running(web)
+
+
+def test_a_leader_that_lacks_the_zone_says_so_and_runs_nothing() -> None:
+    cluster = Scheduled(job(f"{EACH_MINUTE} zone=Mars/Olympus"))
+    assert cluster.go(120) == []
+    assert "install the package tzdata" in cluster.service(cluster.id).schedule.error
