@@ -28,10 +28,11 @@ COMMANDS_HERE = {
 """Commands of the same meaning."""
 
 OF_CONTAINERS = {
+    **{name: name for name in "attach commit cp create diff exec export inspect kill logs pause".split()},
     **{
-        name: name for name in "attach commit cp create diff exec export inspect kill logs pause port".split()
+        name: name
+        for name in "port ps rename restart rm run start stats stop top unpause update wait".split()
     },
-    **{name: name for name in "ps rename restart rm run start stats stop top unpause update wait".split()},
     "ls": "ps",
     "list": "ps",
     "remove": "rm",

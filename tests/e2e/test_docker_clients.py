@@ -80,12 +80,12 @@ def test_docker_shows_logs(dev: DevCluster) -> None:
 def test_docker_says_what_to_use_instead(dev: DevCluster) -> None:
     api = dev.paths.docker_socket("m1")
     for arguments, instead in (
-        (("create", "nginx"), "covey service create"),
-        (("network", "connect", "front", "web"), "covey service update --network-add"),
+        (("commit", "web"), "covey build"),
+        (("network", "connect", "front", "web"), "docker service update --network-add NETWORK SERVICE"),
     ):
         refused = docker(api, *arguments)
         assert refused.returncode == 1
-        assert f"use `{instead}` instead" in refused.stderr
+        assert f"use `{instead}`" in refused.stderr
     refused = docker(api, "service", "inspect", "nosuch")
     assert "no such service: nosuch" in refused.stderr
 

@@ -81,7 +81,7 @@ def test_the_docker_command_on_a_worker(talk: DevCluster) -> None:
     assert "No such container" in docker(api, "logs", other).stderr
     on(talk, "w1")
     for command in (("run", "x"), ("create", "x")):
-        assert "covey service create" in docker(api, *command).stderr
+        assert "use `covey run --constraint" in docker(api, *command).stderr
 
 
 @pytest.mark.parametrize("node", ["m1", "w1"])

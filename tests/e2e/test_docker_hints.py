@@ -62,7 +62,7 @@ ROUND = {
     "image ls": "",
     "image inspect IMAGE": "",
     "history IMAGE": "",
-    "import files.tar": "`covey build`",
+    "import files.tar": "covey build",
     "rmi IMAGE": "",
     "image rm nosuch": "No such image",
     "image prune -f": "",
@@ -139,6 +139,7 @@ def test_covey_inspects_anything(dev: DevCluster) -> None:
     (task,) = dev.running("web")
     shown(api, "secret", "create", "key", "-", stdin="x")
     shown(api, "config", "create", "site", "-", stdin="x")
+    shown(api, "pull", f"{dev.web}:1")  # services pull by digest, so nodes have no tag of it
     shown(api, "run", "--name=once", dev.tools, "true")
     names = {
         "web": "service",

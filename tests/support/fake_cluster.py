@@ -39,6 +39,7 @@ from covey.wire.services import ControlService, NodeDaemonService
 from manager.api.audit.cluster_audit_server import ClusterAuditServer
 from manager.api.autolock.key_reporter import KeyReporter
 from manager.api.autolock.unlock_key_server import UnlockKeyServer
+from manager.api.autoscaling_server import autoscaling_bindings
 from manager.api.backup import open_archive
 from manager.api.backup.backup_server import BackupServer
 from manager.api.feed.feed_server import FeedServer
@@ -47,6 +48,8 @@ from manager.api.remote_access.remote_access_server import RemoteAccessServer
 from manager.api.root_rotation.rotation_server import RotationServer
 from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer
+from manager.control.one_offs.one_off_server import OneOffServer
+from manager.control.services.spec_checker import SpecChecker
 from manager.dispatcher.applied_versions import AppliedVersions
 from manager.leader.planning_loop import lead
 from manager.store.draft import Draft
@@ -133,8 +136,13 @@ class FakeCluster:
             ),
         )
         feed = self._feed = FeedServer(store)
+        specs = SpecChecker(store, self._resolve, lambda _level, _what: None)
         people = [
             *control.bindings(),
+            *OneOffServer(
+                store, Random(6), specs, "m1".ljust(25, "0"), lambda _level, _what: None
+            ).bindings(),
+            *autoscaling_bindings(lambda _service: ()),
             *feed.bindings(),
             *FileServer(store, Random(5), lambda _level, _what: None, "m1".ljust(25, "0")).bindings(),
             *BackupServer(store).bindings(),

@@ -128,8 +128,7 @@ def _text(ctx: click.Context, kind: str, name: str, readable: bool, form: str | 
     group = root.command.find_command(root, kind)
     assert isinstance(group, click.Group)
     command = group.get_command(ctx, "inspect")
-    if command is None:
-        raise NotFound(name)
+    assert command is not None
     with (
         command.make_context("inspect", ["--", name], parent=ctx) as own,
         redirect_stdout(io.StringIO()) as text,
