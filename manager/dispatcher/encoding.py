@@ -8,7 +8,6 @@ are encoded once, too.
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from functools import cache
 
 from google.protobuf.message import Message
 
@@ -80,16 +79,22 @@ class Encoder:
             )
         parts = (
             head.SerializeToString(),
-            self._rows(_tag(type(head), "endpoints"), message.endpoints, tables_pb2.EndpointRow),
-            self._rows(_tag(type(head), "services"), message.services, tables_pb2.ServiceRow),
-            self._rows(_tag(type(head), "peers"), message.peers, tables_pb2.PeerRow),
+            self._rows(type(head), "endpoints", message.endpoints, tables_pb2.EndpointRow),
+            self._rows(type(head), "services", message.services, tables_pb2.ServiceRow),
+            self._rows(type(head), "peers", message.peers, tables_pb2.PeerRow),
         )
         return _field(ManagerMessage, name, b"".join(parts))
 
-    def _rows(self, tag: bytes, rows: Sequence[_Row], message_type: type[Message]) -> bytes:
+    def _rows(
+        self, owner: type[Message], name: str, rows: Sequence[_Row], message_type: type[Message]
+    ) -> bytes:
         """Encode a repeated field."""
+        if not rows:
+            return b""
         known = self.rows.get
-        return tag.join([b"", *[known(id(row)) or self._row(row, message_type) for row in rows]])
+        return _tag(owner, name).join(
+            [b"", *[known(id(row)) or self._row(row, message_type) for row in rows]]
+        )
 
     def _row(self, row: _Row, message_type: type[Message]) -> bytes:
         encoded = to_message(row, message_type).SerializeToString()
@@ -107,7 +112,6 @@ def _field(owner: type[Message], name: str, encoded: bytes) -> bytes:
     return _tag(owner, name) + _varint(len(encoded)) + encoded
 
 
-@cache
 def _tag(owner: type[Message], name: str) -> bytes:
     return _varint(owner.DESCRIPTOR.fields_by_name[name].number << 3 | _LENGTH_DELIMITED)
 

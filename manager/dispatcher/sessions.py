@@ -190,7 +190,8 @@ class Sessions:
                 return self._send_membership(self.by_node)
             case StatusesWritten(acknowledged):
                 return [self._acknowledge(id, to) for id, to in acknowledged if id in self.sessions]
-            case LoopLagged():
+            case LoopLagged(lag_ms):
+                self.delivery.lagged(lag_ms)
                 self.liveness.step(event)
                 return ()
             case BacklogChanged(session_id, is_backlogged):

@@ -170,6 +170,11 @@ class TableDelivery:
         session.outdated_tables.clear()
         return effects
 
+    def lagged(self, lag_ms: int) -> None:
+        """Take note that the leader was overloaded: that time earns no turns."""
+        ration = self._turn_ration
+        ration.left -= ration.per_s * lag_ms / 1000
+
     def take_due(self, now_ms: int) -> list[SendUpdate]:
         """Send what is urgent, and then to as many sessions as have a turn."""
         effects = list[SendUpdate]()

@@ -95,6 +95,15 @@ def test_in_a_small_cluster_each_change_is_sent_and_confirmed_at_once() -> None:
         assert cluster.is_settled()
 
 
+def test_a_leader_that_lags_for_long_lets_changes_merge() -> None:
+    agent = OneAgent()
+    agent.add("e2")
+    agent.feed(events.LoopLagged(1_125))
+    assert agent.add("e3") == []
+    (delta,) = agent.add("e4")
+    assert [row.endpoint_id for row in delta.endpoints] == ["e3", "e4"]
+
+
 @pytest.mark.parametrize(("state", "per_s"), [(EndpointState.ACTIVE, 40), (EndpointState.DRAINING, 100)])
 def test_changes_merge_when_there_are_more_than_the_leader_may_send(
     state: EndpointState, per_s: int, monkeypatch: pytest.MonkeyPatch
