@@ -71,6 +71,7 @@ LINGERING = _feature(Task, "lingers", "tasks that linger")
 DOCKER_SETTINGS = _feature(ClusterSpec, "docker", "settings of the cluster that have no effect")
 DOCKER_WORDING = _feature(Revision, "docker_wording", "how Docker's clients wrote a spec")
 ONE_OFFS = _feature(Service, "unstarted", "one-off tasks")
+COMPOSE = Feature(3, "covey compose")
 VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volumes")
 CLUSTER_IMAGES = Feature(KINDS_SINCE[ClusterImage], "images that the cluster keeps")
 

@@ -6,6 +6,7 @@ from .containers import ContainerOperations
 from .exec_operations import ExecOperations
 from .image_operations import ImageOperations
 from .node_parts import NodeParts
+from .path_operations import PathOperations
 from .port_operations import PortOperations
 from .received_call import Operations
 from .usage_operations import UsageOperations
@@ -20,6 +21,7 @@ def all_operations(node: NodeParts) -> Operations:
         **ContainerOperations(node).operations(),
         **ImageOperations(node).operations(),
         **ExecOperations(node).operations(),
+        **PathOperations().operations(),
         **PortOperations(node).operations(),
         **UsageOperations(node).operations(),
         **VolumeOperations(node).operations(),

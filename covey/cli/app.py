@@ -50,6 +50,7 @@ _COMMANDS = {
     "start": LazyCommand("one_offs", "Run one-off tasks again that have ended."),
     "rm": LazyCommand("one_offs", "Remove one-off tasks, with their containers and logs."),
     "container": LazyCommand("one_offs", "Manage one-off tasks by Docker's long names for the commands."),
+    "compose": LazyCommand("compose", "Run the Compose project of this folder as a stack."),
     "exec": LazyCommand("containers", "Run a command in the container of a task."),
     "attach": LazyCommand("containers", "Show what a container writes from now on."),
     "top": LazyCommand("containers", "List the processes in a container."),

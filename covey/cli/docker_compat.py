@@ -8,6 +8,7 @@ from contextlib import contextmanager
 
 import click
 
+from .compose_words import COMPOSE_FLAGS, COMPOSE_INSTEAD
 from .docker_words import COMMANDS_HERE, FLAGS, INSTEAD, OF_CONTAINERS
 
 _ALSO = {"list": "ls", "remove": "rm", "up": "deploy", "down": "rm"}
@@ -21,8 +22,8 @@ class DockerCompatGroup(click.Group):
         """Find a command by its name, or by Docker's alias for it. For others of Docker, say what to use instead."""
         command = self.find_command(ctx, cmd_name) or self.find_command(ctx, _ALSO.get(cmd_name, ""))
         typed = f"{ctx.info_name} {cmd_name}" if ctx.parent else cmd_name
-        if command is None and typed in INSTEAD:
-            raise click.UsageError(f"There is no `covey {typed}`: {INSTEAD[typed]}.", ctx)
+        if command is None and (instead := INSTEAD.get(typed) or COMPOSE_INSTEAD.get(typed)):
+            raise click.UsageError(f"There is no `covey {typed}`: {instead}.", ctx)
         return command
 
     def find_command(self, ctx: click.Context, name: str) -> click.Command | None:
@@ -36,7 +37,8 @@ class DockerCompatGroup(click.Group):
         name, command, rest = super().resolve_command(ctx, args)
         if command is None or isinstance(command, click.Group | OneOffCommand):
             return name, command, rest
-        return name, command, normalized(command, rest, name if name in FLAGS else self.name or "")
+        group = name if name in FLAGS and self.name != "compose" else self.name or ""
+        return name, command, normalized(command, rest, group)
 
 
 class OneOffCommand(click.Command):
@@ -44,8 +46,9 @@ class OneOffCommand(click.Command):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Read the arguments, in Docker's spelling too."""
+        group = "compose" if ctx.parent and ctx.parent.command.name == "compose" else "run"
         with _usage_errors_of_run():
-            return super().parse_args(ctx, args if ctx.resilient_parsing else normalized(self, args, "run"))
+            return super().parse_args(ctx, args if ctx.resilient_parsing else normalized(self, args, group))
 
     def invoke(self, ctx: click.Context) -> object:
         """Run the command."""
@@ -116,7 +119,7 @@ def normalized(command: click.Command, arguments: Sequence[str], group: str = ""
 
 def _is_ignored(group: str, flag: str, value: str | None, rest: list[str]) -> bool:
     """Return whether a flag of Docker changes nothing here, and take its value from `rest`. Refuse others of Docker."""
-    known = FLAGS.get(group, {})
+    known = COMPOSE_FLAGS if group == "compose" else FLAGS.get(group, {})
     found = known.get(flag) or known.get(flag.removesuffix("-add").removesuffix("-rm"))
     if found is None:
         return False

@@ -46,7 +46,6 @@ _IMPORT = "write a Dockerfile with the lines FROM scratch and ADD ARCHIVE /, and
 
 INSTEAD = {
     "swarm": "use covey init, join, leave, join-token and cluster",
-    "compose": "use covey stack deploy --compose-file FILE NAME, which reads the same files",
     "network connect": "use covey service update --network-add NETWORK SERVICE",
     "network disconnect": "use covey service update --network-rm NETWORK SERVICE",
     "volume update": "a volume keeps its options; copy its files to a new one with covey volume backup and restore",

@@ -115,6 +115,17 @@ def example(*lines: str) -> str:
     )
 
 
+def several(*options: Callable[[Any], Any]) -> Callable[[F], F]:
+    """Join options to one decorator, for commands that share them."""
+
+    def add(command: F) -> F:
+        for option in reversed(options):
+            command = option(command)
+        return command
+
+    return add
+
+
 def filters(
     known: str, *, short: bool = True, all_values: bool = False, **values: Iterable[str]
 ) -> Callable[[F], F]:

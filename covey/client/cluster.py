@@ -19,7 +19,7 @@ from covey.model.objects import (
     VolumeLocation,
 )
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, RegistryAuth, ServiceSpec, StoredFileSpec
-from covey.model.stacks import StackSpecs
+from covey.model.stacks import StackMaker, StackSpecs
 from covey.model.states import ClientRole, FileKind, NodeRole
 from covey.model.volume_moves import PlannedMove
 from covey.v1 import control_pb2 as pb
@@ -437,10 +437,7 @@ class ClusterClient:
         prune: bool = False,
         plan: bool = False,
     ) -> StackDeployment:
-        """Create and update everything that belongs to a stack. Returns what was done.
-
-        `prune` removes its other services. With `plan`, nothing changes.
-        """
+        """Create and update all that belongs to a stack. `prune` removes its other services; `plan` changes nothing."""
         request = pb.DeployStackRequest(
             name=name,
             networks=[to_message(spec, specs_pb2.NetworkSpec) for spec in specs.networks],
@@ -448,6 +445,8 @@ class ClusterClient:
             services=[to_message(spec, specs_pb2.ServiceSpec) for spec in specs.services],
             resolve_images=pb.ResolveImages.Name(resolve_images),
             prune=prune,
+            by_compose=specs.maker is StackMaker.COMPOSE,
+            take_over=specs.takes_over,
             plan=plan,
         )
         answer = await self._change(ControlService.deploy_stack, request)

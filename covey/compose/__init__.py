@@ -14,6 +14,8 @@ text → `tree` (YAML with places) → `variables` (from `variable_sources`) →
 files) → `read_service` and its neighbours (`stack`, the typed form) → `merge` → `check` → `grants` → `convert` (specs as
 `docker stack deploy` would create them), or `write` (a stack file again).
 
+For `covey compose`, `project` finds the files, and `load_project` reads them by Compose's rules where these differ.
+
 Nothing here talks to a cluster, and only `files` reads files.
 
 What Docker accepts gives the same services, networks, secrets and configs, except that Covey honours what it has:
@@ -32,13 +34,19 @@ and `x-` everywhere.
 from .convert import check_convertible, convert
 from .files import read_file
 from .grants import needed_grants
-from .load import LoadedStack, load_stack
+from .load import LoadedStack, load_project, load_stack, project_name
 from .problems import Place, Problem, StackError
+from .project import Project, ProjectOptions, find_project
 from .stack import Stack
 from .write import write_stack
 
 __all__ = [
     "load_stack",
+    "find_project",
+    "load_project",
+    "project_name",
+    "Project",
+    "ProjectOptions",
     "convert",
     "check_convertible",
     "needed_grants",

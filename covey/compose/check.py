@@ -12,6 +12,7 @@ from covey.model.log_limits import log_limits
 from covey.model.names import is_alias, name_fault
 from covey.model.specs import LogConfig, NetworkSpec, PortConfig, ServiceSpec
 from covey.model.states import Protocol, PublishMode
+from covey.model.volumes import options_fault
 from covey.parse.labelled_options import LabelledOption
 
 from .problems import Path, Problems
@@ -114,6 +115,9 @@ def _check_drivers(stack: Stack, problems: Problems) -> None:
         if name in volumes and volume.driver not in ("", "local"):
             remedy = "use local, whose driver_opts can mount NFS"
             _error(problems, ("volumes", name, "driver"), f"{volume.driver!r} is not supported; {remedy}")
+        elif name in volumes and (fault := options_fault(volume.driver_opts)):
+            path = ("volumes", name, "driver_opts")
+            problems.error(problems.place_of((*path, fault[0])), path, f"{fault[0]!r} {fault[1]}")
 
 
 def _check_restart(service: ComposeService, path: Path, problems: Problems) -> None:

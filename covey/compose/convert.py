@@ -34,6 +34,7 @@ from .container_specs import container_spec, full_name, number_or
 from .files import ReadFile
 from .grants import needed_grants, with_grants
 from .load import LoadedStack
+from .manager_checks import check_as_managers
 from .problems import Path, Problems
 from .read_build import built_image_name
 from .stack import (
@@ -68,6 +69,7 @@ def convert(loaded: LoadedStack, name: str, read: ReadFile, grants: Collection[s
     services, networks = _specs(stack, name)
     check_spec_names(services, networks, problems)
     check_services(services, problems)
+    check_as_managers(services, networks, problems)
     secured = tuple(_with_security(spec, stack, key, read, problems) for key, spec in services.items())
     problems.check()
     return StackSpecs(
@@ -82,17 +84,21 @@ def convert(loaded: LoadedStack, name: str, read: ReadFile, grants: Collection[s
     )
 
 
-def check_convertible(loaded: LoadedStack) -> None:
+def check_convertible(loaded: LoadedStack, *, whole: bool = False) -> None:
     """Check a stack that is only printed. No files are read, and nothing is granted.
 
-    Raises `StackError` for wrong names. Of other services that `convert` would refuse it warns: they may be mere bases.
+    Raises `StackError` for what managers would refuse. Of wrong host names and of ports that two services publish it only
+    warns, as those may be mere bases, unless the files are known to be the `whole` stack.
     """
     name, problems = "STACK" if name_fault(loaded.stack.name) else loaded.stack.name, loaded.problems
     services, networks = _specs(with_grants(loaded.stack, (), problems), name)
     check_spec_names(services, networks, problems)
     problems.check()
     check_services(services, problems)
-    problems.errors_to_warnings("a deploy refuses this: ")
+    if not whole:
+        problems.errors_to_warnings("a deploy refuses this: ")
+    check_as_managers(services, networks, problems)
+    problems.check()
 
 
 def with_image_names(stack: Stack, name: str) -> Stack:

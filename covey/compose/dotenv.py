@@ -4,7 +4,7 @@ python-dotenv reads many lines differently: it knows neither `$NAME` nor `\\$`, 
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from covey.errors import InvalidArgument
 
@@ -22,13 +22,15 @@ _OCTAL = re.compile("0[0-3][0-7]{2}")
 _MEANINGS = {"$": "$$", **dict(zip('abfnrtv"\\', '\a\b\f\n\r\t\v"\\', strict=True))}
 
 
-def parse_dotenv(text: str, name: str, outer: VariableLookup, problems: Problems) -> dict[str, str]:
-    """Return the variables of a `.env` file. Values can use `outer` variables, and then those of earlier lines.
+def parse_dotenv(
+    text: str, name: str, outer: VariableLookup, problems: Problems, earlier: Mapping[str, str] = {}
+) -> dict[str, str]:
+    """Add the variables of a `.env` file to `earlier` ones. Values can use `outer` variables, and then those before them.
 
     Lines that are no variables are left out with a warning: the file may be meant for something else. Wrong quotes raise
     `StackError`, because it is not known where the value ends.
     """
-    found = dict[str, str]()
+    found = dict(earlier)
     lookup = bounded(lambda key: found.get(key) if (known := outer(key)) is None else known)
     for place, key, template in _statements(text, name, problems):
         if template is None:

@@ -1,6 +1,8 @@
 """Loads a stack: reads its files with what they include and extend, merges them, and checks that they fit together."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import replace as replace_field
+from functools import reduce
 from itertools import groupby
 from posixpath import dirname, join, normpath
 from typing import TypeVar
@@ -16,9 +18,11 @@ from .items import StackItem, texts
 from .layers import Layer, Layers, StackSource
 from .merge import MergeRules, merge_services, replacing_paths
 from .problems import Path, Problem, Problems, StackError, in_order
+from .project import FILE_NAMES, Project
 from .read_objects import network, stack_file, volume
 from .read_service import service
-from .stack import ComposeBuild, ComposeService, Stack
+from .stack import ComposeBuild, ComposeRestartPolicy, ComposeService, Stack
+from .tree import YamlNode
 from .variable_sources import VariableSources
 
 T = TypeVar("T")
@@ -29,7 +33,7 @@ class LoadedStack(Struct, frozen=True):
 
     `from_dotenv` are the variables that came from a file `.env`, which Docker does not read. `corrected` are the names
     and values of those to which earlier releases gave another value. `file_data` has the values for secrets and configs
-    that name a variable, by their paths.
+    that name a variable, by their paths. `left_out` are the services whose profiles are not chosen.
     """
 
     stack: Stack
@@ -37,6 +41,7 @@ class LoadedStack(Struct, frozen=True):
     from_dotenv: tuple[str, ...] = ()
     corrected: tuple[tuple[str, str], ...] = ()
     file_data: Mapping[Path, str] = {}
+    left_out: tuple[str, ...] = ()
 
     @property
     def warnings(self) -> tuple[Problem, ...]:
@@ -65,20 +70,77 @@ def load_stack(
     """
     if not files:
         raise InvalidArgument("no stack file is given; name one with --compose-file")
-    paths = [file if file == STANDARD_INPUT else normpath(join(directory, file)) for file in files]
-    home = directory if paths[0] == STANDARD_INPUT else dirname(paths[0])
+    home = directory if files[0] == STANDARD_INPUT else dirname(normpath(join(directory, files[0])))
     problems = Problems()
     variables, layers = VariableSources(environment, home, read, problems), Layers(read, problems)
-    sources = [StackSource(path, file, home, variables) for path, file in zip(paths, files, strict=True)]
-    own_name = next(filter(None, [layers.name_in(source) for source in sources][::-1]), "")
+    sources = _sources(files, directory, home, variables)
+    own_name = _name_in(sources, layers)
     if own_name:  # Docker's stacks refuse such a file. In all others they leave the variable unset.
         variables.name_project(name or own_name)
     for source in sources:
         layers.add_file(source)
+    profiles = {each.strip() for each in (variables.lookup("COMPOSE_PROFILES") or "").split(",")}
+    return _loaded(own_name, layers, profiles, variables, problems)
+
+
+def project_name(project: Project, read: ReadFile) -> str:
+    """Return the name of a project. Of its files only `name` is read, so that one with other errors can be taken down."""
+    if project.name:
+        return project.named("")
+    problems = Problems()
+    _, sources = _project_sources(project, read, problems)
+    name = _name_in(sources, Layers(read, problems))
+    problems.check()
+    return project.named(name)
+
+
+def load_project(project: Project, read: ReadFile, named: Collection[str] = ()) -> LoadedStack:
+    """Load the files of a project as Compose reads them. The profiles of the `named` services count as chosen."""
+    problems = Problems()
+    problems.warnings |= dict.fromkeys(project.warnings)
+    layers, (variables, sources) = Layers(read, problems), _project_sources(project, read, problems)
+    name = project.named(_name_in(sources, layers))
+    variables.name_project(name)
+    for source in sources:
+        layers.add_file(source)
+    of_named = (layer for key in named for layer in layers.sections["services"].get(key, ()))
+    profiles = {*project.profiles, *(profile for layer in of_named for profile in _profiles(layer.item))}
+    loaded = _loaded(name, layers, profiles, variables, problems)
+    return replace(loaded, corrected=())  # earlier releases had no projects
+
+
+def _project_sources(
+    project: Project, read: ReadFile, problems: Problems
+) -> tuple[VariableSources, list[StackSource]]:
+    if not project.files:
+        raise InvalidArgument(
+            f"neither {project.home} nor a folder above it has {', '.join(FILE_NAMES[:-1])} or {FILE_NAMES[-1]}; "
+            "go to the folder of the project, or name its file: covey compose -f FILE ..."
+        )
+    variables = VariableSources(project.variables, project.home, read, problems, as_compose=True)
+    return variables, _sources(project.files, project.working_directory, project.home, variables)
+
+
+def _sources(
+    files: Sequence[str], directory: str, home: str, variables: VariableSources
+) -> list[StackSource]:
+    paths = [file if file == STANDARD_INPUT else normpath(join(directory, file)) for file in files]
+    return [StackSource(path, file, home, variables) for path, file in zip(paths, files, strict=True)]
+
+
+def _name_in(sources: Sequence[StackSource], layers: Layers) -> str:
+    return next(filter(None, [layers.name_in(source) for source in sources][::-1]), "")
+
+
+def _loaded(
+    name: str, layers: Layers, profiles: set[str], variables: VariableSources, problems: Problems
+) -> LoadedStack:
+    """Read and check the definitions of all files."""
     sections = layers.sections
+    services, left_out = _services(sections["services"], profiles, problems, variables.as_compose)
     stack = Stack(
-        name=own_name,
-        services=_services(sections["services"], variables.lookup("COMPOSE_PROFILES") or "", problems),
+        name=name,
+        services=services,
         networks=_objects(sections["networks"], network),
         volumes=_objects(sections["volumes"], volume),
         secrets=_objects(sections["secrets"], stack_file),
@@ -89,15 +151,19 @@ def load_stack(
     problems.check()
     data = _file_data(stack, layers)
     used, corrected = sorted(variables.from_dotenv), sorted(variables.corrected)
-    return LoadedStack(stack, problems, tuple(used), tuple(corrected), data)
+    return LoadedStack(stack, problems, tuple(used), tuple(corrected), data, tuple(left_out))
 
 
 def _objects(section: Mapping[str, Sequence[Layer]], read: Callable[[StackItem], T]) -> dict[str, T]:
-    """Read networks, volumes, secrets or configs. The last definition replaces the others."""
+    """Read networks, volumes, secrets or configs. The last definition replaces the others; Compose merges them."""
     found = dict[str, T]()
-    for name, (*_, last) in section.items():
-        with last.item.problems.collect(last.item.place, last.item.path):
-            found[name] = read(last.item)
+    for name, layers in section.items():
+        item = layers[-1].item
+        if item.scope.variables.as_compose:
+            nodes = (each.item.node for each in layers if each.item.scope.directory == item.scope.directory)
+            item = replace_field(item, node=reduce(YamlNode.under, nodes))
+        with item.problems.collect(item.place, item.path):
+            found[name] = read(item)
     return found
 
 
@@ -112,25 +178,28 @@ def _file_data(stack: Stack, layers: Layers) -> dict[Path, str]:
 
 
 def _services(
-    section: Mapping[str, Sequence[Layer]], profiles: str, problems: Problems
-) -> dict[str, ComposeService]:
-    """Read the services. Those whose profiles are not chosen are left out unread, with a warning."""
-    chosen, found = {each.strip() for each in profiles.split(",")}, dict[str, ComposeService]()
+    section: Mapping[str, Sequence[Layer]], chosen: set[str], problems: Problems, as_compose: bool
+) -> tuple[dict[str, ComposeService], list[str]]:
+    """Read the services. Those whose profiles are not chosen are left out unread, and returned by name."""
+    found, left_out = dict[str, ComposeService](), list[str]()
     for name, layers in section.items():
         path = ("services", name)
         own = [profile for layer in layers for profile in _profiles(layer.item)]
         if own and chosen.isdisjoint((*own, "*")):
-            remedy = f"to have it, set COMPOSE_PROFILES={own[0]}"
-            problems.warn(problems.place_of(path), path, f"this is left out; {remedy}")
+            left_out.append(name)
+            if not as_compose:
+                remedy = f"to have it, set COMPOSE_PROFILES={own[0]}"
+                problems.warn(problems.place_of(path), path, f"this is left out; {remedy}")
             continue
         with problems.collect(layers[-1].item.place, path):
             merged = None
-            for _, of_file in groupby(layers, lambda layer: layer.file_number):
+            for _, of_file in groupby(layers, lambda layer: 0 if as_compose else layer.file_number):
                 new = _service_of_file(list(of_file), name, problems)
+                new = _with_compose_restart(new) if as_compose else new
                 merged = merge_services(merged, new, MergeRules.DOCKER, name, problems)
             assert merged is not None, "a service has a definition"
             found[name] = replace(merged, profiles=(), build=_with_context(merged.build, layers))
-    return found
+    return found, left_out
 
 
 def _with_context(build: ComposeBuild | None, layers: Sequence[Layer]) -> ComposeBuild | None:
@@ -148,6 +217,15 @@ def _profiles(item: StackItem) -> tuple[str, ...]:
         with item.problems.collect(node.place, path):
             return texts(StackItem(node, path, item.scope))
     return ()
+
+
+def _with_compose_restart(service: ComposeService) -> ComposeService:
+    """Let a command that succeeds run once, as in Compose. One that fails is restarted, unless the file says `no`."""
+    if service.deploy.restart_policy is not None:
+        return service
+    if service.restart == "no":
+        return replace(service, deploy=replace(service.deploy, restart_policy=ComposeRestartPolicy("none")))
+    return replace(service, restart=service.restart or "on-failure")
 
 
 def _service_of_file(layers: list[Layer], name: str, problems: Problems) -> ComposeService:

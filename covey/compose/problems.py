@@ -75,6 +75,8 @@ class Problems:
         """What the file has at each path where variables were filled in."""
         self.relative_binds = set[str]()
         """The sources of bind mounts that were written as relative paths."""
+        self.made_binds = set[str]()
+        """The sources of bind mounts that Compose makes if they are missing."""
         self._warned_once = set[str]()
         self._wrong = set[Path]()
         self._around_wrong = set[Path]()

@@ -43,7 +43,15 @@ def volume(item: StackItem) -> ComposeServiceVolume:
     source = item.scope.absolute(found.source)
     if source != found.source:
         item.problems.relative_binds.add(source)
+    if _is_made(item):
+        item.problems.made_binds.add(source)
     return ComposeServiceVolume("bind", source, found.target, found.read_only, found.bind)
+
+
+def _is_made(item: StackItem) -> bool:
+    """Return whether Compose makes the source of a bind mount if it is missing."""
+    said = (options := item.node.get("bind")) and options.get("create_host_path")
+    return said.value is True if said else not isinstance(item.node.value, dict)
 
 
 def _short_volume(item: StackItem) -> ComposeServiceVolume:
@@ -82,7 +90,10 @@ def _short_volume(item: StackItem) -> ComposeServiceVolume:
 _BIND = part(
     ComposeBindOptions,
     {"propagation": word(*_PROPAGATIONS), "recursive": word("enabled", "disabled")},
-    {"create_host_path": "the path must exist on the node", "selinux": _SELINUX},
+    {
+        "create_host_path": "the path must exist on the node; only `covey compose up` on a dev cluster makes it",
+        "selinux": _SELINUX,
+    },
 )
 _VOLUME = part(
     ComposeVolumeOptions,

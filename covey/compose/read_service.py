@@ -68,7 +68,10 @@ NO_EFFECT: Mapping[str, str] = {
     "cpu_shares": _LIMITS,
     "cpuset": _LIMITS,
     "credential_spec": "it is for Windows; leave it out",
-    "develop": "it is for docker compose watch; leave it out",
+    "develop": (
+        "nothing watches files; after a change run `covey compose up --build`, or on a dev cluster bind the folder "
+        "(./src:/app)"
+    ),
     "device_cgroup_rules": "leave it out",
     "devices": "reserve generic resources in deploy.resources.reservations, or mount what the service needs",
     "domainname": "write the whole name into hostname",
@@ -262,24 +265,27 @@ def _gpus(item: StackItem) -> int:
 _ENV_FILE: Mapping[str, Reader] = {"path": text, "required": truth, "format": word("raw")}
 
 
-def _env_file(item: StackItem) -> dict[str, str | None]:
+def _env_file(item: StackItem, own: Mapping[str, str | None]) -> dict[str, str | None]:
     """Read the variables of env files: one path, or a list of paths and of maps with `path` and `required`."""
-    found = dict[str, str | None]()
+    found, variables = dict[str, str](), item.scope.variables
     for entry in item.items() if isinstance(item.node.value, list) else (item,):
         with item.problems.collect(entry.place, entry.path):
             is_map = isinstance(entry.node.value, dict)
             said: dict[str, Any] = fields(entry, _ENV_FILE) if is_map else {"path": text(entry)}
             path = entry.scope.absolute(said.get("path", ""))
             required, raw = said.get("required", True), bool(said.get("format"))
-            found |= entry.scope.variables.env_file(path, required=required, raw=raw)
-    return found
+            if variables.as_compose and not raw:
+                found |= variables.env_file_as_compose(path, found, own, required=required)
+            else:
+                found |= variables.env_file(path, required=required, raw=raw)
+    return dict(found)
 
 
 def _with_values(item: StackItem, variables: Mapping[str, str | None]) -> dict[str, str | None]:
     """Fill in variables without a value from the shell, and as Docker does, also those with an empty one."""
     found, shell = dict[str, str | None](), item.scope.variables.shell
     for name, value in variables.items():
-        if not value and name in shell:
+        if not value and name in shell and not item.scope.variables.as_compose:
             if value is not None and shell[name]:
                 place = item.problems.place_of((*item.path, "environment", name))
                 item.problems.warn(
@@ -351,7 +357,7 @@ _OWN: Mapping[str, Reader] = {
 }
 
 _ELSEWHERE: Mapping[str, Reader] = {
-    "env_file": _env_file,
+    "env_file": lambda item: item,
     "tmpfs": tmpfs,
     "extends": lambda item: None,
     "no_new_privileges": truth,
@@ -386,7 +392,8 @@ def service(item: StackItem) -> tuple[ComposeService, dict[str, str | None]]:
         autoscale=found.get(AUTOSCALE.key, ""),
         schedule=found.get(SCHEDULE.key, ""),
     )
-    return complete, _with_values(item, found.get("env_file", {}))
+    of_files = _env_file(found["env_file"], complete.environment) if "env_file" in found else {}
+    return complete, _with_values(item, of_files)
 
 
 def _warn_of_short_keys(item: StackItem, deploy: ComposeDeploy, found: Mapping[str, Any]) -> None:

@@ -6,6 +6,7 @@ Structs and fields are named as in the files, in their long form: a port is alwa
 an equal one.
 """
 
+from collections.abc import Sequence
 from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
 from msgspec import Struct, field
@@ -361,3 +362,12 @@ class Stack(ComposePart, frozen=True):
     volumes: dict[str, ComposeVolume] = {}
     secrets: dict[str, ComposeFile] = {}
     configs: dict[str, ComposeFile] = {}
+
+    def with_dependencies(self, keys: Sequence[str]) -> list[str]:
+        """Return these services and all that they depend on; without any, all services."""
+        found = list(dict.fromkeys(keys or self.services))
+        for key in found:  # which grows
+            found += [
+                each for each in self.services[key].depends_on if each in self.services and each not in found
+            ]
+        return found

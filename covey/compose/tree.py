@@ -66,6 +66,15 @@ class YamlNode(Struct, gc=False):
             return replace(self, value=self.value | {key: self.value[key].without(rest)})
         return replace(self, value={name: node for name, node in self.value.items() if name != key})
 
+    def under(self, later: "YamlNode") -> "YamlNode":
+        """Return this node with a later one laid over it: maps are merged, and no value changes nothing."""
+        if not isinstance(self.value, dict) or not isinstance(later.value, dict):
+            return self if later.value is None else later
+        merged = {
+            key: self.value[key].under(new) if key in self.value else new for key, new in later.value.items()
+        }
+        return replace(later, value=self.value | merged, keys=self.keys | later.keys)
+
     def _has_name(self, name: str) -> bool:
         return isinstance(self.value, str) and self.value.partition("=")[0] == name
 

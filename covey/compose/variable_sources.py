@@ -19,14 +19,35 @@ from .variables import bounded
 PROJECT_NAME = "COMPOSE_PROJECT_NAME"
 
 
+def read_text(read: ReadFile, path: str, *, required: bool) -> str:
+    """Return the text of a file with variables. A missing one that is not `required` is empty."""
+    data = read(path, required) or b""
+    if len(data) > limits.text_file_bytes_max:
+        raise InvalidArgument(
+            f"{path} is larger than {limits.text_file_bytes_max} bytes; is it the right file?"
+        )
+    return decode_text(data, path)
+
+
 class VariableSources:
     """The variables of the files in `home`. The shell wins over `.env`, and that over the `.env` of an included folder.
 
     `from_dotenv` and `corrected` cover the variables that were looked up so far, also in included files.
+
+    With `as_compose`, the files are read for `covey compose`, and `shell` has the variables of `.env` already.
     """
 
-    def __init__(self, shell: Mapping[str, str], home: str, read: ReadFile, problems: Problems) -> None:
+    def __init__(
+        self,
+        shell: Mapping[str, str],
+        home: str,
+        read: ReadFile,
+        problems: Problems,
+        *,
+        as_compose: bool = False,
+    ) -> None:
         self.shell = shell
+        self.as_compose = as_compose
         self.from_dotenv = set[str]()
         self.corrected = set[tuple[str, str]]()
         """Names and values of the variables to which earlier releases gave another value, or none."""
@@ -34,7 +55,7 @@ class VariableSources:
         self._read = read
         self._problems = problems
         path = join(home, ".env")
-        text = self._text(path, required=False)
+        text = "" if as_compose else read_text(read, path, required=False)
         self._dotenv = parse_dotenv(text, path, shell.get, problems)
         self._earlier = earlier_values(text, shell.get)
         self._project = dict[str, str]()
@@ -42,8 +63,10 @@ class VariableSources:
         self._env_files = dict[tuple[str, bool, bool], dict[str, str]]()
 
     def name_project(self, name: str) -> None:
-        """Let `COMPOSE_PROJECT_NAME` be this name, unless it is set."""
+        """Let `COMPOSE_PROJECT_NAME` be this name, unless it is set; for Compose, in any case."""
         self._project[PROJECT_NAME] = name
+        if self.as_compose:
+            self.shell = {**self.shell, PROJECT_NAME: name}
 
     def for_included(self, paths: Sequence[str], *, required: bool) -> "VariableSources":
         """Return the variables of an included file, which has these `.env` files. Later ones win over earlier ones."""
@@ -59,7 +82,9 @@ class VariableSources:
             return own.get(name) if (known := self._value(name)) is None else known
 
         for path in paths:
-            own.update(parse_dotenv(self._text(path, required=required), path, outer, self._problems))
+            own.update(
+                parse_dotenv(read_text(self._read, path, required=required), path, outer, self._problems)
+            )
         new = {name: value for name, value in own.items() if self._value(name) is None}
         if not new:
             return self
@@ -72,12 +97,24 @@ class VariableSources:
         """Return the variables of a service's env file, as Docker's stacks read it: each value as it is written."""
         key = (path, required, raw)
         if key not in self._env_files:
-            text = self._text(path, required=required)
+            text = read_text(self._read, path, required=required)
             lines = (line.partition("=") for line in environment.env_file(text, path, self.shell))
             self._env_files[key] = {name: value for name, _, value in lines}
             if not raw:
                 self._compare_with_compose(text, path, self._env_files[key])
         return self._env_files[key]
+
+    def env_file_as_compose(
+        self, path: str, earlier: Mapping[str, str], own: Mapping[str, str | None], *, required: bool
+    ) -> Mapping[str, str]:
+        """Add a service's env file to its `earlier` ones, read like `.env`. Values can use its `own` variables."""
+
+        def outer(name: str) -> str | None:
+            return own.get(name) if (known := self._value(name)) is None else known
+
+        return parse_dotenv(
+            read_text(self._read, path, required=required), path, outer, self._problems, earlier
+        )
 
     def _compare_with_compose(self, text: str, path: str, ours: Mapping[str, str]) -> None:
         try:
@@ -110,11 +147,3 @@ class VariableSources:
             if value != self._earlier.get(name):
                 self.corrected.add((name, value or ""))
         return value
-
-    def _text(self, path: str, *, required: bool) -> str:
-        data = self._read(path, required) or b""
-        if len(data) > limits.text_file_bytes_max:
-            raise InvalidArgument(
-                f"{path} is larger than {limits.text_file_bytes_max} bytes; is it the right file?"
-            )
-        return decode_text(data, path)

@@ -836,7 +836,7 @@ class WatchServiceResponse(_message.Message):
     def __init__(self, detail: _Optional[_Union[ServiceDetail, _Mapping]] = ..., tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ..., down_nodes: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class DeployStackRequest(_message.Message):
-    __slots__ = ("name", "networks", "files", "services", "resolve_images", "prune", "plan")
+    __slots__ = ("name", "networks", "files", "services", "resolve_images", "prune", "plan", "by_compose", "take_over")
     NAME_FIELD_NUMBER: _ClassVar[int]
     NETWORKS_FIELD_NUMBER: _ClassVar[int]
     FILES_FIELD_NUMBER: _ClassVar[int]
@@ -844,6 +844,8 @@ class DeployStackRequest(_message.Message):
     RESOLVE_IMAGES_FIELD_NUMBER: _ClassVar[int]
     PRUNE_FIELD_NUMBER: _ClassVar[int]
     PLAN_FIELD_NUMBER: _ClassVar[int]
+    BY_COMPOSE_FIELD_NUMBER: _ClassVar[int]
+    TAKE_OVER_FIELD_NUMBER: _ClassVar[int]
     name: str
     networks: _containers.RepeatedCompositeFieldContainer[_specs_pb2.NetworkSpec]
     files: _containers.RepeatedCompositeFieldContainer[NewFile]
@@ -851,7 +853,9 @@ class DeployStackRequest(_message.Message):
     resolve_images: ResolveImages
     prune: bool
     plan: bool
-    def __init__(self, name: _Optional[str] = ..., networks: _Optional[_Iterable[_Union[_specs_pb2.NetworkSpec, _Mapping]]] = ..., files: _Optional[_Iterable[_Union[NewFile, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[_specs_pb2.ServiceSpec, _Mapping]]] = ..., resolve_images: _Optional[_Union[ResolveImages, str]] = ..., prune: _Optional[bool] = ..., plan: _Optional[bool] = ...) -> None: ...
+    by_compose: bool
+    take_over: bool
+    def __init__(self, name: _Optional[str] = ..., networks: _Optional[_Iterable[_Union[_specs_pb2.NetworkSpec, _Mapping]]] = ..., files: _Optional[_Iterable[_Union[NewFile, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[_specs_pb2.ServiceSpec, _Mapping]]] = ..., resolve_images: _Optional[_Union[ResolveImages, str]] = ..., prune: _Optional[bool] = ..., plan: _Optional[bool] = ..., by_compose: _Optional[bool] = ..., take_over: _Optional[bool] = ...) -> None: ...
 
 class NewFile(_message.Message):
     __slots__ = ("spec", "data")

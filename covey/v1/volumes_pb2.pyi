@@ -169,3 +169,9 @@ class VolumeDigest(_message.Message):
     bytes: int
     digest: str
     def __init__(self, bytes: _Optional[int] = ..., digest: _Optional[str] = ...) -> None: ...
+
+class HostPaths(_message.Message):
+    __slots__ = ("paths",)
+    PATHS_FIELD_NUMBER: _ClassVar[int]
+    paths: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, paths: _Optional[_Iterable[str]] = ...) -> None: ...

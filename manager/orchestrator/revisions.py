@@ -15,6 +15,7 @@ from covey.model.autoscaling import with_kept_replicas
 from covey.model.history import goes_back_to, other_tasks
 from covey.model.objects import Revision, ScheduleState, Service, UpdateStatus
 from covey.model.specs import Schedule, ServiceSpec
+from covey.model.stacks import maker_of, with_maker
 from covey.model.states import UpdateState
 from covey.model.task_changes import needs_new_tasks
 
@@ -144,13 +145,14 @@ def rollback_revision(
     and keeps the present number of replicas: how many was not what went wrong. A job runs anew.
     """
     number = service.last_revision_number + 1
+    labels = with_maker(to.spec.labels, maker_of(current.spec.labels))  # a stack that was taken over stays so
     return Revision(
         id=new_id(rng),
         service_id=service.id,
         number=number,
         restart_generation=number if to.spec.mode.kind.job else to.restart_generation,
         spec=with_kept_replicas(
-            replace(to.spec, mode=current.spec.mode, schedule=_as_suspended(to, current))
+            replace(to.spec, mode=current.spec.mode, labels=labels, schedule=_as_suspended(to, current))
         ),
         author=author,
         restores=to.number,

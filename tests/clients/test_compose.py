@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.compose_cases import CASES, DOTENV, DOTENV_SHELL, REFUSED_DOTENV, Case, app, specs_of_text
+from tests.support.compose_projects import PROJECTS
 from tests.support.dev_cluster import DevCluster
 from tests.support.docker_command import environment_for, shown
 from tests.support.real_programs import program
@@ -64,3 +65,17 @@ def test_its_own_client_is_sent_to_covey_compose(more: str, dev: DevCluster, tmp
     assert not [
         each for kind in ("network", "volume", "service") for each in shown(api, kind, "ls") if "app" in each
     ]
+
+
+@pytest.mark.parametrize("name", PROJECTS)
+def test_projects(name: str, tmp_path: Path) -> None:
+    case = PROJECTS[name]
+    command = [str(program("docker-compose")), *case.flags(), "config", "--format", "json"]
+    shell = {**case.shell, "HOME": str(tmp_path)}
+    done = subprocess.run(
+        command, cwd=case.write(tmp_path), env=shell, capture_output=True, text=True, timeout=60, check=False
+    )
+    assert done.returncode == 0, done.stderr
+    found = json.loads(done.stdout.replace("$$", "$"))
+    assert {key: each.get("environment", {}) for key, each in found["services"].items()} == case.services
+    assert found["name"] == case.name

@@ -142,7 +142,7 @@ STACK = st.builds(
     networks=st.builds(s.ComposeNetwork, TEXT, internal=st.booleans(), labels=LABELS).map(
         lambda each: {"known": each}
     ),
-    volumes=st.builds(s.ComposeVolume, TEXT, driver_opts=LABELS).map(lambda each: {"known": each}),
+    volumes=st.builds(s.ComposeVolume, TEXT, labels=LABELS).map(lambda each: {"known": each}),
     secrets=st.builds(s.ComposeFile, TEXT, content=TEXT, labels=LABELS).map(lambda each: {"known": each}),
 )
 

@@ -21,12 +21,26 @@ from .. import terminal
 from ..app import INTERRUPTED, print_error, print_notes, run
 from ..conversation import converse, print_output
 from ..find_task import find_task
-from ..options import ParsedType, example
+from ..options import ParsedType, example, several
 from ..run_task import check_terminal, talk_to
 from ..show.text import table
 
-_VARIABLE = ParsedType("variable", lambda text: environment.variable(text, os.environ) or ())
+VARIABLE = ParsedType("variable", lambda text: environment.variable(text, os.environ) or ())
 _ANY_ORDER = {"allow_interspersed_args": False}  # options after the container are the command's
+
+exec_options = several(
+    click.option("-d", "--detach", is_flag=True, help="Start the command, and do not wait for it."),
+    click.option(
+        "-e",
+        "--env",
+        type=VARIABLE,
+        multiple=True,
+        help="Set an environment variable: NAME=VALUE, or NAME to copy it from your shell.",
+    ),
+    click.option("-u", "--user", default="", help="User of the container, by name or number: USER[:GROUP]."),
+    click.option("-w", "--workdir", default="", help="Working directory in the container."),
+)
+"""The options that `covey exec` and `covey compose exec` share."""
 
 
 @asynccontextmanager
@@ -46,16 +60,7 @@ async def _call_task(host: Host, target: str, request: NodeCallRequest) -> Async
 )
 @click.option("-i", "--interactive", is_flag=True, help="Pass stdin on to the command.")
 @click.option("-t", "--tty", is_flag=True, help="Give the command a terminal.")
-@click.option("-d", "--detach", is_flag=True, help="Start the command, and do not wait for it.")
-@click.option(
-    "-e",
-    "--env",
-    type=_VARIABLE,
-    multiple=True,
-    help="Set an environment variable: NAME=VALUE, or NAME to copy it from your shell.",
-)
-@click.option("-u", "--user", default="", help="User of the container, by name or number: USER[:GROUP].")
-@click.option("-w", "--workdir", default="", help="Working directory in the container.")
+@exec_options
 @click.argument("target", metavar="TASK|SERVICE[.SLOT]")
 @click.argument("argv", metavar="COMMAND [ARG]...", nargs=-1, required=True, type=click.UNPROCESSED)
 @click.pass_obj

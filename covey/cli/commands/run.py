@@ -36,6 +36,14 @@ _OF_SERVICES = (
     *("--health-start-interval", "--no-healthcheck"),
 )
 
+volume_option = click.option(
+    "-v",
+    "--volume",
+    type=ParsedType("volume", lambda text: mounts.volume(text, os.path.abspath)),
+    multiple=True,
+    help="Mount a volume or a directory of the node: data:/data, or /srv/www:/www:ro.",
+)
+
 
 @click.command(
     cls=OneOffCommand,
@@ -64,13 +72,7 @@ _OF_SERVICES = (
     type=ParsedType("policy", container.restart_policy),
     help="When to start it again: no, on-failure[:ATTEMPTS], always or unless-stopped. [default: no]",
 )
-@click.option(
-    "-v",
-    "--volume",
-    type=ParsedType("volume", lambda text: mounts.volume(text, os.path.abspath)),
-    multiple=True,
-    help="Mount a volume or a directory of the node: data:/data, or /srv/www:/www:ro.",
-)
+@volume_option
 @click.option(
     "--tmpfs",
     type=ParsedType("path", mounts.tmpfs),

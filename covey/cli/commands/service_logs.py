@@ -17,30 +17,42 @@ from covey.model.objects import Task
 from covey.parse import amounts
 
 from ..app import print_warnings, run
-from ..options import BoundedInt, ParsedType, example
+from ..options import BoundedInt, ParsedType, example, several
 from ..show.jsonable import date
 from ..show.log_writer import LogWriter
 from ..show.tasks import ServiceName, service_names, task_name
 from ..show.text import short
 
+log_options = several(
+    click.option("-f", "--follow", is_flag=True, help="Keep printing new lines as they are written."),
+    click.option(
+        "--since",
+        help="Show only lines since this time: 10m for ten minutes ago, or a date such as 2030-01-31T12:00:00Z.",
+    ),
+    click.option(
+        "-n",
+        "--tail",
+        type=ParsedType("lines", amounts.tail),
+        default="all",
+        show_default=True,
+        help="Number of lines to show from the end of the logs of each task.",
+    ),
+    click.option("-t", "--timestamps", is_flag=True, help="Print the time of each line."),
+)
+
+
+def wanted_lines(follow: bool, since: str | None, tail: int) -> LogOptions:
+    """Return what these options ask for."""
+    since_ns = ParsedType("time", lambda text: amounts.since_ns(text, time.time_ns())).convert(
+        since, None, None
+    )
+    return LogOptions(follow=follow, tail=tail, since_ns=since_ns or 0)
+
 
 @click.command(epilog=example("covey service logs -f --tail 100 web", "covey service logs --since 10m web"))
 @click.argument("target", metavar="SERVICE|TASK")
-@click.option("-f", "--follow", is_flag=True, help="Keep printing new lines as they are written.")
-@click.option(
-    "--since",
-    help="Show only lines since this time: 10m for ten minutes ago, or a date such as 2030-01-31T12:00:00Z.",
-)
-@click.option(
-    "-n",
-    "--tail",
-    type=ParsedType("lines", amounts.tail),
-    default="all",
-    show_default=True,
-    help="Number of lines to show from the end of the logs of each task.",
-)
+@log_options
 @click.option("--run", "number", type=BoundedInt(1, 10**18), help="Show only this run of a scheduled job.")
-@click.option("-t", "--timestamps", is_flag=True, help="Print the time of each line.")
 @click.option("--raw", is_flag=True, help="Print the lines without the name of their task.")
 @click.option("--no-resolve", is_flag=True, help="Print ids instead of names.")
 @click.option("--no-task-ids", is_flag=True, help="Do not print task ids.")
@@ -60,10 +72,7 @@ def logs(
     no_trunc: bool,
 ) -> None:
     """Show the logs of a service or of a single task."""
-    since_ns = ParsedType("time", lambda text: amounts.since_ns(text, time.time_ns())).convert(
-        since, None, None
-    )
-    wanted = LogOptions(follow=follow, tail=tail, since_ns=since_ns or 0)
+    wanted = wanted_lines(follow, since, tail)
 
     async def work() -> None:
         async with connect(host) as cluster:
@@ -94,7 +103,7 @@ async def _only(lines: AsyncIterator[LogLine | str], task_ids: set[str]) -> Asyn
 async def _print(
     lines: AsyncIterator[LogLine | str], sources: "SourceNames", timestamps: bool, raw: bool
 ) -> None:
-    writer = LogWriter(sys.stdout.buffer, sys.stderr.buffer, _same_file())
+    writer = LogWriter(sys.stdout.buffer, sys.stderr.buffer, same_file())
     async for line in lines:
         if isinstance(line, str):
             writer.end_lines()
@@ -108,7 +117,7 @@ async def _print(
     writer.end_lines()
 
 
-def _same_file() -> bool:
+def same_file() -> bool:
     """Whether stdout and stderr are the same terminal or file."""
     try:
         return os.path.sameopenfile(1, 2)

@@ -13,7 +13,7 @@ from covey.client.host import Host
 from covey.client.views import ServiceDetail
 from covey.errors import NotFound
 from covey.gotemplate import Fields
-from covey.model.stacks import stack_of
+from covey.model.stacks import StackMaker, stack_of
 from covey.model.states import ServiceModeKind, TaskState
 
 from ..app import print_notes, run
@@ -36,11 +36,13 @@ from ..show.templates import ListTemplate
 from .cluster_warnings import warn_of_cluster
 from .print_service_list import print_service_list
 from .print_tasks import print_tasks
+from .stack_makers import check_maker, take_over_option
 
 _LAZY = {
     "config": LazyCommand(
         "stack_files", "Print stack files as one, with everything filled in that they take from elsewhere."
     ),
+    "logs": LazyCommand("stack_logs", "Show the logs of all services of a stack."),
     "deploy": LazyCommand("stack_deploy", "Create or update a stack from its files."),
     "diff": LazyCommand(
         "stack_deploy",
@@ -130,8 +132,9 @@ async def services_of(cluster: ClusterClient, name: str) -> Iterable[ServiceDeta
 @click.option(
     "-d", "--detach", is_flag=True, help="Return at once instead of waiting until all tasks have ended."
 )
+@take_over_option
 @click.pass_obj
-def rm(host: Host, names: tuple[str, ...], detach: bool) -> None:
+def rm(host: Host, names: tuple[str, ...], detach: bool, take_over: bool) -> None:
     """Remove one or more stacks: their services, secrets, configs and networks.
 
     Volumes stay on their nodes, with their data.
@@ -140,6 +143,8 @@ def rm(host: Host, names: tuple[str, ...], detach: bool) -> None:
 
     async def work() -> None:
         async with connect(host) as cluster:
+            for name in () if take_over else names:
+                await check_maker(cluster, name, StackMaker.STACK)
             for name in names:
                 if not await remove_stack(cluster, name, wait=not detach):
                     print_notes([f"there is nothing to remove: no stack is called {name!r}"])

@@ -10,11 +10,11 @@ from msgspec.structs import replace
 
 from covey.client.cluster import connect
 from covey.client.host import Host
-from covey.client.views import ResolveImages, ServiceDetail, StackAction, StackDeployment
+from covey.client.views import ResolveImages, ServiceDetail, StackAction, StackDeployment, StackStep
 from covey.compose import LoadedStack, convert, load_stack, read_file
 from covey.model.names import name_fault
 from covey.model.specs import ServiceSpec
-from covey.model.stacks import StackSpecs, stack_of
+from covey.model.stacks import StackMaker, StackSpecs, stack_of
 
 from ..app import SomeFailedError, print_notes, print_warnings, run
 from ..options import EnumChoice, detach, example
@@ -23,12 +23,14 @@ from .cluster_warnings import warn_of_cluster
 from .external_parts import check_external, warn_of_external_volumes
 from .find_registry_login import find_registry_login
 from .plan_option import plan_option
+from .relative_binds import check_relative_binds
 from .remove_stack import wait_for_networks
 from .restore_stack import restore_stack
 from .service_urls import print_urls
 from .stack_builds import Builds, with_built_images, with_planned_images
 from .stack_files import compose_files, warnings_before_errors
 from .stack_grants import GrantChanges, find_grants, grant_options
+from .stack_makers import check_maker, take_over_option
 from .wait_for_stack import wait_for_stack
 
 _name = click.argument("name", metavar="[STACK]", required=False)
@@ -70,6 +72,7 @@ class ReadStack:
 )
 @_prune
 @grant_options
+@take_over_option
 @_resolve_image
 @_with_registry_auth
 @plan_option
@@ -90,6 +93,7 @@ def deploy(
     prune: bool,
     allow: Sequence[str],
     revoke: Sequence[str],
+    take_over: bool,
     resolve_image: ResolveImages,
     with_registry_auth: bool,
     planned: bool,
@@ -105,14 +109,14 @@ def deploy(
         raise click.UsageError(
             "--detach and --rollback-on-failure cannot be combined: a failure shows only later"
         )
-    read = read_stack(host, files, name, GrantChanges(allow, revoke, prune))
+    read = read_stack(host, files, name, GrantChanges(allow, revoke, prune), takes_over=take_over)
     if with_registry_auth:
         services = read.loaded.stack.services.items()
         built = {f"{read.name}_{key}" for key, each in services if each.build and (build or not each.image)}
         read = dataclasses.replace(read, specs=_with_logins(read.specs, built))
     builds = Builds.ALL if build else Builds.NEEDED
     if planned:
-        _print_plan(host, read, builds, resolve_image, prune=prune)
+        print_plan(host, read, builds, resolve_image, prune=prune)
         return
     deploy_stack(
         host,
@@ -138,13 +142,12 @@ def deploy_stack(
     quiet: bool = False,
 ) -> None:
     """Build and load what `builds` says, deploy the stack, wait for it, and print what runs where."""
-    name, specs = read.name, with_built_images(host, read.name, read.loaded, read.specs, builds, quiet=quiet)
-    run(lambda: warn_of_external_volumes(host, specs))
+    name, specs = read.name, prepare_stack(host, read, builds, quiet=quiet)
     prunes_later = prune and restores
-    done = _deploy(
+    done = send_stack(
         host, name, specs, resolve_image, prune=prune and not prunes_later, frees_ports=prunes_later
     )
-    _print_messages(done, specs, prunes=prune)
+    print_messages(done, read, prunes=prune)
     if not quiet:
         echo("\n".join(done_lines(name, done)))
     others = left_over(done, specs)
@@ -154,14 +157,28 @@ def deploy_stack(
             restore_stack(host, done.steps)
         raise SomeFailedError
     if prunes_later and others:
-        pruned = _deploy(host, name, specs, ResolveImages.NEVER, prune=True)
+        pruned = send_stack(host, name, specs, ResolveImages.NEVER, prune=True)
         if not quiet:
             echo("\n".join(done_lines(name, pruned)))
     if not quiet:
         print_urls(host, {spec.name for spec in specs.services})
 
 
-def _deploy(
+def prepare_stack(host: Host, read: ReadStack, builds: Builds, *, quiet: bool) -> StackSpecs:
+    """Check what the stack needs of nodes, and then build what `builds` says. Returns the specs to send."""
+
+    async def check() -> None:
+        if any(each.build for each in read.loaded.stack.services.values()) and not read.specs.takes_over:
+            async with connect(host) as cluster:  # a build would move the names of the other's images
+                await check_maker(cluster, read.name, read.specs.maker)
+        await check_relative_binds(host, read.name, read.loaded, read.specs)
+        await warn_of_external_volumes(host, read.specs)
+
+    run(check)
+    return with_built_images(host, read.name, read.loaded, read.specs, builds, quiet=quiet)
+
+
+def send_stack(
     host: Host,
     name: str,
     specs: StackSpecs,
@@ -170,6 +187,8 @@ def _deploy(
     prune: bool,
     frees_ports: bool = False,
 ) -> StackDeployment:
+    """Have the managers deploy the specs. Returns what they did."""
+
     async def work() -> StackDeployment:
         async with connect(host) as cluster:
             await warn_of_cluster(cluster)
@@ -199,13 +218,15 @@ def _without_moved_ports(
                 yield replace(spec, endpoint=replace(spec.endpoint, ports=kept))
 
 
-def _print_plan(host: Host, read: ReadStack, builds: Builds, resolve: ResolveImages, *, prune: bool) -> None:
+def print_plan(host: Host, read: ReadStack, builds: Builds, resolve: ResolveImages, *, prune: bool) -> None:
+    """Print what a deploy would build and change."""
     name, hidden = read.name, [value for _, value in read.loaded.corrected]
     specs = with_planned_images(host, name, read.loaded, read.specs, builds)
 
     async def work() -> StackDeployment:
         async with connect(host) as cluster:
             await check_external(cluster, specs)
+            await check_relative_binds(host, name, read.loaded, specs)
             await warn_of_external_volumes(host, specs)
             plan = await cluster.deploy_stack(name, specs, resolve, prune=prune, plan=True)
             kept = {step.id for step in plan.steps if step.action is StackAction.KEEP}  # they have no plan
@@ -214,7 +235,7 @@ def _print_plan(host: Host, read: ReadStack, builds: Builds, resolve: ResolveIma
             return plan
 
     plan = run(work)
-    _print_messages(plan, specs, prunes=prune)
+    print_messages(plan, read, prunes=prune)
     echo(stack_plan_text(name, without_values(plan, hidden), specs))
 
 
@@ -223,6 +244,7 @@ def _print_plan(host: Host, read: ReadStack, builds: Builds, resolve: ResolveIma
 @compose_files
 @_prune
 @grant_options
+@take_over_option
 @_resolve_image
 @click.pass_obj
 def diff(
@@ -232,18 +254,22 @@ def diff(
     prune: bool,
     allow: Sequence[str],
     revoke: Sequence[str],
+    take_over: bool,
     resolve_image: ResolveImages,
 ) -> None:
     """Show what deploying stack files would change, and on which nodes, without changing anything."""
-    read = read_stack(host, files, name, GrantChanges(allow, revoke, prune))
-    _print_plan(host, read, Builds.NEEDED, resolve_image, prune=prune)
+    read = read_stack(host, files, name, GrantChanges(allow, revoke, prune), takes_over=take_over)
+    print_plan(host, read, Builds.NEEDED, resolve_image, prune=prune)
 
 
-def read_stack(host: Host, files: Sequence[str], name: str | None, grants: GrantChanges) -> ReadStack:
+def read_stack(
+    host: Host, files: Sequence[str], name: str | None, grants: GrantChanges, *, takes_over: bool = False
+) -> ReadStack:
     """Read stack files, and print their warnings."""
     with warnings_before_errors():
         loaded = load_stack(files, os.environ, read_file, os.getcwd(), name or "")
-    return converted_stack(host, loaded, name or loaded.stack.name, grants)
+    read = converted_stack(host, loaded, name or loaded.stack.name, grants)
+    return dataclasses.replace(read, specs=replace(read.specs, takes_over=takes_over))
 
 
 def converted_stack(host: Host, loaded: LoadedStack, name: str, grants: GrantChanges) -> ReadStack:
@@ -282,8 +308,16 @@ def _with_logins(specs: StackSpecs, built: Collection[str]) -> StackSpecs:
     return replace(specs, services=tuple(services))
 
 
-def _print_messages(deployment: StackDeployment, specs: StackSpecs, *, prunes: bool) -> None:
+def orphans(deployment: StackDeployment, read: ReadStack) -> list[StackStep]:
+    """Return the steps of the services that the files no longer have. For Compose, those of other profiles are none."""
+    is_compose = read.specs.maker is StackMaker.COMPOSE
+    left_out = {f"{read.name}_{key}" for key in read.loaded.left_out if is_compose}
+    return [step for step in left_over(deployment, read.specs) if step.name not in left_out]
+
+
+def print_messages(deployment: StackDeployment, read: ReadStack, *, prunes: bool) -> None:
+    """Print the warnings of a deployment, and name the services that it leaves behind."""
     print_warnings(deployment.warnings)
-    others = [step.name for step in left_over(deployment, specs)]
-    if others and not prunes:
-        print_notes([f"the files no longer have {', '.join(others)}; --prune removes what they do not have"])
+    flag = "--remove-orphans" if read.specs.maker is StackMaker.COMPOSE else "--prune"
+    if not prunes and (names := ", ".join(step.name for step in orphans(deployment, read))):
+        print_notes([f"the files no longer have {names}; {flag} removes what they do not have"])

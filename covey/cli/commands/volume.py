@@ -247,7 +247,9 @@ def rm(host: Host, names: Sequence[str], force: bool, nodes: Sequence[str]) -> N
             checked(copies.answers)
             for name in dict.fromkeys(names):
                 try:
-                    failed |= not await _remove(chosen, name, copies.named(name), force=force, asks=not nodes)
+                    failed |= not await remove_copies(
+                        chosen, name, copies.named(name), force=force, asks=not nodes
+                    )
                 except (NotFound, FailedPrecondition) as error:
                     print_error(error)
                     failed = True
@@ -258,10 +260,10 @@ def rm(host: Host, names: Sequence[str], force: bool, nodes: Sequence[str]) -> N
     run(work)
 
 
-async def _remove(
-    chosen: ChosenNodes, name: str, copies: Sequence[NodeVolume], *, force: bool, asks: bool
+async def remove_copies(
+    chosen: ChosenNodes, name: str, copies: Sequence[NodeVolume], *, force: bool, asks: bool, said: str = ""
 ) -> bool:
-    """Remove the copies of a volume whose nodes answer. Returns False if a node has refused."""
+    """Remove the copies of a volume whose nodes answer, and print its name after `said`. False: a node has refused."""
     if not copies and not force:
         raise NotFound(f"there is no volume {name}; `covey volume ls` lists those that there are")
     node_ids, several = {each.node_id for each in copies if not each.unreachable}, asks and len(copies) > 1
@@ -274,7 +276,7 @@ async def _remove(
     for node, error in done.problems:
         print_error(f"{node_name(node)}: {error}")
     if done.answers:
-        echo(name)
+        echo(said + name)
     gone = [each for each in copies if any(node.id == each.node_id for node, _ in done.answers)]
     if several and force and any(map(show.status, gone)):
         print_notes([f"removed {name} on {listed([show.where(each) for each in gone])}"])

@@ -26,18 +26,10 @@ def wait_for_stack(host: Host, name: str, steps: Sequence[StackStep], *, quiet: 
 
     Ctrl-C ends only the waiting, and prints that.
     """
-    waited = [step for step in steps if step.kind == "service" and step.action is not StackAction.REMOVE]
 
     async def work() -> tuple[list[ServiceDetail], dict[str, str]]:
         async with connect(host) as cluster:
-            stuck, ids = set[str](), {step.id for step in waited}
-            timeouts_s = timeouts_of([item for item in await cluster.services() if item.service.id in ids])
-            with choose_stack_display(quiet) as display:
-                errors = await asyncio.gather(
-                    *(_error_of(cluster, step, display, stuck, timeouts_s) for step in waited)
-                )
-            missing = {step.name: why for step, why in zip(waited, errors, strict=True) if why}
-            return [item for item in await cluster.services() if item.service.id in ids], missing
+            return await stack_outcome(cluster, steps, quiet=quiet)
 
     try:
         services, missing = run(work)
@@ -50,6 +42,21 @@ def wait_for_stack(host: Host, name: str, steps: Sequence[StackStep], *, quiet: 
     if missing or not quiet:
         echo(summary_text(name, services, missing), err=quiet)
     return not missing
+
+
+async def stack_outcome(
+    cluster: ClusterClient, steps: Sequence[StackStep], *, quiet: bool
+) -> tuple[list[ServiceDetail], dict[str, str]]:
+    """Wait for the services of a deployment. Returns them, and by name why some do not run as they should."""
+    waited = [step for step in steps if step.kind == "service" and step.action is not StackAction.REMOVE]
+    stuck, ids = set[str](), {step.id for step in waited}
+    timeouts_s = timeouts_of([item for item in await cluster.services() if item.service.id in ids])
+    with choose_stack_display(quiet) as display:
+        errors = await asyncio.gather(
+            *(_error_of(cluster, step, display, stuck, timeouts_s) for step in waited)
+        )
+    missing = {step.name: why for step, why in zip(waited, errors, strict=True) if why}
+    return [item for item in await cluster.services() if item.service.id in ids], missing
 
 
 def timeouts_of(services: Sequence[ServiceDetail]) -> dict[str, float]:

@@ -20,6 +20,7 @@ from covey.wire.services import ControlService, DispatcherService
 from manager.control.paging import split_pages
 from manager.control.services.details import author_of
 from manager.control.services.spec_checker import RequireFeature
+from manager.control.stacks.makers import check_member
 from manager.store.draft import Draft
 from manager.store.lookup import find_file
 from manager.store.store import Store
@@ -58,6 +59,7 @@ class FileServer:
         spec = from_message(request.spec, StoredFileSpec)
         self._require_feature(*needed_by_managers(spec))
         check_file(spec, request.data)
+        check_member(self._store, spec.labels)
         file = await self._store.update(
             lambda draft: create_file(draft, spec, request.data, self._rng, time.time_ns())
         )
@@ -91,6 +93,8 @@ class FileServer:
         check_file(spec, data)
 
         def change(draft: Draft) -> tuple[StoredFile, list[str]]:
+            if (present := draft.get(StoredFile, request.file_id)) is not None:
+                check_member(draft, spec.labels, present.spec.labels)
             file, services = update_file(
                 draft,
                 request.file_id,

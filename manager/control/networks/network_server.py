@@ -21,6 +21,7 @@ from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.paging import split_pages
 from manager.control.services.spec_checker import RequireFeature
+from manager.control.stacks.makers import check_member
 from manager.dispatcher.applied_versions import AppliedVersions
 from manager.store.io.store_copy_worker import IsCancelled, StoreCopyWorker
 from manager.store.lookup import find_network
@@ -66,6 +67,7 @@ class NetworkServer:
         check_network(spec)
         check_settings(spec)
         self._require_feature(*needed_by_managers(spec))
+        check_member(self._store, spec.labels)
         network = await self._store.update(lambda draft: create_network(draft, spec, self._rng))
         log.info("%s created network %s (%s)", caller, spec.name, network.id)
         return pb.CreateNetworkResponse(network_id=network.id)

@@ -180,7 +180,8 @@ def roll_back_service(
     to = find_rollback(current, draft.find(Revision, BY_SERVICE, service.id), number)
     revision = rollback_revision(service, current, to, rng, author=author)
     if with_replicas:
-        revision = replace(revision, spec=with_kept_replicas(to.spec, current.spec))
+        restored = replace(revision.spec, mode=to.spec.mode)
+        revision = replace(revision, spec=with_kept_replicas(restored, current.spec))
     revision = with_present_files(draft, current, revision)
     spec = _with_networks(draft, revision.spec)  # they may have been removed
     check_feasible(draft, spec, current.spec)

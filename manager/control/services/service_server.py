@@ -21,6 +21,7 @@ from manager.control.autoscale_notes import kept_replicas_warnings
 from manager.control.diagnostics.explainer import Explainer
 from manager.control.dryrun.dry_runner import DryRunner, WriteChange
 from manager.control.paging import split_pages
+from manager.control.stacks.makers import check_member
 from manager.control.volumes.empty_start import start_empty
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
@@ -87,6 +88,7 @@ class ServiceServer:
         spec, warnings = await self._specs.checked(
             request.spec, request.resolve_image, keep_platforms=bool(request.docker_wording)
         )
+        check_member(self._store, spec.labels)
         service = await self._store.update(
             lambda draft: changes.create_service(
                 draft, spec, self._rng, self._author(draft, caller), docker_wording=request.docker_wording
@@ -105,6 +107,8 @@ class ServiceServer:
             request.service_id,
             keep_platforms=bool(request.docker_wording),
         )
+        if (present := self._store.get(Service, request.service_id)) is not None:
+            check_member(self._store, spec.labels, details.current_revision(self._store, present).spec.labels)
         await self._store.update(
             lambda draft: changes.update_service(
                 draft,

@@ -3,6 +3,7 @@
 * `deploy` compares what a stack should consist of with what stands, and writes the difference into a draft. A dry run
   uses the same function, so a plan says what would happen.
 * `kept_settings`: what a redeployed service keeps, because no stack file can say it.
+* `makers`: which command made a stack, and what the other one may do to it.
 * `parts` divides a stack that is too large for one log entry.
 * `stack_server` serves the requests.
 """

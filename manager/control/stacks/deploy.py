@@ -12,7 +12,7 @@ from covey.model.difference import FieldChange, changes
 from covey.model.names import listed
 from covey.model.objects import FileContent, Network, Service, StoredFile, content_id
 from covey.model.specs import FileReference, NetworkSpec, ServiceSpec
-from covey.model.stacks import NewFile, stack_of
+from covey.model.stacks import NewFile, StackMaker, stack_of
 from covey.v1.control_pb2 import (
     STACK_ACTION_CREATE,
     STACK_ACTION_KEEP,
@@ -32,6 +32,7 @@ from manager.store.draft import Draft
 from manager.store.view import BY_NAME, View, file_key
 
 from .kept_settings import with_kept_settings
+from .makers import check_maker, take_over
 from .order import DeployOrder
 
 
@@ -48,6 +49,8 @@ class WantedStack(Struct, frozen=True):
     services: tuple[ServiceSpec, ...] = ()
     members: frozenset[str] = frozenset()
     prune: bool = False
+    maker: StackMaker = StackMaker.STACK
+    takes_over: bool = False
 
 
 class DeployedPart(Struct, frozen=True):
@@ -74,6 +77,10 @@ def deploy_stack(draft: Draft, stack: WantedStack, rng: Random, now_ns: int, aut
 
     Raises an error that names everything that cannot be done. Then the draft must not be committed.
     """
+    if stack.takes_over:
+        take_over(draft, stack.name, stack.maker, stack.members, rng, author)
+    else:
+        check_maker(draft, stack.name, stack.maker)
     return _StackWriter(draft, stack, rng, now_ns, author).write()
 
 

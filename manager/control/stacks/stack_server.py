@@ -13,11 +13,11 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, Refused
-from covey.feature_level import FILES, needed_by_managers
+from covey.feature_level import COMPOSE, FILES, needed_by_managers
 from covey.io.registry import ResolvedImage
 from covey.model import reference
 from covey.model.specs import NetworkSpec, ServiceSpec, StoredFileSpec
-from covey.model.stacks import IMAGE_LABEL, NewFile
+from covey.model.stacks import IMAGE_LABEL, NewFile, StackMaker, marked_service, with_maker
 from covey.v1 import control_pb2 as pb
 from covey.validation.networks import check_network
 from covey.wire.codec import from_message, to_message
@@ -77,6 +77,8 @@ class StackServer:
         """Read what a stack should consist of, and check it as far as it does not depend on other objects."""
         if request.files:
             self._require_feature(*FILES)
+        if request.by_compose:
+            self._require_feature(*COMPOSE)
         networks = tuple(from_message(each, NetworkSpec) for each in request.networks)
         files = tuple(NewFile(from_message(each.spec, StoredFileSpec), each.data) for each in request.files)
         services = tuple(from_message(each, ServiceSpec) for each in request.services)
@@ -93,7 +95,12 @@ class StackServer:
             except Refused as error:
                 raise type(error)(f"service {service.name}: {error}") from error
         names = frozenset(service.name for service in services)
-        return WantedStack(request.name, networks, files, services, names, request.prune)
+        maker = StackMaker.COMPOSE if request.by_compose else StackMaker.STACK
+        return with_maker_labels(
+            WantedStack(
+                request.name, networks, files, services, names, request.prune, maker, request.take_over
+            )
+        )
 
     async def _with_digests(
         self, stack: WantedStack, when: pb.ResolveImages
@@ -165,6 +172,20 @@ class StackServer:
             )
             for name, result in zip(changing, results, strict=True)
         }
+
+
+def with_maker_labels(stack: WantedStack) -> WantedStack:
+    """Label all parts with the command that asks, whatever its files say of that."""
+    maker = stack.maker
+    return replace(
+        stack,
+        networks=tuple(replace(each, labels=with_maker(each.labels, maker)) for each in stack.networks),
+        files=tuple(
+            replace(each, spec=replace(each.spec, labels=with_maker(each.spec.labels, maker)))
+            for each in stack.files
+        ),
+        services=tuple(marked_service(each, maker) for each in stack.services),
+    )
 
 
 def _has_same_image(present: ServiceSpec, wanted: ServiceSpec) -> bool:

@@ -78,7 +78,7 @@ networks:
   host: {external: true}
   unused:
 volumes:
-  data: {driver_opts: {type: nfs}, labels: {a: b}}
+  data: {driver_opts: {type: nfs, device: ":/d"}, labels: {a: b}}
   shared: {external: {name: really}}
 secrets:
   key: {file: ./key}
@@ -154,7 +154,7 @@ def _container() -> ContainerSpec:
                 "/data",
                 read_only=True,
                 labels={"a": "b", **NAMESPACE},
-                volume_options={"type": "nfs"},
+                volume_options={"type": "nfs", "device": ":/d"},
             ),
             Mount(MountKind.VOLUME, "really", "/shared"),
             Mount(MountKind.BIND, "/etc/x", "/x"),
@@ -191,7 +191,7 @@ services:
     healthcheck: {test: a, interval: 1s, timeout: 1s, start_period: 1s, start_interval: 1s}
     secrets: [{source: s, mode: 0400}]
     deploy:
-      resources: {limits: {memory: 1m}, reservations: {memory: 1m}}
+      resources: {limits: {memory: 4m}, reservations: {memory: 4m}}
       restart_policy: {delay: 1s, window: 1s}
       update_config: {delay: 1s, monitor: 1s}
 secrets: {s: {external: true}}

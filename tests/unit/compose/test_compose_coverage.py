@@ -91,6 +91,11 @@ SAMPLES: dict[Any, Any] = {
     tuple[str, ...]: ["a"],
     dict[str, str]: {"a": "b"},
 }
+SAMPLES_OF_KEYS: dict[str, Any] = {
+    "working_dir": "/a",
+    "stop_signal": "INT",
+    "sysctls": {"net.core.somaxconn": "9"},
+}
 
 
 def services(text: str) -> Sequence[ServiceSpec]:
@@ -130,9 +135,10 @@ def test_kept_fields_can_be_merged_in_every_list_of_a_service() -> None:
 @pytest.mark.parametrize("key", PASS_THROUGH)
 def test_a_pass_through_key_sets_its_field(key: str) -> None:
     kind, target = PASS_THROUGH[key]
-    (spec,) = services(f"services: {{web: {{image: web, {key}: {json.dumps(SAMPLES[kind])}}}}}")
+    sample = SAMPLES_OF_KEYS.get(key, SAMPLES[kind])
+    (spec,) = services(f"services: {{web: {{image: web, {key}: {json.dumps(sample)}}}}}")
     stored = msgspec.json.decode(msgspec.json.encode(spec))
-    assert stored["task"]["container"][target.field] == SAMPLES[kind]
+    assert stored["task"]["container"][target.field] == sample
 
 
 def test_no_key_with_an_effect_is_listed_as_having_none() -> None:

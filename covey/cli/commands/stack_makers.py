@@ -1,0 +1,26 @@
+"""Keeps `covey stack` and `covey compose` from each other's stacks, where they do not deploy. Managers check deploys."""
+
+import click
+
+from covey.client.cluster import ClusterClient
+from covey.errors import FailedPrecondition
+from covey.model.stacks import StackMaker, maker_of, other_maker_text, stack_of
+from covey.model.states import FileKind
+
+take_over_option = click.option(
+    "--take-over",
+    is_flag=True,
+    help="Also act on a stack that the other of `covey stack` and `covey compose` has made.",
+)
+
+
+async def check_maker(cluster: ClusterClient, name: str, maker: StackMaker) -> None:
+    """Raise `FailedPrecondition` if anything of a stack was made by the other command."""
+    labels = [
+        each.revision.spec.labels for each in await cluster.services() if each.revision.spec.one_off is None
+    ]
+    labels += [each.spec.labels for each in await cluster.networks() if not each.pending_delete]
+    for kind in FileKind:
+        labels += [each.spec.labels for each in await cluster.files(kind)]
+    if any(stack_of(each) == name and maker_of(each) is not maker for each in labels):
+        raise FailedPrecondition(other_maker_text(name, maker))

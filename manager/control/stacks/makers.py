@@ -1,0 +1,54 @@
+"""Records which command made a stack, and keeps the other one from changing it unasked. Pure."""
+
+from collections.abc import Iterator, Mapping
+from random import Random
+
+from msgspec.structs import replace
+
+from covey.errors import FailedPrecondition
+from covey.model.objects import Network, Service, StoredFile
+from covey.model.stacks import StackMaker, maker_of, other_maker_text, stack_of, with_maker
+from manager.control.services.changes import update_service
+from manager.control.services.details import current_revision
+from manager.store.draft import Draft
+from manager.store.view import View
+
+
+def check_maker(view: View, stack: str, maker: StackMaker) -> None:
+    """Raise `FailedPrecondition` if anything of a stack was made by the other command."""
+    if any(stack_of(labels) == stack and maker_of(labels) is not maker for labels in _all_labels(view)):
+        raise FailedPrecondition(other_maker_text(stack, maker))
+
+
+def check_member(view: View, labels: Mapping[str, str], before: Mapping[str, str] | None = None) -> None:
+    """Check an object that is created or updated by itself, as `docker stack deploy` does it with each of a stack."""
+    stack, maker = stack_of(labels), maker_of(labels)
+    if stack and (before is None or (stack_of(before), maker_of(before)) != (stack, maker)):
+        check_maker(view, stack, maker)
+
+
+def take_over(
+    draft: Draft, stack: str, maker: StackMaker, members: frozenset[str], rng: Random, author: str
+) -> None:
+    """Mark all that a stack has as made by `maker`, except for the services `members`, which are written anyway."""
+
+    def is_foreign(labels: Mapping[str, str]) -> bool:
+        return stack_of(labels) == stack and maker_of(labels) is not maker
+
+    for network in [each for each in draft.all(Network) if is_foreign(each.spec.labels)]:
+        draft.put(replace(network, spec=replace(network.spec, labels=with_maker(network.spec.labels, maker))))
+    for file in [each for each in draft.all(StoredFile) if is_foreign(each.spec.labels)]:
+        draft.put(replace(file, spec=replace(file.spec, labels=with_maker(file.spec.labels, maker))))
+    for service in list(draft.all(Service)):
+        spec = current_revision(draft, service).spec
+        is_written = service.name in members
+        if is_foreign(spec.labels) and spec.one_off is None and not (service.pending_delete or is_written):
+            marked = replace(spec, labels=with_maker(spec.labels, maker))
+            update_service(draft, service.id, service.meta.version, marked, rng, author=author)
+
+
+def _all_labels(view: View) -> Iterator[Mapping[str, str]]:
+    specs = (current_revision(view, each).spec for each in view.all(Service) if not each.pending_delete)
+    yield from (each.labels for each in specs if each.one_off is None)
+    yield from (each.spec.labels for each in view.all(Network) if not each.pending_delete)
+    yield from (each.spec.labels for each in view.all(StoredFile))
