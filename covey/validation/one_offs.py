@@ -12,7 +12,7 @@ def check_one_off(spec: ServiceSpec) -> None:
         if container.open_stdin or container.stdin_once:
             raise InvalidArgument("open-stdin: services have no input; use `covey run -i`")
         return
-    if spec.mode != mode_for(spec.task.restart):
+    if spec.mode != mode_for(spec.task.restart) or spec.autoscale is not None:
         raise InvalidArgument("mode: a one-off task is a single task; for more, use `covey service create`")
     if spec.depends_on:
         raise InvalidArgument("depends-on: a one-off task waits for no services; start those first")
