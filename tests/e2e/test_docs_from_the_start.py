@@ -45,7 +45,7 @@ def test_the_first_app(paths: ClusterPaths, tmp_path: Path, monkeypatch: pytest.
     """In a network of its own, where the page's port is free and nothing outside can be reached."""
     for name, value in private_buildah(tmp_path).items():
         monkeypatch.setenv(name, value)
-    alone = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh")
+    alone = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@" 2>&1', "sh")
     output = run_commands(FIRST_APP, paths, alone)
     check_output(FIRST_APP, output)
     assert "Updated service hello_web" in output
