@@ -82,10 +82,12 @@ async def _until_steady(
 
 
 def allowed_s(moment: Progress | None, timeout_s: float) -> float:
-    """Return how long to wait for a service: `timeout_s`, and what its tasks may spend lingering."""
+    """Return how long to wait for a service: `timeout_s`, and what its tasks may spend as canaries and lingering."""
     if moment is None or moment.detail.service.stopped:
         return timeout_s
-    return timeout_s + rollout_lingering_ns(moment.detail.revision.spec, moment.detail.desired) / 1e9
+    spec = moment.detail.revision.spec
+    trial_ns = spec.canary.promote_ns if spec.canary is not None else 0
+    return timeout_s + (trial_ns + rollout_lingering_ns(spec, moment.detail.desired)) / 1e9
 
 
 def _too_late(moment: Progress | None, assess: Callable[[Progress], Convergence], timeout_s: float) -> str:

@@ -35,7 +35,7 @@ from covey.parse import (
     ports,
     security,
 )
-from covey.parse.labelled_options import AUTOSCALE, DATA_WAIT, LINGER, SCHEDULE
+from covey.parse.labelled_options import AUTOSCALE, CANARY, DATA_WAIT, LINGER, SCHEDULE
 
 from .options import BoundedInt, EnumChoice, ParsedType
 from .spec.fields import bounds_of
@@ -173,6 +173,13 @@ SINGLE_OPTIONS = (
         "Let the service choose its number of replicas, as in min=2,max=10,cpu=70%. Targets for each task: cpu and "
         "memory (an amount, or a percentage of the reservation), connections. Also window (5m) and warmup (15s). "
         "none ends it.",
+    ),
+    SingleOption(
+        "--update-canary",
+        ParsedType("settings", CANARY.checked),
+        "Let updates start so many new tasks (or all) beside the old ones, and hold until `covey service promote`. "
+        "With ,promote=5m they go on after so long of health; with ,preview=NAME the new tasks get traffic only by "
+        "that name. 0 for none.",
     ),
     SingleOption(
         "--schedule",

@@ -11,7 +11,7 @@ from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
 from msgspec import Struct, field
 
-from covey.parse.labelled_options import AUTOSCALE, DATA_WAIT, LINGER, SCHEDULE, LabelledOption
+from covey.parse.labelled_options import AUTOSCALE, CANARY, DATA_WAIT, LINGER, SCHEDULE, LabelledOption
 
 DEFAULT_NETWORK = "default"
 
@@ -281,6 +281,7 @@ class ComposeService(ComposePart, frozen=True):
     linger: str = field(default="", name=LINGER.key)
     autoscale: str = field(default="", name=AUTOSCALE.key)
     schedule: str = field(default="", name=SCHEDULE.key)
+    canary: str = field(default="", name=CANARY.key)
     build: ComposeBuild | None = None
 
     def labelled_options(self) -> dict[LabelledOption, str]:
@@ -290,6 +291,7 @@ class ComposeService(ComposePart, frozen=True):
             LINGER: self.linger,
             AUTOSCALE: self.autoscale,
             SCHEDULE: self.schedule,
+            CANARY: self.canary,
         }
 
 

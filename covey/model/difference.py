@@ -15,11 +15,13 @@ import msgspec
 from covey.option import DeclaredField, fields_of
 
 from .autoscaling import autoscale_text, scales_itself
+from .canaries import canary_text
 from .objects import Part
 from .quantity import cpus_text, size_text, wait_text
 from .schedules import schedule_text
 from .specs import (
     Autoscale,
+    Canary,
     Dependency,
     FileReference,
     GenericResource,
@@ -227,6 +229,7 @@ _WHOLE: Final[dict[type, Callable[[Any], str]]] = {
     RegistryAuth: lambda _: _HIDDEN,
     Autoscale: autoscale_text,
     Schedule: schedule_text,
+    Canary: canary_text,
 }
 """The structs that have one text, not one for each field."""
 

@@ -313,6 +313,13 @@ class Hold(Part, frozen=True):
     serving_revision_id: str = ""
 
 
+class Trial(Part, frozen=True):
+    """An update that holds at its canaries. Other tasks keep the stable revision. `ready`: all canaries serve."""
+
+    stable_revision_id: str = ""
+    ready: bool = False
+
+
 class JobRun(Part, frozen=True):
     """A run of a scheduled job: for the instant `due_ns`, or `requested_by` somebody, or both.
 
@@ -375,6 +382,7 @@ class Service(Part, frozen=True):
     unstarted: Annotated[bool, Option(since=3)] = False
     leased: Annotated[bool, Option(since=3)] = False
     schedule: Annotated[ScheduleState | None, Option(since=3)] = None
+    trial: Annotated[Trial | None, Option(since=3)] = None
 
 
 class Scaling(Part, frozen=True):
@@ -457,7 +465,8 @@ class Task(Part, frozen=True):
     is the number of previous tasks in the slot that failed in a row soon after they had started.
     `missing_data` is set while it waits for the node of its volume, and if it got another node instead. `silence`
     is set while its node is down and it is still meant to run. A task that `lingers` is to stop, but its node is not
-    told yet (`covey.model.lingering`). The tasks of a scheduled job have the number of their `run`.
+    told yet (`covey.model.lingering`). The tasks of a scheduled job have the number of their `run`. A `canary` runs
+    beside the task of its slot (`covey.model.canaries`).
     """
 
     id: str = ""
@@ -475,6 +484,7 @@ class Task(Part, frozen=True):
     silence: Annotated[SilenceState, Option(since=3)] = SilenceState.NONE
     lingers: Annotated[bool, Option(since=3)] = False
     run: Annotated[int, Option(since=3)] = 0
+    canary: Annotated[bool, Option(since=3)] = False
 
 
 class Subnet(Part, frozen=True):

@@ -484,6 +484,18 @@ class Autoscale(Spec, frozen=True):
     )
 
 
+class Canary(Spec, frozen=True):
+    """Lets an update start `count` new tasks beside the old ones (0: one for each replica), and hold.
+
+    With a `preview` name, they get traffic only by that. With `promote_ns`, the update goes on by itself once they have
+    been healthy for so long.
+    """
+
+    count: Annotated[int, Option(label="update-canary", bounds=not_negative("0 means all"))] = 0
+    preview: str = ""
+    promote_ns: Annotated[int, Option(bounds=not_negative("0 waits for `covey service promote`"))] = 0
+
+
 class Schedule(Spec, frozen=True):
     """When a job runs: `cron` as in a crontab, perhaps with seconds first, in a time zone (empty: UTC)."""
 
@@ -515,6 +527,7 @@ class ServiceSpec(Spec, frozen=True):
     one_off: Annotated[OneOff | None, Option(since=3, in_stack_files=False)] = None
     autoscale: Annotated[Autoscale | None, Option(since=3, managers_only=True)] = None
     schedule: Annotated[Schedule | None, Option(since=3, managers_only=True)] = None
+    canary: Annotated[Canary | None, Option(since=3, managers_only=True, label="update-canary")] = None
 
 
 def files_of(spec: ServiceSpec) -> tuple[FileReference, ...]:

@@ -15,6 +15,7 @@ from covey.model.specs import Schedule, ServiceSpec
 
 from .amounts import duration_ns
 from .autoscale import autoscale
+from .canary import canary
 from .data_wait import service_wait_ns
 from .schedule import schedule
 
@@ -81,7 +82,8 @@ DATA_WAIT: Final = LabelledOption("data-wait", service_wait_ns, _put_data_wait)
 LINGER: Final = LabelledOption("linger", _linger_ns, _put_linger)
 AUTOSCALE: Final = LabelledOption("autoscale", autoscale, lambda spec, value: replace(spec, autoscale=value))
 SCHEDULE: Final = LabelledOption("schedule", schedule, _put_schedule)
-LABELLED_OPTIONS: Final = (DATA_WAIT, LINGER, AUTOSCALE, SCHEDULE)
+CANARY: Final = LabelledOption("update-canary", canary, lambda spec, value: replace(spec, canary=value))
+LABELLED_OPTIONS: Final = (DATA_WAIT, LINGER, AUTOSCALE, SCHEDULE, CANARY)
 
 
 def follow_labels(spec: ServiceSpec, labels_before: Mapping[str, str]) -> ServiceSpec:

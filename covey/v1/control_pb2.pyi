@@ -588,6 +588,18 @@ class StopServiceResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
+class PromoteServiceRequest(_message.Message):
+    __slots__ = ("service_id", "force")
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
+    service_id: str
+    force: bool
+    def __init__(self, service_id: _Optional[str] = ..., force: _Optional[bool] = ...) -> None: ...
+
+class PromoteServiceResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
 class StartServiceRequest(_message.Message):
     __slots__ = ("service_id",)
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]

@@ -20,6 +20,7 @@ from covey.model.stacks import GRANTS
 from covey.model.states import Affinity, EndpointMode, MeshMode, Protocol, PublishMode
 
 from .autoscale import check_autoscale
+from .canaries import check_canary
 from .containers import check_container
 from .errors import (
     check_alias,
@@ -49,6 +50,7 @@ def check_service(
     check_mode(spec.mode)
     check_autoscale(spec)
     check_schedule(spec)
+    check_canary(spec)
     check_container(spec)
     _check_task(spec.task)
     check_placement(spec.task.placement, spec.mode.kind)

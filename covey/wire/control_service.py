@@ -194,6 +194,13 @@ class ControlService:
         control_pb2.RollBackServiceResponse,
         OPERATORS,
     )
+    promote_service = Unary(
+        name,
+        "PromoteService",
+        control_pb2.PromoteServiceRequest,
+        control_pb2.PromoteServiceResponse,
+        OPERATORS,
+    )
     stop_service = Unary(
         name, "StopService", control_pb2.StopServiceRequest, control_pb2.StopServiceResponse, OPERATORS
     )

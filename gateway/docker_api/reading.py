@@ -10,6 +10,7 @@ from covey import docker_json
 from covey.client.views import ServiceDetail
 from covey.errors import NotFound
 from covey.model import predefined
+from covey.model.canaries import preview_name
 from covey.model.names import node_name, task_name
 from covey.model.objects import Network, Node, Revision, Service, StoredFile, Task
 from covey.model.service_counts import count_tasks
@@ -99,8 +100,15 @@ def _tasks(request: DockerRequest, _: str) -> object:
         and one_of(filters, "desired-state", task.desired_state.name.lower())
         and one_of(filters, "runtime", "container")
         and _is_wanted(request, filters, task)
+        and not _is_preview(request, task)
     ]
     return _shown_tasks(request, found)
+
+
+def _is_preview(request: DockerRequest, task: Task) -> bool:
+    """Previews are in no list: proxies send traffic to whatever is listed as running."""
+    revision = request.tables.revision.get(task.revision_id) if task.canary else None
+    return revision is not None and bool(preview_name(revision.spec, task))
 
 
 def _is_wanted(request: DockerRequest, filters: DockerFilters, task: Task) -> bool:

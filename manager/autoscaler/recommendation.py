@@ -39,7 +39,11 @@ def measure(
     assert spec.autoscale is not None, "only such services are measured"
     by_slot: dict[int, UsageSample | None] = {}
     for task in tasks:
-        if task.status.state is TaskState.RUNNING and task.desired_state is TaskState.RUNNING:
+        if (
+            task.status.state is TaskState.RUNNING
+            and task.desired_state is TaskState.RUNNING
+            and not task.canary
+        ):
             sample = sample_of(task)
             if sample is None:
                 by_slot.setdefault(task.slot, None)

@@ -4,9 +4,19 @@ from covey.model.objects import Revision, Service
 from manager.store.view import View
 
 from .autoscale_notes import autoscale_note
+from .canary_notes import canary_note
 from .schedule_notes import schedule_notes
 
 
 def service_notes(view: View, service: Service, revision: Revision) -> list[str]:
     """Return the notes of a service with this current revision."""
-    return list(filter(None, (autoscale_note(revision.spec), *schedule_notes(service, revision.spec))))
+    return list(
+        filter(
+            None,
+            (
+                autoscale_note(revision.spec),
+                canary_note(revision.spec),
+                *schedule_notes(service, revision.spec),
+            ),
+        )
+    )

@@ -66,7 +66,9 @@ class DirtySet:
             self.nodes.update(
                 each.node_id for each in (change.before, change.after) if isinstance(each, Task)
             )
-        if awaits_health(change.before) != awaits_health(change.after) and _has_hostname(view, change):
+        before, after = change.before, change.after
+        is_promoted = isinstance(before, Task) and isinstance(after, Task) and before.canary != after.canary
+        if is_promoted or (awaits_health(before) != awaits_health(after) and _has_hostname(view, change)):
             self._add_rows(view.find(Endpoint, BY_TASK, change.id))
 
     def _add_endpoint(self, change: Change) -> None:

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 from covey.errors import InvalidArgument
 from covey.model import network_options
 from covey.model.addressing import is_ipv6
+from covey.model.canaries import preview_name
 from covey.model.expansion import hostname_of
 from covey.model.names import task_name
 from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node, Revision, Service, Task
@@ -111,18 +112,20 @@ def _endpoint_row(view: View, endpoint: Endpoint, tunnels_of: str) -> EndpointRo
     """Describe one endpoint; None while it is on no node that packets could be sent to.
 
     `tunnels_of` is the cluster's id if the network is encrypted. Packets then go to the node's tunnel address.
+    A preview belongs to no service, and has the name of previews as its hostname.
     """
     node = view.get(Node, endpoint.node_id) if endpoint.node_id else None
     if node is None or not node.description.data_address:
         return None
-    name = hostname = ""
+    name = hostname = preview = ""
     if endpoint.task_id:
         task = view.get(Task, endpoint.task_id)
         revision = view.get(Revision, task.revision_id) if task is not None else None
         if task is None or revision is None:
             return None
         name = task_name(revision.spec, task)
-        hostname = _hostname(revision.spec, task, node)
+        preview = preview_name(revision.spec, task)
+        hostname = preview or _hostname(revision.spec, task, node)
     return EndpointRow(
         endpoint_id=endpoint.id,
         number=endpoint.number,
@@ -133,7 +136,7 @@ def _endpoint_row(view: View, endpoint: Endpoint, tunnels_of: str) -> EndpointRo
         task_id=endpoint.task_id,
         task_name=name,
         hostname=hostname,
-        service_id=endpoint.service_id,
+        service_id="" if preview else endpoint.service_id,
         keeps_client_address=node.description.networking.keeps_client_address,
         probed=is_probed(node),
     )

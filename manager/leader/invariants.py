@@ -201,7 +201,9 @@ def _slots(view: View) -> Iterator[str]:
     for (service_id, (slot, node_id)), tasks in by_slot.items():
         revisions = [view.get(Revision, task.revision_id) for task in tasks]
         start_first = any(
-            UpdateOrder.START_FIRST in (r.spec.update.order, r.spec.rollback.order) for r in revisions if r
+            UpdateOrder.START_FIRST in (r.spec.update.order, r.spec.rollback.order) or r.spec.canary
+            for r in revisions
+            if r
         )
         if len(tasks) > 1 and not start_first:
             yield f"{len(tasks)} tasks are meant to run in slot {slot or node_id} of service {service_id}"

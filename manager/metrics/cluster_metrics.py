@@ -7,6 +7,7 @@ from typing import Any, cast
 
 from covey import limits
 from covey.metrics.family import MetricFamily, gauge
+from covey.model.canaries import canary_count
 from covey.model.conditions import in_effect
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import node_name
@@ -153,6 +154,16 @@ def _automatic_families(services: Sequence[tuple[Service, Revision]]) -> Iterato
             for bound, replicas in (("min", wanted.min_replicas), ("max", wanted.max_replicas))
         },
         ("service", "bound"),
+    )
+    yield gauge(
+        "covey_service_canaries",
+        "The canaries at which the update of a service holds, while they are starting and once all are ready.",
+        {
+            (service.name, "ready" if service.trial.ready else "starting"): canary_count(revision.spec)
+            for service, revision in services
+            if service.trial is not None
+        },
+        ("service", "state"),
     )
     schedules = [(service.name, service.schedule) for service, _ in services if service.schedule is not None]
     yield gauge(

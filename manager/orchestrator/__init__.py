@@ -39,7 +39,8 @@ What is done for one service, in this order (`Orchestrator._reconcile`). Each st
 | 3 | which slots there should be | `wanted_slots` (of a job: `jobs`, `schedules`) |
 | | that a one-off task gets no other task, and when it is removed | `one_offs` |
 | 4 | what follows a task that ended, and how much later | `restart`, `backoff` |
-| 5 | which old tasks are replaced by new ones | `rollout` |
+| 5 | which new tasks run beside the old ones first, and until when | `canaries` |
+| | which old tasks are replaced by new ones | `rollout` |
 | | which new tasks have failed, and what happens then | `monitor`, `rollout_outcome` |
 | 6 | which tasks on drained nodes are replaced, and when they stop | `drain` |
 | 7 | when a task that is prepared may start | `restart` |

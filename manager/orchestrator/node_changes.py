@@ -36,7 +36,13 @@ def follow_node(ctx: ServiceContext, node_id: str) -> bool:
 def _is_at_rest(ctx: ServiceContext) -> bool:
     """Tell whether the slots of a service are independent of each other, and of anything but their nodes."""
     service = ctx.service
-    waits = service.stopped or service.awaited or service.hold or service.update_status.state.unfinished
+    waits = (
+        service.stopped
+        or service.awaited
+        or service.hold
+        or service.trial
+        or service.update_status.state.unfinished
+    )
     return not (waits or ctx.is_job or ctx.volumes or ctx.removing or ctx.tracker.was_stopped)
 
 

@@ -18,6 +18,7 @@ from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
 
 from . import (
     backoff,
+    canaries,
     data_wait,
     deletion,
     drain,
@@ -395,10 +396,7 @@ class Orchestrator:
         elif ctx.is_job:
             jobs.run_job(ctx)
         else:
-            slots = adjust_slots(ctx)
-            _note_restarted(ctx, slots)
-            restart.fill_slots(ctx, slots)
-            rollout.step(ctx, slots)
+            _run_service(ctx)
             draining = drain.replace_tasks(ctx)
         silent_nodes.stop_replaced(ctx)
         if not (ctx.service.stopped or one_offs.is_left_to_people(ctx)):
@@ -410,7 +408,13 @@ class Orchestrator:
         ctx.tracker.seen_before = True
         ctx.tracker.prune(lambda task_id: plan.draft.get(Task, task_id) is None, ctx.slots)
         (self._global.add if ctx.is_global else self._global.discard)(id)
-        watched = draining or silent or ctx.awaits_placement or ctx.service.update_status.state.in_progress
+        watched = (
+            draining
+            or silent
+            or ctx.awaits_placement
+            or ctx.service.update_status.state.in_progress
+            or ctx.service.trial
+        )
         (self._watched.add if watched else self._watched.discard)(id)
 
     def _tracker_of(self, service_id: str) -> ServiceTracker:
@@ -426,6 +430,20 @@ class Orchestrator:
         self._global.discard(service_id)
 
 
+def _run_service(ctx: ServiceContext) -> None:
+    """Fill the slots of a service that is no job, and take its update further."""
+    tried = canaries.set_aside(ctx)
+    slots = adjust_slots(ctx)
+    _note_restarted(ctx, slots)
+    restart.fill_slots(ctx, slots)
+    if ctx.service.trial is None:
+        ctx.tracker.trial_since_ms = None
+        rollout.step(ctx, slots)
+    else:
+        canaries.run_trial(ctx, tried)
+        rollout.hold(ctx)
+
+
 def _stop_service(ctx: ServiceContext) -> None:
     """Stop all tasks of a service that people have stopped. Its slots, and what ran in them, stay as they are.
 
@@ -438,7 +456,7 @@ def _stop_service(ctx: ServiceContext) -> None:
         if ctx.plan.exhausted:
             return
         ctx.set_desired(slot, (*slot.live, *slot.unhandled), TaskState.SHUTDOWN)
-    ctx.tracker.rollout = None
+    ctx.tracker.rollout = ctx.tracker.trial_since_ms = None
 
 
 def _note_restarted(ctx: ServiceContext, slots: list[Slot]) -> None:

@@ -127,7 +127,7 @@ class PlanContext:
         after_ns: int = 0,
         run: int = 0,
     ) -> Task:
-        """Write a new task of `revision` into the draft.
+        """Write a new task of `revision` into the draft. `slot` is that of a `SlotKey`.
 
         `after_ns` is when the last task of its slot was created. Their order holds even if a leader's clock was ahead.
         """
@@ -136,7 +136,8 @@ class PlanContext:
             meta=Meta(created_at_ns=after_ns + 1) if after_ns > self.now_ns else _NEW,
             service_id=revision.service_id,
             revision_id=revision.id,
-            slot=slot,
+            slot=abs(slot),
+            canary=slot < 0,
             node_id=node_id,
             desired_state=desired,
             status=TaskStatus(state=TaskState.NEW, message=message, at_ns=self.now_ns),

@@ -74,9 +74,9 @@ def _is_allowed_now(ctx: ServiceContext, slot: Slot, last: Task) -> bool:
     The policy may have changed. Or it was never asked: the task had been told to stop with its node, and ended by
     itself before a pass could replace it. With a window the answer changes with time alone, so it is not asked again.
 
-    After a task of an older revision, a rollout brings the next one, unless it is paused.
+    After a task of an older revision, a rollout brings the next one, unless it is paused or holds at its canaries.
     """
-    if ctx.is_stale(last) and not ctx.service.update_status.state.paused:
+    if ctx.is_stale(last) and not (ctx.service.update_status.state.paused or ctx.service.trial):
         return False
     changed = last.revision_id != ctx.revision.id
     policy = ctx.revision.spec.task.restart

@@ -179,7 +179,7 @@ def begin_rollback(
     """
     if service.hold and back.restores < service.hold.first_revision:
         service = without_hold(service)
-    service = adopt(service, current, back)
+    service = adopt(replace(service, trial=None), current, back)
     if back.spec.mode.kind.job or service.hold:
         return service
     status = UpdateStatus(UpdateState.ROLLBACK_STARTED, now_ns, 0, message)
@@ -194,6 +194,8 @@ def prunable(service: Service, revisions: Sequence[Revision], in_use: Collection
     kept = {service.revision_id, service.previous_revision_id, *in_use}
     if service.hold:
         kept.add(service.hold.serving_revision_id)
+    if service.trial:
+        kept.add(service.trial.stable_revision_id)
     current = next((r for r in revisions if r.id == service.revision_id), None)
     if current is not None:
         ways_back = (rollback_target(current, revisions), goes_back_to(current, revisions))

@@ -27,6 +27,7 @@ from covey.model.states import TaskState, UpdateOrder
 from manager.scheduler.feasibility import fits_in_place_of
 
 from . import data_wait, drain, lingering, monitor, rollout_outcome
+from .rollout_outcome import config_of
 from .service_context import ServiceContext
 from .slots import LiveTasks, Slot, SlotKey, age_key
 from .trackers import RolloutTracker
@@ -46,9 +47,7 @@ def step(ctx: ServiceContext, slots: list[Slot]) -> None:
         slot for slot in slots if not tasks[slot.key].new and _is_outdated(ctx, slot, tasks[slot.key])
     ]
     if state.paused or ctx.service.hold or not (state.in_progress or outdated):
-        ctx.tracker.rollout = None
-        for slot in ctx.slots.values():
-            _keep_one(ctx, slot, slot.live)
+        hold(ctx)
         return
     rollout = _tracker_of(ctx, slots, outdated, tasks)
     if not state.in_progress:
@@ -61,10 +60,11 @@ def step(ctx: ServiceContext, slots: list[Slot]) -> None:
     _complete_when_done(ctx, rollout, slots)
 
 
-def config_of(ctx: ServiceContext) -> UpdateConfig:
-    """The rules of the present rollout: rollbacks have their own."""
-    spec = ctx.revision.spec
-    return spec.rollback if rollout_outcome.is_rollback(ctx) else spec.update
+def hold(ctx: ServiceContext) -> None:
+    """Replace nothing, and leave one task in each slot."""
+    ctx.tracker.rollout = None
+    for slot in ctx.slots.values():
+        _keep_one(ctx, slot, slot.live)
 
 
 # --- called by `restart` ---

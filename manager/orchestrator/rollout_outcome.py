@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from covey.errors import FailedPrecondition
 from covey.model.history import AUTOMATIC
 from covey.model.objects import Revision, UpdateStatus
+from covey.model.specs import UpdateConfig
 from covey.model.states import FailureAction, UpdateState
 from manager.store.view import BY_SERVICE
 
@@ -20,6 +21,12 @@ from .trackers import RolloutTracker
 def is_rollback(ctx: ServiceContext) -> bool:
     """Tell whether the newest rollout is a rollback, which has rules of its own."""
     return ctx.service.update_status.state.rollback
+
+
+def config_of(ctx: ServiceContext) -> UpdateConfig:
+    """The rules of the present rollout: rollbacks have their own."""
+    spec = ctx.revision.spec
+    return spec.rollback if is_rollback(ctx) else spec.update
 
 
 def begin(ctx: ServiceContext) -> None:
@@ -44,13 +51,18 @@ def handle_failures(ctx: ServiceContext, rollout: RolloutTracker) -> bool:
     """
     if not rollout.failed:
         return False
-    spec = ctx.revision.spec
-    config = spec.rollback if is_rollback(ctx) else spec.update
-    tolerated = len(rollout.failed) / rollout.slots_total <= config.max_failure_ratio
-    if tolerated or config.failure_action is FailureAction.CONTINUE:
+    tolerated = len(rollout.failed) / rollout.slots_total <= config_of(ctx).max_failure_ratio
+    if tolerated or not fail(ctx, *list(rollout.failed.items())[-1]):
         _report_failures(ctx, rollout)
         return False
-    task_id, why = list(rollout.failed.items())[-1]
+    return True
+
+
+def fail(ctx: ServiceContext, task_id: str, why: str) -> bool:
+    """Pause or roll back because of a task, unless the rules say to continue. Tells whether it has."""
+    config = config_of(ctx)
+    if config.failure_action is FailureAction.CONTINUE:
+        return False
     task = f"task {task_id}{_in_brackets(why)}"
     may_roll_back = config.failure_action is FailureAction.ROLLBACK and not is_rollback(ctx)
     try:
@@ -96,7 +108,10 @@ def _roll_back(ctx: ServiceContext, task: str) -> bool:
     """
     plan = ctx.plan
     history = list(plan.draft.find(Revision, BY_SERVICE, ctx.service.id))
-    target = revisions.rollback_target(ctx.revision, history)
+    trial = ctx.service.trial
+    target = (
+        plan.revision(trial.stable_revision_id) if trial else revisions.rollback_target(ctx.revision, history)
+    )
     if target is None:
         return False
     back = revisions.rollback_revision(ctx.service, ctx.revision, target, plan.rng, author=AUTOMATIC)

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from covey import limits
 from covey.model.constraint import parse_all
 from covey.model.lingering import linger_of
-from covey.model.objects import Node, Revision, Service, Task
+from covey.model.objects import Node, Revision, Service, Task, Trial
 from covey.model.platforms import made_for
 from covey.model.schedules import last_run, running_run
 from covey.model.states import DataState, TaskState
@@ -191,6 +191,12 @@ class ServiceContext:
         revision = self.plan.revision(hold.serving_revision_id)
         return revision if require_used(self.plan.draft, revision.spec) else None
 
+    def _stable_revision(self, trial: Trial, wanted: Revision) -> Revision:
+        if wanted.restart_generation != self.revision.restart_generation:
+            return wanted
+        stable = self.plan.revision(trial.stable_revision_id)
+        return stable if require_used(self.plan.draft, stable.spec) else wanted
+
     def create(
         self,
         slot: Slot,
@@ -201,7 +207,7 @@ class ServiceContext:
     ) -> Task:
         """Make a new task in a slot. While the service waits for others, it is only prepared.
 
-        In place of a revision that is held, it gets the one that still serves.
+        In place of a revision that is held, it gets the one that still serves; during a trial, the stable one.
         If the slot's last task was released from waiting for its data, the new one does not wait either.
         """
         last = slot.newest if self.volumes else None
@@ -209,6 +215,8 @@ class ServiceContext:
         released = missing if missing is not None and missing.state is DataState.RELEASED else None
         if self.is_held(revision):
             revision = self.serving_revision() or revision
+        if self.service.trial is not None and slot.key[0] > 0:
+            revision = self._stable_revision(self.service.trial, revision)
         if self.must_wait(revision) or slot.key in self.predecessors or self.has_silent_writer(slot):
             desired = min(desired, TaskState.READY)
         number, node_id = slot.key

@@ -12,12 +12,12 @@ from covey.model.states import ServiceModeKind, SilenceState, TaskState
 _REPLACEABLE = SilenceState.REPLACEABLE  # enum lookups are slow
 
 SlotKey = tuple[int, str]
-"""(number, "") of a replicated service, (0, node id) of a global one."""
+"""(number, "") of a replicated service, (0, node id) of a global one; (-number, "") of a canary."""
 
 
 def slot_key(kind: ServiceModeKind, task: Task) -> SlotKey:
     """Say which slot of its service a task is in."""
-    return (0, task.node_id) if kind.everywhere else (task.slot, "")
+    return (0, task.node_id) if kind.everywhere else (-task.slot if task.canary else task.slot, "")
 
 
 @dataclass(slots=True)

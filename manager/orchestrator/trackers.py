@@ -106,6 +106,8 @@ class ServiceTracker:
 
     start_at_ms: dict[str, int] = field(default_factory=dict[str, int])
     """When a replacement may start, by its task id: once the delay of its restart is over."""
+    trial_since_ms: tuple[object, int] | None = None
+    """How the canaries stand, and since when."""
     waiting_since_ms: dict[str, int] = field(default_factory=dict[str, int])
     """Since when a task waits for those before it to end, or a job for a task that stops."""
     restarts_ms: dict[SlotKey, tuple[int, dict[str, int]]] = field(

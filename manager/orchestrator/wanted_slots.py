@@ -163,7 +163,7 @@ def _fills_more_than_a_pass(ctx: ServiceContext, missing: int) -> bool:
     Rollouts and drains take note of new slots, and look at the whole service in each pass anyway.
     """
     in_progress = ctx.service.update_status.state.in_progress or ctx.plan.drain_until_ms or ctx.predecessors
-    waits = ctx.service.hold or ctx.silent_predecessors
+    waits = ctx.service.hold or ctx.service.trial or ctx.silent_predecessors
     return missing > ctx.plan.objects_left // 2 and not in_progress and not waits
 
 

@@ -240,6 +240,7 @@ class Agent:
                         self.stop_requested_ms.setdefault(task.id, self.world.clock.now_ms)
             case session_events.ApplyTable(table):
                 self.disk["table", table.network_id] = table
+                self.world.canaries.on_table(table)
             case session_events.DropTable(network_id):
                 self.disk.pop(("table", network_id), None)
                 self.applied_tables.pop(network_id, None)

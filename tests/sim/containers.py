@@ -54,7 +54,11 @@ def iteration_of(task: Task, revision: Revision) -> int:
 def slot_key(task: Task, revision: Revision) -> SlotKey:
     """Identify a task's slot."""
     everywhere = revision.spec.mode.kind.everywhere
-    return task.service_id, 0 if everywhere else task.slot, task.node_id if everywhere else ""
+    return (
+        task.service_id,
+        0 if everywhere else -task.slot if task.canary else task.slot,
+        task.node_id if everywhere else "",
+    )
 
 
 @dataclass

@@ -62,6 +62,9 @@ def _service_problems(world: "World", tables: Tables, service: Service) -> Itera
         if running:
             yield f"is stopped, and {len(running)} of its tasks run"
         return
+    if service.trial is not None:
+        yield "holds at its canaries"
+        return
     status = service.update_status
     waiting = _pending(revision, tasks)
     yield from _needlessly_pending(world, tables, waiting)

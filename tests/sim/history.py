@@ -42,7 +42,9 @@ class History:
                     self.services[service.id] = service
                 case Revision() as revision:
                     self.revisions[revision.id] = revision
-                    if starts_first(revision):
+                    if (
+                        starts_first(revision) or revision.spec.canary
+                    ):  # canaries may be promoted while they start
                         self._start_first.add(revision.service_id)
                 case _:
                     pass

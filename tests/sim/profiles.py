@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from tests.sim import file_requests, requests, volume_requests
+from tests.sim import canaries, file_requests, requests, volume_requests
 from tests.sim.client import Client
 
 if TYPE_CHECKING:
@@ -70,9 +70,10 @@ _REQUESTS: dict[str, tuple[tuple[int, Request], ...]] = {
     "automatic": (
         (5, requests.create),
         (2, requests.create_job),
+        (2, canaries.promote),
         (1, requests.restart),
         (2, requests.change_image),
-        (2, requests.fix_image),
+        (4, requests.fix_image),
         (1, requests.scale),
         (1, requests.roll_back),
         (1, requests.stop_or_start),

@@ -37,6 +37,7 @@ from manager.store.transaction import Commit
 from manager.store.view import BY_SERVICE
 from tests.sim.acknowledged import Expectation
 from tests.sim.autoscaling import with_autoscale
+from tests.sim.canaries import with_canary
 from tests.sim.schedules import with_schedule
 
 if TYPE_CHECKING:
@@ -162,7 +163,7 @@ def _create(client: "Client", kind: ServiceModeKind) -> None:
     world.services_created += 1
     spec = service_spec(rng, world.new_name("service"), kind)
     if world.profile == "automatic":
-        spec = with_schedule(world, with_autoscale(world, spec))
+        spec = with_schedule(world, with_canary(world, with_autoscale(world, spec)))
 
     def change(draft: Draft, expected: list[Expectation]) -> None:
         complete = replace(

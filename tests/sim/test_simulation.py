@@ -56,6 +56,7 @@ _EVENTS: dict[str, Callable[[World], bool]] = {
         task.node_id and awaited_data(task) for task in world.history.tasks.values()
     ),
     "jobs run again and again": lambda world: any(run.number > 2 for run in world.schedules.last.values()),
+    "canaries are promoted": lambda world: bool(world.canaries.promoted),
     "services grow": lambda world: world.autoscaling.growths > 0,
     "services shrink": lambda world: world.autoscaling.shrinks > 0,
     "services are rolled back": lambda world: any(r.restores for r in world.history.revisions.values()),
@@ -71,7 +72,16 @@ _EVENTS: dict[str, Callable[[World], bool]] = {
             {"nodes are marked down", "lost tasks keep running", "tasks on drained nodes are replaced"},
         ),
         ("jobs", {"nodes are marked down", "leaders change", "jobs complete"}),
-        ("automatic", {"services grow", "services shrink", "jobs run again and again", "leaders change"}),
+        (
+            "automatic",
+            {
+                "services grow",
+                "services shrink",
+                "canaries are promoted",
+                "jobs run again and again",
+                "leaders change",
+            },
+        ),
         ("data", {"slots leave their data", "tasks wait on silent nodes"}),
         (
             "secrets",

@@ -33,6 +33,7 @@ from manager.store.transaction import Commit
 from tests.sim.acknowledged import AcknowledgedRequests
 from tests.sim.agent import Agent, AgentStream
 from tests.sim.autoscaling import Autoscaling
+from tests.sim.canaries import CanaryChecker
 from tests.sim.checkers import InvariantViolation, Register, SafetyChecker, digest_of
 from tests.sim.client import REGISTERS, Client
 from tests.sim.clock import Clock
@@ -65,6 +66,7 @@ class World:
         self.rollouts, self.acknowledged = RolloutChecker(self), AcknowledgedRequests()
         self.lingering = LingerChecker(self)
         self.autoscaling, self.schedules = Autoscaling(self), ScheduleChecker(self)
+        self.canaries = CanaryChecker(self)
         self.volumes = VolumeChecker(self)
         self.registers = [Register() for _ in range(REGISTERS)]
         self.faults = Faults(self)
@@ -147,6 +149,8 @@ class World:
         self.clock.run(6_000 + self.faults.duration_ms)
         self.faults_stopped = True
         self.faults.heal_all()
+        if self.profile == "automatic":
+            self.clock.after(5_000, self.canaries.promote_all)
         self._converge()
 
     def _bootstrap(self) -> None:
@@ -256,4 +260,5 @@ class World:
             self.lingering.committed(commit, tables)
             self.autoscaling.committed(commit)
             self.schedules.committed(commit, tables)
+            self.canaries.committed(commit, tables)
             self.volumes.on_commit(commit)

@@ -41,6 +41,7 @@ _LAZY = {
     "timeline": LazyCommand(
         "service_timeline", "Show how long each step took from the request to a running task."
     ),
+    "promote": LazyCommand("service_promote", "Promote the canaries of one or more services."),
     "runs": LazyCommand("service_schedule", "List the next and the last runs of a scheduled job."),
     "suspend": LazyCommand("service_schedule", "Suspend the schedule of one or more jobs."),
     "resume": LazyCommand("service_schedule", "Resume the schedule of one or more jobs."),

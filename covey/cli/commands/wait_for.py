@@ -90,6 +90,8 @@ def _reached(detail: ServiceDetail) -> str:
     name = detail.service.name
     if detail.service.stopped:
         return f"Service {name} is stopped; `covey service start {name}` starts it again"
+    if detail.service.trial is not None:
+        return f"Service {name} holds: {detail.service.update_status.message}"
     if detail.revision.spec.schedule is not None:
         return f"Job {name} has its schedule; `covey service runs {name}` lists the next and the last runs"
     if detail.revision.spec.mode.kind.job:

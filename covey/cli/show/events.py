@@ -148,6 +148,9 @@ _NOTABLE: Mapping[type, Mapping[str, Callable[[Any], str]]] = {
     Service: {
         "revision": lambda service: str(service.last_revision_number),
         "update": lambda service: enum_text(service.update_status.state),
+        "canaries": lambda service: (
+            "none" if not service.trial else "ready" if service.trial.ready else "starting"
+        ),
         "stopped": lambda service: str(service.stopped).lower(),
     },
     Node: {

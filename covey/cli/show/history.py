@@ -37,6 +37,8 @@ def entries(
     by_number = {revision.number: revision for revision in ordered}
     current = next((r for r in ordered if r.id == detail.service.revision_id), None)
     back = goes_back_to(current, ordered) if current is not None else None
+    if detail.service.trial is not None:
+        back = next((r for r in ordered if r.id == detail.service.trial.stable_revision_id), None)
     found = []
     for revision in reversed(ordered):
         before = by_number.get(revision.number - 1)

@@ -2,8 +2,11 @@
 
 from enum import Enum, auto
 
+from msgspec.structs import replace
+
 from covey import limits
 from covey.client.views import Progress
+from covey.model.canaries import canary_count
 from covey.model.missing_data import counted_state
 from covey.model.objects import Task
 from covey.model.states import HealthState, SilenceState, TaskState, UpdateState
@@ -61,7 +64,24 @@ def assess_service(progress: Progress, goal: ConvergeGoal, revision_before: int 
     only_scaled = goal is ConvergeGoal.TASKS and not revision_before
     if service.hold and not (only_scaled and service.hold.serving_revision_id):
         return _assess_held(progress)
+    if service.trial is not None:
+        return _assess_trial(progress)
     return _assess_tasks(progress, goal, revision_before)
+
+
+def _assess_trial(progress: Progress) -> Convergence:
+    """Assess a service that holds at its canaries. That is all there is to wait for, unless it promotes them itself."""
+    detail = progress.detail
+    service, canary = detail.service, detail.revision.spec.canary
+    own = replace(progress, tasks=tuple(task for task in progress.tasks if task.canary))
+    status = service.update_status
+    failure = (
+        removal_text(detail) or allocation_text(detail) or (status.message if status.state.paused else "")
+    )
+    holds = service.trial is not None and service.trial.ready and canary is not None and not canary.promote_ns
+    return Convergence(
+        _slots_with_task(own, ""), canary_count(detail.revision.spec), holds, failure, summary=status.message
+    )
 
 
 def _assess_held(progress: Progress) -> Convergence:

@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from covey.client.views import ServiceDetail
 from covey.model.addressing import is_ipv6
+from covey.model.canaries import canaries_text
 from covey.model.jobs import extent
 from covey.model.missing_data import awaited_data, counted_state, waiting_summary
 from covey.model.names import place_name
@@ -108,7 +109,8 @@ def _state_text(task: Task, now_ns: int) -> str:
         return "Waiting (its node is down)"
     state = f"{enum_text(task.status.state).capitalize()} {ago(task.status.at_ns, now_ns)}".rstrip()
     known = task.status.health is not HealthState.NONE and task.status.state is TaskState.RUNNING
-    return f"{state} ({enum_text(task.status.health)})" if known else state
+    notes = ["canary"] * task.canary + [enum_text(task.status.health)] * known
+    return f"{state} ({', '.join(notes)})" if notes else state
 
 
 def _error_text(task: Task, whole: bool) -> str:
@@ -146,6 +148,8 @@ def replicas(detail: ServiceDetail) -> str:
         notes.append(f"max {detail.revision.spec.task.placement.max_replicas_per_node} per node")
     if note := _NOTES.get(detail.service.update_status.state):
         notes.append(note)
+    if detail.service.trial is not None:
+        notes.append(canaries_text(detail.revision.spec))
     if detail.awaited_data:
         notes.append("waits for its data")
     if detail.service.stopped:

@@ -44,7 +44,7 @@ def _finds_no_node(task: Task) -> bool:
 
 def _counts(service: Service, revision: Revision, wanted: Sequence[Task], completed: int) -> str:
     mode, name = revision.spec.mode, service.name
-    running = sum(counted_state(task) is S.RUNNING for task in wanted)
+    running = sum(counted_state(task) is S.RUNNING and not task.canary for task in wanted)
     if service.stopped:
         left = f"; {len(wanted)} tasks still have to stop" if wanted else ""
         return f"{name} is stopped, and keeps its settings{left}"

@@ -31,9 +31,8 @@ def task_name(view: View, service: Service, task: Task) -> str:
     revision = view.get(Revision, service.revision_id)
     assert revision is not None, f"the current revision of service {service.name} is there"
     kind = revision.spec.mode.kind
-    return (
-        f"{service.name}.{(task_node_name(view, task) if kind.everywhere else '') or place_name(kind, task)}"
-    )
+    place = (task_node_name(view, task) if kind.everywhere else "") or place_name(kind, task)
+    return f"{service.name}.{place}{' (canary)' * task.canary}"
 
 
 def summarize_task(view: View, service: Service, task: Task, others: Sequence[Task]) -> str:

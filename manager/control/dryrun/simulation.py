@@ -128,6 +128,8 @@ class Simulation:
         service = self.tables.get(Service, service_id)
         if service is None:
             return True
+        if service.trial is not None and service.trial.ready:
+            return True
         if service.hold:
             return service.update_status.state.paused
         if service.update_status.state.in_progress and not service.stopped:

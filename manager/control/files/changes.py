@@ -24,6 +24,7 @@ from covey.model.specs import FileReference, ServiceSpec, StoredFileSpec, files_
 from covey.model.states import FileKind
 from covey.validation.errors import check_labels, invalid
 from manager.control.services.details import current_revision
+from manager.orchestrator.canaries import with_trial
 from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
 from manager.store.view import BY_FILE, BY_NAME, BY_SERVICE, View, file_key
@@ -157,8 +158,9 @@ def roll_services(
         spec = _with_version(current.spec, file.id, newest)
         if spec != current.spec:
             revision = next_revision(service, current, spec, rng, author=author)
+            tried, revision = with_trial(draft, service, current, revision)
             draft.put(revision)
-            draft.put(adopt(service, current, revision))
+            draft.put(adopt(tried, current, revision))
             yield service.name
 
 

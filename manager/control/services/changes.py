@@ -26,6 +26,7 @@ from manager.allocator.ports import claimed_ports
 from manager.control.feasible import check_feasible
 from manager.control.files.references import with_files
 from manager.images.changes import refer_to_image
+from manager.orchestrator.canaries import promoted, with_trial
 from manager.orchestrator.holds import after_update
 from manager.orchestrator.revision_files import with_present_files
 from manager.orchestrator.revisions import (
@@ -112,6 +113,7 @@ def update_service(
     check_ports(draft, spec, current.spec, together)
     refer_to_image(draft, spec)
     revision = next_revision(service, current, spec, rng, author=author)
+    service, revision = with_trial(draft, service, current, revision)
     draft.put(_with_wording(draft, revision, docker_wording))
     service = adopt(after_update(draft, service, current.spec, spec), current, revision)
     if service.schedule is not None and spec.task.force_update > current.spec.task.force_update:
@@ -177,6 +179,11 @@ def roll_back_service(
     current = current_revision(draft, service)
     if not number and service.hold and (serving := draft.get(Revision, service.hold.serving_revision_id)):
         number = serving.number  # those in between have never run
+    stable = service.trial and draft.get(Revision, service.trial.stable_revision_id)
+    if stable and (
+        with_replicas or not number
+    ):  # Docker's clients name the revision before, which may be a canary's
+        number, with_replicas = stable.number, False
     to = find_rollback(current, draft.find(Revision, BY_SERVICE, service.id), number)
     revision = rollback_revision(service, current, to, rng, author=author)
     if with_replicas:
@@ -220,6 +227,24 @@ def roll_back_together(
     for revision, spec in zip(restored, before, strict=True):
         check_ports(draft, revision.spec, spec)
     return restored
+
+
+def promote_service(draft: Draft, service_id: str, now_ns: int, *, force: bool = False) -> None:
+    """Let an update go on that holds at its canaries."""
+    service = get_service(draft, service_id)
+    name = service.name
+    if service.trial is None:
+        raise FailedPrecondition(
+            f"service {name} has no canaries to promote; an update starts some if the service has --update-canary"
+        )
+    if service.hold:
+        raise FailedPrecondition(f"service {name} has no canaries yet: it {service.update_status.message}")
+    if not (force or (service.trial.ready and not service.update_status.state.paused)):
+        raise FailedPrecondition(
+            f"not all canaries of {name} are running and healthy; `covey service why {name}` says why, and "
+            "--force promotes them anyway"
+        )
+    draft.put(promoted(service, now_ns))
 
 
 def stop_service(draft: Draft, service_id: str) -> None:

@@ -71,6 +71,7 @@ class ServiceServer:
             bind(ControlService.update_service, self._update_service),
             bind(ControlService.remove_service, self._remove_service),
             bind(ControlService.roll_back_service, self._roll_back_service),
+            bind(ControlService.promote_service, self._promote_service),
             bind(ControlService.stop_service, self._stop_service),
             bind(ControlService.start_service, self._start_service),
             bind(ControlService.start_service_empty, self._start_service_empty),
@@ -147,6 +148,19 @@ class ServiceServer:
         for revision in restored:
             log.info("%s rolled back service %s to revision %d", caller, revision.spec.name, revision.number)
         return pb.RollBackServiceResponse(revision=restored[0].number)
+
+    async def _promote_service(
+        self, request: pb.PromoteServiceRequest, caller: Caller
+    ) -> pb.PromoteServiceResponse:
+        await self._store.update(
+            lambda draft: changes.promote_service(
+                draft, request.service_id, time.time_ns(), force=request.force
+            )
+        )
+        log.info(
+            "%s promoted the canaries of service %s", caller, name_of_service(self._store, request.service_id)
+        )
+        return pb.PromoteServiceResponse()
 
     async def _stop_service(self, request: pb.StopServiceRequest, caller: Caller) -> pb.StopServiceResponse:
         await self._store.update(lambda draft: changes.stop_service(draft, request.service_id))

@@ -13,6 +13,7 @@ from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.specs import (
     Autoscale,
+    Canary,
     ContainerSpec,
     Dependency,
     DnsConfig,
@@ -468,6 +469,9 @@ BAD: dict[str, object] = {
     "task.placement.data_wait_ns": -1,
     **{f"autoscale.{name}": -1 for name in Autoscale.__struct_fields__},
     **{f"schedule.{name}": None for name in Schedule.__struct_fields__},  # of jobs: test_schedule_settings.py
+    "canary.count": -1,
+    "canary.preview": "a b",
+    "canary.promote_ns": -1,
     "endpoint.linger_ns": 3601 * 10**9,
     "task.placement.platforms[].os": "a b",
     "task.placement.platforms[].architecture": "a b",
@@ -565,6 +569,7 @@ BAD: dict[str, object] = {
 
 ELEMENTS: dict[str, msgspec.Struct] = {
     "one_off": OneOff(),
+    "canary": Canary(),
     "autoscale": Autoscale(connections=1),
     "depends_on[]": Dependency("db"),
     "endpoint.ports[]": PortConfig(target_port=80),
