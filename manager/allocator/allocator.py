@@ -164,7 +164,7 @@ class Allocator:
         if not unallocated:
             return
         cluster = _cluster(draft)
-        in_use = subnets.InUse(draft.all(Network), subnets.node_addresses(draft.all(Node)))
+        in_use = subnets.InUse(draft.all(Network), draft.all(Node))
         for network in unallocated:
             allocated = subnets.allocate_network(network, in_use, cluster)
             if allocated != network:

@@ -50,9 +50,9 @@ class Ranges:
 
 
 class InUse:
-    """The VNIs and subnets that networks have, and the addresses of hosts. It is read once for many new networks."""
+    """The VNIs and subnets that networks have, and the addresses of nodes. It is read once for many new networks."""
 
-    def __init__(self, networks: Iterable[Network] = (), hosts: Iterable[IPNetwork] = ()) -> None:
+    def __init__(self, networks: Iterable[Network] = (), nodes: Iterable[Node] = ()) -> None:
         self.vnis: dict[int, str] = {}
         """The names of networks by their VNIs."""
         self.subnets: list[tuple[str, str]] = []
@@ -60,8 +60,8 @@ class InUse:
         self._ranges = {4: Ranges(), 6: Ranges()}
         self._newest: dict[int, tuple[int, int]] = {}  # by IP version: the highest VNI, and its subnet's stop
         self._hosts: dict[int, list[int]] = {4: [], 6: []}
-        for host in hosts:
-            self._hosts[host.version].append(int(host.network_address))
+        for version, number in filter(None, map(_host_number, map(_address_of, nodes))):
+            self._hosts[version].append(number)
         for numbers in self._hosts.values():
             numbers.sort()
         for network in networks:
@@ -129,8 +129,12 @@ def vni_for(network: Network, in_use: InUse) -> int:
 
 def node_addresses(nodes: Iterable[Node]) -> list[IPNetwork]:
     """List the nodes' own addresses. No subnet may be chosen that covers one: tasks could not reach that node."""
-    found = (_parse_host(node.description.data_address or node.status.address) for node in nodes)
+    found = (_parse_host(_address_of(node)) for node in nodes)
     return [host for host in found if host is not None]
+
+
+def _address_of(node: Node) -> str:
+    return node.description.data_address or node.status.address
 
 
 @lru_cache(maxsize=ADDRESSES_CACHED)
@@ -139,6 +143,12 @@ def _parse_host(address: str) -> IPNetwork | None:
         return ip_network(ip_address(address))
     except ValueError:
         return None  # its agent has not registered yet
+
+
+@lru_cache(maxsize=ADDRESSES_CACHED)
+def _host_number(address: str) -> tuple[int, int] | None:
+    host = _parse_host(address)
+    return None if host is None else (host.version, int(host.network_address))
 
 
 def families(spec: NetworkSpec) -> list[int]:

@@ -50,9 +50,7 @@ def test_no_subnet_overlaps_another(cluster: Cluster, script: list[tuple[str, st
             continue
         ipam = (IpamConfig(subnet),) if subnet else ()
         spec = NetworkSpec(name=f"n{index}", ipv4="4" in families, ipv6="6" in families, ipam=ipam)
-        made = allocate_network(
-            Network(id=f"n{index}", spec=spec), InUse(networks, node_addresses(NODES)), cluster
-        )
+        made = allocate_network(Network(id=f"n{index}", spec=spec), InUse(networks, NODES), cluster)
         if made.allocation_error:
             assert not made.subnets
             continue

@@ -38,7 +38,7 @@ def create_network(draft: Draft, spec: NetworkSpec, rng: Random) -> Network:
         return network
     _check_subnets_free(others, spec)
     _check_no_node_within(draft, spec)
-    in_use = InUse(others, node_addresses(draft.all(Node)))
+    in_use = InUse(others, draft.all(Node))
     reason = allocate_network(network, in_use, _cluster(draft)).allocation_error
     if reason:
         raise FailedPrecondition(reason)

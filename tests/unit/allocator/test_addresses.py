@@ -1,4 +1,4 @@
-from ipaddress import IPv4Address, IPv4Network, IPv6Network
+from ipaddress import IPv4Address, IPv6Network
 from itertools import permutations
 
 import pytest
@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from covey.model.addressing import addresses_of, ipv6_pools, number_of
-from covey.model.objects import Cluster, Endpoint, Meta, Network, Service, Subnet, VirtualIp
+from covey.model.objects import Cluster, Endpoint, Meta, Network, Node, NodeStatus, Service, Subnet, VirtualIp
 from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec
 from manager.allocator.addresses import AddressPools
 from manager.allocator.pool import Pool, pools_of
@@ -158,6 +158,10 @@ def network(name: str, subnet: str = "", **spec: object) -> Network:
     return Network(id=name, spec=NetworkSpec(name=name, ipam=ipam, **spec))
 
 
+def node_at(address: str) -> Node:
+    return Node(id=address, status=NodeStatus(address=address))
+
+
 def allocated(*wanted: Network, spec: ClusterSpec | None = None) -> list[Network]:
     done: list[Network] = []
     for one in wanted:
@@ -226,7 +230,7 @@ def test_with_pools_of_the_users_own_the_ingress_network_lives_in_them(
 
 
 def test_a_chosen_subnet_holds_no_node() -> None:
-    hosts = [IPv4Network("10.0.0.7/32"), IPv4Network("10.0.1.7/32")]
+    hosts = [node_at("10.0.0.7"), node_at("10.0.1.7"), node_at("")]
     (subnet,) = subnets_for(network("a"), InUse([], hosts), Cluster())
     assert subnet.cidr == "10.0.2.0/24"
 
@@ -298,6 +302,6 @@ def test_ipv6_pools_of_the_users_own_run_out_like_others() -> None:
 
 def test_a_chosen_ipv6_subnet_holds_no_node() -> None:
     (pool,) = (IPv6Network(each) for each in ipv6_pools(Cluster()))
-    hosts = [IPv6Network(f"{pool.network_address}7/128")]
+    hosts = [node_at(f"{pool.network_address}7")]
     (_, subnet) = subnets_for(network("a", ipv6=True), InUse([], hosts), Cluster())
     assert IPv6Network(subnet.cidr).network_address == pool.network_address + (1 << 64)
