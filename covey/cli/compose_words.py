@@ -43,7 +43,7 @@ def _switch(advice: str) -> DockerFlag:
 _IGNORED = DockerFlag("", ("true", "false"), is_switch=True)
 
 _BY_NAMES = {
-    "--no-color --quiet-pull --quiet-build --menu --attach-dependencies --orphans --force-rm": _IGNORED,
+    "--no-color --quiet-pull --quiet-build --menu --attach-dependencies --orphans --force-rm -q --quiet --wait": _IGNORED,
     "-f --file -p --project-name --project-directory --env-file --profile": DockerFlag(
         "write this before the command, as in covey compose -f FILE -p NAME up"
     ),
@@ -72,6 +72,9 @@ _BY_NAMES = {
     "--use-aliases": _switch(
         "a one-off task must not get the service's requests; give it a --name, by which it is found"
     ),
+    "--env-from-file": DockerFlag("use -e NAME=VALUE, or env_file in the file"),
+    "--pull": DockerFlag("write pull_policy into the file", ("policy", "missing")),
+    "--remove-orphans": _switch("use covey compose up --remove-orphans"),
     "--push": _switch("use covey image push IMAGE after the build"),
     "--with-dependencies": _switch("name these services too, or none to build all"),
     "--ssh": DockerFlag("write ssh into build in the file"),

@@ -1,11 +1,15 @@
 """The real Compose reads the files of `compose_cases` as the unit tests expect it of Covey. Gateways refuse it."""
 
 import json
+import re
 import subprocess
 from pathlib import Path
 
+import click
 import pytest
 
+from covey.cli.commands.compose import compose
+from covey.cli.compose_words import COMPOSE_FLAGS, COMPOSE_INSTEAD
 from tests.support.compose_cases import CASES, DOTENV, DOTENV_SHELL, REFUSED_DOTENV, Case, app, specs_of_text
 from tests.support.compose_projects import PROJECTS
 from tests.support.dev_cluster import DevCluster
@@ -79,3 +83,23 @@ def test_projects(name: str, tmp_path: Path) -> None:
     found = json.loads(done.stdout.replace("$$", "$"))
     assert {key: each.get("environment", {}) for key, each in found["services"].items()} == case.services
     assert found["name"] == case.name
+
+
+def test_each_command_and_flag_works_or_has_a_hint() -> None:
+    def listed(pattern: str, *words: str) -> list[str]:
+        command = [str(program("docker-compose")), *words, "--help"]
+        shown = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True).stdout
+        return re.findall(pattern, shown, re.MULTILINE)
+
+    unknown = list[str]()
+    for name in listed(r"^  ([a-z]+)  "):
+        own = compose.find_command(click.Context(compose), name)
+        if own is None:
+            unknown += [] if f"compose {name}" in COMPOSE_INSTEAD else [name]
+            continue
+        known = {flag for each in own.params for flag in (*each.opts, *each.secondary_opts)} | {
+            *COMPOSE_FLAGS
+        }
+        flags = listed(r"^  (?:-\w, |    )(--[\w-]+)", name) + listed(r"^  (-\w), ", name)
+        unknown += [f"{name} {flag}" for flag in flags if flag not in known]
+    assert not unknown

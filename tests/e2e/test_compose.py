@@ -9,8 +9,11 @@ from pathlib import Path
 import pytest
 
 from tests.support import warm_covey
+from tests.support.buildah import private_buildah
 from tests.support.dev_cluster import DevCluster
 from tests.support.docker_command import docker
+from tests.support.loaded_images import remove_name
+from tests.support.localhost import forwarding
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
 
@@ -65,19 +68,31 @@ def shop(dev: DevCluster, tmp_path: Path) -> Folder:
 
 
 def test_a_project_goes_up_and_down(shop: Folder) -> None:
+    shop.write(DB.replace("'data:/data'", "'data:/data', './html:/x'"))
+    assert "made the folder" in shop.compose("up", "-d")
+    shop.compose("exec", "db", "sh", "-c", "echo a > /x/a; exit 3", code=3)
+    assert (shop.path / "html/a").read_text() == "a\n"
+    assert "| db is up" in shop.compose("logs")
+    assert "Removing volume shop_data" in shop.compose("down", "-v", "--yes")
+    assert (shop.services(), shop.volumes()) == ([], [])
+
+
+@pytest.mark.campaign
+def test_what_is_refused_changes_nothing(shop: Folder) -> None:
     shop.write(DB, WEB)
     refused = shop.covey("stack", "deploy", "-c", "compose.yaml", "other", code=1).stderr
     assert f"services.web.volumes: no node has {shop.path}/html" in refused
-    assert "made the folder" in shop.compose("up", "-d")
-    shop.compose("exec", "web", "sh", "-c", 'echo "$WORD" > /x/word; exit 3', code=3)
-    assert (shop.path / "html/word").read_text() == "a b\n"
-    shop.dev.until("the line of db", lambda: "| db is up" in shop.compose("logs"))
+    assert "create service shop_web" in shop.compose("up", "--dry-run")
+    assert "none of the services" in shop.compose("up", "--scale", "nosuch=2", code=1)
+    assert (shop.services(), (shop.path / "html").exists()) == ([], False)
+    shop.compose("up", "-d")
+    assert shop.compose("exec", "web", "printenv", "WORD") == "a b\n"
     assert shop.compose("ps", "--format", "{{.Name}}").split() == ["shop_db.1", "shop_web.1"]
     assert "made by `covey compose`" in shop.covey("stack", "rm", "shop", code=1).stderr
     assert "nothing was removed" in shop.compose("down", "-v", code=1)
     assert (shop.services(), shop.volumes()) == (["shop_db", "shop_web"], ["shop_data"])
-    shop.compose("down", "-v", "--yes")
-    assert (shop.services(), shop.volumes()) == ([], [])
+    shop.compose("down")
+    assert (shop.services(), shop.volumes()) == ([], ["shop_data"])
 
 
 @pytest.mark.campaign
@@ -160,3 +175,25 @@ def test_some_services_and_one_off_tasks(shop: Folder) -> None:
     )
     shop.compose("down", "-vy")
     assert (shop.services(), shop.volumes()) == ([], ["shop_data"])
+
+
+@pytest.mark.campaign
+def test_up_and_run_build_what_is_missing(shop: Folder, tmp_path: Path) -> None:
+    def change(word: str) -> None:
+        (shop.path / "word").write_text(word)
+
+    (shop.path / "Dockerfile").write_text(f"FROM {shop.dev.tools}\nCOPY word /word\n")
+    shop.write("app: {{build: ., " + _QUICK + "}}")
+    shop.variables |= private_buildah(tmp_path / "builder")
+    with forwarding(shop.dev):
+        change("first")
+        assert shop.covey("compose", "run", "--rm", "app", "cat", "/word").stdout == "first"
+        change("second")
+        shop.compose("up", "-d")
+        assert shop.compose("exec", "app", "cat", "/word") == "first"
+        shop.compose("build")
+        shop.compose("up", "-d")
+        assert shop.compose("exec", "app", "cat", "/word") == "second"
+        assert "No changes" in shop.compose("up", "-d", "--build")
+    shop.compose("down")
+    remove_name(shop.dev, "shop-app:latest")

@@ -251,16 +251,18 @@ async def _started(cluster: ClusterClient, step: StackStep, recreates: bool) -> 
 
 def _have_ended(detail: ServiceDetail, tasks: Sequence[Task]) -> bool:
     """Return whether no task of a service runs, and none will."""
+    if detail.revision.spec.schedule is not None and not detail.service.stopped:
+        return False
     if detail.revision.spec.mode.kind.job:
         return all(task.status.state.terminal for task in tasks)
     return all(task.status.state.terminal and not task.desired_state.wants_up for task in tasks)
 
 
-async def _wait_ended(cluster: ClusterClient, detail: ServiceDetail) -> None:
+async def _wait_ended(cluster: ClusterClient, service_id: str) -> None:
     """Wait until a service has ended or is removed. Single requests outlast an election, and a watch would not."""
     with suppress(NotFound):
         while True:
-            if _have_ended(detail, await cluster.tasks(service_id=detail.service.id)):
+            if _have_ended(await cluster.get_service(service_id), await cluster.tasks(service_id=service_id)):
                 return
             await asyncio.sleep(ENDED_POLL_S)
 
@@ -281,8 +283,8 @@ def _attach(
         services, missing = await stack_outcome(cluster, steps, quiet=True)
         echo(summary_text(project.name, services, missing), err=True)
         print_urls(project.host, [step.name for step in steps])
-        for each in await own(cluster):
-            await _wait_ended(cluster, each)
+        for service_id in wanted:
+            await _wait_ended(cluster, service_id)
         return not missing
 
     async def follow() -> bool:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from covey.client.cluster import connect
 from covey.client.host import Host
+from covey.client.localhost import is_dev_cluster
 from covey.client.views import ResolveImages, ServiceDetail, StackAction, StackDeployment, StackStep
 from covey.compose import LoadedStack, convert, load_stack, read_file
 from covey.model.names import name_fault
@@ -226,7 +227,8 @@ def print_plan(host: Host, read: ReadStack, builds: Builds, resolve: ResolveImag
     async def work() -> StackDeployment:
         async with connect(host) as cluster:
             await check_external(cluster, specs)
-            await check_relative_binds(host, name, read.loaded, specs)
+            if not (specs.maker is StackMaker.COMPOSE and is_dev_cluster(host)):  # there `up` makes them
+                await check_relative_binds(host, name, read.loaded, specs)
             await warn_of_external_volumes(host, specs)
             plan = await cluster.deploy_stack(name, specs, resolve, prune=prune, plan=True)
             kept = {step.id for step in plan.steps if step.action is StackAction.KEEP}  # they have no plan
