@@ -1,5 +1,7 @@
 """`covey compose run`."""
 
+import sys
+from contextlib import redirect_stdout
 from random import SystemRandom
 from typing import Any
 
@@ -70,7 +72,8 @@ def run(ctx: click.Context, /, key: str, no_tty: bool, interactive: bool, **opti
     """
     try:
         project = ComposeProject.of(ctx)
-        spec = _with_dependencies_up(project, key, options)
+        with redirect_stdout(sys.stderr):  # stdout is the command's alone
+            spec = _with_dependencies_up(project, key, options)
         spec = app.run(lambda: _with_its_data(project.host, spec))
     except CoveyError as error:
         app.print_error(error)
