@@ -27,16 +27,11 @@ COMMANDS_HERE = {
 }
 """Commands of the same meaning."""
 
-OF_CONTAINERS = {
-    **{name: name for name in "attach commit cp create diff exec export inspect kill logs pause".split()},
-    **{
-        name: name
-        for name in "port ps rename restart rm run start stats stop top unpause update wait".split()
-    },
-    "ls": "ps",
-    "list": "ps",
-    "remove": "rm",
-}
+_SAME = (
+    "attach commit cp create diff exec export inspect kill logs pause port ps rename restart rm run start stats stop "
+    "top unpause update wait"
+)
+OF_CONTAINERS = {**{name: name for name in _SAME.split()}, "ls": "ps", "list": "ps", "remove": "rm"}
 """`docker container NAME`, and the short name of the same command."""
 
 _SERVICES = "containers belong to services, so use covey service"

@@ -1,8 +1,12 @@
 """Each command of the real `docker` works on a gateway or is refused with a way on; so does `covey inspect`."""
 
+import io
 import json
 import re
 import shlex
+import subprocess
+import sys
+import tarfile
 from pathlib import Path
 
 import pytest
@@ -131,6 +135,18 @@ def test_networks_of_one_host(dev: DevCluster, tmp_path: Path) -> None:
     )
     dev.covey("network", "create", "-d", "bridge", "outer")
     assert dev.covey("inspect", "-f", "{{.Driver}}", "outer").strip() == "overlay"
+
+
+def test_the_hints_for_export_and_diff_work(dev: DevCluster) -> None:
+    dev.covey("run", "-d", "--name=made", dev.tools, "sh", "-c", "echo x > /new; exec idle")
+    dev.until(
+        "the file", lambda: "/new" in dev.covey("exec", "made", "find", "/", "-xdev", "-mmin", "-60").split()
+    )
+    assert "made" in dev.covey("container", "ls")
+    covey = [sys.executable, "-m", "covey.cli", "-H", f"unix://{dev.paths.socket('m1')}", "cp", "made:/", "-"]
+    archive = subprocess.run(covey, capture_output=True, check=True, timeout=120).stdout
+    with tarfile.open(fileobj=io.BytesIO(archive)) as files:
+        assert "new" in [Path(name).name for name in files.getnames()]
 
 
 def test_covey_inspects_anything(dev: DevCluster) -> None:
