@@ -186,6 +186,7 @@ autoscale_window_ns = 300_000_000_000  # for how long a service must need fewer 
 autoscale_warmup_ns = 15_000_000_000  # for how long a running task still counts as starting
 job_runs_kept = 10  # of each scheduled job
 scheduled_restarts = 2  # of a task in a run of a scheduled job, unless --restart-max-attempts says otherwise
+placement_rules_max = 20  # services that --place names
 scalings_kept = 10  # in the history of each revision
 drain_deadline_ns = 60_000_000_000  # how long the tasks of a drained node may wait for replacements
 data_wait_ns = 120_000_000_000  # how long a task waits for the node of its volume, unless it waits for ever

@@ -35,7 +35,7 @@ from covey.parse import (
     ports,
     security,
 )
-from covey.parse.labelled_options import AUTOSCALE, CANARY, DATA_WAIT, LINGER, SCHEDULE
+from covey.parse.labelled_options import AUTOSCALE, CANARY, DATA_WAIT, LINGER, PLACE, SCHEDULE
 
 from .options import BoundedInt, EnumChoice, ParsedType
 from .spec.fields import bounds_of
@@ -180,6 +180,12 @@ SINGLE_OPTIONS = (
         "Let updates start so many new tasks (or all) beside the old ones, and hold until `covey service promote`. "
         "With ,promote=5m they go on after so long of health; with ,preview=NAME the new tasks get traffic only by "
         "that name. 0 for none.",
+    ),
+    SingleOption(
+        "--place",
+        ParsedType("rules", PLACE.checked),
+        "Which nodes new tasks prefer: pack (the fullest), near=SERVICE, away=SERVICE, with commas between them. "
+        "[default: spread]",
     ),
     SingleOption(
         "--schedule",

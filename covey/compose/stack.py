@@ -11,7 +11,7 @@ from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
 from msgspec import Struct, field
 
-from covey.parse.labelled_options import AUTOSCALE, CANARY, DATA_WAIT, LINGER, SCHEDULE, LabelledOption
+from covey.parse.labelled_options import AUTOSCALE, CANARY, DATA_WAIT, LINGER, PLACE, SCHEDULE, LabelledOption
 
 DEFAULT_NETWORK = "default"
 
@@ -282,6 +282,7 @@ class ComposeService(ComposePart, frozen=True):
     autoscale: str = field(default="", name=AUTOSCALE.key)
     schedule: str = field(default="", name=SCHEDULE.key)
     canary: str = field(default="", name=CANARY.key)
+    place: str = field(default="", name=PLACE.key)
     build: ComposeBuild | None = None
 
     def labelled_options(self) -> dict[LabelledOption, str]:
@@ -292,6 +293,7 @@ class ComposeService(ComposePart, frozen=True):
             AUTOSCALE: self.autoscale,
             SCHEDULE: self.schedule,
             CANARY: self.canary,
+            PLACE: self.place,
         }
 
 

@@ -17,6 +17,7 @@ from covey.option import DeclaredField, fields_of
 from .autoscaling import autoscale_text, scales_itself
 from .canaries import canary_text
 from .objects import Part
+from .placement_rules import rules_text
 from .quantity import cpus_text, size_text, wait_text
 from .schedules import schedule_text
 from .specs import (
@@ -27,6 +28,7 @@ from .specs import (
     GenericResource,
     Mount,
     NetworkAttachmentSpec,
+    PlacementRules,
     Platform,
     PortConfig,
     RegistryAuth,
@@ -230,6 +232,7 @@ _WHOLE: Final[dict[type, Callable[[Any], str]]] = {
     Autoscale: autoscale_text,
     Schedule: schedule_text,
     Canary: canary_text,
+    PlacementRules: rules_text,
 }
 """The structs that have one text, not one for each field."""
 

@@ -313,6 +313,14 @@ class SpreadPreference(Spec, frozen=True):
     spread: str = ""
 
 
+class PlacementRules(Spec, frozen=True):
+    """Which nodes tasks prefer: those without the services `away`, with the ones `near`, and with `pack` the fullest."""
+
+    pack: bool = False
+    near: tuple[str, ...] = ()
+    away: tuple[str, ...] = ()
+
+
 class Placement(Spec, frozen=True):
     """Where tasks may run, and where they should. `max_replicas_per_node` 0 means no limit.
 
@@ -326,6 +334,7 @@ class Placement(Spec, frozen=True):
     ] = 0
     platforms: Annotated[tuple[Platform, ...], Option(label="platform")] = ()
     data_wait_ns: Annotated[int | None, Option(since=3, managers_only=True, bounds=_DATA_WAIT)] = None
+    rules: Annotated[PlacementRules | None, Option(since=3, managers_only=True, label="place")] = None
 
 
 class NetworkAttachmentSpec(Spec, frozen=True):

@@ -11,12 +11,13 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.specs import Schedule, ServiceSpec
+from covey.model.specs import PlacementRules, Schedule, ServiceSpec
 
 from .amounts import duration_ns
 from .autoscale import autoscale
 from .canary import canary
 from .data_wait import service_wait_ns
+from .placement_rules import placement_rules
 from .schedule import schedule
 
 
@@ -72,6 +73,10 @@ def _put_linger(spec: ServiceSpec, ns: int | None) -> ServiceSpec:
     return replace(spec, endpoint=replace(spec.endpoint, linger_ns=ns))
 
 
+def _put_rules(spec: ServiceSpec, rules: PlacementRules | None) -> ServiceSpec:
+    return replace(spec, task=replace(spec.task, placement=replace(spec.task.placement, rules=rules)))
+
+
 def _put_schedule(spec: ServiceSpec, wanted: Schedule | None) -> ServiceSpec:
     if wanted is not None and spec.schedule is not None:
         wanted = replace(wanted, suspended=spec.schedule.suspended)
@@ -83,7 +88,8 @@ LINGER: Final = LabelledOption("linger", _linger_ns, _put_linger)
 AUTOSCALE: Final = LabelledOption("autoscale", autoscale, lambda spec, value: replace(spec, autoscale=value))
 SCHEDULE: Final = LabelledOption("schedule", schedule, _put_schedule)
 CANARY: Final = LabelledOption("update-canary", canary, lambda spec, value: replace(spec, canary=value))
-LABELLED_OPTIONS: Final = (DATA_WAIT, LINGER, AUTOSCALE, SCHEDULE, CANARY)
+PLACE: Final = LabelledOption("place", placement_rules, _put_rules)
+LABELLED_OPTIONS: Final = (DATA_WAIT, LINGER, AUTOSCALE, SCHEDULE, CANARY, PLACE)
 
 
 def follow_labels(spec: ServiceSpec, labels_before: Mapping[str, str]) -> ServiceSpec:

@@ -304,18 +304,30 @@ class SpreadPreference(_message.Message):
     def __init__(self, spread: _Optional[str] = ...) -> None: ...
 
 class Placement(_message.Message):
-    __slots__ = ("constraints", "preferences", "max_replicas_per_node", "platforms", "data_wait_ns")
+    __slots__ = ("constraints", "preferences", "max_replicas_per_node", "platforms", "data_wait_ns", "rules")
     CONSTRAINTS_FIELD_NUMBER: _ClassVar[int]
     PREFERENCES_FIELD_NUMBER: _ClassVar[int]
     MAX_REPLICAS_PER_NODE_FIELD_NUMBER: _ClassVar[int]
     PLATFORMS_FIELD_NUMBER: _ClassVar[int]
     DATA_WAIT_NS_FIELD_NUMBER: _ClassVar[int]
+    RULES_FIELD_NUMBER: _ClassVar[int]
     constraints: _containers.RepeatedScalarFieldContainer[str]
     preferences: _containers.RepeatedCompositeFieldContainer[SpreadPreference]
     max_replicas_per_node: int
     platforms: _containers.RepeatedCompositeFieldContainer[Platform]
     data_wait_ns: int
-    def __init__(self, constraints: _Optional[_Iterable[str]] = ..., preferences: _Optional[_Iterable[_Union[SpreadPreference, _Mapping]]] = ..., max_replicas_per_node: _Optional[int] = ..., platforms: _Optional[_Iterable[_Union[Platform, _Mapping]]] = ..., data_wait_ns: _Optional[int] = ...) -> None: ...
+    rules: PlacementRules
+    def __init__(self, constraints: _Optional[_Iterable[str]] = ..., preferences: _Optional[_Iterable[_Union[SpreadPreference, _Mapping]]] = ..., max_replicas_per_node: _Optional[int] = ..., platforms: _Optional[_Iterable[_Union[Platform, _Mapping]]] = ..., data_wait_ns: _Optional[int] = ..., rules: _Optional[_Union[PlacementRules, _Mapping]] = ...) -> None: ...
+
+class PlacementRules(_message.Message):
+    __slots__ = ("pack", "near", "away")
+    PACK_FIELD_NUMBER: _ClassVar[int]
+    NEAR_FIELD_NUMBER: _ClassVar[int]
+    AWAY_FIELD_NUMBER: _ClassVar[int]
+    pack: bool
+    near: _containers.RepeatedScalarFieldContainer[str]
+    away: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, pack: _Optional[bool] = ..., near: _Optional[_Iterable[str]] = ..., away: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class NetworkAttachmentSpec(_message.Message):
     __slots__ = ("target", "aliases")

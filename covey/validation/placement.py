@@ -3,12 +3,14 @@
 import re
 from ipaddress import ip_network
 
+from covey import limits
 from covey.model import constraint
 from covey.model.constraint import Constraint
-from covey.model.specs import Placement
+from covey.model.placement_rules import full_names, rules_text
+from covey.model.specs import Placement, PlacementRules, ServiceSpec
 from covey.model.states import ServiceModeKind
 
-from .errors import check_unique, invalid, is_word
+from .errors import check_name, check_unique, invalid, is_word
 
 _SPREAD = re.compile(r"(?:node|engine)\.labels\.[^\s=]+", re.IGNORECASE)
 
@@ -35,6 +37,35 @@ def check_placement(placement: Placement, kind: ServiceModeKind) -> None:
         ):
             text = f"{platform.os}/{platform.architecture}"
             raise invalid("platform", text, "is not a platform; write one like linux/amd64")
+
+
+def check_rules(spec: ServiceSpec) -> None:
+    """Check the rules of `--place`."""
+    if (rules := spec.task.placement.rules) is None:
+        return
+    names = [*rules.near, *rules.away]
+    for name in names:
+        check_name("place", name)
+    check_unique("place", names, "is named twice; name it once, with near or away")
+    if problem := _rules_problem(spec, rules, names):
+        raise invalid("place", rules_text(rules), problem)
+
+
+def _rules_problem(spec: ServiceSpec, rules: PlacementRules, names: list[str]) -> str:
+    placement, reserved = spec.task.placement, spec.task.resources.reservations
+    if not (rules.pack or names) or spec.mode.kind.everywhere:
+        return (
+            "has no effect here, as a global service or one without rules has no choice of nodes; remove it"
+        )
+    if len(names) > limits.placement_rules_max:
+        return f"names more than {limits.placement_rules_max} services; use labels of nodes and --constraint"
+    if any(spec.name in full_names(spec, name) for name in names):
+        return "names the service itself; its tasks are spread anyway, and pack keeps them together"
+    if rules.pack and placement.preferences:
+        return "packs tasks, and --placement-pref spreads them; remove one of the two"
+    if rules.pack and not (reserved.nano_cpus or reserved.memory_bytes or placement.max_replicas_per_node):
+        return "would put all tasks on one node, which is never full; set --reserve-cpu or --reserve-memory"
+    return ""
 
 
 def _check_constraints(constraints: tuple[Constraint, ...]) -> None:

@@ -31,7 +31,7 @@ from .errors import (
     invalid,
 )
 from .one_offs import check_one_off
-from .placement import check_placement
+from .placement import check_placement, check_rules
 from .rollouts import check_mode, check_rollouts
 from .schedules import check_schedule
 
@@ -51,6 +51,7 @@ def check_service(
     check_autoscale(spec)
     check_schedule(spec)
     check_canary(spec)
+    check_rules(spec)
     check_container(spec)
     _check_task(spec.task)
     check_placement(spec.task.placement, spec.mode.kind)

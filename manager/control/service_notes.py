@@ -5,6 +5,7 @@ from manager.store.view import View
 
 from .autoscale_notes import autoscale_note
 from .canary_notes import canary_note
+from .placement_notes import placement_note
 from .schedule_notes import schedule_notes
 
 
@@ -16,6 +17,7 @@ def service_notes(view: View, service: Service, revision: Revision) -> list[str]
             (
                 autoscale_note(revision.spec),
                 canary_note(revision.spec),
+                placement_note(view, revision.spec),
                 *schedule_notes(service, revision.spec),
             ),
         )

@@ -39,6 +39,6 @@ What always holds:
 * `node_set` is a cache of the store. Observing the same thing twice does not change it.
 
 Where new things go: devices are filters, with what they reserve in `demand` and
-`node_set`. Bin-packing and affinities are preferences. Priorities decide in which order `Scheduler.plan` takes the
+`node_set`. Priorities decide in which order `Scheduler.plan` takes the
 groups; which tasks they may push out is for `manager.orchestrator.eviction`. Rebalancing is the orchestrator's.
 """

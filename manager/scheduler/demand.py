@@ -5,6 +5,7 @@ from collections import Counter
 from msgspec import Struct
 
 from covey.model.objects import Revision, Service, Task
+from covey.model.placement_rules import full_names
 from covey.model.specs import GenericResource
 from covey.model.states import Protocol, PublishMode, TaskState
 from manager.allocator.ports import with_numbers
@@ -19,12 +20,14 @@ class Demand(Struct, frozen=True, gc=False):
     """What each task of a revision reserves.
 
     `ports` are the node's own ports it publishes on, `generic` the kinds of generic resources and how many.
+    `away_from` are the names of the services that it would rather not share a node with.
     """
 
     nano_cpus: int = 0
     memory_bytes: int = 0
     ports: tuple[HostPort, ...] = ()
     generic: tuple[tuple[str, int], ...] = ()
+    away_from: tuple[str, ...] = ()
 
 
 class Reservation(Struct, frozen=True, gc=False):
@@ -49,8 +52,14 @@ def demand_of(revision: Revision, service: Service | None) -> Demand:
     generic = Counter[str]()
     for each in reserved.generic:
         generic[each.kind] += each.count
+    rules = revision.spec.task.placement.rules
+    away = tuple(each for name in rules.away for each in full_names(revision.spec, name)) if rules else ()
     return Demand(
-        reserved.nano_cpus, reserved.memory_bytes, tuple(dict.fromkeys(ports)), tuple(sorted(generic.items()))
+        reserved.nano_cpus,
+        reserved.memory_bytes,
+        tuple(dict.fromkeys(ports)),
+        tuple(sorted(generic.items())),
+        away,
     )
 
 

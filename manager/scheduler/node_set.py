@@ -22,6 +22,7 @@ class NodeInfo:
 
     __slots__ = (
         "active_tasks",
+        "away_from",
         "generic_in_use",
         "index",
         "node",
@@ -37,6 +38,7 @@ class NodeInfo:
         """Its index in `NodeSet.infos`."""
         self.active_tasks = 0
         self.tasks_by_service: dict[str, int] = {}
+        self.away_from = Counter[str]()  # how many tasks here avoid a service, by its name
         self.reserved_nano_cpus = 0
         self.reserved_memory_bytes = 0
         self.ports: dict[tuple[Protocol, int], dict[str, set[str]]] = {}  # tasks by address, by port number
@@ -101,6 +103,8 @@ class NodeInfo:
         """Add a reservation (`sign` 1), or take it away (-1)."""
         if reservation.active:
             self._count_active(reservation.service_id, sign)
+            for name in reservation.demand.away_from:
+                self.away_from[name] += sign
         self.reserved_nano_cpus += sign * reservation.demand.nano_cpus
         self.reserved_memory_bytes += sign * reservation.demand.memory_bytes
         for given in reservation.generic:
@@ -142,6 +146,8 @@ class NodeSet:
         """Nodes that have changed, or what they run."""
         self.ranked_last: set[str] = set()
         """The nodes with a condition that has an effect."""
+        self.avoided: set[str] = set()
+        """The names of the services that any task has ever avoided."""
         self._reservations: dict[str, Reservation] = {}
         self._slots: dict[str, dict[int, tuple[str, ...]]] = {}  # tasks by service and slot
         self._nodes_of_service: dict[str, set[NodeInfo]] = {}
@@ -220,6 +226,7 @@ class NodeSet:
             self.version += 1
         if reservation is not None:
             self._reservations[task_id] = reservation
+            self.avoided.update(reservation.demand.away_from)
             if reservation.slot and reservation.active:
                 slots = self._slots.setdefault(reservation.service_id, {})
                 slots[reservation.slot] = (*slots.get(reservation.slot, ()), task_id)

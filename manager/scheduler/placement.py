@@ -7,6 +7,8 @@ from typing import NamedTuple
 
 import numpy as np
 
+from covey.model.placement_rules import describe_rules
+
 from .answer_cache import AnswerCache
 from .filters import FILTERS, UNLIMITED, Filter, ResourceFilter
 from .node_set import NodeInfo, NodeSet
@@ -54,7 +56,10 @@ class Placer:
         capacity, but do not count for spreading: otherwise each rollout would leave the service less even.
         """
         infos, order = self._nodes.infos, self._nodes.order
-        group.ranked_last = self._nodes.ranked_last
+        group.ranked_last, group.is_avoided = (
+            self._nodes.ranked_last,
+            group.service.name in self._nodes.avoided,
+        )
         capacities = self._capacities(group)
         feasible = self._by_last_failure(order[capacities[order] > 0], group.last_failure_ms)
         of_service = np.zeros(len(infos), np.int64)
@@ -71,6 +76,8 @@ class Placer:
         for tier in self._tiers(feasible, applying_to(group)):
             picks = spread_by_label(bins.select(tier), [each[tier] for each in labels], amount - len(chosen))
             chosen += [infos[tier[index]] for _, _, index in picks]
+            if len(chosen) == amount:
+                break
         return NodeChoice(chosen, len(feasible))
 
     def _capacities(self, group: TaskGroup) -> IntArray:
@@ -130,6 +137,8 @@ def describe_choice(group: TaskGroup, feasible: int, nodes: int) -> str:
     labels = ", ".join(each.spread for each in group.placement.preferences)
     where = f"all {nodes} nodes" if feasible == nodes else f"the {feasible} of {nodes} nodes that fit"
     text = f"tasks are spread {f'by {labels}' if labels else 'evenly'} over {where}"
+    if (rules := group.placement.rules) is not None:
+        text = f"of {where}, {describe_rules(rules)}"
     last = {"with a condition": group.ranked_last, "where they keep failing": group.failing_nodes}
     which = " or ".join(words for words, ids in last.items() if ids)
     return f"{text}; those {which} come last" if which else text

@@ -1,11 +1,12 @@
 """Preferences: which of the feasible nodes are filled first. A new one is a class and a line in `PREFERENCES`.
 
 Each puts nodes into tiers. A tier is used only once those before it are full; within a tier, tasks are spread evenly. So
-a rule that packs tasks tightly, or keeps good nodes for those who need them, is one more class here.
+a rule that keeps good nodes for those who need them, for example, is one more class here.
 """
 
 from collections.abc import Collection, Hashable
 from typing import Protocol
+from zlib import crc32
 
 from .node_set import NodeInfo
 from .task_group import TaskGroup
@@ -58,7 +59,63 @@ class AvoidNodesWithConditions:
         return int(info.node.id in self._last)
 
 
-PREFERENCES: tuple[type[Preference], ...] = (AvoidFailingNodes, AvoidNodesWithConditions)
+class AwayFromServices:
+    """Prefers nodes without the services that the group avoids, and without tasks that avoid the group's service."""
+
+    def __init__(self) -> None:
+        self._services: frozenset[str] = frozenset()
+        self._own_name = ""
+
+    def prepare(self, group: TaskGroup) -> Hashable:
+        """It applies to both sides, so it does not matter which of two services is placed later."""
+        rules = group.placement.rules
+        self._services = frozenset[str]().union(*map(group.services_named, rules.away if rules else ()))
+        self._own_name = group.service.name if group.is_avoided else ""
+        return (self._services, self._own_name) if self._services or self._own_name else None
+
+    def tier(self, info: NodeInfo) -> int:
+        """Nodes with any such task come last."""
+        return int(any(map(info.count_tasks, self._services)) or info.away_from[self._own_name] > 0)
+
+
+class NearServices:
+    """Prefers nodes that have tasks of the services that the group wants to be near."""
+
+    def __init__(self) -> None:
+        self._wanted: tuple[frozenset[str], ...] = ()
+
+    def prepare(self, group: TaskGroup) -> Hashable:
+        """It applies to groups that name some."""
+        rules = group.placement.rules
+        self._wanted = tuple(map(group.services_named, rules.near if rules else ()))
+        return self._wanted
+
+    def tier(self, info: NodeInfo) -> int:
+        """Count the services that a node lacks."""
+        return sum(not any(map(info.count_tasks, ids)) for ids in self._wanted)
+
+
+class PackTightly:
+    """Prefers the node with the smallest share of its processors and memory unreserved."""
+
+    def prepare(self, group: TaskGroup) -> bool:
+        """It applies to groups that ask for it."""
+        return group.placement.rules is not None and group.placement.rules.pack
+
+    def tier(self, info: NodeInfo) -> int:
+        """Each node has a tier of its own, so that equal ones are filled one after another."""
+        has = info.node.description.resources
+        free = info.free_nano_cpus / max(has.nano_cpus, 1) + info.free_memory_bytes / max(has.memory_bytes, 1)
+        return round(max(free, 0) * 1_000_000) << 32 | crc32(info.node.id.encode())
+
+
+PREFERENCES: tuple[type[Preference], ...] = (
+    AvoidFailingNodes,
+    AvoidNodesWithConditions,
+    AwayFromServices,
+    NearServices,
+    PackTightly,
+)
 """The first one that puts two nodes into different tiers decides."""
 
 

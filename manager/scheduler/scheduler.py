@@ -154,7 +154,9 @@ class Scheduler:
             for key in self._pending
             if key in self._dirty or key in due or self._tried.get(key) != version
         ]
-        for key in sorted(keys, key=lambda key: not self._has_claims(draft, key)):
+        for key in sorted(
+            keys, key=lambda key: (not self._has_claims(draft, key), _follows_others(draft, key))
+        ):
             if writer.left <= 0:
                 self._dirty.add(key)
             else:
@@ -257,3 +259,10 @@ class Scheduler:
         for id in stale[: max(writer.left, 0)]:
             if (task := draft.get(Task, id)) is not None:
                 writer.explain(task, text)
+
+
+def _follows_others(draft: Draft, key: GroupKey) -> bool:
+    """Tell whether a group wants to be near other services. It goes last, since they may be waiting too."""
+    revision = draft.get(Revision, key[1])
+    rules = revision.spec.task.placement.rules if revision is not None else None
+    return rules is not None and bool(rules.near)

@@ -7,9 +7,10 @@ from typing import NamedTuple
 from covey.model.constraint import Constraint, parse_all
 from covey.model.names import place_name
 from covey.model.objects import Network, Revision, Service, Task
+from covey.model.placement_rules import full_names
 from covey.model.specs import Placement
 from covey.model.states import PublishMode
-from manager.store.view import BY_INGRESS, View
+from manager.store.view import BY_INGRESS, BY_NAME, View
 from manager.volumes.service_volumes import ServiceVolumes, volumes_of
 
 from .demand import Demand, demand_of
@@ -40,6 +41,8 @@ class TaskGroup:
     """Nodes on which many tasks of the group failed recently."""
     ranked_last: Collection[str] = ()
     """Nodes with a condition."""
+    is_avoided: bool = False
+    """Whether tasks of other services may want to be away from these."""
     last_failure_ms: Mapping[str, int] = field(default_factory=dict[str, int])
     """When a task of the group last failed, by node."""
     volumes: ServiceVolumes | None = None
@@ -51,6 +54,11 @@ class TaskGroup:
     def placement(self) -> Placement:
         """Where the tasks may and should run."""
         return self.revision.spec.task.placement
+
+    def services_named(self, name: str) -> frozenset[str]:
+        """The ids of the services that a name in the rules of `--place` stands for."""
+        names = full_names(self.revision.spec, name)
+        return frozenset(service.id for each in names for service in self.view.find(Service, BY_NAME, each))
 
     def task_name(self, task_id: str) -> str:
         """The name of any task, for people: `web.3`."""

@@ -14,6 +14,7 @@ from covey.model.specs import (
     FileReference,
     NetworkAttachmentSpec,
     Placement,
+    PlacementRules,
     PortConfig,
     ResourceRequirements,
     Resources,
@@ -31,6 +32,7 @@ from covey.model.states import (
     ServiceModeKind,
     UpdateOrder,
 )
+from covey.parse.labelled_options import PLACE
 from manager.control import services
 from manager.store.draft import Draft
 from manager.store.transaction import Commit
@@ -163,6 +165,7 @@ def _create(client: "Client", kind: ServiceModeKind) -> None:
     world.services_created += 1
     spec = service_spec(rng, world.new_name("service"), kind)
     if world.profile == "automatic":
+        spec = _with_rules(world, spec)
         spec = with_schedule(world, with_canary(world, with_autoscale(world, spec)))
 
     def change(draft: Draft, expected: list[Expectation]) -> None:
@@ -174,6 +177,16 @@ def _create(client: "Client", kind: ServiceModeKind) -> None:
         expected += _expectations(service.id, spec)
 
     submit(client, change)
+
+
+def _with_rules(world: "World", spec: ServiceSpec) -> ServiceSpec:
+    """Let some services pack their tasks, or prefer or avoid the nodes of another."""
+    rng = Random(f"{world.seed} {spec.name} is placed")
+    other = tuple(service.name for service in world.history.services.values())[-1:]
+    rules = rng.choice(
+        (None, PlacementRules(pack=True), PlacementRules(near=other), PlacementRules(away=other))
+    )
+    return spec if spec.mode.kind.everywhere else PLACE.put(spec, rules)
 
 
 def _dependencies(world: "World", draft: Draft, spec: ServiceSpec) -> tuple[Dependency, ...]:

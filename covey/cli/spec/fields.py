@@ -13,7 +13,7 @@ from covey.model import constraint
 from covey.model.specs import FileReference, ServiceSpec
 from covey.option import fields_of, leaves
 
-_SET_AS_A_WHOLE = ("autoscale.", "schedule.", "canary.")
+_SET_AS_A_WHOLE = ("autoscale.", "schedule.", "canary.", "task.placement.rules.")
 _FIELDS = {
     field.label.replace("-", "_"): field
     for field in leaves(fields_of(ServiceSpec))

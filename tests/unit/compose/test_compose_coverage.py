@@ -67,6 +67,7 @@ services:
   scaled:
     image: web:1
     x-autoscale: max=3,cpu=50%,memory=50%
+    x-place: pack,near=a,away=b
     x-update-canary: 2,preview=next,promote=1m
     deploy: {resources: {limits: {cpus: "1", memory: 1g}}}
 volumes: {data: {driver: local, driver_opts: {type: tmpfs, device: tmpfs}}}

@@ -27,6 +27,7 @@ from covey.model.specs import (
     NodeSpec,
     OneOff,
     Placement,
+    PlacementRules,
     Platform,
     PortConfig,
     RegistryAuth,
@@ -472,6 +473,8 @@ BAD: dict[str, object] = {
     "canary.count": -1,
     "canary.preview": "a b",
     "canary.promote_ns": -1,
+    **{f"task.placement.rules.{name}": ("a b",) for name in ("near", "away")},
+    "task.placement.rules.pack": True,  # without reservations
     "endpoint.linger_ns": 3601 * 10**9,
     "task.placement.platforms[].os": "a b",
     "task.placement.platforms[].architecture": "a b",
@@ -570,6 +573,7 @@ BAD: dict[str, object] = {
 ELEMENTS: dict[str, msgspec.Struct] = {
     "one_off": OneOff(),
     "canary": Canary(),
+    "task.placement.rules": PlacementRules(near=("db",)),
     "autoscale": Autoscale(connections=1),
     "depends_on[]": Dependency("db"),
     "endpoint.ports[]": PortConfig(target_port=80),

@@ -1,0 +1,26 @@
+"""The rules of `--place` as people read them, and which services they name. Pure."""
+
+from .specs import PlacementRules, ServiceSpec
+from .stacks import NAMESPACE_LABEL
+
+
+def full_names(spec: ServiceSpec, name: str) -> tuple[str, ...]:
+    """Return what a name in the rules of a service stands for: that service, and the one of its own stack."""
+    stack = spec.labels.get(NAMESPACE_LABEL)
+    return (name, f"{stack}_{name}") if stack else (name,)
+
+
+def rules_text(rules: PlacementRules) -> str:
+    """Return the rules as `--place` takes them."""
+    named = (f"{key}={name}" for key, names in (("near", rules.near), ("away", rules.away)) for name in names)
+    return ",".join((*["pack"] * rules.pack, *named))
+
+
+def describe_rules(rules: PlacementRules) -> str:
+    """Say which nodes the rules prefer, in the order in which they count."""
+    parts = (
+        rules.away and f"without {' or '.join(rules.away)}",
+        rules.near and f"with {' and '.join(rules.near)}",
+        rules.pack and "that are fullest",
+    )
+    return "nodes " + ", then those ".join(part for part in parts if part) + " come first"
