@@ -68,7 +68,7 @@ def test_boolean_flags_after_a_name_can_have_values() -> None:
             "There is no `covey network connect`: use covey service update --network-add",
         ),
         ("login -p secret docker.io", "use --password-stdin"),
-        ("image push web:1", "push them to a registry"),
+        ("image history web:1", "skopeo inspect --config"),
         ("service ls --format {{.Name", "character 1: these braces are not closed; write }} at the end"),
         ("node inspect --format {{ID}} w1", "ID is no function; write .ID for a field"),
     ],
