@@ -18,7 +18,7 @@ _REFUSALS = (
     (
         "POST /networks/[^/]+/connect",
         "a container keeps the networks that it was started with; use `docker run --network NETWORK`, "
-        "or for a service `docker service update --network-add NETWORK SERVICE`",
+        "or for a service use `docker service update --network-add NETWORK SERVICE`",
     ),
     (
         "POST /networks/[^/]+/disconnect",
