@@ -73,14 +73,19 @@ async def image_to_push(channel: Channel, wanted: str, target: str = "") -> tupl
         listed = await ClusterImages(channel).find(wanted)
     except NotFound:
         raise not_kept(wanted) from None
-    name = image_name(target) if target else find_image([listed.image], wanted)[1]
+    return listed, push_name(listed.image, wanted, target)
+
+
+def push_name(image: ClusterImage, wanted: str, target: str = "") -> str:
+    """Return the name under which an image is pushed. Raises `InvalidArgument` if that has no registry or account."""
+    name = image_name(target) if target else find_image([image], wanted)[1]
     # Docker Hub's library takes nobody's pushes, and `localhost` is what podman puts before a name that has no registry.
     if "/" not in name or name.startswith("localhost/"):
         raise InvalidArgument(
             f"{name or wanted} does not say to which registry or account it goes; name that, as in "
             f"`covey image push {wanted} registry.example.com/team/{name.rpartition('/')[2] or 'web:1'}`"
         )
-    return listed, name
+    return name
 
 
 async def push_image(

@@ -1,6 +1,7 @@
 """From an archive to tasks on three nodes: loaded into the cluster, and by way of a registry."""
 
 import itertools
+import os
 import re
 import subprocess
 import sys
@@ -10,10 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from devcluster import cluster, members
+from devcluster import cluster, members, paths
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import OUTSIDE
 from tests.bench.bench_cluster import dev_cluster
+from tests.bench.costs import cgroup_cpu_s
 from tests.bench.figures import QUICK, REPEATS, Benchmark
 from tests.support.dev_cluster import DevCluster
 from tests.support.elsewhere import Elsewhere
@@ -27,7 +29,7 @@ LAYERS = 4
 LOADED, REGISTRY = "`covey image load`", "A registry"
 FORMS: dict[str, tuple[Callable[..., Files], str]] = {
     "`docker save` archive": (old_docker, "docker-archive"),
-    "OCI archive, layers compressed already": (oci, "oci-archive"),
+    "OCI archive, compressed layers": (oci, "oci-archive"),
 }
 # The command, which then prints its peak memory. getrusage(2) would count that of the process that started it.
 COVEY = """
@@ -43,8 +45,8 @@ _seeds = itertools.count()
 @pytest.fixture(scope="module")
 def dev() -> Iterator[DevCluster]:
     config = DevClusterConfig(managers=1, workers=2)
-    with dev_cluster(config) as paths:
-        made = DevCluster(paths, config)
+    with dev_cluster(config) as place:
+        made = DevCluster(place, config)
         made.until_agents_answer()
         yield made
 
@@ -105,6 +107,13 @@ def by_registry(dev: DevCluster, archive: str, transport: str) -> str:
     return name
 
 
+def cpu_s(dev: DevCluster) -> float:
+    """That of all nodes, the registry, and the commands that have ended."""
+    commands = os.times()
+    members_s = sum(cgroup_cpu_s(dev.paths.cgroup(each)) for each in (*dev.config.nodes, paths.REGISTRY))
+    return members_s + commands.children_user + commands.children_system
+
+
 def test_to_three_nodes(table: Benchmark, dev: DevCluster, tmp_path: Path) -> None:
     table.workload = (
         f"From an archive with a new image of {SIZE_MB} MB ({LAYERS} layers that cannot be compressed) until a global "
@@ -113,15 +122,17 @@ def test_to_three_nodes(table: Benchmark, dev: DevCluster, tmp_path: Path) -> No
         "they are not."
     )
     for (row, (form, transport)), _ in itertools.product(FORMS.items(), range(REPEATS)):
-        took_s = dict[str, float]()
+        took_s, used_s = dict[str, float](), dict[str, float]()
         for column, deliver in ((LOADED, by_load), (REGISTRY, by_registry)):
             archive = written(tmp_path, form(runnable("large", "large:1", more=new_layers(SIZE_MB))))
-            begun_s = time.monotonic()
+            begun_s, before_s = time.monotonic(), cpu_s(dev)
             run_everywhere(dev, deliver(dev, archive, transport))
-            took_s[column] = time.monotonic() - begun_s
-            table.add(row, column, "s", took_s[column])
+            took_s[column], used_s[column] = time.monotonic() - begun_s, cpu_s(dev) - before_s
+            table.add(f"{row}: time", column, "s", took_s[column])
+            table.add(f"{row}: CPU time", column, "s", used_s[column])
             clear(dev)
-        table.add(row, "Ratio", "", took_s[LOADED] / took_s[REGISTRY])
+        table.add(f"{row}: time", "Ratio", "", took_s[LOADED] / took_s[REGISTRY])
+        table.add(f"{row}: CPU time", "Ratio", "", used_s[LOADED] / used_s[REGISTRY])
 
 
 def test_a_changed_layer(table: Benchmark, dev: DevCluster, tmp_path: Path) -> None:

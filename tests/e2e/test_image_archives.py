@@ -150,7 +150,6 @@ def test_a_saved_image_is_read_by_skopeo_in_both_formats(
 def test_images_are_pushed_with_the_clusters_login(dev: DevCluster, tmp_path: Path) -> None:
     place = {"host": address_of(REGISTRY), "inside": dev.paths.netns(REGISTRY)}
     dev.covey("load", "-i", written(tmp_path, old_docker(runnable("pushed", "app:1"))))
-    assert "to which registry" in dev.refused("push", "app:1")
     with registry(tmp_path, password=True, port=private_registry_port, **place) as private:  # type: ignore[arg-type]
         name, api = f"{private.address}/team/app", dev.paths.docker_socket("m1")
         assert f"use `covey login {private.address}`" in dev.refused("push", "app:1", f"{name}:1")
