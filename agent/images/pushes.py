@@ -4,7 +4,7 @@
 
 import asyncio
 import os
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -39,24 +39,7 @@ async def push(
         ) as folder,
         skopeo_options(target.registry, registries, auth, "dest-") as (options, fds),
     ):
-        # The host's policy on signatures is about what it runs, and the source is our own.
-        argv = [
-            skopeo(),
-            "--insecure-policy",
-            "--tmpdir",
-            str(folder),
-            "copy",
-            "--quiet",
-            "--retry-times",
-            "1",
-        ]
-        argv += [
-            *options,
-            "--digestfile",
-            str(folder / "pushed"),
-            f"dir:{folder}",
-            f"docker://{target.pull_name}",
-        ]
+        argv = _command(folder, target, options)
         read, stall_s = _ReadBytes(folder, sizes), limits.image_pull_stall_s
         copy = asyncio.ensure_future(
             run(argv, timeout_s=stall_s, pass_fds=fds, advances=read.advances, on_start=read.follow)
@@ -76,6 +59,13 @@ async def push(
         if done.code != 0:
             raise _push_error(target, done)
         yield PushProgress(digest=(folder / "pushed").read_text().strip())
+
+
+def _command(folder: Path, target: Reference, options: Sequence[str]) -> list[str]:
+    # The host's policy on signatures is about what it runs, and the source is our own.
+    argv = [skopeo(), "--insecure-policy", "--tmpdir", str(folder), "copy", "--quiet", "--retry-times", "1"]
+    argv += [*options, "--digestfile", str(folder / "pushed")]
+    return [*argv, f"dir:{folder}", f"docker://{target.pull_name}"]
 
 
 def _push_error(target: Reference, done: ProcessResult) -> CoveyError:

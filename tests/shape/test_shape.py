@@ -26,7 +26,8 @@ GLUE = ("covey/cli", "covey/client", "covey/identity", "covey/io", "covey/wire",
 MARK = re.compile(r"^# shell: \S+", re.MULTILINE)
 
 # What a state machine takes and returns is called so in each module; `Part` is public in both of its homes.
-ONCE_PER_MODULE = {"Event", "Effect", "Key", "Part"}
+# `ClusterImage` is the model's, and the released name of `ShownImage`.
+ONCE_PER_MODULE = {"Event", "Effect", "Key", "Part", "ClusterImage"}
 
 BANNED_CALLS = {
     "time": {"time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "thread_time", "perf_counter_ns", "sleep"},

@@ -37,7 +37,7 @@ from ..options import (
     quiet_ids,
 )
 from ..show import images as show
-from ..show.images import ClusterImage
+from ..show.images import ShownImage
 from ..show.jsonable import json_array
 from ..show.templates import ListTemplate
 from .ask_nodes import ask, of_nodes, print_problem, those_that_answered
@@ -102,7 +102,7 @@ def ls(
         echo(show.image_table(fields))
 
 
-async def _all_images(host: Host, nodes: Sequence[str]) -> list[ClusterImage]:
+async def _all_images(host: Host, nodes: Sequence[str]) -> list[ShownImage]:
     """Return the images on these nodes or, without any, all there are."""
     answers = those_that_answered(await ask(host, nodes, NodeCallRequest(list_images=ListImages())))
     async with open_manager(host) as channel:
@@ -111,7 +111,7 @@ async def _all_images(host: Host, nodes: Sequence[str]) -> list[ClusterImage]:
     return [each for each in found if not nodes or asked.intersection(each.nodes)]
 
 
-def _find(images: Sequence[ClusterImage], wanted: str) -> tuple[ClusterImage, ListedImage | None]:
+def _find(images: Sequence[ShownImage], wanted: str) -> tuple[ShownImage, ListedImage | None]:
     of_nodes = [Image(id=each.image.id, tags=each.tags, digests=each.digests) for each in images]
     try:
         found, listed = find_anywhere(of_nodes, [listed for each in images for listed in each.kept], wanted)
@@ -129,7 +129,7 @@ def _find(images: Sequence[ClusterImage], wanted: str) -> tuple[ClusterImage, Li
 def inspect(host: Host, references: Sequence[str], readable: bool, form: str | Template) -> None:
     """Show the details of images: where they are from, who has them, and their configuration."""
 
-    async def work() -> list[ClusterImage]:
+    async def work() -> list[ShownImage]:
         images = await _all_images(host, ())
         found = [_find(images, reference)[0] for reference in references]
         async with open_manager(host) as channel:
@@ -149,7 +149,7 @@ def inspect(host: Host, references: Sequence[str], readable: bool, form: str | T
         echo(json_array([show.inspected_image(each) for each in found]))
 
 
-def _wanted(each: ClusterImage, filters: Filters) -> bool:
+def _wanted(each: ShownImage, filters: Filters) -> bool:
     names = (*each.tags, *each.digests)
     return matches_filters(
         filters,

@@ -41,7 +41,7 @@ _NONE = "<none>"
 
 
 @dataclass(slots=True)
-class ClusterImage:
+class ShownImage:
     """An image, the names of the nodes that have it, and the ids of the tasks that need it.
 
     `kept` is what the cluster has of it, if it was loaded: the same image can have several manifests.
@@ -61,20 +61,24 @@ class ClusterImage:
         return "cluster" if self.kept or self.image.from_cluster else "registry"
 
 
-def images_of_nodes(answers: Iterable[NodeAnswer], kept: Iterable[ListedImage] = ()) -> list[ClusterImage]:
+ClusterImage = ShownImage
+"""Its released name."""
+
+
+def images_of_nodes(answers: Iterable[NodeAnswer], kept: Iterable[ListedImage] = ()) -> list[ShownImage]:
     """Put together what the nodes have and what the cluster keeps, the newest image first."""
-    found = dict[str, ClusterImage]()
+    found = dict[str, ShownImage]()
     for answer in answers:
         for response in answer.responses:
             for image in response.images.images:
-                each = found.setdefault(image.id, ClusterImage(image))
+                each = found.setdefault(image.id, ShownImage(image))
                 each.nodes.append(answer.name)
                 each.tasks += image.task_ids
                 each.tags.update(image.tags)
                 each.digests.update(image.digests)
     for listed in kept:
         image = as_node_image(listed.image)
-        each = found.setdefault(image.id, ClusterImage(image))
+        each = found.setdefault(image.id, ShownImage(image))
         each.kept.append(listed)
         each.nodes = sorted({*each.nodes, *(holder.name for holder in listed.holders)})
         each.tags.update(image.tags)
@@ -82,7 +86,7 @@ def images_of_nodes(answers: Iterable[NodeAnswer], kept: Iterable[ListedImage] =
     return sorted(found.values(), key=lambda each: (-each.image.created_ns, each.image.id))
 
 
-def image_fields(images: Iterable[ClusterImage], now_ns: int, *, whole: bool = False) -> list[Fields]:
+def image_fields(images: Iterable[ShownImage], now_ns: int, *, whole: bool = False) -> list[Fields]:
     """Return the fields of `image ls`: one item for each tag of each image, as in Docker."""
     items = list[Fields]()
     for each in images:
@@ -116,7 +120,7 @@ def image_table(fields: Iterable[Fields]) -> str:
     return text.table(HEADERS, [[str(item[column]) for column in columns] for item in fields])
 
 
-def image_entry(each: ClusterImage) -> dict[str, Any]:
+def image_entry(each: ShownImage) -> dict[str, Any]:
     """Return an image for JSON."""
     return {
         "id": each.image.id,
@@ -141,7 +145,7 @@ def image_entry(each: ClusterImage) -> dict[str, Any]:
     }
 
 
-def docker_image(each: ClusterImage) -> DockerImage:
+def docker_image(each: ShownImage) -> DockerImage:
     """Return what `docker image inspect` shows."""
     image = Image()
     image.CopyFrom(each.image)
@@ -149,7 +153,7 @@ def docker_image(each: ClusterImage) -> DockerImage:
     return image_details(image)
 
 
-def inspected_image(each: ClusterImage) -> dict[str, Any]:
+def inspected_image(each: ShownImage) -> dict[str, Any]:
     """Return an image with its configuration for JSON."""
     details = docker_image(each)
     platform = "/".join(part for part in (details.Os, details.Architecture, details.Variant) if part)
@@ -161,7 +165,7 @@ def inspected_image(each: ClusterImage) -> dict[str, Any]:
     }
 
 
-def image_text(each: ClusterImage) -> str:
+def image_text(each: ShownImage) -> str:
     """Return the details of an image for people."""
     entry = inspected_image(each)
     config: dict[str, Any] = entry["config"]

@@ -44,7 +44,7 @@ class SavedImage(Struct, frozen=True, rename="pascal", kw_only=True):
     layers: list[str] | None = None
 
 
-class _RootFs(Struct, frozen=True):
+class _LayerDigests(Struct, frozen=True):
     diff_ids: list[str] | None = None
 
 
@@ -59,7 +59,7 @@ class Configuration(Struct, frozen=True):
     architecture: str = ""
     created: str | None = None
     config: _Settings | None = None
-    rootfs: _RootFs | None = None
+    rootfs: _LayerDigests | None = None
 
     @property
     def diff_ids(self) -> list[str]:
