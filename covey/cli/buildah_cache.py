@@ -36,7 +36,8 @@ def with_bound_files_in_key(dockerfile: str, contexts: Mapping[str, str]) -> str
 
 def _bound_sources(step: str, contexts: Mapping[str, str]) -> Iterator[Path]:
     for mount in _MOUNT.findall(step):
-        options = dict(option.partition("=")[::2] for option in re.sub("[\"']", "", mount).split(","))
+        parts = (option.partition("=") for option in re.sub("[\"']", "", mount).split(","))
+        options = {key: value for key, _, value in parts}
         context = contexts.get(options.get("from", ""))
         if options.get("type", "bind") == "bind" and context and os.path.isdir(context):
             source = os.path.normpath("/" + (options.get("source") or options.get("src") or ""))

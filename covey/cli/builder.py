@@ -60,8 +60,8 @@ class Build:
     def contexts(self) -> dict[str, str]:
         """Return all contexts by their names. That of the main one is empty."""
         others = self.flags.get("build_context")
-        named = (each.partition("=")[::2] for each in others) if isinstance(others, tuple) else ()
-        return {**dict(named), "": self.context}
+        named = (each.partition("=") for each in others) if isinstance(others, tuple) else ()
+        return {name: path for name, _, path in named} | {"": self.context}
 
     def find_dockerfile(self) -> str:
         """Return the path of the Dockerfile; empty if the builder finds it. Raises `InvalidArgument` if it is missing."""

@@ -140,7 +140,7 @@ def write_all(folder: Path) -> None:
             return
         shutil.rmtree(folder, ignore_errors=True)
         for sample in samples():
-            oci_layout.write(sample.image, folder / sample.folder, sample.tag)
+            oci_layout.write(sample.image, folder / sample.folder, sample.tag, compression=1)
         stamp.write_text(current)
 
 

@@ -16,6 +16,8 @@ from devcluster.paths import REGISTRY, ClusterPaths
 
 pytestmark = pytest.mark.root
 
+WRITTEN = {"demo-web-1", "demo-web-2", "demo-tools-1", "demo-redis-1", "stamp"}
+
 
 @pytest.fixture(scope="module")
 def place() -> Iterator[ClusterPaths]:
@@ -64,7 +66,7 @@ def test_only_one_process_writes_images_at_a_time(tmp_path: Path) -> None:
         assert (folder / "old").exists()
         assert writing.is_alive()
     writing.join()
-    assert {path.name for path in folder.iterdir()} == {"demo-web-1", "demo-web-2", "demo-tools-1", "stamp"}
+    assert {path.name for path in folder.iterdir()} == WRITTEN
 
 
 def test_written_images_are_kept_while_current(tmp_path: Path) -> None:
@@ -72,4 +74,4 @@ def test_written_images_are_kept_while_current(tmp_path: Path) -> None:
     before = (tmp_path / "demo-tools-1" / "index.json").stat().st_mtime_ns
     samples.write_all(tmp_path)
     assert (tmp_path / "demo-tools-1" / "index.json").stat().st_mtime_ns == before
-    assert {path.name for path in tmp_path.iterdir()} == {"demo-web-1", "demo-web-2", "demo-tools-1", "stamp"}
+    assert {path.name for path in tmp_path.iterdir()} == WRITTEN
