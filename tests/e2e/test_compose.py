@@ -87,7 +87,7 @@ def test_what_is_refused_changes_nothing(shop: Folder) -> None:
     assert (shop.services(), (shop.path / "html").exists()) == ([], False)
     shop.compose("up", "-d")
     assert shop.compose("exec", "web", "sh", "-c", 'echo "$WORD"') == "a b\n"
-    assert shop.compose("ps", "--format", "{{.Name}}").split() == ["shop_db.1", "shop_web.1"]
+    assert sorted(shop.compose("ps", "--format", "{{.Name}}").split()) == ["shop_db.1", "shop_web.1"]
     assert "made by `covey compose`" in shop.covey("stack", "rm", "shop", code=1).stderr
     assert "nothing was removed" in shop.compose("down", "-v", code=1)
     assert (shop.services(), shop.volumes()) == (["shop_db", "shop_web"], ["shop_data"])
