@@ -33,7 +33,7 @@ class Metric(NamedTuple):
 
 
 CPU: Final = Metric("cpu", "nano_cpus", lambda nano_cpus: f"{nano_cpus / 1e9:.3g} CPUs")
-MEMORY: Final = Metric("memory", "memory_bytes", lambda size: f"{size / 2**20:.1f} MiB")
+MEMORY: Final = Metric("memory", "memory_bytes", lambda size: f"{size / 2**20:.4g} MiB")
 CONNECTIONS: Final = Metric("connections", "connections", lambda count: f"{count:.4g} connections")
 
 

@@ -69,7 +69,7 @@ services:
     x-autoscale: max=3,cpu=50%,memory=50%
     x-place: pack,near=a,away=b
     x-update-canary: 2,preview=next,promote=1m
-    deploy: {resources: {limits: {cpus: "1", memory: 1g}}}
+    deploy: {resources: {reservations: {cpus: "1", memory: 1g}}}
 volumes: {data: {driver: local, driver_opts: {type: tmpfs, device: tmpfs}}}
 secrets: {key: {content: x}}
 configs: {conf: {content: x}}
