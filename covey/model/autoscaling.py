@@ -97,6 +97,11 @@ def new_scaling(before: object, after: object) -> Scaling | None:
     return None
 
 
+def requested_version(revision: Revision) -> int:
+    """Return the version at which a request has last changed a revision. Scalings conflict with no client."""
+    return revision.unscaled_version or revision.meta.version
+
+
 def autoscale_text(autoscale: Autoscale) -> str:
     """Return the settings as `--autoscale` takes them, without defaults."""
     default = Autoscale()

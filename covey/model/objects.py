@@ -416,6 +416,8 @@ class Revision(Part, frozen=True):
     restores: int = 0
     docker_wording: Annotated[str, Option(since=3, managers_only=True)] = ""
     scalings: Annotated[tuple[Scaling, ...], Option(since=3)] = ()
+    unscaled_version: Annotated[int, Option(since=3)] = 0
+    """The version that it had before the autoscaler changed it; 0 if somebody else has changed it last."""
 
 
 class TaskStatus(Part, frozen=True):

@@ -404,7 +404,7 @@ class JobRun(_message.Message):
     def __init__(self, number: _Optional[int] = ..., revision_id: _Optional[str] = ..., due_ns: _Optional[int] = ..., requested_by: _Optional[str] = ..., started_at_ns: _Optional[int] = ..., ended_at_ns: _Optional[int] = ..., state: _Optional[_Union[_types_pb2.RunState, str]] = ..., skipped: _Optional[int] = ...) -> None: ...
 
 class Revision(_message.Message):
-    __slots__ = ("id", "meta", "service_id", "number", "restart_generation", "spec", "author", "restores", "docker_wording", "scalings")
+    __slots__ = ("id", "meta", "service_id", "number", "restart_generation", "spec", "author", "restores", "docker_wording", "scalings", "unscaled_version")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -415,6 +415,7 @@ class Revision(_message.Message):
     RESTORES_FIELD_NUMBER: _ClassVar[int]
     DOCKER_WORDING_FIELD_NUMBER: _ClassVar[int]
     SCALINGS_FIELD_NUMBER: _ClassVar[int]
+    UNSCALED_VERSION_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     service_id: str
@@ -425,7 +426,8 @@ class Revision(_message.Message):
     restores: int
     docker_wording: str
     scalings: _containers.RepeatedCompositeFieldContainer[Scaling]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., number: _Optional[int] = ..., restart_generation: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., author: _Optional[str] = ..., restores: _Optional[int] = ..., docker_wording: _Optional[str] = ..., scalings: _Optional[_Iterable[_Union[Scaling, _Mapping]]] = ...) -> None: ...
+    unscaled_version: int
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., number: _Optional[int] = ..., restart_generation: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., author: _Optional[str] = ..., restores: _Optional[int] = ..., docker_wording: _Optional[str] = ..., scalings: _Optional[_Iterable[_Union[Scaling, _Mapping]]] = ..., unscaled_version: _Optional[int] = ...) -> None: ...
 
 class Scaling(_message.Message):
     __slots__ = ("at_ns", "before", "after", "reason")

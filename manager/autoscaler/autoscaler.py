@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from covey import limits
-from covey.model.autoscaling import scales_itself, with_replicas, within_bounds
+from covey.model.autoscaling import requested_version, scales_itself, with_replicas, within_bounds
 from covey.model.objects import Node, Revision, Scaling, Service, Task
 from covey.model.quantity import duration_text
 from covey.model.specs import Autoscale
@@ -100,7 +100,8 @@ class Autoscaler:
                 )
                 scalings = (*revision.scalings, Scaling(now_ns, before, decision.replicas, reason))
                 spec = with_replicas(revision.spec, decision.replicas)
-                draft.put(replace(revision, spec=spec, scalings=scalings[-limits.scalings_kept :]))
+                kept, version = scalings[-limits.scalings_kept :], requested_version(revision)
+                draft.put(replace(revision, spec=spec, scalings=kept, unscaled_version=version))
 
     def _decide(self, view: View, revision: Revision, now_ms: int) -> _Decision:
         spec, replicas = revision.spec, revision.spec.mode.replicas

@@ -138,7 +138,7 @@ def _with_wording(view: View, revision: Revision, wording: str) -> Revision:
         raise invalid(
             "spec", size, f"bytes are more than the maximum of {limits.spec_bytes_max}; make it smaller"
         )
-    return replace(revision, docker_wording=wording)
+    return replace(revision, docker_wording=wording, unscaled_version=0)
 
 
 def requested_spec(draft: Draft, current: Revision, spec: ServiceSpec, *, force: bool) -> ServiceSpec:

@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.model.autoscaling import UsageSample, with_replicas
+from covey.model.autoscaling import UsageSample, requested_version, with_replicas
 from covey.model.objects import Revision, Task
 from covey.model.specs import (
     ContainerSpec,
@@ -200,6 +200,7 @@ def test_scaling_makes_no_revision_and_no_version_and_samples_write_nothing() ->
         cluster.go(8)
     assert cluster.service(cluster.id) == service
     (revision,) = cluster.tables.find(Revision, BY_SERVICE, cluster.id)
+    assert requested_version(revision) <= service.meta.version < revision.meta.version
     assert len(revision.scalings) == limits.scalings_kept < len(cluster.counts)
     index = cluster.tables.index
     cluster.go(20)
