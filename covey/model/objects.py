@@ -139,6 +139,20 @@ class RegistryLogin(Part, frozen=True):
     created_by: str = ""
 
 
+class RebalanceRun(Part, frozen=True):
+    """The last rebalancing that somebody asked for.
+
+    `latest` are the last moves that ended, and `left_alone` the services that could not move, as lines for people.
+    """
+
+    number: int = 0
+    in_progress: bool = False
+    moved: int = 0
+    failed: int = 0
+    latest: tuple[str, ...] = ()
+    left_alone: tuple[str, ...] = ()
+
+
 class Cluster(Part, frozen=True):
     """The cluster itself. There is one such object, and its id is the id of the cluster."""
 
@@ -154,6 +168,7 @@ class Cluster(Part, frozen=True):
     registry_logins: Annotated[tuple[RegistryLogin, ...], Option(since=2)] = ()
     root_rotation: Annotated[RootRotation, Option(since=3)] = RootRotation()
     unlock_keys: Annotated[UnlockKeys, Option(since=3)] = UnlockKeys()
+    rebalance: Annotated[RebalanceRun, Option(since=3)] = RebalanceRun()
 
 
 class TunnelKey(Part, frozen=True):
@@ -458,6 +473,16 @@ class MissingData(Part, frozen=True):
     state: DataState = DataState.AWAITED
 
 
+class TaskMove(Part, frozen=True):
+    """A move of the task `task_id` by rebalancing. The nodes are names. With an `error`, it has failed."""
+
+    task_id: str = ""
+    from_node: str = ""
+    to_node: str = ""
+    ended: bool = False
+    error: str = ""
+
+
 class Task(Part, frozen=True):
     """One run of a service's container on one node. It runs at most once.
 
@@ -468,7 +493,7 @@ class Task(Part, frozen=True):
     `missing_data` is set while it waits for the node of its volume, and if it got another node instead. `silence`
     is set while its node is down and it is still meant to run. A task that `lingers` is to stop, but its node is not
     told yet (`covey.model.lingering`). The tasks of a scheduled job have the number of their `run`. A `canary` runs
-    beside the task of its slot (`covey.model.canaries`).
+    beside the task of its slot (`covey.model.canaries`). One with a `move` was made by rebalancing.
     """
 
     id: str = ""
@@ -487,6 +512,7 @@ class Task(Part, frozen=True):
     lingers: Annotated[bool, Option(since=3)] = False
     run: Annotated[int, Option(since=3)] = 0
     canary: Annotated[bool, Option(since=3)] = False
+    move: Annotated[TaskMove | None, Option(since=3)] = None
 
 
 class Subnet(Part, frozen=True):

@@ -89,6 +89,13 @@ def _up_to_root_certificate(least_s: int, least: str) -> Bounds:
 
 
 _CERTIFICATE_EXPIRY = _up_to_root_certificate(3600, "1h")
+_REBALANCE = Bounds(
+    10**9,
+    86_400 * 10**9,
+    "is out of range; use 1s to 24h, or 0 to turn it off",
+    or_zero=True,
+    shown=lambda ns: f"{ns / 1e9:g}s",
+)
 _TUNNEL_ROTATION = _up_to_root_certificate(limits.tunnel_rotation_s_min, f"{limits.tunnel_rotation_s_min}s")
 
 
@@ -631,6 +638,8 @@ class ClusterSpec(Spec, frozen=True):
 
     With `autolock`, managers need the unlock key to start. An update turns it off with False; None keeps it as it is.
     An update without `docker` keeps that, too.
+
+    `rebalance_after_ns` is how long a node must have been well before tasks move to it. An update turns that off with 0.
     """
 
     address_pools: tuple[str, ...] = (limits.address_pool_default,)
@@ -652,3 +661,6 @@ class ClusterSpec(Spec, frozen=True):
     data_wait: Annotated[DataWait | None, Option(since=3)] = None
     autolock: Annotated[bool | None, Option(since=3)] = None
     docker: Annotated[DockerSettings | None, Option(since=3, label="labels of the cluster")] = None
+    rebalance_after_ns: Annotated[int | None, Option(since=3, label="rebalance-after", bounds=_REBALANCE)] = (
+        None
+    )

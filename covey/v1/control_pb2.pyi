@@ -115,6 +115,18 @@ class AcceptLossResponse(_message.Message):
     nodes: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, nodes: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class RebalanceRequest(_message.Message):
+    __slots__ = ("plan",)
+    PLAN_FIELD_NUMBER: _ClassVar[int]
+    plan: bool
+    def __init__(self, plan: _Optional[bool] = ...) -> None: ...
+
+class RebalanceResponse(_message.Message):
+    __slots__ = ("run",)
+    RUN_FIELD_NUMBER: _ClassVar[int]
+    run: _objects_pb2.RebalanceRun
+    def __init__(self, run: _Optional[_Union[_objects_pb2.RebalanceRun, _Mapping]] = ...) -> None: ...
+
 class GetJoinTokenRequest(_message.Message):
     __slots__ = ("role", "rotate")
     ROLE_FIELD_NUMBER: _ClassVar[int]

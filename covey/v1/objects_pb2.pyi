@@ -75,7 +75,7 @@ class TunnelTurn(_message.Message):
     def __init__(self, generation: _Optional[int] = ..., since_ns: _Optional[int] = ...) -> None: ...
 
 class Cluster(_message.Message):
-    __slots__ = ("id", "meta", "spec", "epoch", "feature_level", "root_ca", "join_secrets", "tunnels", "client_certificates", "registry_logins", "root_rotation", "unlock_keys")
+    __slots__ = ("id", "meta", "spec", "epoch", "feature_level", "root_ca", "join_secrets", "tunnels", "client_certificates", "registry_logins", "root_rotation", "unlock_keys", "rebalance")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -88,6 +88,7 @@ class Cluster(_message.Message):
     REGISTRY_LOGINS_FIELD_NUMBER: _ClassVar[int]
     ROOT_ROTATION_FIELD_NUMBER: _ClassVar[int]
     UNLOCK_KEYS_FIELD_NUMBER: _ClassVar[int]
+    REBALANCE_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: _specs_pb2.ClusterSpec
@@ -100,7 +101,24 @@ class Cluster(_message.Message):
     registry_logins: _containers.RepeatedCompositeFieldContainer[RegistryLogin]
     root_rotation: RootRotation
     unlock_keys: UnlockKeys
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.ClusterSpec, _Mapping]] = ..., epoch: _Optional[int] = ..., feature_level: _Optional[int] = ..., root_ca: _Optional[_Union[RootCa, _Mapping]] = ..., join_secrets: _Optional[_Union[JoinSecrets, _Mapping]] = ..., tunnels: _Optional[_Union[TunnelTurn, _Mapping]] = ..., client_certificates: _Optional[_Iterable[_Union[ClientCertificate, _Mapping]]] = ..., registry_logins: _Optional[_Iterable[_Union[RegistryLogin, _Mapping]]] = ..., root_rotation: _Optional[_Union[RootRotation, _Mapping]] = ..., unlock_keys: _Optional[_Union[UnlockKeys, _Mapping]] = ...) -> None: ...
+    rebalance: RebalanceRun
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.ClusterSpec, _Mapping]] = ..., epoch: _Optional[int] = ..., feature_level: _Optional[int] = ..., root_ca: _Optional[_Union[RootCa, _Mapping]] = ..., join_secrets: _Optional[_Union[JoinSecrets, _Mapping]] = ..., tunnels: _Optional[_Union[TunnelTurn, _Mapping]] = ..., client_certificates: _Optional[_Iterable[_Union[ClientCertificate, _Mapping]]] = ..., registry_logins: _Optional[_Iterable[_Union[RegistryLogin, _Mapping]]] = ..., root_rotation: _Optional[_Union[RootRotation, _Mapping]] = ..., unlock_keys: _Optional[_Union[UnlockKeys, _Mapping]] = ..., rebalance: _Optional[_Union[RebalanceRun, _Mapping]] = ...) -> None: ...
+
+class RebalanceRun(_message.Message):
+    __slots__ = ("number", "in_progress", "moved", "failed", "latest", "left_alone")
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    IN_PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    MOVED_FIELD_NUMBER: _ClassVar[int]
+    FAILED_FIELD_NUMBER: _ClassVar[int]
+    LATEST_FIELD_NUMBER: _ClassVar[int]
+    LEFT_ALONE_FIELD_NUMBER: _ClassVar[int]
+    number: int
+    in_progress: bool
+    moved: int
+    failed: int
+    latest: _containers.RepeatedScalarFieldContainer[str]
+    left_alone: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, number: _Optional[int] = ..., in_progress: _Optional[bool] = ..., moved: _Optional[int] = ..., failed: _Optional[int] = ..., latest: _Optional[_Iterable[str]] = ..., left_alone: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class UnlockKeys(_message.Message):
     __slots__ = ("current", "offered")
@@ -489,7 +507,7 @@ class MissingData(_message.Message):
     def __init__(self, volume: _Optional[str] = ..., node_id: _Optional[str] = ..., node_name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.DataState, str]] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ("id", "meta", "service_id", "revision_id", "slot", "node_id", "desired_state", "status", "generic", "quick_ends", "timeline", "missing_data", "silence", "lingers", "run", "canary")
+    __slots__ = ("id", "meta", "service_id", "revision_id", "slot", "node_id", "desired_state", "status", "generic", "quick_ends", "timeline", "missing_data", "silence", "lingers", "run", "canary", "move")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -506,6 +524,7 @@ class Task(_message.Message):
     LINGERS_FIELD_NUMBER: _ClassVar[int]
     RUN_FIELD_NUMBER: _ClassVar[int]
     CANARY_FIELD_NUMBER: _ClassVar[int]
+    MOVE_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     service_id: str
@@ -522,7 +541,22 @@ class Task(_message.Message):
     lingers: bool
     run: int
     canary: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., revision_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., desired_state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., generic: _Optional[_Iterable[_Union[_specs_pb2.GenericResource, _Mapping]]] = ..., quick_ends: _Optional[int] = ..., timeline: _Optional[_Union[Timeline, _Mapping]] = ..., missing_data: _Optional[_Union[MissingData, _Mapping]] = ..., silence: _Optional[_Union[_types_pb2.SilenceState, str]] = ..., lingers: _Optional[bool] = ..., run: _Optional[int] = ..., canary: _Optional[bool] = ...) -> None: ...
+    move: TaskMove
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., revision_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., desired_state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., generic: _Optional[_Iterable[_Union[_specs_pb2.GenericResource, _Mapping]]] = ..., quick_ends: _Optional[int] = ..., timeline: _Optional[_Union[Timeline, _Mapping]] = ..., missing_data: _Optional[_Union[MissingData, _Mapping]] = ..., silence: _Optional[_Union[_types_pb2.SilenceState, str]] = ..., lingers: _Optional[bool] = ..., run: _Optional[int] = ..., canary: _Optional[bool] = ..., move: _Optional[_Union[TaskMove, _Mapping]] = ...) -> None: ...
+
+class TaskMove(_message.Message):
+    __slots__ = ("task_id", "from_node", "to_node", "ended", "error")
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    FROM_NODE_FIELD_NUMBER: _ClassVar[int]
+    TO_NODE_FIELD_NUMBER: _ClassVar[int]
+    ENDED_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    task_id: str
+    from_node: str
+    to_node: str
+    ended: bool
+    error: str
+    def __init__(self, task_id: _Optional[str] = ..., from_node: _Optional[str] = ..., to_node: _Optional[str] = ..., ended: _Optional[bool] = ..., error: _Optional[str] = ...) -> None: ...
 
 class Subnet(_message.Message):
     __slots__ = ("cidr", "gateway", "ip_range", "reserved")

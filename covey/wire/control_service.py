@@ -23,6 +23,9 @@ class ControlService:
     accept_loss = Unary(
         name, "AcceptLoss", control_pb2.AcceptLossRequest, control_pb2.AcceptLossResponse, OPERATORS
     )
+    rebalance = Unary(
+        name, "Rebalance", control_pb2.RebalanceRequest, control_pb2.RebalanceResponse, OPERATORS
+    )
     get_join_token = Unary(
         name, "GetJoinToken", control_pb2.GetJoinTokenRequest, control_pb2.GetJoinTokenResponse, OPERATORS
     )

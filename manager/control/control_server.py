@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from random import Random
 
 from covey.errors import InvalidArgument, Unavailable
-from covey.feature_level import needed_by_managers
+from covey.feature_level import REBALANCING, needed_by_managers
 from covey.model.names import listed
 from covey.model.objects import Cluster, Node, Task
 from covey.model.specs import ClusterSpec, NodeSpec
@@ -20,7 +20,7 @@ from covey.validation import validate
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
-from manager.control import clusters, nodes
+from manager.control import clusters, nodes, rebalancing
 from manager.control.networks.network_server import GetAppliedVersions, NetworkServer
 from manager.control.paging import split_pages
 from manager.control.services.details import task_message
@@ -29,6 +29,7 @@ from manager.control.services.spec_checker import RequireFeature, ResolveImage, 
 from manager.control.stacks.stack_server import StackServer
 from manager.control.volumes.volume_server import VolumeServer
 from manager.group.roles.raft_group import RaftGroup, group_state
+from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.lookup import find_node, name_of_node
 from manager.store.store import Store
 from manager.store.view import BY_NODE, BY_SERVICE
@@ -68,6 +69,7 @@ class ControlServer:
         )
         self._networks = NetworkServer(store, rng, applied_versions, require_feature)
         self._volumes = VolumeServer(store, rng, require_feature)
+        self._copy_worker = StoreCopyWorker(store)
         self._join_token = join_token
         self._group = group
         self._require_feature = require_feature
@@ -82,6 +84,7 @@ class ControlServer:
             bind(ControlService.get_cluster, self._get_cluster),
             bind(ControlService.update_cluster, self._update_cluster),
             bind(ControlService.accept_loss, self._accept_loss),
+            bind(ControlService.rebalance, self._rebalance),
             bind(ControlService.get_join_token, self._get_join_token),
             bind(ControlService.list_nodes, self._list_nodes),
             bind(ControlService.get_node, self._get_node),
@@ -109,6 +112,18 @@ class ControlServer:
         names = await self._store.update(lambda draft: clusters.accept_loss(draft, time.time_ns()))
         log.warning("%s accepted the loss of the changes that %d nodes had seen", caller, len(names))
         return pb.AcceptLossResponse(nodes=names)
+
+    async def _rebalance(self, request: pb.RebalanceRequest, caller: Caller) -> pb.RebalanceResponse:
+        self._require_feature(*REBALANCING)
+        if request.plan:
+            rng, now_ns = Random(self._rng.getrandbits(64)), time.time_ns()  # noqa: S311  of ids that nobody keeps
+            run = await self._copy_worker.run(
+                lambda tables, is_cancelled: rebalancing.plan_rebalance(tables, rng, now_ns, is_cancelled)
+            )
+        else:
+            run = await self._store.update(rebalancing.request_rebalance)
+            log.info("%s asked to rebalance the cluster", caller)
+        return pb.RebalanceResponse(run=to_message(run, objects_pb2.RebalanceRun))
 
     async def _get_join_token(
         self, request: pb.GetJoinTokenRequest, caller: Caller

@@ -11,6 +11,7 @@ from covey.model.autoscaling import new_scaling, scaling_text
 from covey.model.missing_data import awaited_data, left_data, left_text
 from covey.model.names import listed
 from covey.model.objects import Node, Object, Revision, Service, Task
+from covey.model.rebalancing import ended_move, move_text
 from covey.model.refused_nodes import clone_text
 from covey.model.schedules import changed_runs, run_text
 from covey.model.states import NodeState, RunState, TaskState, UpdateState
@@ -52,6 +53,11 @@ def describe_decisions(view: View, commit: Commit) -> Iterator[tuple[bool, str]]
             case _, Task() as task:
                 if outcome := _outcome(view, change.before, task):
                     outcomes[outcome].append(task)
+                if move := ended_move(change.before, task):
+                    yield (
+                        bool(move.error),
+                        f"rebalancing {move_text(name_of_service(view, task.service_id), task.slot, move)}",
+                    )
             case Node() as before, Node() as after if _liveness(before) != _liveness(after):
                 reason = f": {after.status.message}" if after.status.message else ""
                 state_name = after.status.state.name.lower()

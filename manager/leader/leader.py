@@ -13,6 +13,7 @@ from manager.autoscaler.autoscaler import Autoscaler
 from manager.autoscaler.samples import Samples
 from manager.orchestrator.orchestrator import Orchestrator
 from manager.orchestrator.outage import BootIdOf
+from manager.orchestrator.rebalancer import Rebalancer
 from manager.scheduler.scheduler import Scheduler
 from manager.store.draft import Draft
 from manager.store.kinds import ObjectKind
@@ -62,7 +63,7 @@ class Leader:
     runs one planner alone. So heartbeats of managers and agents wait for one planner at most, and a few quick ones.
 
     `boot_id_of` says which nodes have registered with this leader (see `manager.orchestrator.outage`). Without
-    `samples`, as in a dry run, nothing is autoscaled.
+    `samples`, as in a dry run, nothing is autoscaled; without `rebalances`, no task is moved to a better node.
     """
 
     def __init__(
@@ -74,6 +75,8 @@ class Leader:
         in_turns: bool = False,
         boot_id_of: BootIdOf | None = None,
         samples: Samples | None = None,
+        *,
+        rebalances: bool = True,
     ) -> None:
         self._view = view
         self._in_turns = in_turns
@@ -82,6 +85,7 @@ class Leader:
         self._orchestrator = Orchestrator(view, rng, boot_id_of)
         self._allocator = Allocator(rng)
         self.autoscaler = Autoscaler(view, samples)
+        self._rebalancer = Rebalancer(self._scheduler, rng, enabled=rebalances)
         self._in_flight: Transaction | None = None
         # How many objects each planner may write in a pass. Smaller plans conflict less often, so this is halved after
         # a refusal, and doubled again after a commit.
@@ -144,6 +148,7 @@ class Leader:
         return None if self._in_flight is not None else self._plan_at_ms
 
     def _observe(self, changes: Sequence[Change]) -> None:
+        self._rebalancer.observe(changes)
         self.autoscaler.observe(changes)
         self._orchestrator.observe(changes)
         self._allocator.observe(changes)
@@ -154,13 +159,18 @@ class Leader:
 
     def _set_next_pass(self) -> None:
         """Set the next pass a few milliseconds ahead, so that changes which come together are planned together."""
-        if self._orchestrator.busy or self._allocator.busy or self._scheduler.busy:
+        if self._orchestrator.busy or self._allocator.busy or self._scheduler.busy or self._rebalancer.busy:
             # Work left over from this pass starts the next one at once.
             debounce_ms = 0 if self._orchestrator.has_more else PLANNER_DEBOUNCE_MS
             soon = max(self._now_ms + debounce_ms, self._hold_until_ms)
             self._plan_at_ms = soon if self._plan_at_ms is None else min(self._plan_at_ms, soon)
             return
-        timers = (self.autoscaler.wake_at_ms, self._orchestrator.wake_at_ms, self._scheduler.wake_at_ms)
+        timers = (
+            self.autoscaler.wake_at_ms,
+            self._orchestrator.wake_at_ms,
+            self._scheduler.wake_at_ms,
+            self._rebalancer.wake_at_ms,
+        )
         due = [max(ms, self._hold_until_ms) for ms in timers if ms is not None]
         self._plan_at_ms = min(due, default=None)
 
@@ -175,6 +185,7 @@ class Leader:
         self._steps = [self._orchestrate, self._allocate, self._assign]
 
     def _orchestrate(self, draft: Draft) -> None:
+        self._rebalancer.plan(draft, self._now_ms, self._clock_ns())
         self.autoscaler.plan(draft, self._now_ms, self._clock_ns())
         self._orchestrator.plan(draft, self._now_ms, self._clock_ns(), self._objects_max)
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 
 from covey.metrics.timings import Timings
 from covey.model.objects import Task
+from covey.model.rebalancing import ended_move
 from covey.model.states import TaskState
 from manager.store.transaction import Commit
 
@@ -24,6 +25,7 @@ class PlanningStats:
     turns: Timings = field(default_factory=Timings)
     committed: int = 0
     refused: int = 0
+    moves: dict[str, int] = field(default_factory=lambda: {"moved": 0, "failed": 0})
     starts: Mapping[TaskState, Timings] = field(default_factory=_new_starts)
 
     def observe(self, commit: Commit) -> None:
@@ -35,6 +37,8 @@ class PlanningStats:
             if isinstance(task, Task):
                 before = old.status.state if isinstance(old, Task) else TaskState.NEW
                 reached[before, task.status.state, task.meta.created_at_ns] += 1
+                if task.move is not None and (move := ended_move(old, task)):
+                    self.moves["failed" if move.error else "moved"] += 1
         for (before, state, created_at_ns), number in reached.items():
             if not before < state <= TaskState.COMPLETE:
                 continue

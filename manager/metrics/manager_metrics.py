@@ -116,6 +116,12 @@ def _planning_families(planning: PlanningStats) -> Iterator[MetricFamily]:
         {"committed": planning.committed, "refused": planning.refused},
         ("outcome",),
     )
+    yield counter(
+        "covey_rebalance_moves_total",
+        "Moves of tasks to better nodes that this manager, as the leader, has seen end.",
+        planning.moves,
+        ("outcome",),
+    )
     yield histogram(
         "covey_planner_turn_seconds",
         "Turns of a planner on the leader. Heartbeats wait for one turn at most.",

@@ -36,6 +36,7 @@ What is done for one service, in this order (`Orchestrator._reconcile`). Each st
 | | whether a move of a volume is called off, once for all services | `move_leases` |
 | | what becomes of tasks on nodes that are down | `silent_nodes` |
 | | which tasks must leave their node: it is lost, or they do not fit there any more | `eviction` |
+| | when a task that `rebalancer` moves to a better node hands over | `task_moves` |
 | 3 | which slots there should be | `wanted_slots` (of a job: `jobs`, `schedules`) |
 | | that a one-off task gets no other task, and when it is removed | `one_offs` |
 | 4 | what follows a task that ended, and how much later | `restart`, `backoff` |
@@ -57,11 +58,11 @@ pass: draft, time, how much may still be written), `trackers` (timers and failur
 What always holds:
 
 * A desired state only rises: READY, RUNNING (of a job: COMPLETE), SHUTDOWN, REMOVE. A task never comes back.
-* At most one task of a slot is meant to run, except during an update or a drain that starts the new task first.
+* At most one task of a slot is meant to run, except during an update, a drain or a move that starts the new task first.
 * A replacement is written with desired state READY, so that its image is there in time. It becomes RUNNING once its delay
   is over and the tasks before it have stopped, or have had all the time they may take.
 * What matters is in the store. A new leader starts without trackers, waits for delays again, and continues.
 
 Where new things go: another kind of slot is a file next to `jobs`, and a line in
-`Orchestrator._reconcile`. Another reason to leave a node (rebalancing, priorities) goes next to `eviction`.
+`Orchestrator._reconcile`. Another reason to leave a node (priorities) goes next to `eviction`.
 """

@@ -34,6 +34,7 @@ from . import (
     silent_nodes,
     slot_claims,
     start_order,
+    task_moves,
 )
 from .dependency_graph import WaitingServices
 from .move_leases import MoveLeases
@@ -146,7 +147,7 @@ class Orchestrator:
                 self._dirty[before.service_id] = None
             return
         had_node = False
-        if after.missing_data is not None:
+        if after.missing_data is not None or (after.move is not None and not after.move.ended):
             self._dirty[after.service_id] = None
         if isinstance(before, Task):
             had_node = bool(before.node_id)
@@ -396,8 +397,9 @@ class Orchestrator:
         elif ctx.is_job:
             jobs.run_job(ctx)
         else:
+            moving = task_moves.hand_over(ctx)
             _run_service(ctx)
-            draining = drain.replace_tasks(ctx)
+            draining = drain.replace_tasks(ctx) or moving
         silent_nodes.stop_replaced(ctx)
         if not (ctx.service.stopped or one_offs.is_left_to_people(ctx)):
             _start_ready_tasks(ctx)

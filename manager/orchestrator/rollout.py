@@ -26,7 +26,7 @@ from covey.model.specs import UpdateConfig
 from covey.model.states import TaskState, UpdateOrder
 from manager.scheduler.feasibility import fits_in_place_of
 
-from . import data_wait, drain, lingering, monitor, rollout_outcome
+from . import data_wait, drain, lingering, monitor, rollout_outcome, task_moves
 from .rollout_outcome import config_of
 from .service_context import ServiceContext
 from .slots import LiveTasks, Slot, SlotKey, age_key
@@ -292,9 +292,9 @@ def _complete_when_done(ctx: ServiceContext, rollout: RolloutTracker, slots: lis
 def _keep_one(ctx: ServiceContext, slot: Slot, tasks: Sequence[Task]) -> None:
     """Stop all but the best of several tasks of a slot: one that serves is better than one that is being prepared.
 
-    If the best one is about to leave a drained node, its replacement stays too.
+    If the best one is about to leave a drained node, its replacement stays too. So does that of a move.
     """
-    if len(tasks) < 2:
+    if len(tasks) < 2 or task_moves.is_handing_over(slot):
         return
     by_age = sorted(tasks, key=age_key)
     best = max(

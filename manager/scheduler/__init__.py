@@ -24,6 +24,7 @@ so that every node ends up with as equal a number of the service's tasks as poss
 | `node_set` | what every node has, and what of it is reserved |
 | `recent_failures` | on which nodes tasks keep failing |
 | `feasibility` | the same decisions for people who ask why, and for rollouts |
+| `better_node` | whether a running task has a strictly better node, for rebalancing |
 | `pending_reason` | why a task is pending, as a sentence |
 
 What always holds:

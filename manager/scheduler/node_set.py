@@ -2,7 +2,8 @@
 
 from bisect import bisect
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Generator, Iterable
+from contextlib import contextmanager
 
 import numpy as np
 
@@ -235,6 +236,17 @@ class NodeSet:
                 self._count_reservation(info, task_id, reservation, 1)
             else:
                 self._of_unknown_nodes[reservation.node_id].add(task_id)
+
+    @contextmanager
+    def without(self, task_id: str) -> Generator[None]:
+        """Leave out what a task reserves, for a question. Nothing has become free afterwards."""
+        reservation, version = self._reservations.get(task_id), self.version
+        self.observe_reservation(task_id, None)
+        try:
+            yield
+        finally:
+            self.observe_reservation(task_id, reservation)
+            self.version = version
 
     def _count_reservation(self, info: NodeInfo, task_id: str, reservation: Reservation, sign: int) -> None:
         info.count_reservation(task_id, reservation, sign)

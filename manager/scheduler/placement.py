@@ -6,13 +6,14 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 import numpy as np
+from numpy.typing import NDArray
 
 from covey.model.placement_rules import describe_rules
 
 from .answer_cache import AnswerCache
 from .filters import FILTERS, UNLIMITED, Filter, ResourceFilter
 from .node_set import NodeInfo, NodeSet
-from .preferences import Preference, applying_to
+from .preferences import PackTightly, Preference, applying_to
 from .spread import Bins, IntArray, label_value, spread_by_label
 from .task_group import TaskGroup
 
@@ -40,6 +41,19 @@ class NodeChoice(NamedTuple):
     feasible: int
 
 
+class Staying(NamedTuple):
+    """For a task that runs already: its `own` node wins ties, and it may only go to the nodes that are `allowed`."""
+
+    own: int
+    allowed: NDArray[np.bool_]
+
+    def order(self, feasible: IntArray, labels: list[IntArray]) -> tuple[IntArray, list[IntArray]]:
+        """Return the allowed nodes and the ranks of labels, with those of the own node first."""
+        feasible = feasible[self.allowed[feasible]]
+        ranks = [np.where(each == each[self.own], -1, each) for each in labels]
+        return feasible[np.argsort(feasible != self.own, kind="stable")], ranks
+
+
 class Placer:
     """Chooses nodes for the tasks of one group after another."""
 
@@ -49,7 +63,13 @@ class Placer:
         self._answers = AnswerCache(nodes)
         self._label_values: dict[str, int] = {}  # each with a number, since arrays have no texts
 
-    def place(self, group: TaskGroup, amount: int, replaced: Mapping[str, int] = _NONE) -> NodeChoice:
+    def place(
+        self,
+        group: TaskGroup,
+        amount: int,
+        replaced: Mapping[str, int] = _NONE,
+        staying: Staying | None = None,
+    ) -> NodeChoice:
         """Choose nodes for a number of tasks.
 
         `replaced` is how many tasks on each node are about to be replaced by those to be placed. They still take up
@@ -72,8 +92,10 @@ class Placer:
                 total[known.index] -= number
         bins = Bins(of_service, total, capacities)
         labels = [self._label_ranks(each.spread) for each in group.placement.preferences]
+        if staying is not None:
+            feasible, labels = staying.order(feasible, labels)
         chosen: list[NodeInfo] = []
-        for tier in self._tiers(feasible, applying_to(group)):
+        for tier in self._tiers(feasible, applying_to(group), staying):
             picks = spread_by_label(bins.select(tier), [each[tier] for each in labels], amount - len(chosen))
             chosen += [infos[tier[index]] for _, _, index in picks]
             if len(chosen) == amount:
@@ -105,7 +127,7 @@ class Placer:
         return ranks[numbers]
 
     def _tiers(
-        self, indexes: IntArray, preferences: Sequence[tuple[Preference, Hashable]]
+        self, indexes: IntArray, preferences: Sequence[tuple[Preference, Hashable]], staying: Staying | None
     ) -> Iterator[IntArray]:
         """Split the indexes of nodes by the tiers of the preferences, the best tier first."""
         if not preferences:
@@ -113,8 +135,10 @@ class Placer:
             return
         preference, requirement = preferences[0]
         tiers = self._answers.get((type(preference), requirement), preference.tier)[indexes]
+        if staying is not None and isinstance(preference, PackTightly):
+            tiers[indexes == staying.own] &= ~PackTightly.TIE_BITS
         for tier in np.unique(tiers):
-            yield from self._tiers(indexes[tiers == tier], preferences[1:])
+            yield from self._tiers(indexes[tiers == tier], preferences[1:], staying)
 
     def _by_last_failure(self, indexes: IntArray, last_failure_ms: Mapping[str, int]) -> IntArray:
         """Sort nodes so that those where a task failed come last, the latest failure at the end.

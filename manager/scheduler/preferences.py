@@ -98,6 +98,9 @@ class NearServices:
 class PackTightly:
     """Prefers the node with the smallest share of its processors and memory unreserved."""
 
+    TIE_BITS = (1 << 32) - 1
+    """The part of a tier that only orders equal nodes. No running task moves because of it."""
+
     def prepare(self, group: TaskGroup) -> bool:
         """It applies to groups that ask for it."""
         return group.placement.rules is not None and group.placement.rules.pack

@@ -1,6 +1,6 @@
 """The scheduler: which groups of tasks wait for a node, when they are tried, and what is written."""
 
-from collections.abc import Container, Iterable
+from collections.abc import Collection, Container, Iterable
 from itertools import islice
 
 from covey.model.objects import Cluster, Node, Revision, Service, Task, VolumeLocation
@@ -9,6 +9,7 @@ from manager.store.draft import Draft
 from manager.store.transaction import Change
 from manager.store.view import BY_SERVICE, View
 
+from .better_node import find_better_node
 from .data_placement import DataPlacer
 from .demand import Demand, Reservation, demand_of, occupies_node
 from .node_set import NodeSet
@@ -162,13 +163,24 @@ class Scheduler:
             else:
                 self._plan_group(draft, writer, key, now_ms, blocked)
 
+    def better_node(
+        self, view: View, service: Service, task: Task, avoided: Collection[str], now_ms: int
+    ) -> Node | None:
+        """Find a node that is strictly better for a running task than its own, among those not `avoided`."""
+        group, own = read_group(view, (service.id, service.revision_id)), self._nodes.nodes.get(task.node_id)
+        if group is None or own is None:
+            return None
+        group.failing_nodes = self._failures.failing_nodes(service.revision_id, now_ms)
+        with self._nodes.without(task.id):
+            return find_better_node(self._placer, self._nodes, group, own, avoided)
+
     def _has_claims(self, draft: Draft, key: GroupKey) -> bool:
         """Tell whether a group's service has data somewhere. It goes first: others could take the room that it needs."""
         service = draft.get(Service, key[0])
         return service is not None and bool(draft.find(VolumeLocation, BY_SERVICE, service.name))
 
     def _plan_bound(self, draft: Draft, writer: PlanWriter, blocked: Container[str]) -> None:
-        """Check the nodes of global services' tasks."""
+        """Check the nodes of global services' tasks, and of those that rebalancing has made."""
         again = self._tried_bound != self._nodes.version
         todo = list(self._bound) if again else [id for id in self._bound if id in self._dirty_bound]
         self._dirty_bound.clear()
@@ -186,7 +198,8 @@ class Scheduler:
             if ruled_out := reject(group, (info,)):
                 writer.explain(task, explain_bound(ruled_out))
             else:
-                writer.assign((task,), (info,), group, "its service runs on every node that fits")
+                moved = task.move and f"rebalancing found it better than {task.move.from_node}"
+                writer.assign((task,), (info,), group, moved or "its service runs on every node that fits")
                 self._bound.pop(task_id, None)
         self._tried_bound = self._nodes.version
 

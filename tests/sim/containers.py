@@ -185,6 +185,8 @@ class ContainerChecker:
             return []  # it was told to stop, and its agent does not know yet
         wanted = [id for id in others if tasks[id].desired_state.wants_up]
         is_replacement = container.task.id in self.world.rollouts.replacements
+        if (move := tasks[container.task.id].move) is not None:
+            is_replacement = is_replacement or wanted == [move.task_id]
         same_generation = [id for id in wanted if self.running[id].revision.restart_generation == generation]
         return [] if len(wanted) < 2 and (is_replacement or not same_generation) else wanted
 

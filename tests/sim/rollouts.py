@@ -257,6 +257,11 @@ class RolloutChecker:
         others = self._others_in_slot(task, tables)
         if any(is_healthy(other) for other in others) or self._just_ended(task, tables):
             return False
+        prepared = (
+            o for o in others if o.move and o.move.task_id == task.id and o.status.state >= TaskState.READY
+        )
+        if any(self._revision(other).spec.update.order is UpdateOrder.STOP_FIRST for other in prepared):
+            return False
         if _hands_over(node) or self._planned_before_end(node.id, task):
             return not revision.spec.mode.kind.everywhere and self._left_early(
                 task, node, others, service, config

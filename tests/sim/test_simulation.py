@@ -57,6 +57,7 @@ _EVENTS: dict[str, Callable[[World], bool]] = {
     ),
     "jobs run again and again": lambda world: any(run.number > 2 for run in world.schedules.last.values()),
     "canaries are promoted": lambda world: bool(world.canaries.promoted),
+    "tasks are rebalanced": lambda world: bool(world.rebalancing.moved),
     "services grow": lambda world: world.autoscaling.growths > 0,
     "services shrink": lambda world: world.autoscaling.shrinks > 0,
     "services are rolled back": lambda world: any(r.restores for r in world.history.revisions.values()),
@@ -77,6 +78,7 @@ _EVENTS: dict[str, Callable[[World], bool]] = {
             {
                 "services grow",
                 "services shrink",
+                "tasks are rebalanced",
                 "canaries are promoted",
                 "jobs run again and again",
                 "leaders change",

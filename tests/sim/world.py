@@ -46,6 +46,7 @@ from tests.sim.logs import LogChecker
 from tests.sim.manager import Manager
 from tests.sim.network import Network as Net
 from tests.sim.profiles import ORCHESTRATION, WITH_AGENTS, requests_of
+from tests.sim.rebalancing import AFTER_NS, RebalanceChecker
 from tests.sim.rollouts import RolloutChecker
 from tests.sim.schedules import ScheduleChecker
 from tests.sim.volumes import VolumeChecker
@@ -66,7 +67,7 @@ class World:
         self.rollouts, self.acknowledged = RolloutChecker(self), AcknowledgedRequests()
         self.lingering = LingerChecker(self)
         self.autoscaling, self.schedules = Autoscaling(self), ScheduleChecker(self)
-        self.canaries = CanaryChecker(self)
+        self.canaries, self.rebalancing = CanaryChecker(self), RebalanceChecker(self)
         self.volumes = VolumeChecker(self)
         self.registers = [Register() for _ in range(REGISTERS)]
         self.faults = Faults(self)
@@ -150,6 +151,7 @@ class World:
         self.faults_stopped = True
         self.faults.heal_all()
         if self.profile == "automatic":
+            self.rebalancing.faults_stopped_ms = self.clock.now_ms
             self.clock.after(5_000, self.canaries.promote_all)
         self._converge()
 
@@ -158,7 +160,8 @@ class World:
         assert first.leads, "the founding member is the leader"
 
         def content(draft: Draft) -> None:
-            draft.put(Cluster(id="c", spec=ClusterSpec(), feature_level=FEATURE_LEVEL))
+            settings = ClusterSpec(rebalance_after_ns=AFTER_NS if self.profile == "automatic" else None)
+            draft.put(Cluster(id="c", spec=settings, feature_level=FEATURE_LEVEL))
             for name in self.managers:
                 spec = NodeSpec(role=NodeRole.MANAGER, availability=Availability.DRAIN)
                 node = Node(
@@ -242,7 +245,8 @@ class World:
             if agent.session.clock.conditions():
                 return f"{agent.name} takes its clock for wrong, though all agents have the same"
         if self.profile in ORCHESTRATION:
-            return why_not_converged(self, leader.tables) or "; ".join(validate(leader.tables))
+            problem = self.rebalancing.problem(leader.tables) or why_not_converged(self, leader.tables)
+            return problem or "; ".join(validate(leader.tables))
         wanted = 0
         for service in leader.tables.all(Service):
             wanted += services.current_revision(leader.tables, service).spec.mode.replicas
@@ -261,4 +265,5 @@ class World:
             self.autoscaling.committed(commit)
             self.schedules.committed(commit, tables)
             self.canaries.committed(commit, tables)
+            self.rebalancing.committed(commit, tables)
             self.volumes.on_commit(commit)

@@ -17,6 +17,7 @@ from covey.errors import FailedPrecondition
 from covey.model.objects import AuditSummary
 from covey.model.quantity import duration_text, wait_text
 from covey.model.specs import ClusterSpec, DataWait
+from covey.parse.amounts import duration_ns
 from covey.parse.data_wait import cluster_wait
 
 from ..app import OK, REFUSED, run
@@ -33,6 +34,9 @@ _LAZY = {
     "restore": LazyCommand("cluster_backup", "Restore a cluster from the backup FILE."),
     "set-store": LazyCommand(
         "cluster_store", "Change the endpoints and credentials of the etcd that has the cluster state."
+    ),
+    "rebalance": LazyCommand(
+        "cluster_rebalance", "Move tasks to better nodes, such as one that has come back."
     ),
     "ca": LazyCommand("cluster_ca", "Show the root certificate of the cluster, or rotate it."),
     "client-certificate": LazyCommand(
@@ -78,6 +82,12 @@ def status(host: Host, form: str | ListTemplate) -> int:
     help="How long tasks wait for the nodes that have their volumes, unless their service says otherwise: a duration, "
     f"forever, or auto (forever with one replica, else {duration_text(limits.data_wait_ns)}).",
 )
+@click.option(
+    "--rebalance-after",
+    "rebalance_after_ns",
+    type=ParsedType("duration", duration_ns),
+    help="Move tasks to a node once it has been well for this long, as `covey cluster rebalance` does; 0: never.",
+)
 @click.pass_obj
 def update(host: Host, /, **options: Any) -> None:
     """Change the settings of the cluster. Without options, show them."""
@@ -97,6 +107,10 @@ def update(host: Host, /, **options: Any) -> None:
                     raise FailedPrecondition(
                         "this manager's release has no --data-wait; upgrade all managers first"
                     )
+                if chosen.get("rebalance_after_ns") and not (await manager.cluster()).spec.rebalance_after_ns:
+                    raise FailedPrecondition(
+                        "this manager's release has no --rebalance-after; upgrade all managers first"
+                    )
                 if spec.autolock is False:
                     await manager.wait_autolock_applied()
                 if spec.autolock and not (await manager.cluster()).spec.autolock:
@@ -108,13 +122,7 @@ def update(host: Host, /, **options: Any) -> None:
             return await retry_on_conflict(act)
 
     spec = run(work)
-    history = spec.task_history_per_slot
-    echo(f"Task history limit: {'all' if history < 0 else history}")
-    echo(f"Dispatcher heartbeat: {duration_text(spec.heartbeat_period_ms * 1_000_000)}")
-    echo(f"Node certificates: valid for {duration_text(spec.node_certificate_ns)}")
-    echo(f"Encryption keys: replaced every {duration_text(spec.tunnel_rotation_ns)}")
-    echo(f"Data wait: {_data_wait_text(spec.data_wait)}")
-    echo(f"Autolock: {'on' if spec.autolock else 'off'}")
+    _print_settings(spec)
 
     async def show_key() -> None:
         async with connect(host) as manager:
@@ -141,6 +149,18 @@ def accept_loss(host: Host) -> None:
     echo(
         f"The loss is accepted. These nodes follow the managers again within seconds: {', '.join(run(work))}"
     )
+
+
+def _print_settings(spec: ClusterSpec) -> None:
+    history = spec.task_history_per_slot
+    echo(f"Task history limit: {'all' if history < 0 else history}")
+    echo(f"Dispatcher heartbeat: {duration_text(spec.heartbeat_period_ms * 1_000_000)}")
+    echo(f"Node certificates: valid for {duration_text(spec.node_certificate_ns)}")
+    echo(f"Encryption keys: replaced every {duration_text(spec.tunnel_rotation_ns)}")
+    echo(f"Data wait: {_data_wait_text(spec.data_wait)}")
+    echo(f"Autolock: {'on' if spec.autolock else 'off'}")
+    after_ns = spec.rebalance_after_ns
+    echo(f"Rebalancing: {f'once a node has been well for {duration_text(after_ns)}' if after_ns else 'off'}")
 
 
 def _data_wait_text(wait: DataWait | None) -> str:

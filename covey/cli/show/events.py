@@ -10,6 +10,7 @@ from covey.model.autoscaling import new_scaling
 from covey.model.missing_data import awaited_data, left_data, left_text
 from covey.model.names import node_name
 from covey.model.objects import MissingData, Network, Node, Revision, Service, StoredFile, Task
+from covey.model.rebalancing import ended_move
 from covey.model.schedules import changed_runs
 
 from ..options import enum_text
@@ -21,7 +22,8 @@ KINDS = ("service", "task", "node", "network", "secret", "config")
 class ClusterEvent(Struct, frozen=True):
     """Something that happened to an object. `action` is create, update or remove; for a task, its new state.
 
-    A task may also be `waiting-for-data`, or have `started-without-data`; a service may `autoscale`, and a job `run`.
+    A task may also be `waiting-for-data`, have `started-without-data`, or end a `rebalance`;
+    a service may `autoscale`, and a job `run`.
     """
 
     at_ns: int
@@ -100,6 +102,11 @@ class EventReader:
         goes_on = waited and task.node_id and task.missing_data is None  # its node has returned
         if before is None or before.status.state is not task.status.state or goes_on:
             yield self._task(at_ns, task)
+        if move := ended_move(before, task):
+            told = {"node": move.to_node, "from": move.from_node} | (
+                {"error": move.error} if move.error else {}
+            )
+            yield ClusterEvent(at_ns, "task", "rebalance", task.id, self._task(at_ns, task).name, told)
         if awaited is not None and not waited:
             yield self._of_data(at_ns, task, "waiting-for-data", awaited, task.status.err)
         if (left := left_data(task)) is not None and (before is None or left_data(before) is None):

@@ -90,6 +90,8 @@ def _running(view: View, task: Task, where: str) -> str:
         text += f", healthy, last check: {task.status.err}" if task.status.err else ", healthy"
     elif task.status.health is HealthState.UNHEALTHY:
         text += f", {task.status.err or 'unhealthy'}; it gets no traffic and is being stopped"
+    if task.move is not None:
+        text += f"; rebalancing moved it here from {task.move.from_node}"
     node = view.get(Node, task.node_id)
     if node is not None and node.status.state is not NodeState.READY:
         text += f"; the node is {node.status.state.name.lower()}, so this may be out of date"

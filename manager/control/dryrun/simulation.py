@@ -24,12 +24,12 @@ DRYRUN_PASSES_MAX = 20_000  # planning passes for one `--plan`
 class Simulation:
     """One dry run. It changes `tables`, which are its own. `on_change` is called for every change of a task, in order."""
 
-    def __init__(self, tables: Tables, rng: Random, now_ns: int) -> None:
+    def __init__(self, tables: Tables, rng: Random, now_ns: int, *, rebalances: bool = False) -> None:
         self.tables = tables
         self.on_change: Callable[[Change], None] = lambda _change: None
         self._begun_ns = now_ns
         self._now_ms = 0
-        self._leader = Leader(tables, rng, self._now_ms, self._now_ns)
+        self._leader = Leader(tables, rng, self._now_ms, self._now_ns, rebalances=rebalances)
         # Tasks for which an agent may have something to do.
         self._changed_tasks = dict.fromkeys(task.id for task in tables.all(Task))
 
@@ -45,11 +45,13 @@ class Simulation:
             self._observe(self._commit(transaction))
         return before
 
-    def run(self, service_ids: Collection[str], is_cancelled: Callable[[], bool]) -> bool:
+    def run(
+        self, service_ids: Collection[str], is_cancelled: Callable[[], bool], *, rests: bool = True
+    ) -> bool:
         """Plan and let agents act, in turn, until nothing is left to do; tells whether it came to that.
 
         It does not if it needs too many passes, or is cancelled. Planning comes first, so that a job's tasks have not
-        ended when the leader sees the change.
+        ended when the leader sees the change. With `rests`, timers are not waited for once the services are at rest.
         """
         due_ms = self._leader.wake_at_ms
         if due_ms is not None and due_ms <= PLANNER_DEBOUNCE_MS:
@@ -62,7 +64,8 @@ class Simulation:
             wake_at_ms = self._leader.wake_at_ms
             if wake_at_ms is None:
                 return True
-            if wake_at_ms > self._now_ms + PLANNER_DEBOUNCE_MS and all(map(self._is_at_rest, service_ids)):
+            is_timer = wake_at_ms > self._now_ms + PLANNER_DEBOUNCE_MS
+            if rests and is_timer and all(map(self._is_at_rest, service_ids)):
                 return True
             self._now_ms = max(self._now_ms, wake_at_ms)
             self._plan()

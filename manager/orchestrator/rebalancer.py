@@ -1,0 +1,368 @@
+"""The rebalancer: moves running tasks to nodes that the scheduler finds strictly better for them.
+
+It works in *runs*. One begins when somebody asks (`Cluster.rebalance`) or, with the cluster's setting, when a node has
+been well for that long. A run looks at one service after another, again and again until no task has moved. Between runs
+nothing is looked at, so whatever else happens in the cluster moves no task.
+
+* The scheduler is asked where a task would go if it were not there, and its own node wins ties. So a large task does not
+  make its own node look bad, and a move is never followed by the move back.
+* The replacement is bound to the node that the scheduler named. `task_moves` has the hand-over.
+* A service has one move at a time, and so has a node. A move lasts until the old task has ended, and the new one has
+  served for the service's monitor period. After a failed move, that revision does not go to that node again.
+* Preferences of several services may contradict each other. So a slot moves only a few times in a run.
+
+Moves and requests are in the store. A new leader continues them, and counts anew for how long nodes have been well.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from random import Random
+
+from msgspec.structs import replace
+
+from covey import limits
+from covey.model.conditions import is_ranked_last
+from covey.model.names import listed, node_name
+from covey.model.objects import Cluster, Node, Revision, Service, Task, TaskMove
+from covey.model.rebalancing import is_rebalanced, move_text, why_never_moved
+from covey.model.states import Availability, NodeState, TaskState, UpdateOrder
+from manager.scheduler.scheduler import Scheduler
+from manager.store.draft import Draft
+from manager.store.transaction import Change
+from manager.store.view import BY_SERVICE, View
+
+from .drain import is_serving
+from .plan_context import PlanContext
+from .slots import is_live
+from .task_moves import CALLED_OFF, is_changing
+
+QUESTIONS_PER_PASS = 20  # to the scheduler; each is about all nodes
+PASS_PAUSE_MS = 20  # before a run goes on with more questions
+_NOT_SETTLED = "is being updated, or not all of its tasks serve"
+
+
+@dataclass(slots=True)
+class _Move:
+    """A move under way. `nodes` are its two ends, once they have been read."""
+
+    service_id: str
+    nodes: tuple[str, ...] = ()
+    serving_since_ms: int | None = None
+
+
+@dataclass(slots=True)
+class _RunProgress:
+    """`services` are all that it looks at, `queue` those that this round has not finished.
+
+    `tasks` are those of the first one that the scheduler has yet to be asked about, the next one last.
+    """
+
+    services: list[str]
+    queue: dict[str, None]
+    requested: bool
+    tasks: list[str] | None = None
+    has_moved: bool = False
+    left_alone: dict[str, str] = field(default_factory=dict[str, str])
+
+
+class Rebalancer:
+    """Begins moves in a draft, and records their ends. It plans first, while `scheduler` knows all that the draft has."""
+
+    def __init__(self, scheduler: Scheduler, rng: Random, *, enabled: bool = True) -> None:
+        self._scheduler = scheduler
+        self._rng = rng
+        self._enabled = enabled
+        self._after_ms = 0  # the cluster's setting; 0: off
+        self._requested = False
+        self._unwell: set[str] = set()
+        # Nodes that have become well since the last run began, and when; None until the next pass, which has a clock.
+        self._fresh_ms: dict[str, int | None] = {}
+        self._all_fresh = False
+        self._postponed: set[str] = set()  # services that the last run found unsettled
+        self._postponed_changed = False
+        self._not_before_ms = 0  # of the next run by the setting
+        self._run: _RunProgress | None = None
+        self._moves: dict[str, _Move] = {}  # by the new task
+        self._failed: defaultdict[str, set[str]] = defaultdict(set)  # nodes by revision
+        self._times_moved = Counter[tuple[str, int]]()  # by service and slot
+        self.busy = False
+        """Whether there is something to look at now."""
+        self.wake_at_ms: int | None = None
+        """When the next timer is due."""
+
+    # --- observing ---
+
+    def observe(self, changes: Iterable[Change]) -> None:
+        """Take note of changes."""
+        for change in changes if self._enabled else ():
+            kind, after = change.kind, change.after
+            if kind is Task:
+                if isinstance(after, Task) and after.move is not None and not after.move.ended:
+                    self._moves.setdefault(after.id, _Move(after.service_id))
+                if (self._moves or self._postponed) and isinstance(task := after or change.before, Task):
+                    self._observe_service(task.service_id)
+            elif kind is Service:
+                self._observe_service(change.id)
+            elif kind is Node:
+                self._observe_node(change)
+            elif isinstance(after, Cluster):
+                self._observe_cluster(after)
+
+    def _observe_service(self, id: str) -> None:
+        if id in self._postponed and not self._postponed_changed:
+            self.busy = self._postponed_changed = True
+        self.busy = self.busy or any(move.service_id == id for move in self._moves.values())
+
+    def _observe_node(self, change: Change) -> None:
+        before, after, id = change.before, change.after, change.id
+        well = isinstance(after, Node) and _is_well(after)
+        (self._unwell.discard if well or after is None else self._unwell.add)(id)
+        if not (well and isinstance(after, Node)):
+            self._fresh_ms.pop(id, None)
+        elif self._after_ms and not (isinstance(before, Node) and _was_as_well(before, after)):
+            self._fresh_ms[id] = None
+            self.busy = True
+        self.busy = self.busy or bool(self._moves)
+
+    def _observe_cluster(self, cluster: Cluster) -> None:
+        after_ms = (cluster.spec.rebalance_after_ns or 0) // 1_000_000
+        if (after_ms, cluster.rebalance.in_progress) == (self._after_ms, self._requested):
+            return
+        if after_ms != self._after_ms:
+            self._all_fresh, self._not_before_ms = bool(after_ms), 0
+            self._fresh_ms.clear()
+            self._postponed.clear()
+            if self._run is not None and not self._run.requested:
+                self._run = None
+        self._after_ms, self._requested, self.busy = after_ms, cluster.rebalance.in_progress, True
+
+    # --- planning ---
+
+    def plan(self, draft: Draft, now_ms: int, now_ns: int) -> None:
+        """Record the moves that have ended, and begin at most one."""
+        if not self.busy and (self.wake_at_ms is None or self.wake_at_ms > now_ms):
+            return
+        self.busy = False
+        plan = PlanContext(draft, self._rng, now_ms, now_ns, objects_left=0, history_per_slot=0)
+        for task_id, move in list(self._moves.items()):
+            self._follow(plan, task_id, move)
+        if self._all_fresh:
+            self._fresh_ms = dict.fromkeys(node.id for node in draft.all(Node) if _is_well(node))
+            self._all_fresh = False
+        self._fresh_ms = {id: now_ms if ms is None else ms for id, ms in self._fresh_ms.items()}
+        if self._requested and (self._run is None or not self._run.requested):
+            self._begin_run(draft, None, requested=True)
+        elif self._run is None and self._after_ms:
+            self._begin_when_due(plan)
+        if self._run is not None:
+            self._continue(plan, self._run)
+        self.wake_at_ms = plan.take_wake()
+
+    def _begin_when_due(self, plan: PlanContext) -> None:
+        """Begin a run by the setting; at most one in each of its periods, however many nodes come."""
+        due = [ms + self._after_ms for ms in self._fresh_ms.values() if ms is not None]
+        retries = self._postponed_changed and bool(self._postponed)
+        if not due and not retries:
+            return
+        at_ms = max(0 if retries else min(due), self._not_before_ms)
+        if at_ms > plan.now_ms:
+            plan.wake_at(at_ms)
+            return
+        self._not_before_ms = plan.now_ms + self._after_ms
+        young = self._young_nodes(plan.now_ms)
+        only = sorted(self._postponed) if len(young) == len(self._fresh_ms) else None
+        self._fresh_ms = {id: ms for id, ms in self._fresh_ms.items() if id in young}
+        self._begin_run(plan.draft, only, requested=False)
+
+    def _young_nodes(self, now_ms: int) -> set[str]:
+        return {id for id, ms in self._fresh_ms.items() if ms is None or ms + self._after_ms > now_ms}
+
+    def _begin_run(self, view: View, only: list[str] | None, *, requested: bool) -> None:
+        """Begin a run. One for `only` the postponed services remembers what the last one has tried."""
+        if only is None:
+            self._failed.clear()
+            self._times_moved.clear()
+        self._postponed.clear()
+        self._postponed_changed = False
+        services = only or [each.id for each in sorted(view.all(Service), key=lambda each: each.name)]
+        self._run = _RunProgress(services, dict.fromkeys(services), requested)
+
+    def _continue(self, plan: PlanContext, run: _RunProgress) -> None:
+        """Look for the next move. If that has to wait for another, the end of that one has the run go on."""
+        avoided = self._unwell if run.requested else self._unwell | self._young_nodes(plan.now_ms)
+        for _ in range(QUESTIONS_PER_PASS):
+            if len(self._moves) >= limits.rebalance_moves_max or (self._moves and not run.queue):
+                return
+            if not run.queue and not run.has_moved:
+                self._end_run(plan, run)
+                break
+            if not run.queue:
+                run.queue, run.has_moved = dict.fromkeys(run.services), False
+            service_id = next(iter(run.queue))
+            if run.tasks is None:
+                run.tasks = self._candidates(plan.draft, run, service_id)
+            if not run.tasks:
+                del run.queue[service_id]
+                run.tasks = None
+                continue
+            task = plan.draft.get(Task, run.tasks[-1])
+            target = self._better_node(plan, task, avoided) if task is not None else None
+            if task is None or target is None:
+                run.tasks.pop()
+                continue
+            if any({task.node_id, target.id}.intersection(move.nodes) for move in self._moves.values()):
+                return
+            run.tasks = None
+            if task.id in self._candidates(
+                plan.draft, run, service_id
+            ):  # time has passed since it was listed
+                del run.queue[service_id]
+                self._begin_move(plan, task, target)
+                break
+        plan.wake_at(plan.now_ms + PASS_PAUSE_MS)
+
+    def _candidates(self, view: View, run: _RunProgress, service_id: str) -> list[str]:
+        """List a task of a service for each node that may give one away, that of the fullest node last."""
+        run.left_alone.pop(service_id, None)
+        service = view.get(Service, service_id)
+        revision = view.get(Revision, service.revision_id) if service is not None else None
+        if service is None or revision is None or service.pending_delete or not is_rebalanced(revision.spec):
+            return []
+        if service.stopped or any(move.service_id == service_id for move in self._moves.values()):
+            return []
+        tasks = view.find(Task, BY_SERVICE, service_id)
+        if why := why_never_moved(revision.spec) or _why_not_now(service, revision, tasks):
+            run.left_alone[service_id] = why
+            return []
+        live = sorted(filter(is_live, tasks), key=lambda task: task.slot)
+        on_node = Counter(task.node_id for task in live)
+        chosen = {
+            task.node_id: task.id
+            for task in live
+            if task.node_id not in self._unwell
+            and self._times_moved[service_id, task.slot] < limits.rebalance_moves_per_slot
+        }
+        return [chosen[id] for id in sorted(chosen, key=lambda id: (on_node[id], id))]
+
+    def _better_node(self, plan: PlanContext, task: Task, avoided: set[str]) -> Node | None:
+        service = plan.draft.get(Service, task.service_id)
+        if service is None or not is_live(task):
+            return None
+        failed = self._failed.get(service.revision_id, ())
+        return self._scheduler.better_node(plan.draft, service, task, avoided.union(failed), plan.now_ms)
+
+    def _begin_move(self, plan: PlanContext, old: Task, target: Node) -> None:
+        service, source = plan.draft.get(Service, old.service_id), plan.node(old.node_id)
+        assert service is not None, "the service of a candidate is there"
+        assert source is not None, "the scheduler knows the node of a task for which it finds a better one"
+        revision = plan.revision(service.revision_id)
+        starts_first = revision.spec.update.order is UpdateOrder.START_FIRST
+        in_slot = (t for t in plan.draft.find(Task, BY_SERVICE, service.id) if t.slot == old.slot)
+        task = plan.create(
+            revision,
+            old.slot,
+            target.id,
+            TaskState.RUNNING if starts_first else TaskState.READY,
+            after_ns=max(each.meta.created_at_ns for each in in_slot),
+        )
+        plan.put(replace(task, move=TaskMove(old.id, node_name(source), node_name(target))))
+        self._moves[task.id] = _Move(service.id, (source.id, target.id))
+
+    def _follow(self, plan: PlanContext, task_id: str, move: _Move) -> None:
+        """End a move once its new task has proven itself, or is not meant to run any more."""
+        task = plan.draft.get(Task, task_id)
+        if task is not None and task.move is not None and not task.move.ended:
+            old = plan.draft.get(Task, task.move.task_id)
+            move.nodes = (task.node_id,) if old is None else (old.node_id, task.node_id)
+            if not task.desired_state.wants_up:
+                self._failed[task.revision_id].add(task.node_id)
+                error = task.status.err.removeprefix(CALLED_OFF) or _how_it_ended(task)
+            elif _has_taken_over(plan, task, old, move):
+                error = ""
+            else:
+                return
+            self._times_moved[task.service_id, task.slot] += 1
+            _record_end(plan, task, replace(task.move, ended=True, error=error))
+        del self._moves[task_id]
+        if self._run is not None:
+            self._run.queue[move.service_id] = None
+            self._run.has_moved = True
+
+    def _end_run(self, plan: PlanContext, run: _RunProgress) -> None:
+        self._run = None
+        if self._after_ms:
+            self._postponed = {id for id, why in run.left_alone.items() if why == _NOT_SETTLED}
+            # One of them may have settled since it was looked at.
+            self._postponed_changed = any(_has_settled(plan.draft, id) for id in self._postponed)
+        if not run.requested:
+            return
+        names = defaultdict[str, list[str]](list)
+        for id, why in run.left_alone.items():
+            if (service := plan.draft.get(Service, id)) is not None:
+                names[why].append(service.name)
+        left = tuple(f"{listed(sorted(some))}: {why}" for why, some in sorted(names.items()))
+        for cluster in list(plan.draft.all(Cluster)):
+            ended = replace(cluster.rebalance, in_progress=False, left_alone=left)
+            plan.draft.put(replace(cluster, rebalance=ended))
+        self._requested = False  # if the plan is refused, the request is observed again
+
+
+def _is_well(node: Node) -> bool:
+    ready = node.status.state is NodeState.READY and node.spec.availability is Availability.ACTIVE
+    return ready and not is_ranked_last(node)
+
+
+def _was_as_well(before: Node, after: Node) -> bool:
+    """Tell whether a node that is well was so before, with the same labels and without a boot in between."""
+    same = (before.description.boot_id, before.spec.labels) == (after.description.boot_id, after.spec.labels)
+    return same and _is_well(before)
+
+
+def _why_not_now(service: Service, revision: Revision, tasks: Iterable[Task]) -> str:
+    """Say why no task of a service may move for now; empty if each slot has one task, which serves."""
+    wanted = [task for task in tasks if task.desired_state.wants_up]
+    serve = all(is_serving(task) and not task.silence for task in wanted)
+    full = len(wanted) == len({task.slot for task in wanted}) == revision.spec.mode.replicas
+    return "" if serve and full and not is_changing(service) else _NOT_SETTLED
+
+
+def _has_settled(view: View, service_id: str) -> bool:
+    service = view.get(Service, service_id)
+    revision = view.get(Revision, service.revision_id) if service is not None else None
+    if service is None or revision is None:
+        return False
+    return not _why_not_now(service, revision, view.find(Task, BY_SERVICE, service_id))
+
+
+def _has_taken_over(plan: PlanContext, task: Task, old: Task | None, move: _Move) -> bool:
+    """Tell whether the old task of a move is gone, and the new one has served for the monitor period."""
+    if not is_serving(task) or task.silence:
+        move.serving_since_ms = None
+        return False
+    if move.serving_since_ms is None:
+        move.serving_since_ms = plan.now_ms
+    until_ms = move.serving_since_ms + plan.revision(task.revision_id).spec.update.monitor_ns // 1_000_000
+    if until_ms > plan.now_ms:
+        plan.wake_at(until_ms)
+        return False
+    if old is None or old.status.state.terminal:
+        return True
+    return not old.desired_state.wants_up and plan.is_down(old.node_id)
+
+
+def _how_it_ended(task: Task) -> str:
+    code = task.status.exit_code
+    return f"the new task exited with code {code}" if code is not None else "the new task was stopped"
+
+
+def _record_end(plan: PlanContext, task: Task, move: TaskMove) -> None:
+    """Write the end of a move into its task, and into the request that somebody waits for."""
+    plan.put(replace(task, move=move))
+    cluster, service = next(iter(plan.draft.all(Cluster)), None), plan.draft.get(Service, task.service_id)
+    if cluster is None or service is None or not (run := cluster.rebalance).in_progress:
+        return
+    latest = (*run.latest, move_text(service.name, task.slot, move))[-limits.rebalance_moves_kept :]
+    failed = bool(move.error)
+    run = replace(run, moved=run.moved + (not failed), failed=run.failed + failed, latest=latest)
+    plan.draft.put(replace(cluster, rebalance=run))
