@@ -41,7 +41,8 @@ from node.manager_client import join
 
 SUBNET = "10.78.0.0/16"  # of their addresses
 CONNECTIONS = 10  # of each task
-JOINS_AT_ONCE = 8
+JOINS_AT_ONCE = 40
+LAG_CHECK_MS = 20
 SHARED_RESULTS_MAX = 5_000
 
 
@@ -95,7 +96,7 @@ class StandIn:
         self._revisions: dict[str, str] = {}  # by task
         self._sampled: set[str] = set()
         self._sample_at_ms = 0
-        self._totals = fleet.totals
+        self._fleet, self._totals, self._lag_ms = fleet, fleet.totals, fleet.lag_ms
         self._streams = ManagerStreams(lambda to: connect_control(to, identity), fleet.spawn, self._post)
         self._inbox: deque[events.Event] = deque([events.VolumesListed(VolumeReport())])
         self._timer: asyncio.TimerHandle | None = None
@@ -115,6 +116,7 @@ class StandIn:
             self._inbox.clear()
             return
         now = now_ms()
+        self._allow_for_lag()
         self.session.step(events.ClockRead(time.time_ns()))
         self._perform(self.session.step(Tick(now)))
         self._stop([id for id, until_ms in self._to_stop.items() if until_ms <= now])
@@ -128,6 +130,13 @@ class StandIn:
             self._timer.cancel()
         wakes = [at for at in (self.session.wake_ms, *self._to_stop.values()) if at is not None]
         self._timer = asyncio.get_running_loop().call_later((min(wakes) - now) / 1000, self._turn)
+
+    def _allow_for_lag(self) -> None:
+        """Do not blame the manager for the time that other stand-ins took: a real agent has a host for itself."""
+        session, lag_ms, self._lag_ms = self.session, self._fleet.lag_ms - self._lag_ms, self._fleet.lag_ms
+        session.deadline_ms += lag_ms
+        if session.manager_timeout_at_ms is not None:
+            session.manager_timeout_at_ms += lag_ms
 
     def _perform(self, effects: Sequence[events.Effect]) -> None:
         for effect in effects:
@@ -207,6 +216,12 @@ class Fleet:
         self._alive: list[StandIn] = []
         self._numbered = 0
         self._joining = asyncio.Semaphore(JOINS_AT_ONCE)
+        self.lag_ms = 0  # how late this process has been in all
+        self._measure_lag(now_ms())
+
+    def _measure_lag(self, due_ms: int) -> None:
+        self.lag_ms += max(now_ms() - due_ms, 0)
+        asyncio.get_running_loop().call_later(LAG_CHECK_MS / 1000, self._measure_lag, now_ms() + LAG_CHECK_MS)
 
     def spawn(self, work: Coroutine[None, None, None], name: str) -> asyncio.Task[None]:
         return self._group.create_task(work, name=name)

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from covey.model.states import TaskState
 from tests.support.dev_cluster import DevCluster
 from tests.support.docker_command import shown
 
@@ -61,4 +62,4 @@ def test_docker_stack_deploy_carries_them_and_docker_service_update_keeps_them(
 
     assert not dev.tasks("s_job")
     docker("service", "update", "--detach", "--force", "s_job")
-    dev.until("the run", lambda: dev.running("s_job"))
+    dev.until("the run", lambda: [task.state for task in dev.tasks("s_job")] == [TaskState.RUNNING])
