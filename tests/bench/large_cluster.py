@@ -44,6 +44,7 @@ from devcluster.paths import OUTSIDE, ClusterPaths, address_of
 from tests.bench import stand_ins
 from tests.bench.bench_cluster import dev_cluster
 from tests.bench.costs import process_cpu_s, pss_mb
+from tests.bench.figures import QUICK
 from tests.bench.placing import REPLICAS, SERVICES_PER_NETWORK
 from tests.bench.stand_ins import Counts, Order
 from tests.support import managers_on_etcd
@@ -52,7 +53,7 @@ from tests.support.waiting import wait_until
 T = TypeVar("T")
 
 STEP_TIMEOUT_S = 600.0
-REST_S = 10.0
+REST_S = 4.0 if QUICK else 20.0
 CLIENTS = 8
 SOURCE_ADDRESSES = 1_000
 HEARTBEATS = "alive"  # the kind of message that answers one
@@ -151,8 +152,9 @@ class LargeCluster:
         settings = Autoscale(max_replicas=2 * REPLICAS, connections=stand_ins.CONNECTIONS)
 
         async def change(client: ClusterClient) -> None:
-            for spec in self._specs[-services:]:
-                service = (await client.get_service(spec.name)).service
+            for created in self._specs[-services:]:
+                detail = await client.get_service(created.name)
+                service, spec = detail.service, detail.revision.spec
                 await client.update_service(
                     service.id, service.meta.version, replace(spec, autoscale=settings)
                 )
