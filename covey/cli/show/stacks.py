@@ -87,9 +87,15 @@ def summary_text(name: str, services: Sequence[ServiceDetail], missing: Mapping[
     lines = [table(("SERVICE", "REPLICAS", "ANSWERS ON"), rows)]
     if stopped := " ".join(item.service.name for item in services if item.service.stopped):
         lines.append(f"Stopped before this, and still so; to start them: covey service start {stopped}")
+    held = [
+        item.service
+        for item in services
+        if item.service.trial is not None and item.service.name not in missing
+    ]
+    lines += [f"{service.name} holds: {service.update_status.message}" for service in held]
     if missing:
         lines.append(f"{len(missing)} of {len(rows)} services of stack {name} are not as they should be:")
         lines += [f"  {service}: {why}" for service, why in missing.items()]
-    else:
+    elif not held:
         lines.append(f"Stack {name} is complete.")
     return "\n".join(lines)
