@@ -19,8 +19,8 @@ def rules_text(rules: PlacementRules) -> str:
 def describe_rules(rules: PlacementRules) -> str:
     """Say which nodes the rules prefer, in the order in which they count."""
     parts = (
-        rules.away and f"without {' or '.join(rules.away)}",
-        rules.near and f"with {' and '.join(rules.near)}",
-        rules.pack and "that are fullest",
+        f"without {' or '.join(rules.away)}" if rules.away else "",
+        f"with {' and '.join(rules.near)}" if rules.near else "",
+        "that are fullest" if rules.pack else "",
     )
     return "nodes " + ", then those ".join(part for part in parts if part) + " come first"

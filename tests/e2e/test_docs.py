@@ -4,12 +4,24 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.campaign import in_campaign
 from tests.support.dev_cluster import DevCluster
 from tests.support.pages import ON_A_CLUSTER, check_output, run_commands
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
 
-@pytest.mark.parametrize("page", ON_A_CLUSTER, ids=lambda page: page.name)
+# These take long, and `make test` has other end-to-end tests of what they say.
+SLOW = (
+    "use-secrets-and-configs.md",
+    "publish-a-port.md",
+    "find-out-why-a-start-is-slow.md",
+    "drain-a-node.md",
+    "deploy-stacks.md",
+)
+PAGES = [in_campaign(page) if page.name in SLOW else page for page in ON_A_CLUSTER]
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_the_commands_of_a_page(page: Path, dev: DevCluster) -> None:
     check_output(page, run_commands(page, dev.paths))

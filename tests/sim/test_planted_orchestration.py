@@ -245,6 +245,7 @@ PLANTS: list[tuple[Plant, str, str]] = [
 ]
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize(
     ("plant", "profile", "expected"), PLANTS, ids=[plant.__name__ for plant, *_ in PLANTS]
 )

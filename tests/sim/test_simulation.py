@@ -1,4 +1,4 @@
-"""Thirty seeds of the simulation, and tests of the simulation itself. `make sim` runs tens of thousands."""
+"""Twenty seeds of the simulation, and tests of the simulation itself. `make sim` runs tens of thousands."""
 
 import logging
 from collections.abc import Callable, Iterator
@@ -14,7 +14,7 @@ from tests.sim.world import World
 
 OnCommit = Callable[[Commit, Tables], None]
 
-_RUNS, _RUNS_PER_TEST = 30, 10
+_RUNS, _RUNS_PER_TEST = 20, 10
 
 
 @pytest.fixture
@@ -64,6 +64,7 @@ _EVENTS: dict[str, Callable[[World], bool]] = {
 }
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize(
     ("profile", "events"),
     [

@@ -61,7 +61,7 @@ networks:
   host: {external: true}
   unused:
 volumes:
-  data: {driver_opts: {type: nfs}, labels: {a: b}}
+  data: {driver_opts: {type: nfs, device: ":/export", o: addr=10.1.0.9}, labels: {a: b}}
   shared: {external: true, name: really}
 secrets: {key: {file: ./key}, old: {external: true}}
 configs: {conf: {file: ./key, name: named, template_driver: golang, labels: {a: b}}}
