@@ -4,7 +4,7 @@
 simulation gives every seed another run, so if it passes, the other seeds are searched. A stale file only costs time.
 To refresh it:
 
-    COVEY_SIM_SAVE_SEEDS=1 .venv/bin/python -m pytest tests/sim -k planted
+    COVEY_E2E_LONG=1 COVEY_SIM_SAVE_SEEDS=1 .venv/bin/python -m pytest tests/sim -k planted
 """
 
 import json

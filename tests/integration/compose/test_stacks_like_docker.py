@@ -29,7 +29,7 @@ services:
     hostname: "{{.Node.Hostname}}"
     ports: ["443:443", "80-81:80-81/udp", 3000, {target: 9, published: 9, mode: host}]
     volumes: [data:/data:ro, shared:/shared, "./x:/x:rshared", /cache, {type: tmpfs, target: /t, tmpfs: {size: 1000}}]
-    networks: {front: {aliases: [www]}, host: , back: }
+    networks: {front: {aliases: [www]}, back: }
     secrets: [key, {source: old, target: /etc/old, uid: "5", mode: 0400}]
     configs: [{source: conf, target: /etc/conf}]
     logging: {driver: json-file, options: {max-size: 10m}}
@@ -44,7 +44,6 @@ services:
     init: true
     deploy:
       replicas: 2
-      endpoint_mode: dnsrr
       labels: [on=service, empty]
       update_config: {order: start-first, parallelism: 0, delay: 5s, failure_action: rollback}
       rollback_config: {max_failure_ratio: 0.5}
@@ -53,8 +52,16 @@ services:
       resources:
         limits: {cpus: '0.5', memory: 64M, pids: 7}
         reservations: {memory: 32M, generic_resources: [{discrete_resource_spec: {kind: gpu, value: 1}}]}
-  db: {image: "postgres:16@sha256:DIGEST", restart: always, deploy: {mode: global}, healthcheck: {disable: true}}
-  job: {image: registry.example.com:5000/job, restart: "on-failure:2", deploy: {mode: replicated-job, replicas: 3}}
+  db:
+    image: "postgres:16@sha256:DIGEST"
+    restart: always
+    deploy: {mode: global, endpoint_mode: dnsrr}
+    healthcheck: {disable: true}
+  job:
+    image: registry.example.com:5000/job
+    networks: [host]
+    restart: "on-failure:2"
+    deploy: {mode: replicated-job, replicas: 3}
 networks:
   front: {driver_opts: {encrypted: ""}, attachable: true, ipam: {config: [{subnet: 10.1.0.0/24}]}}
   back: {name: shared-net, internal: true, labels: [a=b]}
