@@ -74,4 +74,4 @@ clean:  ## remove this checkout's dev clusters and test leftovers; .venv stays
 
 lock: python  ## resolve the dependencies anew into requirements.lock, and those of hosts into requirements-host.lock
 	@$(COMPILE) --group dev -o requirements.lock
-	@$(COMPILE) --extra etcd --group build -o requirements-host.lock
+	@$(COMPILE) --extra acme --extra etcd --group build -o requirements-host.lock
