@@ -14,6 +14,7 @@ agents never import each other; they share only the packages here.
   randomness.
 * `covey.io`: access to the operating system that several programs need (namespaces, registries, files).
 * `covey.client` and `covey.cli`: the asynchronous API client, and the command that uses it.
+* `covey.wording`: what the command and the dashboard tell people, in the same words.
 
 `covey.v1` is generated from `proto/`. It is committed, and a test checks that it is current.
 """

@@ -10,8 +10,7 @@ from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import listed, place_name
 from covey.model.objects import Task
 from covey.model.states import TaskState
-
-from .options import enum_text
+from covey.wording.text import enum_text
 
 _SERVICES = "`covey service ls` lists services, and `covey service ps SERVICE` lists their tasks"
 

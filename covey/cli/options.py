@@ -11,9 +11,9 @@ import click
 from covey import gotemplate
 from covey.client.host import Staleness
 from covey.errors import Refused
+from covey.wording.text import age, enum_text
 
 from .show.templates import list_template
-from .show.text import age
 
 Filters = tuple[tuple[str, str], ...]  # the keys and values of `--filter KEY=VALUE`, in order
 
@@ -91,11 +91,6 @@ class EnumChoice(click.Choice[str]):
         if isinstance(value, IntEnum):
             return value
         return self._members[super().convert(value, param, ctx)]
-
-
-def enum_text(member: IntEnum) -> str:
-    """Return a member of an enumeration as users write it: in lower case, with dashes."""
-    return member.name.lower().replace("_", "-")
 
 
 def enum_texts(enumeration: type[IntEnum]) -> tuple[str, ...]:

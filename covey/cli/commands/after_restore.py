@@ -7,8 +7,7 @@ from covey.client.cluster import ClusterClient
 from covey.model.missing_data import awaited_data
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Task
-
-from ..volume_copies import VolumeCopies, claimants
+from covey.wording.volume_copies import VolumeCopies, claimants
 
 TAKEOVER_WAIT_S = 10.0  # for the node to report the restore, and the leader to give it a task that waits
 TAKEOVER_POLL_S = 0.2

@@ -14,12 +14,12 @@ from covey.client.manager_connection import open_manager
 from covey.model.cluster_images import ListedImage
 from covey.model.quantity import size_bytes
 from covey.parse import build_options
+from covey.wording.sizes import data_size
 
 from ..app import as_usage_error, print_notes, run
 from ..builder import Build, Builder, find_builder, work_folder
 from ..options import ParsedType, example
 from ..show.image_progress import printing_progress
-from ..show.sizes import data_size
 from .service_urls import forwards_or_warning
 
 

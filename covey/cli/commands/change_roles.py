@@ -17,9 +17,9 @@ from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.model.names import node_name
 from covey.model.objects import Node
 from covey.model.states import NodeRole
+from covey.wording.text import enum_text
 
 from ..app import for_each, run
-from ..options import enum_text
 from .find_node import find_node
 
 ROLE_POLL_MS = 200

@@ -13,8 +13,8 @@ from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.objects import Node, VolumeLocation
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.channel import Channel
+from covey.wording.volume_copies import VolumeCopies
 
-from ..volume_copies import VolumeCopies
 from .find_node import find_node
 
 

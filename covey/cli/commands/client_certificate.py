@@ -16,10 +16,10 @@ from covey.identity import create_request, new_key
 from covey.model.objects import ClientCertificate
 from covey.model.states import ClientRole
 from covey.parse import amounts
+from covey.wording import text
 
 from ..app import run
 from ..options import EnumChoice, ParsedType, example, output_format_of_one
-from ..show import text
 from ..show.jsonable import formatted
 from ..show.templates import ListTemplate
 

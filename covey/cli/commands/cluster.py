@@ -19,12 +19,13 @@ from covey.model.quantity import duration_text, wait_text
 from covey.model.specs import ClusterSpec, DataWait
 from covey.parse.amounts import duration_ns
 from covey.parse.data_wait import cluster_wait
+from covey.wording import text
+from covey.wording.nodes import manager_word
 
 from ..app import OK, REFUSED, run
 from ..cluster_options import settings_in_fields, settings_options
 from ..lazy_group import LazyCommand, LazyGroup
-from ..options import ParsedType, enum_text, example, given_options, output_format_of_one
-from ..show import text
+from ..options import ParsedType, example, given_options, output_format_of_one
 from ..show.jsonable import formatted
 from ..show.templates import ListTemplate
 from .autolock import hand_over_key
@@ -170,15 +171,6 @@ def _data_wait_text(wait: DataWait | None) -> str:
         return wait_text(wait.single_ns)
     both = f"{wait_text(wait.single_ns)} with one replica, else {wait_text(wait.others_ns)}"
     return f"auto ({both})" if wait == DataWait() else both
-
-
-def manager_word(manager: ManagerStatus) -> str:
-    """Return the status of a manager as one word, for `covey node ls`."""
-    if manager.leader:
-        return "Leader"
-    if not manager.voter:
-        return "Joining"
-    return enum_text(manager.reachability).capitalize()
 
 
 def _status_text(status: ClusterStatus) -> str:

@@ -14,11 +14,11 @@ from covey.client.host import Host
 from covey.client.views import ServiceDetail
 from covey.compose import ProjectOptions, check_convertible, write_stack
 from covey.model.stacks import StackMaker, maker_of, stack_of
+from covey.wording import text
 
 from ..app import as_usage_error, print_warnings, run
 from ..lazy_group import LazyCommand, LazyGroup
 from ..options import example, no_trunc, output_format, quiet_ids
-from ..show import text
 from ..spec.apply_options import parse_scale_argument
 from ..terminal import is_terminal
 from . import containers, service_scale, service_start_stop

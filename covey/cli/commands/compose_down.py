@@ -11,10 +11,10 @@ from covey.client.volumes import NodeVolume
 from covey.errors import FailedPrecondition
 from covey.model.names import listed, node_name
 from covey.model.stacks import StackMaker, maker_of, stack_of
+from covey.wording import text
 
 from ..app import SomeFailedError, print_notes, run
 from ..options import example
-from ..show import text
 from ..terminal import is_terminal
 from . import service
 from .chosen_nodes import choose_nodes

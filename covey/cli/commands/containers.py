@@ -16,6 +16,7 @@ from covey.parse import environment
 from covey.v1.exec_pb2 import Attach, Exec, Exited, ListProcesses, TerminalSize
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.metadata import Metadata, user_metadata
+from covey.wording.text import table
 
 from .. import terminal
 from ..app import INTERRUPTED, print_error, print_notes, run
@@ -23,7 +24,6 @@ from ..conversation import converse, print_output
 from ..find_task import find_task
 from ..options import ParsedType, example, several
 from ..run_task import check_terminal, talk_to
-from ..show.text import table
 
 VARIABLE = ParsedType("variable", lambda text: environment.variable(text, os.environ) or ())
 _ANY_ORDER = {"allow_interspersed_args": False}  # options after the container are the command's

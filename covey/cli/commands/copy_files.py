@@ -23,12 +23,12 @@ from covey.io.own_thread import OwnThread
 from covey.v1.archives_pb2 import PathStatus, ReadArchive, ReadPathStatus, WriteArchive
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.channel import Channel
+from covey.wording.sizes import data_size
 
 from ..app import as_usage_error, print_warnings, run
 from ..copy_places import CopyPlace, Existing, means_content, parse_place, place_copy
 from ..find_task import find_task
 from ..options import example
-from ..show.sizes import data_size
 
 
 @click.command(

@@ -12,14 +12,14 @@ from covey.parse import amounts
 from covey.v1.images_pb2 import ReadDiskUsage
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import RemoveVolumes
+from covey.wording.sizes import data_size
+from covey.wording.volumes import kept_notes
 
 from ..app import SomeFailedError, as_usage_error, print_notes, run
 from ..options import Filters, example, filters, output_format
 from ..show import images as show
 from ..show.jsonable import json_array
-from ..show.sizes import data_size
 from ..show.templates import ListTemplate
-from ..show.volumes import kept_notes
 from .ask_nodes import ask, of_nodes, those_that_answered
 from .image import print_removed, prune_request
 from .network import remove_unused_networks

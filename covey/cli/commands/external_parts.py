@@ -8,9 +8,9 @@ from covey.errors import NotFound
 from covey.model import predefined
 from covey.model.specs import files_of
 from covey.model.stacks import StackSpecs
+from covey.wording.text import enum_text
 
 from ..app import print_warnings
-from ..options import enum_text
 from .chosen_nodes import choose_nodes
 
 

@@ -16,12 +16,12 @@ from covey.client.image_loads import BlobProgress, LoadedImage, load_images
 from covey.client.manager_connection import open_manager
 from covey.errors import NotFound
 from covey.model.cluster_images import image_name, is_pinned_name
+from covey.wording.sizes import data_size
 
 from ..app import as_usage_error, print_notes, run
 from ..options import example
 from ..output_file import output_file
 from ..show.image_progress import printing_progress
-from ..show.sizes import data_size
 
 _quiet = click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
 

@@ -18,11 +18,12 @@ from covey.model.addressing import ipv6_pools
 from covey.model.objects import Cluster, Node
 from covey.model.states import Availability, NodeRole, NodeState
 from covey.parse.addresses import manager_address, subnet
+from covey.wording.text import enum_text
 
 from ..address_options import address_notes, advertise, data_path, join_address, listen
 from ..app import print_notes, run
 from ..cluster_options import settings_in_fields, settings_options
-from ..options import EnumChoice, ParsedType, enum_text, example, given_options, output_format_of_host, stale
+from ..options import EnumChoice, ParsedType, example, given_options, output_format_of_host, stale
 from ..show.jsonable import json_array
 from ..store_options import etcd_options, store_options
 from .autolock import key_text

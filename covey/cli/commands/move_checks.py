@@ -11,8 +11,7 @@ from covey.model.names import listed, node_name
 from covey.model.objects import Node, location_id
 from covey.model.volume_moves import PlannedMove
 from covey.wire.channel import Channel
-
-from ..show.sizes import data_size
+from covey.wording.sizes import data_size
 
 
 class Disk(NamedTuple):

@@ -14,6 +14,8 @@ from covey.model import predefined
 from covey.model.objects import Network
 from covey.parse.addresses import address, aux_address, subnet
 from covey.parse.pairs import key_value
+from covey.wording import networks as show
+from covey.wording import text
 
 from ..app import as_usage_error, for_each, print_notes, run
 from ..docker_compat import DockerCompatGroup
@@ -30,8 +32,6 @@ from ..options import (
     quiet_ids,
     stale,
 )
-from ..show import networks as show
-from ..show import text
 from ..show.docker_fields import NETWORK_HEADERS, network_fields
 from ..show.jsonable import json_array, jsonable
 from ..show.pretty import pretty

@@ -20,10 +20,15 @@ from covey.model.conditions import ConditionInEffect, in_effect
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, Task
 from covey.model.root_rotation import is_awaited
-from covey.model.states import Availability, NodeRole, NodeState, TaskState
+from covey.model.states import Availability, NodeRole, TaskState
 from covey.parse import amounts
 from covey.parse.addresses import manager_address
 from covey.parse.pairs import key_value
+from covey.wording import text
+from covey.wording.expired_nodes import expired_warnings
+from covey.wording.nodes import availability_text, drain_text, manager_status, manager_word
+from covey.wording.text import enum_text
+from covey.wording.volumes import forgotten_lines
 
 from ..address_options import address_notes, advertise, data_path, join_address, listen
 from ..app import for_each, print_notes, print_warnings, run
@@ -32,7 +37,6 @@ from ..options import (
     EnumChoice,
     Filters,
     ParsedType,
-    enum_text,
     enum_texts,
     example,
     filters,
@@ -46,15 +50,11 @@ from ..options import (
     quiet_ids,
     stale,
 )
-from ..show import text
 from ..show.docker_fields import NODE_HEADERS, node_fields
-from ..show.expired_nodes import expired_warnings
 from ..show.jsonable import json_array, jsonable
 from ..show.pretty import pretty
 from ..show.templates import ListTemplate
-from ..show.volumes import forgotten_lines
 from .change_roles import change_roles
-from .cluster import manager_word
 from .cluster_warnings import warn_of_cluster
 from .find_node import find_node
 from .print_tasks import print_tasks_of
@@ -95,7 +95,7 @@ def ls(host: Host, filters: Filters, form: str | ListTemplate, quiet: bool) -> N
         if isinstance(form, ListTemplate):
             own = answer.node_id
             fields = [
-                node_fields(item, _manager_status(item, managers), own, awaited=is_awaited(found, item))
+                node_fields(item, manager_status(item, managers), own, awaited=is_awaited(found, item))
                 for item in shown
             ]
             echo(form.render(fields, NODE_HEADERS), nl=False)
@@ -114,7 +114,7 @@ def ls(host: Host, filters: Filters, form: str | ListTemplate, quiet: bool) -> N
 
 def _entry(item: Node, managers: Mapping[str, str]) -> dict[str, Any]:
     """Return a node for JSON. `manager_status` says which one leads; it is empty for workers."""
-    return {**jsonable(item), "manager_status": _manager_status(item, managers).lower()}
+    return {**jsonable(item), "manager_status": manager_status(item, managers).lower()}
 
 
 def _with_conditions(item: Node, conditions: Iterable[ConditionInEffect]) -> Node:
@@ -123,10 +123,6 @@ def _with_conditions(item: Node, conditions: Iterable[ConditionInEffect]) -> Nod
         return item
     own = tuple(each.condition for each in conditions if each.node.id == item.id)
     return replace(item, description=replace(item.description, conditions=own))
-
-
-def _manager_status(item: Node, managers: Mapping[str, str]) -> str:
-    return managers.get(item.id, "Unknown" if item.role is NodeRole.MANAGER else "")
 
 
 def _wanted(item: Node, filters: Filters) -> bool:
@@ -153,20 +149,6 @@ async def _left(cluster: ClusterClient, nodes: Iterable[Node]) -> dict[str, int]
     return left
 
 
-def drain_text(left: int) -> str:
-    """Describe the progress of a drain."""
-    return f"draining, {'1 task' if left == 1 else f'{left} tasks'} left"
-
-
-def _availability(item: Node, left: Mapping[str, int]) -> str:
-    """Return the availability, such as `Active`, or the progress of a drain."""
-    availability = enum_text(item.spec.availability)
-    if not left.get(item.id):
-        return availability.capitalize()
-    down = item.status.state is NodeState.DOWN  # the tasks of a lost node do not count
-    return "Drain" if down else drain_text(left[item.id]).capitalize()
-
-
 def _table(nodes: list[Node], own_id: str, managers: Mapping[str, str], left: Mapping[str, int]) -> str:
     headers = ("ID", "HOSTNAME", "STATUS", "AVAILABILITY", "MANAGER STATUS", "ADDRESS", "ENGINE VERSION")
     kinds = {item.id: sorted({each.kind for each in item.description.conditions}) for item in nodes}
@@ -178,8 +160,8 @@ def _table(nodes: list[Node], own_id: str, managers: Mapping[str, str], left: Ma
                 item.id + (" *" if item.id == own_id else ""),
                 item.description.hostname,
                 enum_text(item.status.state).capitalize(),
-                _availability(item, left),
-                _manager_status(item, managers),
+                availability_text(item, left),
+                manager_status(item, managers),
                 item.status.address,
                 item.description.engine_version,
                 *([", ".join(kinds[item.id])] if troubled else []),

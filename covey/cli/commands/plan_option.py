@@ -9,9 +9,9 @@ from click import echo
 from covey.client.cluster import ClusterClient
 from covey.client.views import Plan, ServiceDetail
 from covey.model.specs import ServiceSpec
+from covey.wording.plan import plan_text
 
 from ..app import print_warnings
-from ..show.plan import plan_text
 
 F = TypeVar("F", bound=Callable[..., Any])
 

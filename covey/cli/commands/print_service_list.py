@@ -6,10 +6,10 @@ from typing import Any
 from click import echo
 
 from covey.client.views import ServiceDetail
+from covey.wording import tasks as show
+from covey.wording import text
 
 from ..options import Filters, has_label, matches_filters
-from ..show import tasks as show
-from ..show import text
 from ..show.jsonable import json_array
 from ..show.templates import ListTemplate
 

@@ -10,11 +10,12 @@ from covey.errors import Refused
 from covey.model.names import node_name
 from covey.model.objects import Revision, Task
 from covey.model.specs import PortConfig
+from covey.wording import tasks as show
+from covey.wording import text
+from covey.wording.text import enum_text
 
 from ..app import SomeFailedError, print_error, print_notes
-from ..options import enum_text, matches_filters
-from ..show import tasks as show
-from ..show import text
+from ..options import matches_filters
 from ..show.docker_fields import TASK_HEADERS, task_fields
 from ..show.jsonable import json_array
 from ..show.templates import ListTemplate

@@ -13,10 +13,10 @@ from covey.errors import InvalidArgument
 from covey.model.objects import RegistryLogin
 from covey.model.registries import registry_name
 from covey.model.specs import RegistryAuth
+from covey.wording import text
 
 from ..app import as_usage_error, run
 from ..options import example, output_format_of_one
-from ..show import text
 from ..show.jsonable import formatted
 from ..show.templates import ListTemplate
 

@@ -11,9 +11,9 @@ from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.stacks import stack_of
 from covey.model.states import FileKind
+from covey.wording.text import enum_text
 
 from ..app import for_each, print_notes
-from ..options import enum_text
 from .wait_for import stop_target
 
 NETWORK_POLL_MS = 200  # while a network is being removed

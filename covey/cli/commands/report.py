@@ -15,10 +15,10 @@ from click import echo
 from covey.client.host import Host
 from covey.errors import FailedPrecondition
 from covey.model.quantity import size_text
+from covey.wording.text import table
 
 from ..app import print_warnings
 from ..options import example
-from ..show.text import table
 from .report_contents import gather
 
 

@@ -22,6 +22,8 @@ from covey.model.objects import StoredFile
 from covey.model.specs import StoredFileSpec
 from covey.model.states import FileKind
 from covey.parse.pairs import key_value
+from covey.wording import text
+from covey.wording.text import enum_text
 
 from ..app import as_usage_error, for_each, print_notes, run
 from ..docker_compat import DockerCompatGroup
@@ -30,7 +32,6 @@ from ..options import (
     Filters,
     ParsedType,
     detach,
-    enum_text,
     example,
     filters,
     has_label,
@@ -41,7 +42,6 @@ from ..options import (
     stale,
 )
 from ..show import files as show
-from ..show import text
 from ..show.docker_fields import FILE_HEADERS, file_fields
 from ..show.jsonable import json_array, jsonable
 from ..show.service_convergence import ConvergeGoal

@@ -119,7 +119,8 @@ def inspect(host: Host, services: tuple[str, ...], readable: bool, form: str | T
                 return
             networks = await cluster.networks() if readable else []
         if readable:
-            from ..show.networks import with_network_names
+            from covey.wording.networks import with_network_names
+
             from ..show.pretty import pretty
 
             names = {item.id: item.spec.name for item in networks}

@@ -9,14 +9,14 @@ from covey.client.cluster import connect
 from covey.client.explanations import explain_fully
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
+from covey.wording.history import entries, history_json, history_table
+from covey.wording.why import why_text
 
 from ..app import run
 from ..options import BoundedInt, detach, example, output_format_of_one, stale
-from ..show.history import entries, history_json, history_table
 from ..show.jsonable import formatted
 from ..show.service_convergence import ConvergeGoal
 from ..show.templates import ListTemplate
-from ..show.why import why_text
 from .plan_option import plan_option, print_plan
 from .wait_for import WaitTarget, wait_for
 

@@ -15,13 +15,12 @@ from covey.errors import NotFound
 from covey.model.names import node_name
 from covey.model.objects import Task
 from covey.parse import amounts
+from covey.wording.tasks import ServiceName, service_names, task_name
+from covey.wording.text import date, short
 
 from ..app import print_warnings, run
 from ..options import BoundedInt, ParsedType, example, several
-from ..show.jsonable import date
 from ..show.log_writer import LogWriter
-from ..show.tasks import ServiceName, service_names, task_name
-from ..show.text import short
 
 log_options = several(
     click.option("-f", "--follow", is_flag=True, help="Keep printing new lines as they are written."),

@@ -9,11 +9,11 @@ from covey.client.retry import retry_on_conflict
 from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition
 from covey.model.specs import Schedule
+from covey.wording.runs import runs_json, runs_table
 
 from ..app import for_each, run
 from ..options import example, output_format_of_one, stale
 from ..show.jsonable import formatted
-from ..show.runs import runs_json, runs_table
 from ..show.templates import ListTemplate
 
 _jobs = click.argument("jobs", nargs=-1, required=True, metavar="JOB...")

@@ -10,12 +10,12 @@ from covey.client.host import Host
 from covey.client.views import ServiceDetail
 from covey.errors import NotFound
 from covey.model.names import node_name
+from covey.wording.timeline import TimelineReader, timelines_text
 
 from ..app import run
 from ..options import BoundedInt, example, output_format_of_one, stale
 from ..show.jsonable import formatted
 from ..show.templates import ListTemplate
-from ..show.timeline import TimelineReader, timelines_text
 
 
 @click.command(epilog=example("covey service timeline web", "covey service timeline --last 1 web"))

@@ -15,6 +15,7 @@ from covey.errors import NotFound
 from covey.gotemplate import Fields
 from covey.model.stacks import StackMaker, stack_of
 from covey.model.states import ServiceModeKind, TaskState
+from covey.wording import text
 
 from ..app import print_notes, run
 from ..lazy_group import LazyCommand, LazyGroup
@@ -29,7 +30,6 @@ from ..options import (
     quiet_ids,
     stale,
 )
-from ..show import text
 from ..show.docker_fields import STACK_HEADERS
 from ..show.jsonable import json_array
 from ..show.templates import ListTemplate

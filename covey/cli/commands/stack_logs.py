@@ -13,10 +13,10 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.views import LogLine, LogOptions, ServiceDetail
 from covey.errors import FailedPrecondition, NotFound
+from covey.wording.text import date
 
 from ..app import print_warnings, run
 from ..options import example
-from ..show.jsonable import date
 from ..show.log_writer import LogWriter
 from .service_logs import SourceNames, log_options, same_file, wanted_lines
 from .stack import services_of

@@ -23,13 +23,13 @@ from covey.model.states import TaskState
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.usage_pb2 import ReadUsage, UsageSamples
 from covey.wire.channel import Channel
+from covey.wording.usage import FIELD_HEADERS, TaskUsage, task_usage, usage_fields, usage_table
 
 from ..app import print_warnings, run
 from ..find_task import find_task
 from ..options import example, no_trunc, output_format
 from ..show.screen import LiveScreen
 from ..show.templates import ListTemplate
-from ..show.usage import FIELD_HEADERS, TaskUsage, task_usage, usage_fields, usage_table
 
 USAGE_TASKS_PERIOD_S = 5.0  # how soon `covey stats` shows new tasks
 USAGE_FIRST_S = 3.0  # how long it waits for all nodes before it shows the first figures

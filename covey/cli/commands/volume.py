@@ -19,6 +19,9 @@ from covey.model.volumes import ANONYMOUS_LABEL, options_fault
 from covey.parse.pairs import key_value
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import CreateVolume, RemoveVolumes
+from covey.wording import text
+from covey.wording import volumes as show
+from covey.wording.sizes import data_size
 
 from ..app import SomeFailedError, print_error, print_notes, print_warnings, run
 from ..lazy_group import LazyCommand, LazyGroup
@@ -33,11 +36,8 @@ from ..options import (
     no_trunc,
     output_format,
 )
-from ..show import text
-from ..show import volumes as show
 from ..show.jsonable import json_array
 from ..show.pretty import pretty
-from ..show.sizes import data_size
 from ..show.templates import ListTemplate
 from .ask_nodes import of_nodes
 from .chosen_nodes import ChosenNodes, checked, choose_nodes

@@ -20,12 +20,12 @@ from covey.model.names import listed, node_name
 from covey.model.objects import Node
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import BackUpVolume, RestoreVolume
+from covey.wording.volume_copies import VolumeCopies
+from covey.wording.volumes import where
 
 from ..app import print_notes, print_warnings, run
 from ..options import example
 from ..output_file import output_file
-from ..show.volumes import where
-from ..volume_copies import VolumeCopies
 from .after_restore import restore_notes
 from .chosen_nodes import ChosenNodes, checked, choose_nodes
 

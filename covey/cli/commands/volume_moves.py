@@ -15,11 +15,11 @@ from covey.errors import CoveyError, FailedPrecondition, NotFound
 from covey.model.names import listed, node_name
 from covey.model.specs import NodeSpec
 from covey.model.volume_moves import PlannedMove
+from covey.wording.sizes import data_size
 
 from ..app import INTERRUPTED, SomeFailedError, print_error, print_notes, run
 from ..options import example
 from ..show.move_progress import choose_display
-from ..show.sizes import data_size
 from .find_node import find_node
 from .move_checks import Disk, check_sources, read_disks, unfit_targets
 from .wait_for import WaitTarget, stop_target, wait_for

@@ -11,10 +11,10 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.views import Progress, ServiceDetail
 from covey.model.lingering import linger_of
+from covey.wording.tasks import wanted_completions
 
 from ..app import INTERRUPTED, SomeFailedError, run
 from ..show.service_convergence import ConvergeGoal
-from ..show.tasks import wanted_completions
 
 
 @dataclass(frozen=True, slots=True)

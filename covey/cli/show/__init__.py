@@ -1,4 +1,6 @@
-"""Formats what people read: tables, JSON, ages, task names, and the progress of a service.
+"""Formats what people read in a terminal: tables, JSON, and the progress of a service.
+
+The words that the dashboard shows too are in `covey.wording`.
 
 All of it is pure, except for `progress_display`, which draws on the terminal. The current time is an argument.
 Tables are plain text with three spaces between columns. They are never cut to the width of the terminal, so `awk`

@@ -5,8 +5,7 @@ from collections.abc import Iterator, Sequence
 from covey.client.views import AuditedNode, ClusterAudit
 from covey.model.audit import AuditReport, Finding
 from covey.model.quantity import size_text
-
-from .text import table
+from covey.wording.text import table
 
 _MANAGERS = "managers"
 FindingRow = tuple[str, Finding]

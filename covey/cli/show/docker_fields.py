@@ -6,9 +6,9 @@ from typing import Any
 from covey.client.views import ServiceDetail
 from covey.gotemplate import Fields
 from covey.model.objects import Network, Node, StoredFile
+from covey.wording import networks, tasks, text
+from covey.wording.text import enum_text
 
-from ..options import enum_text
-from . import networks, tasks, text
 from .events import ClusterEvent
 
 

@@ -12,9 +12,7 @@ from covey.model.names import node_name
 from covey.model.objects import MissingData, Network, Node, Revision, Service, StoredFile, Task
 from covey.model.rebalancing import ended_move
 from covey.model.schedules import changed_runs
-
-from ..options import enum_text
-from .jsonable import date
+from covey.wording.text import date, enum_text
 
 KINDS = ("service", "task", "node", "network", "secret", "config")
 

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from covey.client.views import ServiceDetail
 from covey.model.objects import StoredFile
 from covey.model.specs import FileReference, files_of
+from covey.wording import text
+from covey.wording.text import enum_text
 
-from ..options import enum_text
-from . import text
 from .pretty import pretty
 
 HEADERS = ("ID", "NAME", "VERSION", "CREATED", "UPDATED")

@@ -11,10 +11,9 @@ from covey.docker_json.images import DockerImage, familiar_name, image_details
 from covey.gotemplate import Fields
 from covey.model.cluster_images import ListedImage
 from covey.v1.images_pb2 import DiskUsage, Image
-
-from . import text
-from .jsonable import date
-from .sizes import data_size
+from covey.wording import text
+from covey.wording.sizes import data_size
+from covey.wording.text import date
 
 HEADERS = ("REPOSITORY", "TAG", "IMAGE ID", "CREATED", "SIZE", "NODES", "FROM")
 IMAGE_HEADERS: Mapping[str, Any] = {

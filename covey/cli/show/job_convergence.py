@@ -8,10 +8,10 @@ from covey.model.missing_data import counted_state
 from covey.model.objects import ScheduleState, Task
 from covey.model.schedules import last_run, run_text
 from covey.model.states import RunState, TaskState
+from covey.wording.tasks import wanted_completions
+from covey.wording.text import short
 
 from .convergence import Convergence, SlotProgress, allocation_text, crash_loop_text, error_of, removal_text
-from .tasks import wanted_completions
-from .text import short
 
 
 def assess_job(progress: Progress) -> Convergence:

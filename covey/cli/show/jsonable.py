@@ -2,7 +2,6 @@
 
 import json
 from collections.abc import Callable, Mapping, Sequence
-from datetime import UTC, datetime
 from enum import IntEnum
 from typing import Any
 
@@ -10,8 +9,8 @@ import msgspec
 
 from covey.gotemplate import Fields
 from covey.model.objects import Timeline
+from covey.wording.text import date, enum_text
 
-from ..options import enum_text
 from .templates import ListTemplate
 
 _TIME_SUFFIX = "at_ns"
@@ -37,14 +36,6 @@ def jsonable(value: Any) -> Any:
     if isinstance(value, tuple | list):
         return [jsonable(item) for item in value]
     return value
-
-
-def date(ns: int) -> str | None:
-    """Format a time as in RFC 3339, with nanoseconds. None means never."""
-    if not ns:
-        return None
-    seconds, rest = divmod(ns, 1_000_000_000)
-    return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%dT%H:%M:%S}.{rest:09d}Z"
 
 
 def json_array(items: list[Any]) -> str:

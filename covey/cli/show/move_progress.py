@@ -8,9 +8,9 @@ from rich.console import Console
 from rich.text import Text
 
 from covey.client.volume_moves import MoveStep
+from covey.wording.sizes import data_size
 
 from .screen import Display, LiveScreen, NoScreen
-from .sizes import data_size
 
 _LINE_EVERY_S = 5.0  # in a log
 _REDRAW_EVERY_S = 0.1

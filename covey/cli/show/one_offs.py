@@ -8,10 +8,11 @@ from covey.client.one_offs import OneOffTask
 from covey.gotemplate import Fields
 from covey.model.one_offs import OneOffState, why_ended
 from covey.model.states import TaskState
+from covey.wording import text
+from covey.wording.tasks import ports_of
+from covey.wording.text import date
 
-from . import text
-from .jsonable import date, json_array
-from .tasks import ports_of
+from .jsonable import json_array
 from .templates import ListTemplate
 
 _HEADERS = {

@@ -9,8 +9,9 @@ from covey.model import generic
 from covey.model.difference import describe_file
 from covey.model.quantity import size_text, wait_text
 from covey.model.specs import FileReference, GenericResource
+from covey.wording.text import date
 
-from .jsonable import date, jsonable
+from .jsonable import jsonable
 
 _STEP = 2
 

@@ -9,11 +9,10 @@ from rich.text import Text
 
 from covey import ids
 from covey.model.states import TaskState
+from covey.wording.text import enum_text, first_line
 
-from ..options import enum_text
 from .convergence import Convergence, SlotProgress
 from .screen import Display, LiveScreen, NoScreen
-from .text import first_line
 
 _LADDER = [state for state in TaskState if state <= TaskState.RUNNING]
 _BAR_CHARS = 24

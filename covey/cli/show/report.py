@@ -21,11 +21,8 @@ from covey.model.names import node_name
 from covey.model.objects import Node, Task
 from covey.model.quantity import size_text
 from covey.model.states import NodeState, TaskState, UpdateState
-
-from ..options import enum_text
-from .jsonable import date
-from .text import first_few, table
-from .why import why_text
+from covey.wording.text import date, enum_text, first_few, table
+from covey.wording.why import why_text
 
 _RECENT_NS = 3600 * 1_000_000_000
 _LOG_LINES = 40

@@ -10,8 +10,9 @@ from covey.model.canaries import canary_count
 from covey.model.missing_data import counted_state
 from covey.model.objects import Task
 from covey.model.states import HealthState, SilenceState, TaskState, UpdateState
+from covey.wording.tasks import is_global
+from covey.wording.text import enum_text, short
 
-from ..options import enum_text
 from .convergence import (
     Convergence,
     SlotProgress,
@@ -22,8 +23,6 @@ from .convergence import (
     removal_text,
 )
 from .job_convergence import assess_job, assess_schedule
-from .tasks import is_global
-from .text import short
 
 _FAILED_UPDATES = {
     UpdateState.PAUSED: "the update is paused",

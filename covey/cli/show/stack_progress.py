@@ -6,10 +6,11 @@ import click
 from rich.console import Console
 from rich.text import Text
 
+from covey.wording.text import first_line
+
 from .convergence import Convergence
 from .progress_display import SilentDisplay
 from .screen import Display, LiveScreen, NoScreen
-from .text import first_line
 
 _OTHER_LINES = 3
 

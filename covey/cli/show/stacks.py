@@ -8,10 +8,9 @@ from covey.client.views import ServiceDetail, StackAction, StackDeployment, Stac
 from covey.model.difference import FieldChange
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import IMAGE_LABEL, StackSpecs
-
-from . import tasks
-from .plan import changes_text, task_lines
-from .text import first_few, table
+from covey.wording import tasks
+from covey.wording.plan import changes_text, task_lines
+from covey.wording.text import first_few, table
 
 _DONE = {StackAction.CREATE: "Created", StackAction.UPDATE: "Updated", StackAction.REMOVE: "Removed"}
 _PLANNED = {StackAction.CREATE: "create", StackAction.UPDATE: "update", StackAction.REMOVE: "remove"}

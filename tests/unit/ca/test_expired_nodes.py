@@ -7,11 +7,11 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.show.expired_nodes import expired_warnings
 from covey.errors import FailedPrecondition, Unauthenticated
 from covey.identity import NodeIdentity, new_key, node_identity, read_certificate
 from covey.model.objects import Node, NodeStatus
 from covey.model.states import Availability, NodeRole, NodeState
+from covey.wording.expired_nodes import expired_warnings
 from manager.ca.admission import check_clock, join_token, readmit
 from manager.ca.expiry_record import record_expiry
 from manager.ca.own_certificate import OwnCertificate, sign_own

@@ -2,9 +2,6 @@
 
 from msgspec.structs import replace
 
-from covey.cli.show.history import entries, history_json, history_table
-from covey.cli.show.plan import plan_text
-from covey.cli.show.why import why_text
 from covey.client.views import (
     Explanation,
     Plan,
@@ -18,6 +15,9 @@ from covey.model.difference import FieldChange
 from covey.model.objects import Meta, Revision, Service
 from covey.model.specs import ContainerSpec, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import ServiceModeKind
+from covey.wording.history import entries, history_json, history_table
+from covey.wording.plan import plan_text
+from covey.wording.why import why_text
 
 S = 1_000_000_000
 

@@ -3,13 +3,13 @@
 from msgspec.structs import replace
 
 from covey import limits
-from covey.cli.show import tasks as show
 from covey.cli.show.service_convergence import ConvergeGoal, assess_service
-from covey.cli.show.tasks import wanted_completions
 from covey.client.views import Progress, ServiceDetail
 from covey.model.objects import Meta, Revision, Service, Task, TaskStatus, UpdateStatus
 from covey.model.specs import Placement, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import HealthState, ServiceModeKind, TaskState, UpdateState
+from covey.wording import tasks as show
+from covey.wording.tasks import wanted_completions
 
 RUNNING, COMPLETE, FAILED, SHUTDOWN = (
     TaskState.RUNNING,

@@ -6,7 +6,6 @@ from msgspec.structs import replace
 from covey.cli.app import USAGE, run_command
 from covey.cli.commands.network import create
 from covey.cli.docker_compat import normalized
-from covey.cli.show import networks as show
 from covey.cli.spec.network import network_spec
 from covey.client.views import NetworkBackend, NetworkFollower, NetworkService, NetworkTruth
 from covey.errors import InvalidArgument
@@ -14,6 +13,7 @@ from covey.model import predefined
 from covey.model.objects import ClusterVersion, Endpoint, Network, Subnet
 from covey.model.specs import IpamConfig, NetworkSpec, PortConfig
 from covey.model.states import EndpointState
+from covey.wording import networks as show
 
 NET = Network(
     id="n" * 25, spec=NetworkSpec(name="net1"), vni=4096, subnets=(Subnet("10.0.0.0/24", "10.0.0.1"),)

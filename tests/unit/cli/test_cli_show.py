@@ -2,11 +2,9 @@ import json
 
 from msgspec.structs import replace
 
-from covey.cli.show import tasks as show
 from covey.cli.show.jsonable import json_array
 from covey.cli.show.pretty import pretty
 from covey.cli.show.service_convergence import ConvergeGoal, assess_service
-from covey.cli.show.text import age, ago, first_line, table
 from covey.client.views import Progress, ServiceDetail
 from covey.model.objects import Meta, Node, NodeDescription, Revision, Service, Task, TaskStatus, UpdateStatus
 from covey.model.specs import (
@@ -22,6 +20,8 @@ from covey.model.specs import (
     TaskSpec,
 )
 from covey.model.states import PublishMode, ServiceModeKind, TaskState, UpdateState
+from covey.wording import tasks as show
+from covey.wording.text import age, ago, first_line, table
 
 S = 1_000_000_000
 RUNNING, FAILED, PREPARING, PENDING = (

@@ -2,11 +2,11 @@
 
 import pytest
 
-from covey.cli.show.timeline import TimelineReader, duration, timelines_text
 from covey.client.views import ServiceDetail
 from covey.model.objects import Meta, Revision, Service, Task, TaskStatus, Timeline
 from covey.model.specs import ContainerSpec, ServiceSpec, TaskSpec
 from covey.model.states import TaskState
+from covey.wording.timeline import TimelineReader, duration, timelines_text
 
 MS = 1_000_000
 S = TaskState

@@ -4,13 +4,13 @@ from typing import Any
 
 import pytest
 
-from covey.cli.show.volumes import table
-from covey.cli.volume_copies import VolumeCopies
 from covey.client.volumes import NodeAnswers
 from covey.errors import CoveyError, Unavailable
 from covey.model.objects import Node, NodeDescription, VolumeClaim, VolumeLocation, VolumeMove
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import Volume, VolumeList
+from covey.wording.volume_copies import VolumeCopies
+from covey.wording.volumes import table
 
 DB = (VolumeClaim("db", 1),)
 

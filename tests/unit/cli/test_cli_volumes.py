@@ -2,9 +2,9 @@
 
 import pytest
 
-from covey.cli.show.sizes import data_size
-from covey.cli.show.volumes import table
 from covey.client.volumes import NodeVolume
+from covey.wording.sizes import data_size
+from covey.wording.volumes import table
 
 VOLUMES = (
     NodeVolume(

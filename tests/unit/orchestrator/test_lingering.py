@@ -10,11 +10,11 @@ from covey import docker_json
 from covey.cli.commands.wait_for import stop_target
 from covey.cli.commands.wait_for_stack import timeouts_of
 from covey.cli.converge import allowed_s
-from covey.cli.show.plan import plan_text
 from covey.client.views import Plan, PlanAction, PlanStep, Progress, ServiceDetail
 from covey.model.objects import KINDS, ClusterVersion, NodeDescription, Task
 from covey.model.states import Availability, HealthState, ServiceModeKind, TaskState, UpdateState
 from covey.statemachine import Tick
+from covey.wording.plan import plan_text
 from manager.control.diagnostics.explainer import explain
 from manager.control.dryrun.dry_runner import DryRunResult, dry_run
 from manager.dispatcher.assignments import assignment_set

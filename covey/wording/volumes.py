@@ -7,9 +7,9 @@ from covey.client.volumes import NodeVolume
 from covey.gotemplate import Fields
 from covey.model.objects import VolumeLocation
 
-from ..volume_copies import claimants
 from . import text
 from .sizes import data_size
+from .volume_copies import claimants
 
 HEADERS = ("NODE", "VOLUME NAME", "DRIVER", "CREATED", "USED BY")
 TEMPLATE_HEADERS: Mapping[str, Any] = {

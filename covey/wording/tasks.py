@@ -14,8 +14,7 @@ from covey.model.schedules import last_run, run_text
 from covey.model.specs import PortConfig
 from covey.model.states import HealthState, PublishMode, ServiceModeKind, TaskState, UpdateState
 
-from ..options import enum_text
-from .text import ago, first_line, short
+from .text import ago, enum_text, first_line, short
 
 HEADERS = ("ID", "NAME", "IMAGE", "NODE", "DESIRED STATE", "CURRENT STATE", "ERROR", "PORTS")
 INDENT = " \\_ "  # before the name of an earlier task in the same place
@@ -94,8 +93,8 @@ def rows(
                 images.get(task.revision_id, ""),
                 nodes.get(task.node_id, short(task.node_id, whole)),
                 enum_text(task.desired_state).capitalize(),
-                _state_text(task, now_ns),
-                _error_text(task, whole),
+                state_text(task, now_ns),
+                error_text(task, whole),
                 ports_text(ports.get(task.id, ())),
             )
         )
@@ -103,7 +102,7 @@ def rows(
     return found
 
 
-def _state_text(task: Task, now_ns: int) -> str:
+def state_text(task: Task, now_ns: int) -> str:
     """Return the state of a task, since when it has been in it, and the result of its health check."""
     if counted_state(task) is not task.status.state:
         return "Waiting (its node is down)"
@@ -113,7 +112,7 @@ def _state_text(task: Task, now_ns: int) -> str:
     return f"{state} ({', '.join(notes)})" if notes else state
 
 
-def _error_text(task: Task, whole: bool) -> str:
+def error_text(task: Task, whole: bool) -> str:
     """Return the error of a task, or why its start is delayed.
 
     Why a task is pending is a sentence with the remedy at its end, so a long one is cut in the middle. The ways out of

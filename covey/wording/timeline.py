@@ -10,11 +10,9 @@ from covey.model.objects import Revision, Task
 from covey.model.states import TaskState
 from covey.model.timeline import Stage, Step, start_steps, stop_steps
 
-from ..options import enum_text
 from .history import entries, what_changed
-from .jsonable import date
 from .tasks import ServiceName, task_name
-from .text import ago, short, table
+from .text import ago, date, enum_text, short, table
 
 _CREATED = "created"
 _LABELS = {

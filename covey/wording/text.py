@@ -1,6 +1,8 @@
-"""Tables, ages and shortened text."""
+"""Tables, ages, dates and shortened text."""
 
 from collections.abc import Iterable, Sequence
+from datetime import UTC, datetime
+from enum import IntEnum
 
 from covey.ids import SHORT_LENGTH
 
@@ -78,3 +80,16 @@ def age(seconds: float) -> str:
 def ago(at_ns: int, now_ns: int) -> str:
     """Return how long ago a time was, or nothing if it is 0."""
     return f"{age((now_ns - at_ns) / 1e9)} ago" if at_ns else ""
+
+
+def date(ns: int) -> str | None:
+    """Format a time as in RFC 3339, with nanoseconds. None means never."""
+    if not ns:
+        return None
+    seconds, rest = divmod(ns, 1_000_000_000)
+    return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%dT%H:%M:%S}.{rest:09d}Z"
+
+
+def enum_text(member: IntEnum) -> str:
+    """Return a member of an enumeration as users write it: in lower case, with dashes."""
+    return member.name.lower().replace("_", "-")

@@ -6,9 +6,7 @@ from covey.model.objects import JobRun, ScheduleState
 from covey.model.quantity import duration_text
 from covey.model.specs import Schedule
 
-from ..options import enum_text
-from .jsonable import date
-from .text import table
+from .text import date, enum_text, table
 
 _SECOND_NS = 1_000_000_000
 _HEADERS = ("RUN", "STATE", "BEGUN", "TOOK", "STARTED BY", "SKIPPED")

@@ -9,9 +9,8 @@ from covey.model.difference import FieldChange, changes
 from covey.model.history import goes_back_to
 from covey.model.objects import Revision
 
-from .jsonable import date
 from .plan import changes_text
-from .text import ago, table
+from .text import ago, date, table
 
 _FORCE = "force"  # a counter that only makes two revisions different
 _AUTOSCALER = "autoscaler"

@@ -8,8 +8,8 @@ from covey.client.views import NetworkFollower, NetworkService, NetworkTruth, Se
 from covey.model import predefined
 from covey.model.objects import Network
 
-from ..options import enum_text
 from . import text
+from .text import enum_text
 
 ATTACHABLE = "attachable has no effect: services and one-off tasks can join any network"
 
