@@ -19,6 +19,7 @@ from .canaries import canary_text
 from .objects import Part
 from .placement_rules import rules_text
 from .quantity import cpus_text, size_text, wait_text
+from .routes import route_key
 from .schedules import schedule_text
 from .specs import (
     Autoscale,
@@ -32,6 +33,7 @@ from .specs import (
     Platform,
     PortConfig,
     RegistryAuth,
+    Route,
     Schedule,
     ServiceSpec,
     SpreadPreference,
@@ -173,6 +175,10 @@ def _port(port: PortConfig) -> tuple[str, str]:
     )
 
 
+def _route(route: Route) -> tuple[str, str]:
+    return route_key(route), f"{'HTTP' if route.plain_http else 'HTTPS'} to port {route.target_port}"
+
+
 def _mount(mount: Mount) -> tuple[str, str]:
     parts = [mount.kind.name.lower(), *([mount.source] if mount.source else [])]
     parts += [word for word, given in (("read-only", mount.read_only), ("no-copy", mount.no_copy)) if given]
@@ -218,6 +224,7 @@ def describe_file(reference: FileReference) -> tuple[str, str]:
 
 _ENTRIES: Final[dict[type, Callable[[Any], tuple[str, str]]]] = {
     PortConfig: _port,
+    Route: _route,
     Mount: _mount,
     Ulimit: _ulimit,
     GenericResource: _generic,

@@ -68,6 +68,7 @@ _MEMORY = Bounds(
 )
 _TARGET_PORT = Bounds(1, 65535, "is not a container port; use 1 to 65535")
 _PUBLISHED_PORT = Bounds(0, 65535, "is not a port; use 1 to 65535, or leave it out to have one chosen")
+_PROXY_PORT = Bounds(1, 65535, "is not a port; use 1 to 65535")
 _HEALTH_PORT = Bounds(0, 65535, "is not a port; use 1 to 65535, or leave it out")
 _TASK_HISTORY = Bounds(
     -1,
@@ -444,6 +445,19 @@ def published_twice(ports: Iterable[PortConfig]) -> PortConfig | None:
     return None
 
 
+class Route(Spec, frozen=True):
+    """Sends the HTTP requests for a host name, on any node, to `target_port` of the service's tasks.
+
+    `host` is in lower case and ASCII, without a final dot. `path` is empty for all paths, or a prefix of whole segments
+    without a final slash: `/api`. Requests by HTTP are redirected to HTTPS, unless the route is `plain_http` only.
+    """
+
+    host: str = ""
+    path: str = ""
+    target_port: Annotated[int, Option(label="route", bounds=_TARGET_PORT)] = 80
+    plain_http: bool = False
+
+
 class EndpointSpec(Spec, frozen=True):
     """How a service can be reached.
 
@@ -464,6 +478,7 @@ class EndpointSpec(Spec, frozen=True):
     ] = limits.drain_ns
     affinity: Annotated[Affinity, Option(in_stack_files=False)] = Affinity.NONE
     linger_ns: Annotated[int | None, Option(since=3, managers_only=True, bounds=_LINGER)] = None
+    routes: Annotated[tuple[Route, ...], Option(since=3, managers_only=True, label="route")] = ()
 
 
 class Dependency(Spec, frozen=True):
@@ -628,6 +643,14 @@ class DockerSettings(Spec, frozen=True):
     raft: dict[str, int] = {}
 
 
+class RouteSettings(Spec, frozen=True):
+    """The ports on which the nodes serve routes, and the subnets of load balancers whose forwarded headers count."""
+
+    http_port: Annotated[int, Option(label="route-http-port", bounds=_PROXY_PORT)] = 80
+    https_port: Annotated[int, Option(label="route-https-port", bounds=_PROXY_PORT)] = 443
+    trusted_proxies: Annotated[tuple[str, ...], Option(label="route-trusted-proxies")] = ()
+
+
 class ClusterSpec(Spec, frozen=True):
     """Settings of the whole cluster. Address pools and the VXLAN port cannot be changed after `covey init`.
 
@@ -637,7 +660,7 @@ class ClusterSpec(Spec, frozen=True):
     `limits.data_wait_ns`, and leave a drained node at once.
 
     With `autolock`, managers need the unlock key to start. An update turns it off with False; None keeps it as it is.
-    An update without `docker` keeps that, too.
+    An update without `docker` or `routes` keeps these, too.
 
     `rebalance_after_ns` is how long a node must have been well before tasks move to it. An update turns that off with 0.
     """
@@ -664,3 +687,4 @@ class ClusterSpec(Spec, frozen=True):
     rebalance_after_ns: Annotated[int | None, Option(since=3, label="rebalance-after", bounds=_REBALANCE)] = (
         None
     )
+    routes: Annotated[RouteSettings | None, Option(since=3, label="settings of routes")] = None

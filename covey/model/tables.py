@@ -9,7 +9,7 @@ from hashlib import sha256
 from msgspec import msgpack
 
 from covey.model.objects import ClusterVersion, Part, TunnelKey
-from covey.model.specs import PortConfig
+from covey.model.specs import PortConfig, Route, RouteSettings
 from covey.model.states import Affinity, EndpointMode, EndpointState
 
 
@@ -40,7 +40,8 @@ class ServiceRow(Part, frozen=True):
     """One service on the network: its names, virtual IPs and ports.
 
     In the table of the ingress network, `ports` are the published ports; in others, they are the named ports,
-    for DNS.
+    for DNS. Only the ingress network has `routes`. Each row with some has the cluster's `route_settings`, which are
+    the same in all rows of a table.
     """
 
     service_id: str = ""
@@ -50,6 +51,8 @@ class ServiceRow(Part, frozen=True):
     virtual_ips: tuple[str, ...] = ()
     ports: tuple[PortConfig, ...] = ()
     affinity: Affinity = Affinity.NONE
+    routes: tuple[Route, ...] = ()
+    route_settings: RouteSettings | None = None
 
 
 class PeerRow(Part, frozen=True):

@@ -2,6 +2,7 @@
 
 from msgspec.structs import replace
 
+from covey.model.routes import uses_ingress
 from covey.model.specs import ContainerSpec, Placement, PortConfig, RestartPolicy, ServiceSpec, TaskSpec
 from covey.model.states import PublishMode, PullPolicy
 
@@ -10,8 +11,8 @@ def needs_new_tasks(old: ServiceSpec, new: ServiceSpec) -> bool:
     """Tell whether running tasks must be replaced when a spec changes from `old` to `new`.
 
     They need not be for what only managers use: the number of replicas, the service's labels, the rules of updates,
-    rollbacks and restarts, the endpoint mode, the numbers of ingress ports, aliases, and registry credentials. Nor for
-    placement: only the tasks whose nodes are excluded now are replaced, by the rollout.
+    rollbacks and restarts, the endpoint mode, the numbers of ingress ports, routes, aliases, and registry credentials.
+    Nor for placement: only the tasks whose nodes are excluded now are replaced, by the rollout.
     """
     if _container_part(old.task) != _container_part(new.task):
         return True
@@ -31,4 +32,4 @@ def _container_part(task: TaskSpec) -> TaskSpec:
 def _endpoint_part(spec: ServiceSpec) -> tuple[bool, tuple[PortConfig, ...]]:
     """The part of the ports that a container depends on: whether it has an ingress interface, and its host ports."""
     host = tuple(port for port in spec.endpoint.ports if port.publish_mode is PublishMode.HOST)
-    return len(host) < len(spec.endpoint.ports), host
+    return uses_ingress(spec.endpoint), host

@@ -404,18 +404,42 @@ class PortConfig(_message.Message):
     def __init__(self, name: _Optional[str] = ..., protocol: _Optional[_Union[_types_pb2.Protocol, str]] = ..., target_port: _Optional[int] = ..., published_port: _Optional[int] = ..., publish_mode: _Optional[_Union[_types_pb2.PublishMode, str]] = ..., published_address: _Optional[str] = ..., mesh: _Optional[_Union[_types_pb2.MeshMode, str]] = ..., health_port: _Optional[int] = ...) -> None: ...
 
 class EndpointSpec(_message.Message):
-    __slots__ = ("mode", "ports", "drain_ns", "affinity", "linger_ns")
+    __slots__ = ("mode", "ports", "drain_ns", "affinity", "linger_ns", "routes")
     MODE_FIELD_NUMBER: _ClassVar[int]
     PORTS_FIELD_NUMBER: _ClassVar[int]
     DRAIN_NS_FIELD_NUMBER: _ClassVar[int]
     AFFINITY_FIELD_NUMBER: _ClassVar[int]
     LINGER_NS_FIELD_NUMBER: _ClassVar[int]
+    ROUTES_FIELD_NUMBER: _ClassVar[int]
     mode: _types_pb2.EndpointMode
     ports: _containers.RepeatedCompositeFieldContainer[PortConfig]
     drain_ns: int
     affinity: _types_pb2.Affinity
     linger_ns: int
-    def __init__(self, mode: _Optional[_Union[_types_pb2.EndpointMode, str]] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., drain_ns: _Optional[int] = ..., affinity: _Optional[_Union[_types_pb2.Affinity, str]] = ..., linger_ns: _Optional[int] = ...) -> None: ...
+    routes: _containers.RepeatedCompositeFieldContainer[Route]
+    def __init__(self, mode: _Optional[_Union[_types_pb2.EndpointMode, str]] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., drain_ns: _Optional[int] = ..., affinity: _Optional[_Union[_types_pb2.Affinity, str]] = ..., linger_ns: _Optional[int] = ..., routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ...) -> None: ...
+
+class Route(_message.Message):
+    __slots__ = ("host", "path", "target_port", "plain_http")
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    TARGET_PORT_FIELD_NUMBER: _ClassVar[int]
+    PLAIN_HTTP_FIELD_NUMBER: _ClassVar[int]
+    host: str
+    path: str
+    target_port: int
+    plain_http: bool
+    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., target_port: _Optional[int] = ..., plain_http: _Optional[bool] = ...) -> None: ...
+
+class RouteSettings(_message.Message):
+    __slots__ = ("http_port", "https_port", "trusted_proxies")
+    HTTP_PORT_FIELD_NUMBER: _ClassVar[int]
+    HTTPS_PORT_FIELD_NUMBER: _ClassVar[int]
+    TRUSTED_PROXIES_FIELD_NUMBER: _ClassVar[int]
+    http_port: int
+    https_port: int
+    trusted_proxies: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, http_port: _Optional[int] = ..., https_port: _Optional[int] = ..., trusted_proxies: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Dependency(_message.Message):
     __slots__ = ("service", "condition")
@@ -601,7 +625,7 @@ class DataWait(_message.Message):
     def __init__(self, single_ns: _Optional[int] = ..., others_ns: _Optional[int] = ...) -> None: ...
 
 class ClusterSpec(_message.Message):
-    __slots__ = ("address_pools", "subnet_prefix_length", "vxlan_port", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "address_pools_ipv6", "data_wait", "autolock", "docker", "rebalance_after_ns")
+    __slots__ = ("address_pools", "subnet_prefix_length", "vxlan_port", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "address_pools_ipv6", "data_wait", "autolock", "docker", "rebalance_after_ns", "routes")
     ADDRESS_POOLS_FIELD_NUMBER: _ClassVar[int]
     SUBNET_PREFIX_LENGTH_FIELD_NUMBER: _ClassVar[int]
     VXLAN_PORT_FIELD_NUMBER: _ClassVar[int]
@@ -614,6 +638,7 @@ class ClusterSpec(_message.Message):
     AUTOLOCK_FIELD_NUMBER: _ClassVar[int]
     DOCKER_FIELD_NUMBER: _ClassVar[int]
     REBALANCE_AFTER_NS_FIELD_NUMBER: _ClassVar[int]
+    ROUTES_FIELD_NUMBER: _ClassVar[int]
     address_pools: _containers.RepeatedScalarFieldContainer[str]
     subnet_prefix_length: int
     vxlan_port: int
@@ -626,7 +651,8 @@ class ClusterSpec(_message.Message):
     autolock: bool
     docker: DockerSettings
     rebalance_after_ns: int
-    def __init__(self, address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., address_pools_ipv6: _Optional[_Iterable[str]] = ..., data_wait: _Optional[_Union[DataWait, _Mapping]] = ..., autolock: _Optional[bool] = ..., docker: _Optional[_Union[DockerSettings, _Mapping]] = ..., rebalance_after_ns: _Optional[int] = ...) -> None: ...
+    routes: RouteSettings
+    def __init__(self, address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., address_pools_ipv6: _Optional[_Iterable[str]] = ..., data_wait: _Optional[_Union[DataWait, _Mapping]] = ..., autolock: _Optional[bool] = ..., docker: _Optional[_Union[DockerSettings, _Mapping]] = ..., rebalance_after_ns: _Optional[int] = ..., routes: _Optional[_Union[RouteSettings, _Mapping]] = ...) -> None: ...
 
 class DockerSettings(_message.Message):
     __slots__ = ("labels", "raft")

@@ -9,8 +9,9 @@ from covey.model import predefined
 from covey.model.addressing import addresses_of
 from covey.model.network_options import MACVLAN
 from covey.model.objects import Endpoint, Network, Task
+from covey.model.routes import uses_ingress
 from covey.model.specs import ServiceSpec
-from covey.model.states import EndpointState, HealthState, PublishMode, TaskState
+from covey.model.states import EndpointState, HealthState, TaskState
 from manager.store.draft import Draft
 from manager.store.view import BY_TASK
 
@@ -26,7 +27,7 @@ def overlay_ids(spec: ServiceSpec) -> list[str]:
 def network_ids(spec: ServiceSpec, ingress_id: str) -> list[str]:
     """List the networks of a task with this spec, in the order of its interfaces."""
     networks = overlay_ids(spec)
-    if any(port.publish_mode is PublishMode.INGRESS for port in spec.endpoint.ports):
+    if uses_ingress(spec.endpoint):
         networks.append(ingress_id)
     return networks
 

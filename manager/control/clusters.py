@@ -54,6 +54,7 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
     if autolock and not present.spec.autolock:
         keys = UnlockKeys(offered=new_unlock_key())
     spec = replace(spec, autolock=autolock or None, docker=spec.docker or present.spec.docker)
+    spec = replace(spec, routes=spec.routes or present.spec.routes)
     after_ns = present.spec.rebalance_after_ns if spec.rebalance_after_ns is None else spec.rebalance_after_ns
     spec = replace(spec, rebalance_after_ns=after_ns or None)
     changed = replace(present, spec=spec, unlock_keys=keys)

@@ -1,7 +1,7 @@
 """Which nodes, and which rows of tables, a commit affects, so that only those are built and sent again."""
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from msgspec.structs import replace
@@ -11,7 +11,7 @@ from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Serv
 from covey.model.states import TaskState
 from manager.dispatcher.network_table import awaits_health, is_probed
 from manager.store.transaction import Change, Commit
-from manager.store.view import BY_NETWORK, BY_NODE, BY_SERVICE, BY_TASK, View
+from manager.store.view import BY_INGRESS, BY_NETWORK, BY_NODE, BY_ROUTED, BY_SERVICE, BY_TASK, View
 
 
 @dataclass(slots=True)
@@ -49,10 +49,8 @@ class DirtySet:
                 case Node(id=id) if _visible_to_others(change.before) != _visible_to_others(change.after):
                     self.nodes.add(id)
                     self._add_rows(view.find(Endpoint, BY_NODE, id))
-                case Cluster() if _key_generation(change.before) != _key_generation(change.after):
-                    for each in view.all(Network):
-                        if network_options.encrypted(each.spec.options):
-                            self.networks[each.id].whole = True
+                case Cluster():
+                    self._add_cluster(view, change)
                 case _:
                     pass
         self.nodes.discard("")
@@ -60,6 +58,18 @@ class DirtySet:
     def _add_rows(self, endpoints: Iterable[Endpoint]) -> None:
         for each in endpoints:
             self.networks[each.network_id].endpoints.add(each.id)
+
+    def _add_cluster(self, view: View, change: Change) -> None:
+        if _key_generation(change.before) != _key_generation(change.after):
+            for each in view.all(Network):
+                if network_options.encrypted(each.spec.options):
+                    self.networks[each.id].whole = True
+        if _route_settings(change.before) != _route_settings(change.after):
+            self._add_routes(view, view.find(Revision, BY_ROUTED, True))
+
+    def _add_routes(self, view: View, revisions: Sequence[Revision]) -> None:
+        for network in view.find(Network, BY_INGRESS, True):
+            self.networks[network.id].services.update(each.service_id for each in revisions)
 
     def _add_task(self, view: View, change: Change) -> None:
         if not _is_own_report(change):
@@ -88,6 +98,8 @@ class DirtySet:
             elif isinstance(item, Revision):  # its service may be gone from the view, which may be ahead
                 for attachment in item.spec.task.networks:
                     self.networks[attachment.target].services.add(item.service_id)
+                if item.spec.endpoint.routes:
+                    self._add_routes(view, [item])
 
 
 def _autoscale(view: View, item: object) -> object:
@@ -130,12 +142,16 @@ def _key_generation(item: object) -> object:
     return item.tunnels.generation if isinstance(item, Cluster) else None
 
 
+def _route_settings(item: object) -> object:
+    return item.spec.routes if isinstance(item, Cluster) else None
+
+
 def _networks_of(view: View, service: Service) -> set[str]:
     """Return the ids of the networks whose tables have, or had, a row for `service`."""
     found = {vip.network_id for vip in service.virtual_ips}
     revision = view.get(Revision, service.revision_id)
     if revision is not None:
         found.update(attachment.target for attachment in revision.spec.task.networks)
-    if service.ports:
+    if service.ports or (revision is not None and revision.spec.endpoint.routes):
         found.update(network.id for network in view.all(Network) if network.spec.ingress)
     return found

@@ -9,11 +9,12 @@ from covey.model.canaries import preview_name
 from covey.model.expansion import hostname_of
 from covey.model.names import task_name
 from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node, Revision, Service, Task
+from covey.model.routes import route_settings
 from covey.model.specs import PortConfig, ServiceSpec
 from covey.model.states import EndpointMode, EndpointState, HealthState, NodeState, PublishMode, TaskState
 from covey.model.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
 from covey.model.tunnels import tunnel_address
-from manager.store.view import BY_NETWORK, View
+from manager.store.view import BY_NETWORK, BY_ROUTED, View
 
 
 def network_table(view: View, network: Network, version: ClusterVersion) -> NetworkTable:
@@ -68,7 +69,8 @@ class RowBuilder:
     def candidate_services(self) -> set[str]:
         """Return the ids of the services that may have a row."""
         if self._network.spec.ingress:
-            return {service.id for service in self._view.all(Service) if service.ports}
+            routed = {each.service_id for each in self._view.find(Revision, BY_ROUTED, True)}
+            return routed | {service.id for service in self._view.all(Service) if service.ports}
         return {each.service_id for each in self._view.find(Revision, BY_NETWORK, self._network.id)}
 
     def service_row(self, service_id: str) -> ServiceRow | None:
@@ -81,6 +83,9 @@ class RowBuilder:
             return None
         revision = self._view.get(Revision, service.revision_id)
         assert revision is not None, f"service {service.id} has no revision {service.revision_id}"
+        if network.spec.ingress and (routes := revision.spec.endpoint.routes):
+            row = _service_row(service, revision.spec, network)
+            return replace(row, routes=routes, route_settings=route_settings(self._view.all(Cluster)))
         if network.spec.ingress:
             is_here = any(port.publish_mode is PublishMode.INGRESS for port in service.ports)
         else:

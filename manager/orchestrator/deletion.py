@@ -5,7 +5,8 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from covey.model.objects import Endpoint, Network, Revision, Service, Task
-from covey.model.states import PublishMode, TaskState
+from covey.model.routes import uses_ingress
+from covey.model.states import TaskState
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME, BY_NETWORK, BY_SERVICE, View
 
@@ -86,11 +87,7 @@ def services_using(view: View, network: Network) -> list[Service]:
 def _revisions_using(view: View, network: Network) -> Iterable[Revision]:
     if not network.spec.ingress:
         return view.find(Revision, BY_NETWORK, network.id)
-    return [
-        revision
-        for revision in view.all(Revision)
-        if any(port.publish_mode is PublishMode.INGRESS for port in revision.spec.endpoint.ports)
-    ]
+    return [revision for revision in view.all(Revision) if uses_ingress(revision.spec.endpoint)]
 
 
 def networks_configured_by(view: View, source: Network) -> list[str]:

@@ -31,7 +31,8 @@ class PlanWriter:
     def assign(self, tasks: Sequence[Task], infos: Sequence[NodeInfo], group: TaskGroup, why: str) -> None:
         """Give tasks of a group and their endpoints their nodes, as long as there are any. `why` is for people."""
         service_id, demand = group.service.id, group.demand
-        on_networks = group.revision.spec.task.networks or group.revision.spec.endpoint.ports
+        spec = group.revision.spec
+        on_networks = spec.task.networks or spec.endpoint.ports or spec.endpoint.routes
         new_timelines: dict[int, Timeline] = {}  # by time of creation: thousands share one
         for task, info in zip(tasks, infos, strict=False):
             node_id, timeline = info.node.id, task.timeline

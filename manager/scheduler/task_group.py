@@ -83,10 +83,11 @@ def read_group(view: View, key: GroupKey) -> TaskGroup | None:
 
 
 def _find_networks(view: View, service: Service, revision: Revision) -> tuple[Network, ...]:
-    if not revision.spec.task.networks and not service.ports:
+    routes = revision.spec.endpoint.routes
+    if not (revision.spec.task.networks or service.ports or routes):
         return ()
     ids = {each.target for each in revision.spec.task.networks}
     found = [network for id in sorted(ids) if (network := view.get(Network, id)) is not None]
-    if any(port.publish_mode is PublishMode.INGRESS for port in service.ports):
+    if routes or any(port.publish_mode is PublishMode.INGRESS for port in service.ports):
         found += view.find(Network, BY_INGRESS, True)
     return tuple(found)

@@ -59,6 +59,8 @@ BY_ROLE = Index("role")  # the one that a node has, and the one that it is to ha
 BY_STATE = Index("state")
 BY_REMARK = Index("remark")  # how a node's remarks on its network begin: "error (firewall)"
 BY_INGRESS = Index("ingress")  # True finds the ingress network, and those before it that are being removed
+BY_ROUTED = Index("routed")  # True finds the revisions that have routes
+BY_ROUTE = Index("route")  # the host names of routes
 BY_PORT = Index("port")  # the published numbers, with those of health ports; 0 is not among them
 
 Keys = Callable[[Any], Collection[Hashable]]
@@ -82,6 +84,8 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
         ),
         BY_FILE: lambda revision: {file.file for file in files_of(revision.spec)},
         BY_PORT: lambda revision: _port_numbers(revision.spec.endpoint.ports),
+        BY_ROUTED: lambda revision: revision.spec.endpoint.routes and (True,),
+        BY_ROUTE: lambda revision: {route.host for route in revision.spec.endpoint.routes},
         BY_IMAGE: lambda revision: cluster_image_of(revision.spec),
     },
     Task: {

@@ -17,6 +17,7 @@ from covey.model import network_options, predefined, reference
 from covey.model.addressing import is_ipv6
 from covey.model.autoscaling import with_kept_replicas
 from covey.model.objects import Cluster, Network, Revision, Service, UpdateStatus
+from covey.model.routes import uses_ingress
 from covey.model.specs import NetworkAttachmentSpec, ServiceSpec, files_of
 from covey.model.states import PublishMode
 from covey.validation.errors import invalid
@@ -315,7 +316,7 @@ def _with_networks(draft: Draft, spec: ServiceSpec) -> ServiceSpec:
     if len({attachment.target for attachment in attachments}) < len(attachments):
         raise InvalidArgument("network: the same network is given twice; give it once, with all its aliases")
     ingress = draft.find(Network, BY_INGRESS, True)
-    if any(port.publish_mode is PublishMode.INGRESS for port in spec.endpoint.ports):
+    if uses_ingress(spec.endpoint):
         for network in ingress:
             draft.require(network)  # so that it cannot be removed at the same time
     check_published_addresses(spec, networks, ingress)
@@ -333,7 +334,7 @@ def check_published_addresses(
     interface, which has the IP versions of all its networks (IPv4 if it is on none). If there is no ingress network,
     nothing is refused, as the next one may have what is needed.
     """
-    meshed = any(port.publish_mode is PublishMode.INGRESS for port in spec.endpoint.ports)
+    meshed = uses_ingress(spec.endpoint)
     for port in spec.endpoint.ports:
         address = port.published_address
         over = [*joined, *(ingress if meshed else ())] if port.publish_mode is PublishMode.HOST else ingress

@@ -1,0 +1,16 @@
+"""Finds the routes that are in force: those of the current revisions of services that are not being removed."""
+
+from collections.abc import Iterator
+
+from covey.model.objects import Revision, Service
+from covey.model.specs import Route
+
+from .view import BY_ROUTE, BY_ROUTED, View
+
+
+def current_routes(view: View, host: str = "") -> Iterator[tuple[Service, Route]]:
+    """Yield all routes with their services, or those of one host."""
+    for revision in view.find(Revision, BY_ROUTE, host) if host else view.find(Revision, BY_ROUTED, True):
+        service = view.get(Service, revision.service_id)
+        if service is not None and service.revision_id == revision.id and not service.pending_delete:
+            yield from ((service, each) for each in revision.spec.endpoint.routes if host in ("", each.host))
