@@ -43,9 +43,9 @@ async def log_responses(
                 raise
             return  # it was removed meanwhile
         except Unavailable:
-            give_up_s = give_up_s or time.monotonic() + limits.logs_reconnect_s
-            if not resumable or time.monotonic() >= give_up_s:
+            if not resumable or (give_up_s is not None and time.monotonic() >= give_up_s):
                 raise
+            give_up_s = give_up_s or time.monotonic() + limits.logs_reconnect_s
         request = ReadLogsRequest(
             service_id=request.service_id,
             task_id=request.task_id,

@@ -84,9 +84,10 @@ class Followed:
         if self.no_manager:
             raise Unreachable("no manager")
         responses: Any = self.leader._read_logs(request, Caller(Role.LOCAL))
+        is_old = self.old_leader  # of the leader that was called, whichever leads when it answers
         async with aclosing(responses):
             async for response in responses:
-                response.resumable &= not self.old_leader
+                response.resumable &= not is_old
                 yield response
 
     async def follow(self, **options: Any) -> asyncio.Task[None]:
@@ -194,7 +195,7 @@ def test_a_node_that_is_away_at_the_start_is_read_when_it_is_back(tmp_path: Path
 def test_the_reader_ends_if_no_leader_can_go_on(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, trouble: str, error: str
 ) -> None:
-    monkeypatch.setattr(limits, "logs_reconnect_s", 0.02)
+    monkeypatch.setattr(limits, "logs_reconnect_s", 0)  # one more attempt
 
     async def story(world: Followed) -> None:
         world.log.write("a")
