@@ -3,7 +3,7 @@
 #   covey secret create grafana-password FILE
 #   covey stack deploy -c deploy/monitoring/stack.yml monitoring
 #
-# Every node needs `metrics-address` in its coveyd.toml. See docs/how-to/watch-with-prometheus-and-grafana.md.
+# Every node needs `metrics-address` in its coveyd.toml. See docs/how-to/monitor-a-cluster.md.
 services:
   # Makes each node's metrics available on the stack's network, and only there. The socket serves nothing else.
   node-metrics:

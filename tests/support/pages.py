@@ -123,8 +123,7 @@ EXPECTED = {
     "check-health.md": (r"site\.1 .*\(healthy\)", r"unhealthy: .*cannot reach the database"),
     "use-a-registry.md": (r"no such image or tag", r"demo/web +2 .* m1, w1, w2"),
     "free-disk-space.md": (r"RECLAIMABLE", r"m1 +\d+ "),
-    "copy-files-and-reach-ports.md": (r"www/cgi-bin/index\.cgi",),
-    "see-what-tasks-use.md": (r"2 tasks ", r"web\.1\.\S+ +\d+\.\d+%"),
+    "run-commands-in-containers.md": (r"www/cgi-bin/index\.cgi", r"2 tasks ", r"web\.1\.\S+ +\d+\.\d+%"),
     "audit-a-cluster.md": (
         r"No problems on 3 nodes",
         r"No problems on 1 node ",
