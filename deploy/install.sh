@@ -2,11 +2,12 @@
 # Installs the system packages that Covey needs on a host. It can be run again at any time: if nothing is
 # missing, it changes nothing. It fails if a program is too old.
 #
-#   deploy/install.sh          what a node needs to run services
-#   deploy/install.sh --dev    also what `covey dev`, the demo and the tests need
-#   deploy/install.sh --list   list the missing packages, and install nothing
+#   deploy/install.sh            what a node needs to run services, and what only some features need
+#   deploy/install.sh --dev      also what `covey dev`, the demo and the tests need
+#   deploy/install.sh --list     list the missing packages that a node cannot do without, and install nothing
+#   deploy/install.sh --control  print the packages as fields of a Debian package, and install nothing
 #
-# Packages with a daemon (docker-registry, etcd-server, prometheus, postgresql) do not start it: Covey runs its own.
+# Packages with a daemon, such as haproxy and docker-registry, do not start it: Covey runs its own.
 set -euo pipefail
 
 supported="Covey supports Debian 12 or newer, Ubuntu 24.04 or newer, and systems that are based on these"
@@ -25,10 +26,12 @@ runtime=(
     ca-certificates=/etc/ssl/certs/ca-certificates.crt
     tzdata=/usr/share/zoneinfo/UTC               # time zones of scheduled jobs
 )
+# A node works without these, but for one feature.
+optional=(
+    haproxy=haproxy                              # HTTP routes
+)
 # The oldest versions that will do. Programs that are not named may have any.
 declare -A oldest=([runc]=1.1 [crun]=1.4 [conmon]=2.1 [skopeo]=1.4 [python3]=3.11)
-# In a clone, setup.sh needs a Python. An installed package has one, perhaps that of uv.
-[[ ! -e ${0%install.sh}setup.sh ]] || runtime+=(python3=python3 python3-venv=venv)
 dev=(
     docker-registry=docker-registry              # registry of dev clusters
     busybox-static=busybox iputils-ping=ping curl=curl bind9-dnsutils=nslookup  # contents of the sample images
@@ -41,7 +44,7 @@ dev=(
     strace=strace                                # records disk writes for the power-loss test
     "postgresql=/usr/lib/postgresql/*/bin/initdb"  # contents of the image for the tests with a database
 )
-daemons=(docker-registry etcd-server prometheus postgresql)
+daemons=(haproxy docker-registry etcd-server prometheus postgresql)
 declare -A units=([etcd-server]=etcd) # where the unit's name is not the package's
 
 fail() {
@@ -50,19 +53,28 @@ fail() {
 }
 
 usage() {
-    sed -n '2,9s/^# \{0,1\}//p' "$0"
+    sed -n '2,10s/^# \{0,1\}//p' "$0"
+}
+
+control_fields() {
+    local IFS=,
+    printf 'Depends: %s\nRecommends: %s\n' "${runtime[*]%%=*}" "${optional[*]%%=*}" | sed 's/,/, /g'
 }
 
 needs=("${runtime[@]}")
+# In a clone, setup.sh needs a Python. An installed package has one, perhaps that of uv.
+[[ ! -e ${0%install.sh}setup.sh ]] || needs+=(python3=python3 python3-venv=venv)
 only_list=
 for argument in "$@"; do
     case "$argument" in
         --dev) needs+=("${dev[@]}") ;;
         --list) only_list=yes ;;
+        --control) control_fields; exit 0 ;;
         -h | --help) usage; exit 0 ;;
         *) fail "unknown argument '$argument'; see install.sh --help" ;;
     esac
 done
+[[ $only_list ]] || ! command -v apt-get >/dev/null || needs+=("${optional[@]}")
 
 # Prints where a program is: the Pythons that setup.sh chooses from, or the path that coveyd would use. Tests use the PATH.
 paths_of() {

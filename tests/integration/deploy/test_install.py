@@ -88,7 +88,7 @@ class Host:
 
 OFFERED = (
     "runc", "conmon", "catatonit", "skopeo", "containers-storage", "golang-github-containers-common", "iproute2",
-    "nftables", "wireguard-go", "python3", "python3-venv", "ca-certificates", "tzdata",
+    "nftables", "wireguard-go", "python3", "python3-venv", "ca-certificates", "tzdata", "haproxy",
 )  # fmt: skip
 
 
@@ -151,6 +151,12 @@ def test_programs_count_only_if_the_agent_would_use_them(tmp_path: Path) -> None
     host.bin = host.bin.rename(tmp_path / "only-on-the-path")
     missing = set(host.run(SCRIPT, "--list").stdout.split())
     assert missing & {"conmon", "skopeo"} == {"skopeo"}
+
+
+def test_a_host_is_complete_without_optional_programs(tmp_path: Path) -> None:
+    listed = Host(tmp_path, [], OFFERED).run(SCRIPT, "--list").stdout.split()
+    assert "conmon" in listed
+    assert "haproxy" not in listed
 
 
 def test_a_system_without_apt_is_told_programs_and_not_debians_packages(tmp_path: Path) -> None:
