@@ -272,6 +272,7 @@ def _probe_networking(config: NodeConfig) -> tuple[NodeNetworking, Tunnels]:
         remarks=(remark,) if remark else (),
         without_ipv6=not has_ipv6(),
         answers_probes=True,
+        serves_routes=not config.no_routes,
     )
     return networking, _tunnels(config, wireguard, why_not)
 

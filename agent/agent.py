@@ -38,6 +38,7 @@ from agent.local_server import LocalServer
 from agent.logs.log_publisher import LogPublisher
 from agent.metrics.agent_metrics import agent_families, read_agent
 from agent.network.networks import Networks
+from agent.proxy.proxy import Proxy
 from agent.runtime.runtime import Runtime
 from agent.session.file_fetcher import FileFetcher
 from agent.session.manager_session import ManagerSession, SessionPhase
@@ -103,6 +104,7 @@ class Parts:
     disks: DiskWatcher | None = None
     blobs: BlobStore | None = None
     registries: RegistrySettings = DEFAULTS
+    proxy: Proxy | None = None
 
 
 _CANCELLABLE: dict[type[task_events.Effect], ActionKind] = {

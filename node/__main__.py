@@ -93,6 +93,12 @@ def _config_name(process: str) -> str:
     help="Give tasks that bind /var/run/docker.sock Covey's socket, even if Docker runs on this host.",
 )
 @click.option(
+    "--no-routes",
+    is_flag=True,
+    default=None,
+    help="Serve no routes on this node: it runs no proxy, and gets no keys of certificates.",
+)
+@click.option(
     "--docker-address",
     help="Address on which a manager serves Docker's clients with client certificates, such as 0.0.0.0:2376 [none].",
 )

@@ -168,6 +168,7 @@ def host_config(settings: DaemonSettings) -> NodeConfig:
         gateway_subnet=settings.gateway_subnet,
         docker_socket=settings.docker_socket,
         replace_docker_socket=settings.replace_docker_socket,
+        no_routes=settings.no_routes,
         docker_address=settings.docker_address,
         docker_names=settings.docker_name,
         log_format=settings.log_format,

@@ -45,7 +45,7 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
     traces. `registry_mirror` and `registry_ca` have mirrors and certificate authorities of registries
     (`covey.model.registries`). `image_gc_...` say when unused images are removed: above the high threshold of the disk's
     use, in percent, until it is at the low one, or at the maximum age. With a key in `unlock_key_file`, a locked manager
-    unlocks itself.
+    unlocks itself. With `no_routes`, this node runs no proxy for routes, and gets none of their keys.
     """
 
     state_dir: str = "/var/lib/covey"
@@ -75,6 +75,7 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
     image_gc_min_age: str = f"{limits.image_age_min_ns // 1_000_000_000}s"
     image_gc_max_age: str = "0"
     unlock_key_file: str = ""
+    no_routes: bool = False
 
     @property
     def image_ages_ns(self) -> tuple[int, int]:

@@ -19,6 +19,7 @@ _OFTEN_ASKED = (
     "watch_containers",
     "read_container_log",
     "read_usage",
+    "read_route_traffic",
     "list_images",
     "list_volumes",
 )

@@ -56,6 +56,7 @@ class NodeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     control_port: int = limits.control_port
     local_data_address: str = ""
     advertise_is_local: bool = False
+    no_routes: bool = False
 
     @property
     def control_address(self) -> str:

@@ -188,7 +188,8 @@ class NodeNetworking(Part, frozen=True):
     `encryption` is what encrypts (`kernel` or `wireguard-go`), empty if nothing can. `tunnel_keys` are the
     node's public keys, the newest last. `remarks` say why something is not possible. `interfaces` can be used
     for macvlan networks; an empty list means that they are not known yet. `without_ipv6`: the host has only
-    IPv4. `answers_probes`: other nodes may probe their paths to it.
+    IPv4. `answers_probes`: other nodes may probe their paths to it. `serves_routes`: it runs a proxy while the
+    cluster has routes, and gets their keys.
     """
 
     keeps_client_address: bool = False
@@ -198,6 +199,7 @@ class NodeNetworking(Part, frozen=True):
     interfaces: tuple[str, ...] = ()
     without_ipv6: bool = False
     answers_probes: Annotated[bool, Option(since=3)] = False
+    serves_routes: Annotated[bool, Option(since=3)] = False
 
 
 class NodeCondition(Part, frozen=True):

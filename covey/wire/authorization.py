@@ -19,6 +19,7 @@ _VIEWER_NODE_CALLS = (
     "watch_containers",
     "read_container_log",
     "read_usage",
+    "read_route_traffic",
     "list_volumes",
     "list_images",
     "read_disk_usage",
