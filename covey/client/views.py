@@ -21,7 +21,7 @@ from covey.model.objects import (
     Task,
 )
 from covey.model.specs import PortConfig
-from covey.model.states import Affinity, EndpointMode, EndpointState
+from covey.model.states import Affinity, EndpointMode, EndpointState, ServiceModeKind
 
 
 class ServiceDetail(Part, frozen=True):
@@ -70,6 +70,21 @@ class Plan(Part, frozen=True):
     rollout: str = ""
     lingering: str = ""
     notes: tuple[str, ...] = ()
+
+
+class ServicePlan(Part, frozen=True):
+    """What would happen to the tasks of one service. Those that would stay are left out."""
+
+    name: str = ""
+    kind: ServiceModeKind = ServiceModeKind.REPLICATED
+    tasks: Plan = Plan()
+
+
+class NodePlan(Part, frozen=True):
+    """What a change of a node would cause, for the services whose tasks would change."""
+
+    services: tuple[ServicePlan, ...] = ()
+    warnings: tuple[str, ...] = ()
 
 
 class ResolveImages(IntEnum):

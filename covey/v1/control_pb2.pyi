@@ -456,6 +456,30 @@ class UpdateNodeResponse(_message.Message):
     node: _objects_pb2.Node
     def __init__(self, node: _Optional[_Union[_objects_pb2.Node, _Mapping]] = ...) -> None: ...
 
+class PlanNodeUpdateRequest(_message.Message):
+    __slots__ = ("update",)
+    UPDATE_FIELD_NUMBER: _ClassVar[int]
+    update: UpdateNodeRequest
+    def __init__(self, update: _Optional[_Union[UpdateNodeRequest, _Mapping]] = ...) -> None: ...
+
+class PlanNodeUpdateResponse(_message.Message):
+    __slots__ = ("services", "warnings")
+    SERVICES_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    services: _containers.RepeatedCompositeFieldContainer[ServicePlan]
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, services: _Optional[_Iterable[_Union[ServicePlan, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class ServicePlan(_message.Message):
+    __slots__ = ("name", "kind", "tasks")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    TASKS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    kind: _types_pb2.ServiceModeKind
+    tasks: PlanServiceResponse
+    def __init__(self, name: _Optional[str] = ..., kind: _Optional[_Union[_types_pb2.ServiceModeKind, str]] = ..., tasks: _Optional[_Union[PlanServiceResponse, _Mapping]] = ...) -> None: ...
+
 class RemoveNodeRequest(_message.Message):
     __slots__ = ("node_id", "force")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -601,12 +625,14 @@ class StopServiceResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class PromoteServiceRequest(_message.Message):
-    __slots__ = ("service_id", "force")
+    __slots__ = ("service_id", "force", "version")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     FORCE_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     force: bool
-    def __init__(self, service_id: _Optional[str] = ..., force: _Optional[bool] = ...) -> None: ...
+    version: int
+    def __init__(self, service_id: _Optional[str] = ..., force: _Optional[bool] = ..., version: _Optional[int] = ...) -> None: ...
 
 class PromoteServiceResponse(_message.Message):
     __slots__ = ()
@@ -695,7 +721,7 @@ class StartServiceEmptyResponse(_message.Message):
     def __init__(self, tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ...) -> None: ...
 
 class PlanServiceRequest(_message.Message):
-    __slots__ = ("service_id", "version", "spec", "resolve_image", "force", "roll_back", "revision")
+    __slots__ = ("service_id", "version", "spec", "resolve_image", "force", "roll_back", "revision", "promote")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -703,6 +729,7 @@ class PlanServiceRequest(_message.Message):
     FORCE_FIELD_NUMBER: _ClassVar[int]
     ROLL_BACK_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
+    PROMOTE_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     version: int
     spec: _specs_pb2.ServiceSpec
@@ -710,7 +737,8 @@ class PlanServiceRequest(_message.Message):
     force: bool
     roll_back: bool
     revision: int
-    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., force: _Optional[bool] = ..., roll_back: _Optional[bool] = ..., revision: _Optional[int] = ...) -> None: ...
+    promote: bool
+    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., force: _Optional[bool] = ..., roll_back: _Optional[bool] = ..., revision: _Optional[int] = ..., promote: _Optional[bool] = ...) -> None: ...
 
 class PlanStep(_message.Message):
     __slots__ = ("action", "task_id", "slot", "node_id", "node_name", "revision", "reason", "replaces")

@@ -162,6 +162,13 @@ class ControlService:
     update_node = Unary(
         name, "UpdateNode", control_pb2.UpdateNodeRequest, control_pb2.UpdateNodeResponse, OPERATORS
     )
+    plan_node_update = Unary(
+        name,
+        "PlanNodeUpdate",
+        control_pb2.PlanNodeUpdateRequest,
+        control_pb2.PlanNodeUpdateResponse,
+        OPERATORS,
+    )
     remove_node = Unary(
         name, "RemoveNode", control_pb2.RemoveNodeRequest, control_pb2.RemoveNodeResponse, OPERATORS
     )

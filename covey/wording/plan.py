@@ -3,13 +3,14 @@
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
-from covey.client.views import Plan, PlanAction, PlanStep
+from covey.client.views import NodePlan, Plan, PlanAction, PlanStep
 from covey.model.difference import FieldChange
 from covey.model.states import ServiceModeKind
 
 from .text import first_few, short
 
 _STEP_LINES = 60
+_NOTHING = "No tasks would be created or stopped."
 
 
 def change_text(change: FieldChange) -> str:
@@ -23,32 +24,56 @@ def change_text(change: FieldChange) -> str:
 
 def plan_text(plan: Plan, name: str, kind: ServiceModeKind) -> str:
     """Describe the steps of a plan in order. Tasks that do not change are only counted."""
-    return "\n".join(_lines(plan, name, kind))
+    return "\n".join([*plan_lines(plan, name, kind), only_a_plan(name)])
 
 
-def _lines(plan: Plan, name: str, kind: ServiceModeKind) -> Iterator[str]:
+def only_a_plan(name: str) -> str:
+    """Return the last line of a plan in a terminal."""
+    return f"This is only a plan for {name}. Nothing was changed."
+
+
+def plan_lines(plan: Plan, name: str, kind: ServiceModeKind) -> Iterator[str]:
+    """Describe which settings of a service would change, and what would happen to its tasks."""
     if plan.changes:
         yield "Changes:"
         yield from (f"  {change_text(change)}" for change in plan.changes)
     yield from task_lines(plan, name, kind)
-    yield f"This is only a plan for {name}. Nothing was changed."
+
+
+def node_plan_lines(plan: NodePlan) -> Iterator[str]:
+    """Describe what a change of a node would do to the tasks of each service."""
+    for each in plan.services:
+        yield f"Service {each.name}:"
+        yield from step_lines(each.tasks.steps, each.name, each.kind)
+    if not plan.services:
+        yield _NOTHING
+
+
+def node_plan_warnings(plan: NodePlan) -> list[str]:
+    """Return the warnings of a plan for a node, and those of its services."""
+    return [*plan.warnings, *(text for each in plan.services for text in each.tasks.warnings)]
+
+
+def step_lines(steps: Sequence[PlanStep], name: str, kind: ServiceModeKind) -> Iterator[str]:
+    """Describe the steps that change something, indented."""
+    waits = [step for step in steps if step.action is PlanAction.WAIT]
+    moves = [step for step in steps if step.action in (PlanAction.CREATE, PlanAction.STOP)]
+    yield from (f"  {_step(step, name, kind)}" for step in moves[:_STEP_LINES])
+    yield from (f"  {line}" for line in _rest(moves[_STEP_LINES:]))
+    yield from (f"  {line}" for line in _waits(waits, name, kind))
 
 
 def task_lines(plan: Plan, name: str, kind: ServiceModeKind) -> Iterator[str]:
     """Describe what would happen to the tasks of a service."""
     steps = [step for step in plan.steps if step.action is not PlanAction.KEEP]
     kept = len(plan.steps) - len(steps)
-    waits = [step for step in steps if step.action is PlanAction.WAIT]
-    moves = [step for step in steps if step.action is not PlanAction.WAIT]
     if steps:
         yield "Steps:"
-        yield from (f"  {_step(step, name, kind)}" for step in moves[:_STEP_LINES])
-        yield from (f"  {line}" for line in _rest(moves[_STEP_LINES:]))
-        yield from (f"  {line}" for line in _waits(waits, name, kind))
+        yield from step_lines(steps, name, kind)
     if kept:
         yield f"{_tasks(kept)} would stay as {'it is' if kept == 1 else 'they are'}."
     elif not steps:
-        yield "No tasks would be created or stopped."
+        yield _NOTHING
     if plan.rollout:
         yield f"Rollout: {plan.rollout}"
     if plan.lingering:

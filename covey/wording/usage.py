@@ -1,11 +1,9 @@
 """The figures of `covey stats`. Pure."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
-from msgspec import Struct
-
+from covey.client.usage import TaskUsage
 from covey.gotemplate import Fields
-from covey.v1.usage_pb2 import UsageSamples
 
 from .sizes import data_size, memory_size
 from .text import short, table
@@ -24,43 +22,6 @@ FIELD_HEADERS: Mapping[str, str] = {
     "PIDs": "PIDS",
 }
 """Those of `docker stats`, and the node."""
-
-
-class TaskUsage(Struct, frozen=True):
-    """What a task uses. One processor that is always busy is 100 %. Without a limit, that of the memory is the node's."""
-
-    task_id: str
-    name: str
-    node: str
-    cpu_percent: float
-    memory_bytes: int
-    memory_limit_bytes: int
-    received_bytes: int
-    sent_bytes: int
-    read_bytes: int
-    written_bytes: int
-    pids: int
-
-
-def task_usage(before: UsageSamples, now: UsageSamples, node: str) -> Iterator[TaskUsage]:
-    """Yield what the tasks of a node use, from two samples. A task that is only in the second one shows no CPU time."""
-    earlier = {each.task_id: each.cpu_ns for each in before.containers}
-    passed_ns = now.at_ns - before.at_ns
-    for each in now.containers:
-        used_ns = each.cpu_ns - earlier.get(each.task_id, each.cpu_ns)
-        yield TaskUsage(
-            task_id=each.task_id,
-            name=each.name,
-            node=node,
-            cpu_percent=round(100 * max(used_ns, 0) / passed_ns, 2) if passed_ns > 0 else 0.0,
-            memory_bytes=each.memory_bytes,
-            memory_limit_bytes=min(each.memory_limit_bytes or now.memory_bytes, now.memory_bytes),
-            received_bytes=each.received_bytes,
-            sent_bytes=each.sent_bytes,
-            read_bytes=each.read_bytes,
-            written_bytes=each.written_bytes,
-            pids=each.pids,
-        )
 
 
 def usage_table(tasks: Sequence[TaskUsage], *, whole: bool) -> str:

@@ -21,6 +21,7 @@ from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.control import clusters, nodes, rebalancing
+from manager.control.dryrun.node_plan import plan_node_update
 from manager.control.networks.network_server import GetAppliedVersions, NetworkServer
 from manager.control.paging import split_pages
 from manager.control.services.details import task_message
@@ -29,6 +30,7 @@ from manager.control.services.spec_checker import RequireFeature, ResolveImage, 
 from manager.control.stacks.stack_server import StackServer
 from manager.control.volumes.volume_server import VolumeServer
 from manager.group.roles.raft_group import RaftGroup, group_state
+from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.lookup import find_node, name_of_node
 from manager.store.store import Store
@@ -89,6 +91,7 @@ class ControlServer:
             bind(ControlService.list_nodes, self._list_nodes),
             bind(ControlService.get_node, self._get_node),
             bind(ControlService.update_node, self._update_node),
+            bind(ControlService.plan_node_update, self._plan_node_update),
             bind(ControlService.remove_node, self._remove_node),
             bind(ControlService.list_tasks, self._list_tasks),
         ]
@@ -153,15 +156,26 @@ class ControlServer:
     async def _get_node(self, request: pb.GetNodeRequest, caller: Caller) -> pb.GetNodeResponse:
         return pb.GetNodeResponse(node=to_message(find_node(self._store, request.node), objects_pb2.Node))
 
-    async def _update_node(self, request: pb.UpdateNodeRequest, caller: Caller) -> pb.UpdateNodeResponse:
+    def _node_change(self, request: pb.UpdateNodeRequest) -> Callable[[Draft], Node]:
+        """Check a request, and return the change that it asks for."""
         spec = from_message(request.spec, NodeSpec)
         validate.check_node(spec)
         self._require_feature(*needed_by_managers(spec))
         group = group_state(self._group) if self._group is not None else None
-        node = await self._store.update(
-            lambda draft: nodes.update_node(draft, request.node_id, request.version, spec, group)
+        return lambda draft: nodes.update_node(draft, request.node_id, request.version, spec, group)
+
+    async def _plan_node_update(
+        self, request: pb.PlanNodeUpdateRequest, caller: Caller
+    ) -> pb.PlanNodeUpdateResponse:
+        change = self._node_change(request.update)
+        rng, now_ns = Random(self._rng.getrandbits(64)), time.time_ns()  # noqa: S311  of ids that nobody keeps
+        return await self._copy_worker.run(
+            lambda tables, is_cancelled: plan_node_update(tables, change, rng, now_ns, is_cancelled)
         )
-        wanted = f"{spec.role.name.lower()}, {spec.availability.name.lower()}"
+
+    async def _update_node(self, request: pb.UpdateNodeRequest, caller: Caller) -> pb.UpdateNodeResponse:
+        node = await self._store.update(self._node_change(request))
+        wanted = f"{node.spec.role.name.lower()}, {node.spec.availability.name.lower()}"
         log.info("%s updated node %s: %s", caller, name_of_node(self._store, node.id), wanted)
         return pb.UpdateNodeResponse(node=to_message(node, objects_pb2.Node))
 

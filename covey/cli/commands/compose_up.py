@@ -18,13 +18,14 @@ from covey.client.views import LogOptions, ResolveImages, ServiceDetail, StackAc
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import COMPOSE
 from covey.model.objects import Task
+from covey.model.replicas import scale_spec
 from covey.model.specs import files_of
 from covey.model.stacks import StackMaker, StackSpecs
 
 from ..app import INTERRUPTED, SomeFailedError, as_usage_error, run
 from ..options import example
 from ..show.stacks import done_lines, left_over, summary_text
-from ..spec.apply_options import parse_scale_argument, scale_spec
+from ..spec.apply_options import parse_scale_argument
 from .compose_project import ComposeProject
 from .relative_binds import make_relative_binds
 from .service_urls import print_urls

@@ -57,6 +57,7 @@ from ..show.templates import ListTemplate
 from .change_roles import change_roles
 from .cluster_warnings import warn_of_cluster
 from .find_node import find_node
+from .plan_option import plan_option, print_node_plan
 from .print_tasks import print_tasks_of
 
 DURATION = ParsedType("duration", amounts.duration_ns)
@@ -247,6 +248,7 @@ def ps(host: Host, /, nodes: tuple[str, ...], **options: Any) -> None:
 @node.command(
     epilog=example(
         "covey node update --availability drain w1",
+        "covey node update --availability drain --plan w1",
         "covey node update --availability drain --drain-deadline 10m w1",
         "covey node update --availability drain --move-volumes w1",
         "covey node update --label-add disk=ssd w1",
@@ -279,8 +281,9 @@ def ps(host: Host, /, nodes: tuple[str, ...], **options: Any) -> None:
 )
 @click.option("--role", type=EnumChoice(NodeRole), help="Role of the node: worker or manager.")
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the drain of a node that has volumes.")
+@plan_option
 @click.pass_obj
-def update(host: Host, /, name: str, detach: bool, move_volumes: bool, **options: Any) -> None:
+def update(host: Host, /, name: str, detach: bool, move_volumes: bool, planned: bool, **options: Any) -> None:
     """Change a node.
 
     With --availability drain, the tasks of the node move to other nodes: each one stops once its replacement
@@ -294,6 +297,11 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, **options
     from .wait_for_drain import services_with_data, wait_for_drain
 
     chosen = given_options(options)
+    if planned:
+        if move_volumes:
+            raise click.UsageError("--plan does not show what --move-volumes does; leave one of them out")
+        print_node_plan(host, name, lambda spec: update_node_spec(spec, chosen))
+        return
     if move_volumes:
         from .volume_moves import move_volumes_off
 

@@ -3,14 +3,15 @@
 import click
 from click import echo
 
+from covey.client.actions import plan_scaling, scale_service
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 
 from ..app import as_usage_error, for_each
 from ..options import detach, example
-from ..spec.apply_options import parse_scale_argument, scale_spec
-from .plan_option import plan_option, request_and_print_plan
+from ..spec.apply_options import parse_scale_argument
+from .plan_option import plan_option, print_plan
 from .wait_for import WaitTarget, run_and_wait
 
 
@@ -30,15 +31,11 @@ def scale(host: Host, targets: tuple[str, ...], planned: bool, detach: bool, qui
 
             async def act(name: str) -> None:
                 detail = await cluster.get_service(name)
-                spec = scale_spec(detail.revision.spec, wanted[name])
                 if planned:
-                    await request_and_print_plan(cluster, spec, detail)
+                    print_plan(await plan_scaling(cluster, detail, wanted[name]), detail.revision.spec)
                     return
-                held = (
-                    detail.service.hold is not None
-                )  # a scale neither ends a deploy's hold nor waits for it
-                if not held or spec != detail.revision.spec:
-                    await cluster.update_service(detail.service.id, detail.service.meta.version, spec)
+                await scale_service(cluster, detail, wanted[name])
+                held = detail.service.hold is not None  # a scale does not wait for a deploy's hold
                 before = 0 if held else detail.revision.number
                 waited.append(WaitTarget(detail.service.id, detail.service.name, revision_before=before))
                 echo(f"{name} scaled to {wanted[name]}")

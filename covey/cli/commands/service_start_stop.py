@@ -5,18 +5,21 @@ from functools import partial
 
 import click
 
+from covey.client.actions import plan_restart, restart_service
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
-from covey.errors import FailedPrecondition, InvalidArgument
+from covey.errors import InvalidArgument
 from covey.model.missing_data import earlier_data_text
 
 from ..app import for_each, print_notes
 from ..options import detach, example
 from ..show.service_convergence import ConvergeGoal
+from .plan_option import plan_option, print_plan
 from .wait_for import WaitTarget, run_and_wait, stop_target
 
-ServiceAction = Callable[[ClusterClient, str], Awaitable[WaitTarget]]
+ServiceAction = Callable[[ClusterClient, str], Awaitable[WaitTarget | None]]
+"""Returns what to wait for; None if it has only printed a plan."""
 
 _services = click.argument("services", nargs=-1, required=True, metavar="SERVICE...")
 _quiet = click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
@@ -84,21 +87,20 @@ async def _start_empty(cluster: ClusterClient, target: str, *, detach: bool) -> 
 
 @click.command(epilog=example("covey service restart web"))
 @_services
+@plan_option
 @_quiet
 @detach
 @click.pass_obj
-def restart(host: Host, services: tuple[str, ...], quiet: bool, detach: bool) -> None:
+def restart(host: Host, services: tuple[str, ...], planned: bool, quiet: bool, detach: bool) -> None:
     """Restart one or more services. Their tasks are replaced a few at a time; a job runs now."""
 
-    async def act(cluster: ClusterClient, name: str) -> WaitTarget:
+    async def act(cluster: ClusterClient, name: str) -> WaitTarget | None:
         detail = await cluster.get_service(name)
-        service = detail.service
-        if service.stopped:
-            raise FailedPrecondition(
-                f"service {service.name} is stopped; start it with covey service start {service.name}"
-            )
-        await cluster.update_service(service.id, service.meta.version, detail.revision.spec, force=True)
-        return WaitTarget(service.id, service.name, ConvergeGoal.UPDATE)
+        if planned:
+            print_plan(await plan_restart(cluster, detail), detail.revision.spec)
+            return None
+        await restart_service(cluster, detail)
+        return WaitTarget(detail.service.id, detail.service.name, ConvergeGoal.UPDATE)
 
     _act_on(host, services, act, quiet=quiet, detach=detach)
 
@@ -110,8 +112,10 @@ def _act_on(host: Host, services: tuple[str, ...], act: ServiceAction, *, quiet:
     async def work() -> None:
         async with connect(host) as cluster:
 
-            async def one(name: str) -> str:
-                waited.append(await retry_on_conflict(lambda: act(cluster, name)))
+            async def one(name: str) -> str | None:
+                if (target := await retry_on_conflict(lambda: act(cluster, name))) is None:
+                    return None
+                waited.append(target)
                 return name
 
             await for_each(services, one)

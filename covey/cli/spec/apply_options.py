@@ -219,14 +219,6 @@ def _put(value: S, path: str, new: Any) -> S:
     return replace(value, **{name: _put(inner, rest, new)})
 
 
-def scale_spec(spec: ServiceSpec, replicas: int) -> ServiceSpec:
-    """Return the spec with another number of replicas (or of a job's completions).
-
-    Raises InvalidArgument for a service without replicas.
-    """
-    return update_spec(spec, {"replicas": replicas})
-
-
 def parse_scale_argument(text: str) -> tuple[str, int]:
     """Parse an argument of `service scale`: `SERVICE=REPLICAS`."""
     name, equals, count = text.rpartition("=")

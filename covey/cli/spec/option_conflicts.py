@@ -5,8 +5,8 @@ from typing import Any
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.autoscaling import autoscale_text, scales_itself
 from covey.model.quantity import size_text
+from covey.model.replicas import check_not_autoscaled, check_replicas
 from covey.model.specs import ServiceSpec, published_twice
 from covey.model.states import Affinity, EndpointMode, PublishMode, ServiceModeKind
 
@@ -14,7 +14,8 @@ from covey.model.states import Affinity, EndpointMode, PublishMode, ServiceModeK
 def check_conflicts(spec: ServiceSpec, given: Mapping[str, Any]) -> None:
     """Raise InvalidArgument for the first conflict between the given options, or with the spec."""
     _check_mode(given.get("mode", spec.mode.kind), given)
-    _check_autoscale(spec, given)
+    if "autoscale" not in given:
+        check_not_autoscaled(spec, given.get("replicas") or 0)
     _check_health(given)
     _check_resources(spec, given)
     _check_ports(spec, given)
@@ -26,14 +27,8 @@ def check_conflicts(spec: ServiceSpec, given: Mapping[str, Any]) -> None:
 def _check_mode(mode: ServiceModeKind, given: Mapping[str, Any]) -> None:
     name = mode.name.lower().replace("_", "-")
     replicas, at_once = given.get("replicas"), given.get("max_concurrent")
-    if replicas is not None and mode.everywhere:
-        raise InvalidArgument(f"--replicas {replicas}: a {name} service runs one task per node; leave it out")
-    if replicas is not None and replicas > limits.replicas_max:
-        raise InvalidArgument(f"--replicas {replicas}: the maximum is {limits.replicas_max}")
-    if replicas == 0 and mode.job:
-        raise InvalidArgument(
-            "--replicas 0: a job needs at least one task; to stop it, use `covey service stop`"
-        )
+    if replicas is not None:
+        check_replicas(mode, replicas)
     if at_once is not None and mode is not ServiceModeKind.REPLICATED_JOB:
         raise InvalidArgument(
             f"--max-concurrent {at_once}: this is for replicated jobs, and the service is {name}; leave it out"
@@ -43,14 +38,6 @@ def _check_mode(mode: ServiceModeKind, given: Mapping[str, Any]) -> None:
         flag = rollout.replace("_", "-")
         raise InvalidArgument(
             f"--{flag}: an update restarts a {name} as a whole, without a rollout; leave it out"
-        )
-
-
-def _check_autoscale(spec: ServiceSpec, given: Mapping[str, Any]) -> None:
-    if spec.autoscale and scales_itself(spec) and given.get("replicas") and "autoscale" not in given:
-        raise InvalidArgument(
-            f"{spec.name} scales itself ({autoscale_text(spec.autoscale)}), so it cannot be given {given['replicas']} "
-            f"replicas; change min and max with `covey service update --autoscale`, or add `--autoscale none` there"
         )
 
 

@@ -19,6 +19,8 @@ from manager.store.transaction import Change
 from manager.store.view import BY_SERVICE, View
 from manager.volumes.data_notes import notes
 
+INCOMPLETE = "the plan is incomplete: working it out to the end would take too long"
+
 
 class PlanReport:
     """Takes note of what happens to the tasks of one service, and lists it in the end.
@@ -180,5 +182,5 @@ def warnings_of(service: Service, *, ended: bool) -> list[str]:
     elif service.update_status.state.paused:
         warnings.append(f"the rollout would pause: {service.update_status.message}")
     if not ended:
-        warnings.append("the plan is incomplete: working it out to the end would take too long")
+        warnings.append(INCOMPLETE)
     return warnings

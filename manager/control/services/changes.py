@@ -230,9 +230,11 @@ def roll_back_together(
     return restored
 
 
-def promote_service(draft: Draft, service_id: str, now_ns: int, *, force: bool = False) -> None:
-    """Let an update go on that holds at its canaries."""
-    service = get_service(draft, service_id)
+def promote_service(
+    draft: Draft, service_id: str, now_ns: int, *, force: bool = False, version: int = 0
+) -> None:
+    """Let an update go on that holds at its canaries. With a `version`, only if the service still has it."""
+    service = _get_unchanged(draft, service_id, version) if version else get_service(draft, service_id)
     name = service.name
     if service.trial is None:
         raise FailedPrecondition(

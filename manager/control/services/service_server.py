@@ -154,7 +154,7 @@ class ServiceServer:
     ) -> pb.PromoteServiceResponse:
         await self._store.update(
             lambda draft: changes.promote_service(
-                draft, request.service_id, time.time_ns(), force=request.force
+                draft, request.service_id, time.time_ns(), force=request.force, version=request.version
             )
         )
         log.info(
@@ -207,8 +207,12 @@ class ServiceServer:
             changes.roll_back_service(draft, service_id, version, number, rng, now_ns=now_ns)
             return service_id
 
-        if request.roll_back:
-            return roll_back, []
+        def promote(draft: Draft, _rng: Random) -> str:
+            changes.promote_service(draft, service_id, time.time_ns(), force=request.force, version=version)
+            return service_id
+
+        if request.roll_back or request.promote:
+            return roll_back if request.roll_back else promote, []
         spec, warnings = await self._specs.checked(request.spec, request.resolve_image, service_id)
 
         def create(draft: Draft, rng: Random) -> str:

@@ -3,12 +3,13 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.spec.apply_options import scale_spec, update_spec
+from covey.cli.spec.apply_options import update_spec
 from covey.docker_json.parse.services import updated_service
 from covey.docker_json.services import service_spec
 from covey.errors import InvalidArgument
 from covey.model.autoscaling import autoscale_text, with_replicas
 from covey.model.difference import FieldChange, changes
+from covey.model.replicas import scale_spec
 from covey.model.specs import (
     Autoscale,
     ContainerSpec,

@@ -10,12 +10,12 @@ from covey.cli.spec.apply_options import (
     create_spec,
     missing_removals,
     parse_scale_argument,
-    scale_spec,
     update_node_spec,
     update_spec,
 )
 from covey.cli.spec.fields import LISTS, MAPS, SCALARS
 from covey.errors import InvalidArgument, NotFound
+from covey.model.replicas import scale_spec
 from covey.model.specs import (
     ContainerSpec,
     DnsConfig,

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.errors import FailedPrecondition, InvalidArgument
+from covey.errors import Conflict, FailedPrecondition, InvalidArgument
 from covey.model.autoscaling import with_replicas
 from covey.model.canaries import canary_text
 from covey.model.objects import ClusterVersion, Network, Revision, Task
@@ -104,6 +104,16 @@ def test_it_holds_for_longer_than_any_deadline_and_through_elections_until_it_is
     cluster.run(15)
     assert (cluster.images(), cluster.state) == ({"v2": 4}, UpdateState.COMPLETED)
     assert canaries < cluster.ids()
+
+
+def test_a_promotion_for_an_earlier_version_is_refused() -> None:
+    cluster = Tried("1")
+    cluster.deploy("v2")
+    seen = cluster.service(cluster.id).meta.version
+    cluster.deploy("v3")
+    with pytest.raises(Conflict):
+        cluster.write(lambda draft: changes.promote_service(draft, cluster.id, 1, version=seen))
+    assert cluster.images() == {"v1": 4, "v3*": 1}
 
 
 @pytest.mark.parametrize("how", ["rollback", "docker", "deploy"])

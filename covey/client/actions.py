@@ -1,0 +1,77 @@
+"""Scales, restarts and promotes services, and plans these and changes of nodes.
+
+The `covey` command and the dashboard both act through here. Each function takes the object as it was read, and raises
+`Conflict` if that has changed since.
+"""
+
+from covey.errors import FailedPrecondition
+from covey.model.objects import Node
+from covey.model.replicas import scale_spec
+from covey.model.specs import NodeSpec, ServiceSpec
+from covey.v1 import control_pb2 as pb
+from covey.v1 import specs_pb2
+from covey.wire.codec import from_message, to_message
+from covey.wire.services import ControlService
+
+from .cluster import ClusterClient
+from .retry import change_once, retry_unavailable
+from .views import NodePlan, Plan, ServiceDetail
+
+
+async def scale_service(cluster: ClusterClient, detail: ServiceDetail, replicas: int) -> None:
+    """Change the number of replicas, or of a job's completions. This does not end a deploy's hold."""
+    service, spec = detail.service, scale_spec(detail.revision.spec, replicas)
+    if service.hold is None or spec != detail.revision.spec:
+        await cluster.update_service(service.id, service.meta.version, spec)
+
+
+async def plan_scaling(cluster: ClusterClient, detail: ServiceDetail, replicas: int) -> Plan:
+    """Return what `scale_service` would do."""
+    spec = scale_spec(detail.revision.spec, replicas)
+    return await cluster.plan_service(spec, detail.service.id, detail.service.meta.version)
+
+
+async def restart_service(cluster: ClusterClient, detail: ServiceDetail) -> None:
+    """Replace all tasks of a service, or run a job now."""
+    await cluster.update_service(detail.service.id, detail.service.meta.version, _started(detail), force=True)
+
+
+async def plan_restart(cluster: ClusterClient, detail: ServiceDetail) -> Plan:
+    """Return what `restart_service` would do."""
+    service = detail.service
+    return await cluster.plan_service(_started(detail), service.id, service.meta.version, force=True)
+
+
+def _started(detail: ServiceDetail) -> ServiceSpec:
+    """Return the spec of a service that is not stopped."""
+    name = detail.service.name
+    if detail.service.stopped:
+        raise FailedPrecondition(f"service {name} is stopped; start it with covey service start {name}")
+    return detail.revision.spec
+
+
+async def promote_service(cluster: ClusterClient, detail: ServiceDetail, *, force: bool = False) -> None:
+    """Let an update go on that holds at its canaries; with `force` also if not all of them are healthy."""
+    service = detail.service
+    request = pb.PromoteServiceRequest(service_id=service.id, version=service.meta.version, force=force)
+    await change_once(lambda: cluster.channel.call(ControlService.promote_service, request))
+
+
+async def plan_promotion(cluster: ClusterClient, detail: ServiceDetail, *, force: bool = False) -> Plan:
+    """Return what `promote_service` would do."""
+    service = detail.service
+    request = pb.PlanServiceRequest(
+        service_id=service.id, version=service.meta.version, promote=True, force=force
+    )
+    answer = await retry_unavailable(lambda: cluster.channel.call(ControlService.plan_service, request))
+    return from_message(answer, Plan)
+
+
+async def plan_node_update(cluster: ClusterClient, node: Node, spec: NodeSpec) -> NodePlan:
+    """Return what `ClusterClient.update_node` would do to tasks."""
+    update = pb.UpdateNodeRequest(
+        node_id=node.id, version=node.meta.version, spec=to_message(spec, specs_pb2.NodeSpec)
+    )
+    request = pb.PlanNodeUpdateRequest(update=update)
+    answer = await retry_unavailable(lambda: cluster.channel.call(ControlService.plan_node_update, request))
+    return from_message(answer, NodePlan)

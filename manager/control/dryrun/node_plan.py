@@ -1,0 +1,90 @@
+"""The dry run of a change of a node, such as a drain: what would become of the tasks of each service."""
+
+from collections.abc import Callable, Iterator, Sequence
+from random import Random
+
+from covey import limits
+from covey.model.names import node_name
+from covey.model.objects import Node, Revision, Service, Task
+from covey.model.quantity import duration_text
+from covey.model.states import Availability
+from covey.v1 import control_pb2 as pb
+from covey.v1 import types_pb2
+from manager.orchestrator.slots import is_live
+from manager.store.draft import Draft
+from manager.store.tables import Tables
+from manager.store.transaction import Change
+from manager.store.view import BY_NODE, View
+
+from .plan_report import INCOMPLETE, PlanReport
+from .simulation import Simulation
+
+
+def plan_node_update(
+    tables: Tables,
+    change: Callable[[Draft], Node],
+    rng: Random,
+    now_ns: int,
+    is_cancelled: Callable[[], bool],
+) -> pb.PlanNodeUpdateResponse:
+    """Change a node in private tables, and report the services for which something follows."""
+    node = change(Draft(tables))
+    pending = {task.id: task.service_id for task in tables.all(Task) if is_live(task) and not task.node_id}
+    concerned = {*pending.values(), *_concerned(tables, node)}
+    reports = {each.id: PlanReport(tables, each) for each in tables.all(Service) if each.id in concerned}
+
+    def write(draft: Draft) -> Sequence[str]:
+        change(draft)
+        return ()
+
+    def note(change: Change) -> None:
+        if isinstance(change.after, Task) and change.after.service_id in reports:
+            reports[change.after.service_id].note(change)
+
+    simulation = Simulation(tables, rng, now_ns)
+    simulation.apply_change(write)
+    simulation.on_change = note
+    ended = simulation.run(reports.keys(), is_cancelled)
+    answer = pb.PlanNodeUpdateResponse(
+        warnings=[*_left_running(tables, node), *([] if ended else [INCOMPLETE])]
+    )
+    room = limits.plan_steps_max
+    for service in sorted((each for each in tables.all(Service) if each.id in reports), key=lambda s: s.name):
+        steps = reports[service.id].steps(service)
+        for step in steps:
+            if step.task_id in pending and step.node_id and step.action == pb.PLAN_ACTION_KEEP:
+                step.action, step.reason = pb.PLAN_ACTION_CREATE, "it is pending now"
+        if steps := [step for step in steps if step.action != pb.PLAN_ACTION_KEEP]:
+            plan = pb.PlanServiceResponse(
+                steps=steps[:room], warnings=reports[service.id].data_warnings(service)
+            )
+            if len(steps) > room:
+                plan.warnings.append(f"{len(steps) - room} steps of {service.name} are not listed")
+            room = max(0, room - len(steps))
+            kind = types_pb2.ServiceModeKind.Name(_revision(tables, service).spec.mode.kind)
+            answer.services.add(name=service.name, kind=kind, tasks=plan)
+    return answer
+
+
+def _concerned(view: View, node: Node) -> Iterator[str]:
+    """Yield the ids of the services that have tasks on a node, or want some on every node."""
+    yield from (task.service_id for task in view.find(Task, BY_NODE, node.id) if is_live(task))
+    yield from (each.id for each in view.all(Service) if _revision(view, each).spec.mode.kind.everywhere)
+
+
+def _left_running(view: View, node: Node) -> list[str]:
+    """Warn of the tasks that no other would take over from: the simulation ends before the drain's deadline."""
+    left = sum(is_live(task) for task in view.find(Task, BY_NODE, node.id))
+    if not left or node.spec.availability is not Availability.DRAIN:
+        return []
+    tasks = "1 task" if left == 1 else f"{left} tasks"
+    return [
+        f"{tasks} on {node_name(node)} would be stopped after {duration_text(node.spec.drain_deadline_ns)}, at the "
+        "drain deadline, although no replacement is ready"
+    ]
+
+
+def _revision(view: View, service: Service) -> Revision:
+    revision = view.get(Revision, service.revision_id)
+    assert revision is not None, f"the current revision of service {service.name} is there"
+    return revision
