@@ -122,7 +122,9 @@ def _newest_option(
             continue
         if _is_new(field.option) and (level := _level(field, item)) > found.level:
             # The label of a list is that of one entry: `secret`.
-            found = Feature(level, field.name.replace("_", "-") if field.container else field.label)
+            name = field.name.replace("_", "-") if field.container else field.label
+            is_new_text = field.element is str and field.option.members_since
+            found = Feature(level, f"{name} {item}" if is_new_text else name)
         if field.fields:
             for part in field.values(value):
                 found = _newest_option(part, field.fields, found, for_agents=for_agents)

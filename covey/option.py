@@ -50,7 +50,7 @@ class Option(Struct, frozen=True, kw_only=True):
     """The declaration of a field. For a field that holds structs, `since` and the flags cover their fields, too.
 
     - `since`: the feature level of the first release that stores the field. `members_since` has the same for members
-      that were added to the field's enumeration later.
+      that were added to the field's enumeration later, and for new values of a text.
     - `managers_only`: agents do not act on it, so tasks that have it may run on nodes with an older release.
     - `label`: its name in histories and errors, which is that of its flag. By default it is the label of the struct
       that has the field, and the field's name without its unit: `restart.delay_ns` is `restart-delay`. The empty label
@@ -61,7 +61,7 @@ class Option(Struct, frozen=True, kw_only=True):
     """
 
     since: int = 1
-    members_since: tuple[tuple[Enum, int], ...] = ()
+    members_since: tuple[tuple[Enum | str, int], ...] = ()
     managers_only: bool = False
     label: str | None = None
     bounds: Bounds | None = None

@@ -81,7 +81,7 @@ def host_requirements(
     networks: Iterable[Network], vtep: str, mtu: int, peers: Collection[str], parents: Mapping[str, str]
 ) -> HostRequirements:
     """What these networks need. The subnets of macvlan networks do not count: the host has routes to them, too."""
-    overlays = [each for each in networks if each.spec.driver != network_options.MACVLAN]
+    overlays = [each for each in networks if each.spec.driver not in network_options.LAN_DRIVERS]
     ingress = {subnet.cidr for each in overlays if each.spec.ingress for subnet in each.subnets}
     return HostRequirements(
         [subnet.cidr for each in overlays for subnet in each.subnets], ingress, vtep, mtu, peers, parents

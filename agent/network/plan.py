@@ -177,6 +177,7 @@ _CREATION_ORDER = {
     LinkKind.VXLAN: 2,
     LinkKind.VETH: 3,
     LinkKind.MACVLAN: 3,
+    LinkKind.IPVLAN: 3,
 }  # masters before their ports
 
 

@@ -23,6 +23,7 @@ class LinkKind(StrEnum):
     VXLAN = "vxlan"
     VETH = "veth"
     MACVLAN = "macvlan"
+    IPVLAN = "ipvlan"
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +37,10 @@ class Vxlan:
 
 @dataclass(frozen=True, slots=True)
 class Macvlan:
-    """The parameters with which a macvlan device is created. `parent` is an interface in the node's own namespace."""
+    """The parameters with which a macvlan or ipvlan device is created.
+
+    `parent` is an interface in the node's own namespace. The `mode` of an ipvlan device is its flag.
+    """
 
     parent: str
     mode: str

@@ -8,7 +8,7 @@ from agent.network.desired.facts import (
     NetworkFacts,
     encapsulation_overhead,
     is_encrypted,
-    is_macvlan,
+    is_lan,
     local_vtep,
     mtu,
 )
@@ -78,6 +78,6 @@ def _networks(facts: NetworkFacts) -> Iterator[Network]:
     attached = {each.network.id for sandbox in facts.sandboxes.values() for each in sandbox.attachments}
     for network in facts.networks.values():
         guarded = is_encrypted(network) or network.spec.ingress or network.id in attached
-        is_overlay = network.vni and not is_macvlan(network)
+        is_overlay = network.vni and not is_lan(network)
         if guarded and is_overlay and network.id in facts.tables and local_vtep(network, facts.host):
             yield network

@@ -109,7 +109,7 @@ def _check_drivers(stack: Stack, problems: Problems) -> None:
     volumes = {mount.source for each in services for mount in each.volumes if mount.type == "volume"}
     for name, network in stack.networks.items():
         if name in networks and network.driver not in ("", *network_options.DRIVERS):
-            remedy = f"use {' or '.join(network_options.DRIVERS)}"
+            remedy = f"use one of {', '.join(network_options.DRIVERS)}"
             _error(problems, ("networks", name, "driver"), f"{network.driver!r} is not supported; {remedy}")
     for name, volume in stack.volumes.items():
         if name in volumes and volume.driver not in ("", "local"):

@@ -2,13 +2,13 @@
 
 from covey.client.node_containers import ContainerStage, NodeContainer
 from covey.model import predefined
-from covey.model.addressing import is_ipv6, mac
+from covey.model.addressing import is_ipv6
 from covey.model.objects import Endpoint, Network
 from covey.model.specs import PortConfig
 from covey.model.states import PublishMode
 
 from .common import DockerPart, always
-from .networks import with_prefix
+from .networks import mac_address, with_prefix
 
 
 class DockerEndpointIpam(DockerPart, frozen=True):
@@ -113,7 +113,7 @@ def _endpoint(
     return DockerContainerEndpoint(
         IPAMConfig=DockerEndpointIpam(four[0], six[0]),
         Aliases=tuple(dict.fromkeys((*aliases, *names))),
-        MacAddress=mac(endpoint.number),
+        MacAddress=mac_address(endpoint, network),
         NetworkID=network.id,
         EndpointID=endpoint.id,
         IPAddress=four[0],

@@ -186,7 +186,12 @@ def _container(endpoint: Endpoint, name: str, network: Network) -> DockerNetwork
         next((with_prefix(each, network) for each in endpoint.addresses if is_ipv6(each) is six), "")
         for six in (True, False)
     )
-    return DockerNetworkContainer(name, endpoint.id, mac(endpoint.number), ipv4, ipv6)
+    return DockerNetworkContainer(name, endpoint.id, mac_address(endpoint, network), ipv4, ipv6)
+
+
+def mac_address(endpoint: Endpoint, network: Network) -> str:
+    """Return the MAC address of an endpoint. On an ipvlan network it has none of its own."""
+    return "" if network.spec.driver == network_options.IPVLAN else mac(endpoint.number)
 
 
 def _scope(network: Network) -> str:

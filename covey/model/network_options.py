@@ -2,20 +2,31 @@
 
 from collections.abc import Mapping
 
-OVERLAY, MACVLAN = "overlay", "macvlan"
-DRIVERS = (OVERLAY, MACVLAN)
+OVERLAY, MACVLAN, IPVLAN = "overlay", "macvlan", "ipvlan"
+DRIVERS = (OVERLAY, MACVLAN, IPVLAN)
+LAN_DRIVERS = (MACVLAN, IPVLAN)
+"""Those that give tasks addresses on a LAN of the nodes: with MAC addresses of their own, or with that of their node."""
 
 MTU = ("mtu", "com.docker.network.driver.mtu")
 VNI = ("vni", "com.docker.network.driver.overlay.vxlanid_list")
 ENCRYPTED = ("encrypted",)
 PARENT = ("parent",)
 MODE = ("mode", "macvlan_mode")
+IPVLAN_MODE = ("ipvlan_mode",)
+IPVLAN_FLAG = ("ipvlan_flag",)
 
-KNOWN = {OVERLAY: (MTU, VNI, ENCRYPTED), MACVLAN: (MTU, PARENT, MODE)}
+KNOWN = {
+    OVERLAY: (MTU, VNI, ENCRYPTED),
+    MACVLAN: (MTU, PARENT, MODE),
+    IPVLAN: (MTU, PARENT, IPVLAN_MODE, IPVLAN_FLAG),
+}
 """By driver: what options it has, each under all its names."""
 
 MODES = {"bridge": 4, "private": 1, "vepa": 2}
 """How tasks of one node on a macvlan network reach each other, with the kernel's numbers; the first is the default."""
+
+IPVLAN_FLAGS = {"bridge": 0, "private": 1, "vepa": 2}
+"""The same for ipvlan networks."""
 
 
 def mtu(options: Mapping[str, str]) -> int:
@@ -34,13 +45,13 @@ def encrypted(options: Mapping[str, str]) -> bool:
 
 
 def parent(options: Mapping[str, str]) -> str:
-    """Return the interface that a macvlan network uses on each node."""
+    """Return the interface that a macvlan or ipvlan network uses on each node."""
     return _text(options, PARENT)
 
 
 def mode(options: Mapping[str, str]) -> str:
-    """Return the mode of a macvlan network."""
-    return _text(options, MODE) or next(iter(MODES))
+    """Return the mode of a macvlan network, or the flag of an ipvlan network, which means the same."""
+    return _text(options, (*MODE, *IPVLAN_FLAG)) or next(iter(MODES))
 
 
 def _number(options: Mapping[str, str], names: tuple[str, ...]) -> int:

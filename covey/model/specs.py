@@ -614,7 +614,7 @@ class NetworkSpec(Spec, frozen=True):
 
     name: str = ""
     labels: dict[str, str] = {}
-    driver: str = "overlay"
+    driver: Annotated[str, Option(members_since=(("ipvlan", 3),))] = "overlay"
     attachable: bool = False
     internal: bool = False
     ingress: bool = False

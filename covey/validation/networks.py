@@ -17,11 +17,12 @@ def check_network(spec: NetworkSpec) -> None:
     check_labels("labels", spec.labels)
     _check_kind(spec)
     check_ipam(spec)
-    if spec.driver == network_options.MACVLAN:
+    is_lan = spec.driver in network_options.LAN_DRIVERS
+    if is_lan:
         check_macvlan(spec)
-        check_known_options(spec.options)
+        check_known_options(spec)
     for name, value in spec.options.items():
-        if is_macvlan_option(name) and (spec.config_only or spec.driver == network_options.MACVLAN):
+        if is_macvlan_option(name) and (spec.config_only or is_lan):
             check_option(name, value)
         else:
             _check_option(name, value)
@@ -78,7 +79,9 @@ def _check_kind(spec: NetworkSpec) -> None:
         )
         raise invalid("driver", spec.driver, problem)
     if spec.driver not in network_options.DRIVERS:
-        raise invalid("driver", spec.driver, f"is not supported; use {' or '.join(network_options.DRIVERS)}")
+        raise invalid(
+            "driver", spec.driver, f"is not supported; use one of {', '.join(network_options.DRIVERS)}"
+        )
     if spec.ingress and spec.internal:
         raise invalid(
             "internal",

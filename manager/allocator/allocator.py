@@ -7,7 +7,7 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.errors import Refused
-from covey.model.network_options import MACVLAN, OVERLAY
+from covey.model.network_options import LAN_DRIVERS, OVERLAY
 from covey.model.objects import (
     Cluster,
     Endpoint,
@@ -255,7 +255,7 @@ class Allocator:
                 vips.extend(had.pop(network_id))
                 continue
             network = draft.get(Network, network_id)
-            if network is not None and network.spec.driver == MACVLAN:
+            if network is not None and network.spec.driver in LAN_DRIVERS:
                 continue  # its addresses are a LAN's: names are answered with those of the tasks
             reason, _, given = endpoints.take_address(draft, self._addresses, network_id)
             lack = reason or lack

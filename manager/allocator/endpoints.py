@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from covey.ids import new_id
 from covey.model import predefined
 from covey.model.addressing import addresses_of
-from covey.model.network_options import MACVLAN
+from covey.model.network_options import LAN_DRIVERS
 from covey.model.objects import Endpoint, Network, Task
 from covey.model.routes import uses_ingress
 from covey.model.specs import ServiceSpec
@@ -111,7 +111,7 @@ def take_address(draft: Draft, addresses: AddressPools, network_id: str) -> tupl
         return f"network {network.spec.name} is being removed", 0, ()
     if not addresses.known(network_id):
         return f"network {network.spec.name}: {network.allocation_error or 'it has no subnet yet'}", 0, ()
-    number = addresses.take(network_id, on_lan=network.spec.driver == MACVLAN)
+    number = addresses.take(network_id, on_lan=network.spec.driver in LAN_DRIVERS)
     if number is None:
         subnets = ", ".join(subnet.ip_range or subnet.cidr for subnet in numbered_subnets(network.subnets))
         remedy = "remove some tasks or services from it, or use a network with a larger subnet"

@@ -14,7 +14,7 @@ from covey.feature_level import needed_by_agents, newest
 from covey.model.conditions import excluding
 from covey.model.constraint import Constraint
 from covey.model.names import listed
-from covey.model.network_options import MACVLAN, encrypted, parent
+from covey.model.network_options import LAN_DRIVERS, encrypted, parent
 from covey.model.platforms import made_for
 from covey.model.specs import Platform
 from covey.model.states import Availability, NodeState
@@ -406,7 +406,7 @@ class IPv6Filter:
 
 
 class ParentInterfaceFilter:
-    """The node has the parent interfaces of the task's macvlan networks."""
+    """The node has the parent interfaces of the task's macvlan and ipvlan networks."""
 
     name = "interface"
 
@@ -415,7 +415,7 @@ class ParentInterfaceFilter:
 
     def prepare(self, group: TaskGroup) -> Hashable:
         """It applies to tasks on such networks."""
-        specs = [each.spec for each in group.networks if each.spec.driver == MACVLAN]
+        specs = [each.spec for each in group.networks if each.spec.driver in LAN_DRIVERS]
         self._needed = {parent(spec.options): spec.name for spec in specs}
         return tuple(self._needed)
 

@@ -109,12 +109,12 @@ def attachments_but_ingress(sandbox: Sandbox) -> list[Attachment]:
 
 def overlay_attachments(sandbox: Sandbox) -> list[Attachment]:
     """The sandbox's attachments to overlay networks, without ingress."""
-    return [each for each in attachments_but_ingress(sandbox) if not is_macvlan(each.network)]
+    return [each for each in attachments_but_ingress(sandbox) if not is_lan(each.network)]
 
 
-def is_macvlan(network: Network) -> bool:
+def is_lan(network: Network) -> bool:
     """Tell whether a network is a LAN of the nodes, and no overlay."""
-    return network.spec.driver == network_options.MACVLAN
+    return network.spec.driver in network_options.LAN_DRIVERS
 
 
 def ingress_attachment(sandbox: Sandbox) -> Attachment | None:
@@ -140,7 +140,7 @@ def supports_ipv6(network: Network, host: NetworkHostInfo) -> bool:
 
     On links with a smaller MTU the kernel switches IPv6 off, and refuses its addresses.
     """
-    size = network_options.mtu(network.spec.options) if is_macvlan(network) else mtu(network, host)
+    size = network_options.mtu(network.spec.options) if is_lan(network) else mtu(network, host)
     return host.ipv6 and (not size or size >= limits.ipv6_mtu_bytes_min)
 
 
@@ -163,7 +163,7 @@ def check_sandbox(sandbox: Sandbox) -> None:
     """Raise `FailedPrecondition` if managers have not allocated all that a sandbox needs."""
     for attachment in sandbox.attachments:
         network = attachment.network
-        if not network.vni and not is_macvlan(network):
+        if not network.vni and not is_lan(network):
             raise FailedPrecondition(
                 f"network {network_name(network)} has no VNI yet; the manager must allocate it "
                 "before a task is assigned"
@@ -187,7 +187,7 @@ def split_valid(sandboxes: Iterable[Sandbox]) -> tuple[dict[str, Sandbox], dict[
 
 def is_encrypted(network: Network) -> bool:
     """Tell whether the network's packets may travel only in tunnels."""
-    return not is_macvlan(network) and network_options.encrypted(network.spec.options)
+    return not is_lan(network) and network_options.encrypted(network.spec.options)
 
 
 def local_vtep(network: Network, host: NetworkHostInfo) -> str:
@@ -249,7 +249,7 @@ def check_mtu(sandbox: Sandbox, host: NetworkHostInfo) -> None:
     """
     for attachment in sandbox.attachments:
         network = attachment.network
-        if is_macvlan(network):
+        if is_lan(network):
             continue
         most, asked = host.mtu - encapsulation_overhead(network), mtu(network, host)
         if asked > most:

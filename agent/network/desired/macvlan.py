@@ -1,7 +1,10 @@
-"""Tasks on a LAN of the nodes: a macvlan device over one of the node's own interfaces. Pure.
+"""Tasks on a LAN of the nodes: a macvlan or ipvlan device over one of the node's own interfaces. Pure.
 
-The task has its own MAC address on the LAN. Its default route leads to the LAN's gateway, unless the network is internal:
-a request from outside the LAN must be answered that way. So such a task has no interface to the gateway bridge.
+The task's default route leads to the LAN's gateway, unless the network is internal: a request from outside the LAN must
+be answered that way. So such a task has no interface to the gateway bridge.
+
+With macvlan it has its own MAC address, with ipvlan (in mode l2) that of the interface. Nothing else differs, so
+"macvlan" stands for both in the agent's names.
 """
 
 from collections.abc import Iterator, Mapping
@@ -13,7 +16,7 @@ from covey.model.addressing import mac
 from ..networks import Attachment, Sandbox
 from ..state import Link, LinkKind, Macvlan, Route
 from .addressing import network_name, subnet
-from .facts import NetworkHostInfo, is_macvlan, usable_addresses
+from .facts import NetworkHostInfo, is_lan, usable_addresses
 from .return_path import DEFAULT_ROUTE
 
 
@@ -26,13 +29,14 @@ def link(attachment: Attachment, name: str) -> Link:
     """The task's interface. Without the option `mtu` it has the MTU of the parent interface."""
     options = attachment.network.spec.options
     device = Macvlan(parent_interface(attachment), network_options.mode(options))
-    own = mac(attachment.endpoint.number)
-    return Link(name, LinkKind.MACVLAN, network_options.mtu(options), own, macvlan=device)
+    kind = LinkKind(attachment.network.spec.driver)
+    own = mac(attachment.endpoint.number) if kind is LinkKind.MACVLAN else ""
+    return Link(name, kind, network_options.mtu(options), own, macvlan=device)
 
 
 def macvlan_attachments(sandbox: Sandbox) -> list[Attachment]:
     """The sandbox's attachments to macvlan networks."""
-    return [each for each in sandbox.attachments if is_macvlan(each.network)]
+    return [each for each in sandbox.attachments if is_lan(each.network)]
 
 
 def parent_interfaces(sandboxes: Mapping[str, Sandbox]) -> dict[str, str]:

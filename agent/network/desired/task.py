@@ -32,7 +32,7 @@ from .facts import (
     NetworkHostInfo,
     attachments_but_ingress,
     ingress_attachment,
-    is_macvlan,
+    is_lan,
     mtu,
     overlay_attachments,
     usable_addresses,
@@ -82,7 +82,7 @@ def _without_virtual_ips(facts: NetworkFacts, sandbox: Sandbox) -> Netns:
     addresses = []
     for attachment, interface in interfaces(sandbox):
         network = facts.latest(attachment.network)
-        if is_macvlan(network) and macvlan.parent_interface(attachment) not in facts.host.interfaces:
+        if is_lan(network) and macvlan.parent_interface(attachment) not in facts.host.interfaces:
             continue  # the interface went while the task was running; its other networks go on
         links.append(_link(facts, task, attachment, interface))
         for _, own in usable_addresses(attachment, facts.host):
@@ -118,7 +118,7 @@ def _without_virtual_ips(facts: NetworkFacts, sandbox: Sandbox) -> Netns:
 def _link(facts: NetworkFacts, task: str, attachment: Attachment, interface: str) -> Link:
     """The task's end of its interface to a network."""
     network = facts.latest(attachment.network)
-    if is_macvlan(network):
+    if is_lan(network):
         return macvlan.link(attachment, interface)
     port = names.ingress_port(task) if network.spec.ingress else names.overlay_port(task, network.id)
     outside = NODE if network.spec.ingress else names.overlay_netns(network.id)

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from covey.model.address import is_loopback
-from covey.model.network_options import MODES
+from covey.model.network_options import IPVLAN_FLAGS, LAN_DRIVERS, MODES
 
 from ..firewall import Family
 from ..packet_filter import Interface
@@ -29,6 +29,7 @@ from .netlink import NetlinkChannel, NetlinkMessage, address_text, attributes, s
 
 _KINDS = {kind.value: kind for kind in LinkKind}
 _MODES = {number: mode for mode, number in MODES.items()}
+_IPVLAN_FLAGS = {number: flag for flag, number in IPVLAN_FLAGS.items()}
 _IFF_LOOPBACK = 8
 _FAMILIES = (socket.AF_INET, socket.AF_INET6)
 _ETHERNET_MTU = 1500
@@ -91,7 +92,7 @@ def links(channel: NetlinkChannel, outside: Mapping[int, str] = _NO_NAMES) -> di
             master=master,
             port=_port(info) if master else None,
             vxlan=_vxlan(info) if kind is LinkKind.VXLAN else None,
-            macvlan=_macvlan(found, info, outside) if kind is LinkKind.MACVLAN else None,
+            macvlan=_macvlan(kind, found, info, outside) if kind in LAN_DRIVERS else None,
         )
         result[link.name] = IndexedLink(link, index)
     return result
@@ -288,9 +289,17 @@ def _vxlan(info: Mapping[int, bytes]) -> Vxlan:
     return Vxlan(_u32(data.get(rt.IFLA_VXLAN_ID, b"")), address_text(local), port)
 
 
-def _macvlan(found: Mapping[int, bytes], info: Mapping[int, bytes], outside: Mapping[int, str]) -> Macvlan:
+def _macvlan(
+    kind: LinkKind, found: Mapping[int, bytes], info: Mapping[int, bytes], outside: Mapping[int, str]
+) -> Macvlan:
     data = attributes(info.get(rt.IFLA_INFO_DATA, b""))
     parent = outside.get(_u32(found.get(rt.IFLA_LINK, b"")), "")
+    if kind is LinkKind.IPVLAN:
+        mode, flags = (
+            int.from_bytes(data.get(each, b""), sys.byteorder)
+            for each in (rt.IFLA_IPVLAN_MODE, rt.IFLA_IPVLAN_FLAGS)
+        )
+        return Macvlan(parent, _IPVLAN_FLAGS.get(flags, "other") if mode == rt.IPVLAN_MODE_L2 else "other")
     return Macvlan(parent, _MODES.get(_u32(data.get(rt.IFLA_MACVLAN_MODE, b"")), "other"))
 
 

@@ -101,6 +101,11 @@ def u8(kind: int, value: int) -> bytes:
     return attribute(kind, bytes((value,)))
 
 
+def u16(kind: int, value: int) -> bytes:
+    """An attribute that holds 16 bits in native byte order."""
+    return attribute(kind, struct.pack("=H", value))
+
+
 def u32(kind: int, value: int) -> bytes:
     """An attribute that holds 32 bits in native byte order, as rtnetlink has them."""
     return attribute(kind, _U32.pack(value))

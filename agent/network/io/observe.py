@@ -22,7 +22,7 @@ _FILTERED = {
 _WITH_SOCKETS = NftTable(
     "covey_trial", (Chain("input", ((HasSocket(), Accept()),), BaseChain("filter", Hook.INPUT, RAW)),)
 )
-_VIRTUAL_KINDS = (LinkKind.BRIDGE, LinkKind.VETH, LinkKind.VXLAN, LinkKind.MACVLAN)
+_VIRTUAL_KINDS = (LinkKind.BRIDGE, LinkKind.VETH, LinkKind.VXLAN, LinkKind.MACVLAN, LinkKind.IPVLAN)
 
 
 @dataclass(frozen=True, slots=True)

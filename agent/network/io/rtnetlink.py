@@ -11,7 +11,7 @@ import socket
 import struct
 from ipaddress import IPv4Network, ip_address, ip_interface, ip_network
 
-from covey.model.network_options import MODES
+from covey.model.network_options import IPVLAN_FLAGS, MODES
 
 from ..firewall import family_of
 from ..state import MAIN_TABLE, Address, BridgePort, Link, LinkKind, Route, RoutingRule
@@ -28,6 +28,7 @@ from .netlink import (
     packed_address,
     text,
     u8,
+    u16,
     u16_big,
     u32,
 )
@@ -63,6 +64,9 @@ IFLA_INFO_SLAVE_DATA = 5
 
 IFLA_BR_MCAST_SNOOPING = 23
 IFLA_MACVLAN_MODE = 1
+IFLA_IPVLAN_MODE = 1
+IFLA_IPVLAN_FLAGS = 2
+IPVLAN_MODE_L2 = 0
 IFLA_VXLAN_ID = 1
 IFLA_VXLAN_LOCAL = 4
 IFLA_VXLAN_LOCAL6 = 17
@@ -152,11 +156,15 @@ def vxlan(link: Link, namespace_fd: int | None, *, learned_max: int = 0) -> Netl
 
 
 def macvlan(link: Link, parent: int, namespace_fd: int) -> NetlinkMessage:
-    """Create a macvlan device over the channel's own interface `parent`, in the namespace `namespace_fd`."""
+    """Create a macvlan or ipvlan device over the channel's own interface `parent`, in the namespace `namespace_fd`."""
     assert link.macvlan is not None
-    data = nested(IFLA_INFO_DATA, u32(IFLA_MACVLAN_MODE, MODES[link.macvlan.mode]))
+    if link.kind is LinkKind.IPVLAN:
+        flags = IPVLAN_FLAGS[link.macvlan.mode]
+        data = nested(IFLA_INFO_DATA, u16(IFLA_IPVLAN_MODE, IPVLAN_MODE_L2), u16(IFLA_IPVLAN_FLAGS, flags))
+    else:
+        data = nested(IFLA_INFO_DATA, u32(IFLA_MACVLAN_MODE, MODES[link.macvlan.mode]))
     where = u32(IFLA_LINK, parent) + u32(IFLA_NET_NS_FD, namespace_fd)
-    return _new_link(link, nested(IFLA_LINKINFO, text(IFLA_INFO_KIND, "macvlan"), data) + where, up=False)
+    return _new_link(link, nested(IFLA_LINKINFO, text(IFLA_INFO_KIND, link.kind), data) + where, up=False)
 
 
 def veth(link: Link, other: Link, other_fd: int, master: int) -> NetlinkMessage:

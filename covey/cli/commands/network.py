@@ -60,7 +60,7 @@ def _ipam_driver(_ctx: click.Context, _parameter: click.Parameter, value: str) -
 )
 @click.argument("name")
 @click.option(
-    "-d", "--driver", default="overlay", show_default=True, help="Network driver: overlay or macvlan."
+    "-d", "--driver", default="overlay", show_default=True, help="Network driver: overlay, macvlan or ipvlan."
 )
 @click.option(
     "--subnet",
@@ -99,7 +99,7 @@ def _ipam_driver(_ctx: click.Context, _parameter: click.Parameter, value: str) -
     type=PAIR,
     multiple=True,
     metavar="KEY=VALUE",
-    help="Set a driver option: mtu=1400 or vni=70000 for overlay, parent=eth1 or mode=private for macvlan.",
+    help="Set a driver option: mtu=1400 or vni=70000 for overlay, parent=eth1 for macvlan and ipvlan.",
 )
 @click.option(
     "--attachable",

@@ -10,7 +10,7 @@ from covey.errors import AlreadyExists, FailedPrecondition, NotFound, Refused
 from covey.ids import new_id
 from covey.model import predefined
 from covey.model.names import listed, node_name
-from covey.model.network_options import MACVLAN
+from covey.model.network_options import IPVLAN, LAN_DRIVERS, mode, parent
 from covey.model.objects import Cluster, Endpoint, Network, Node
 from covey.model.specs import NetworkSpec
 from covey.validation.macvlan import assigns_address
@@ -37,6 +37,7 @@ def create_network(draft: Draft, spec: NetworkSpec, rng: Random) -> Network:
         draft.put(network)
         return network
     _check_subnets_free(others, spec)
+    _check_ipvlan_flag(others, spec)
     _check_no_node_within(draft, spec)
     in_use = InUse(others, draft.all(Node))
     reason = allocate_network(network, in_use, _cluster(draft)).allocation_error
@@ -94,21 +95,31 @@ def _check_subnets_free(others: Sequence[Network], spec: NetworkSpec) -> None:
                 )
 
 
+def _check_ipvlan_flag(others: Sequence[Network], spec: NetworkSpec) -> None:
+    """Refuse another flag than that of the ipvlan networks with the same parent: the kernel has one for all of them."""
+    for other in (each.spec for each in others if each.spec.driver == spec.driver == IPVLAN):
+        if parent(other.options) == parent(spec.options) and mode(other.options) != mode(spec.options):
+            raise FailedPrecondition(
+                f"opt ipvlan_flag: network {other.name} has {mode(other.options)} on {parent(other.options)}, and an "
+                "interface has one flag for all networks; use the same, or another parent"
+            )
+
+
 def _check_no_node_within(view: View, spec: NetworkSpec) -> None:
     """Refuse a subnet that contains addresses of nodes: tasks on it could not reach those nodes.
 
-    On a macvlan network they can, but no task may be given the address of a node.
+    On a macvlan or ipvlan network they can, but no task may be given the address of a node.
     """
-    is_macvlan = spec.driver == MACVLAN
+    is_lan = spec.driver in LAN_DRIVERS
     for config in spec.ipam:
         if not config.subnet:
             continue
         subnet = ip_network(config.subnet)
         for node in view.all(Node):
             for host in node_addresses((node,)):
-                if assigns_address(config, host) if is_macvlan else host.overlaps(subnet):
+                if assigns_address(config, host) if is_lan else host.overlaps(subnet):
                     remedy = "use another subnet, or leave it out"
-                    if is_macvlan:
+                    if is_lan:
                         remedy = "exclude it with ip-range or aux-address, so that no task gets it"
                     raise FailedPrecondition(
                         f"subnet: {config.subnet} contains the address {host.network_address} of node {node_name(node)}; "

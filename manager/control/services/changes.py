@@ -309,8 +309,8 @@ def _with_networks(draft: Draft, spec: ServiceSpec) -> ServiceSpec:
     for attachment in spec.task.networks:
         network = find_network(draft, attachment.target, in_spec=True)
         _check_joinable(network)
-        if network.spec.driver == network_options.MACVLAN:
-            check_macvlan_ports(spec, network.spec.name)
+        if network.spec.driver in network_options.LAN_DRIVERS:
+            check_macvlan_ports(spec, network.spec)
         if network.id not in predefined.NAMES:
             draft.require(network)  # so that it cannot be removed at the same time
         attachments.append(NetworkAttachmentSpec(target=network.id, aliases=attachment.aliases))

@@ -1,5 +1,6 @@
 """Tasks with their own interfaces on the hosts' LAN (macvlan), on the real kernel."""
 
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -13,6 +14,7 @@ from tests.support.network_bed import NET, OUTSIDE, Bed, Host, run_in
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
+_IPVLAN = "ip link add a type veth peer name b && ip link add c link a type ipvlan"
 LAN = Network(
     id="l" * 25,
     spec=NetworkSpec(name="lan", driver="macvlan", options={"parent": "eth0"}),
@@ -45,6 +47,22 @@ def test_tasks_are_on_the_lan_and_use_its_gateway(bed: Bed) -> None:
     assert ("0.0.0.0/0", OUTSIDE, "eth1") in routes(b)
     assert links(a)["eth0"].get("address") == "02:42:c0:00:02:65"
     assert one.ask("remarks") == ""  # that the host is on this LAN is as it should be
+
+
+def test_with_ipvlan_a_task_has_the_mac_address_of_its_node_or_the_kernel_is_named(bed: Bed) -> None:
+    host, lan = bed.hosts[0], replace(LAN, spec=replace(LAN.spec, driver="ipvlan"))
+    if subprocess.run(["unshare", "-n", "sh", "-c", _IPVLAN], capture_output=True, check=False).returncode:
+        with pytest.raises(AssertionError, match="this node's kernel has no ipvlan; load its module"):
+            join(bed, host, "t1", "192.0.2.101", lan)
+        host.sandboxes.pop("t1")
+        ping(join(bed, host, "t2", "192.0.2.102"), OUTSIDE)
+        return
+    path = join(bed, host, "t1", "192.0.2.101", lan)
+    join(bed, bed.hosts[1], "t2", "192.0.2.102", lan)
+    ping(path, "192.0.2.102")
+    ping(bed.outside, "192.0.2.101")
+    assert links(path)["eth0"].get("address") == links(host.path)["eth0"].get("address")
+    assert host.ask("audit") == ""
 
 
 def test_a_restart_changes_nothing_and_an_audit_finds_differences(bed: Bed) -> None:

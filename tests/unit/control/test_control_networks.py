@@ -7,6 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument
+from covey.feature_level import needed_by_agents, needed_by_managers
 from covey.model.objects import (
     ClusterVersion,
     Endpoint,
@@ -53,6 +54,10 @@ def v6(subnet: str, *, alone: bool = False, **config: Any) -> NetworkSpec:
     return NetworkSpec(name="n", ipv4=not alone, ipv6=True, ipam=(ipam,))
 
 
+def ipvlan(name: str = "n", **options: str) -> NetworkSpec:
+    return NetworkSpec(name=name, driver="ipvlan", options={"parent": "eth1", **options})
+
+
 def macvlan(**spec: Any) -> NetworkSpec:
     return NetworkSpec(**{"name": "n", "driver": "macvlan", "options": {"parent": "eth1"}, **spec})
 
@@ -60,7 +65,15 @@ def macvlan(**spec: Any) -> NetworkSpec:
 UNSOUND_NETWORKS = {
     "driver: 'host' is a network that every node already has": NetworkSpec("a", driver="host"),
     "driver: 'bridge' is for networks of one host; use overlay": NetworkSpec(name="n", driver="bridge"),
-    "driver: 'ipvlan' is not supported; use overlay or macvlan": NetworkSpec(name="n", driver="ipvlan"),
+    "driver: 'weave' is not supported; use one of overlay, macvlan, ipvlan": NetworkSpec(
+        name="n", driver="weave"
+    ),
+    "opt ipvlan_mode: 'l3' needs a route to each task's node in the LAN; use l2": ipvlan(ipvlan_mode="l3"),
+    "opt ipvlan_flag: 'l2' is not an ipvlan flag; use one of bridge, private, vepa": ipvlan(ipvlan_flag="l2"),
+    "opt: 'macvlan_mode' is not an option of ipvlan networks": ipvlan(macvlan_mode="vepa"),
+    "opt: 'ipvlan_mode' is not an option of macvlan networks": macvlan(
+        options={"parent": "e", "ipvlan_mode": "l2"}
+    ),
     "opt parent: '' is not set; give the nodes' interface for this network, such as parent=eth1": NetworkSpec(
         name="n", driver="macvlan"
     ),
@@ -388,9 +401,23 @@ def test_a_macvlan_network_can_share_the_nodes_subnet_but_not_their_addresses() 
         created(stored(node), macvlan(ipam=(replace(LAN, ip_range=""),)))
 
 
-def test_services_on_a_macvlan_network_have_no_virtual_ip() -> None:
+def test_ipvlan_networks_on_one_interface_have_one_flag() -> None:
+    first = Network(id="first", spec=ipvlan("first", ipvlan_flag="private"))
+    created(stored(first), ipvlan(ipvlan_flag="private"))
+    created(stored(first), ipvlan(parent="eth2"))
+    with pytest.raises(FailedPrecondition, match="network first has private on eth1"):
+        created(stored(first), ipvlan())
+
+
+def test_ipvlan_needs_upgraded_managers_and_nodes() -> None:
+    assert needed_by_managers(ipvlan()) == needed_by_agents(ipvlan()) == (3, "driver ipvlan")
+    assert needed_by_managers(macvlan()).level == 1
+
+
+@pytest.mark.parametrize("driver", ["macvlan", "ipvlan"])
+def test_services_on_a_lan_have_no_virtual_ip(driver: str) -> None:
     cluster = PlannerCluster()
-    cluster.network("lan", LAN.subnet, ip_range=LAN.ip_range, driver="macvlan", options={"parent": "eth1"})
+    cluster.network("lan", LAN.subnet, ip_range=LAN.ip_range, driver=driver, options={"parent": "eth1"})
     cluster.network("back")
     cluster.node("n1")
     service_id = cluster.create(joining("net-lan", "net-back"))
