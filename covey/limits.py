@@ -443,6 +443,13 @@ ssh_login_timeout_s = 120.0  # ssh may ask for a password
 text_file_bytes_max = 1024 * 1024  # of env files and coveyd.toml
 credential_helper_timeout_s = 60.0  # some ask for a passphrase
 
+# --- the dashboard -----------------------------------------------------------------------------------
+dashboard_status_interval_s = (
+    2.0  # how often the manager is asked for the quorum, and whether it still answers
+)
+dashboard_rest_s = 0.2  # an open page is made again at most this often
+dashboard_page_rows = 100  # of a list; the others are on further pages
+
 # --- stack files -------------------------------------------------------------------------------------
 stack_file_bytes_max = 16 * 1024 * 1024  # 10,000 services have about 5 MB
 stack_files_max = 200  # that one stack reads: with `-c`, `include` and `extends`

@@ -41,6 +41,7 @@ dev=(
     etcd-server=etcd                             # started by the tests that store the cluster state in etcd
     prometheus=promtool                          # tests the alerts of deploy/monitoring
     iptables=iptables-legacy mount=mount         # for the tests with a host's firewall, and with a full disk
+    chromium=chromium                            # the browser for the tests of the dashboard
     strace=strace                                # records disk writes for the power-loss test
     "postgresql=/usr/lib/postgresql/*/bin/initdb"  # contents of the image for the tests with a database
 )

@@ -7,6 +7,7 @@ It is a process of its own, because such clients ask many times a second and mus
 * `follower`: receives the feed, and makes sure that answers are as fresh as those of `covey`.
 * `docker_api`: Docker's requests, filters and errors. The translation of objects into Docker's JSON is
   `covey.docker_json`, so that other programs can use it, too.
+* `dashboard`: `covey dashboard`, which shares the read model but runs on the caller's machine, not under coveyd.
 * `callers`: who calls, for the history of services.
 * `metrics`: the node's page for Prometheus.
 * `http_server`, `tls_transport`: what both servers add to aiohttp, for clients that half-close.

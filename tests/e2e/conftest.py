@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import Generator, Iterator
+from typing import TYPE_CHECKING
 
 import pytest
 
@@ -9,7 +10,11 @@ from devcluster import cluster
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths
 from tests.support import traces
+from tests.support.dashboard import Dashboard, open_browser, run_dashboard
 from tests.support.dev_cluster import DevCluster
+
+if TYPE_CHECKING:
+    from playwright.sync_api import Page
 
 
 @pytest.fixture(scope="session")
@@ -34,6 +39,20 @@ def dev(session_cluster: DevCluster) -> Iterator[DevCluster]:
     """One manager and two workers, all ready and without services."""
     yield session_cluster
     session_cluster.reset()
+
+
+@pytest.fixture
+def dashboard(dev: DevCluster) -> Iterator[Dashboard]:
+    """`covey dashboard` on the manager of `dev`."""
+    with run_dashboard(dev.paths.socket("m1")) as running:
+        yield running
+
+
+@pytest.fixture
+def page(dashboard: Dashboard) -> Iterator["Page"]:
+    """A tab of Chromium, in which `page.goto("nodes")` opens that page of `dashboard`."""
+    with open_browser(dashboard.url) as tab:
+        yield tab
 
 
 @pytest.hookimpl(wrapper=True)

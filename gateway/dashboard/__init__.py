@@ -1,0 +1,17 @@
+"""The dashboard: the cluster as web pages, for the person who runs `covey dashboard`.
+
+It is no part of coveyd. It listens on the caller's loopback, and calls a manager with the caller's rights.
+
+* `command`: the command line. `covey --help` imports it, so it imports the rest only when it runs.
+* `live_cluster`: the connection to a manager, and the read model that its change feed keeps up to date.
+* `access`: the checks of token, `Host` and `Origin`, and the content policy.
+* `server`: answers requests, and sends an open page again whenever it has changed.
+* `page`: what a page gets and returns. `rendering` fills `templates/` with it. `static/` has the style sheet and scripts.
+* `pages`: one module for each kind of page, and the list of their paths.
+
+Rules:
+
+* It decides nothing: reasons, plans and differences come from the managers and `covey.wording`, as for `covey`.
+* Templates escape everything; nothing is marked as safe. There are no inline scripts or styles.
+* A page has a bounded size, however large the cluster is.
+"""

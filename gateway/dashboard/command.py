@@ -1,0 +1,30 @@
+"""The command `covey dashboard`."""
+
+import click
+
+from covey.client.host import Host
+
+
+@click.command(
+    epilog="\b\nExamples:\n  covey dashboard\n  covey -H ssh://root@m1 dashboard --read-only --port 8900"
+)
+@click.option(
+    "-p",
+    "--port",
+    type=click.IntRange(0, 65535),
+    default=0,
+    help="Port on 127.0.0.1 to listen on. [default: a free one]",
+)
+@click.option("--read-only", is_flag=True, help="Offer no actions, and refuse them.")
+@click.pass_obj
+def dashboard(host: Host, port: int, read_only: bool) -> None:
+    """Show the cluster in a browser, until the command is interrupted.
+
+    It listens on this machine's loopback only, and prints its URL. Whoever has the URL and can reach that port has your
+    rights in the dashboard; each run has a new one.
+    """
+    import asyncio  # here, because `covey --help` imports this module
+
+    from .server import serve
+
+    asyncio.run(serve(host, port, read_only=read_only, announce=click.echo))

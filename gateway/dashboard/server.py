@@ -1,0 +1,233 @@
+"""Serves the pages, and keeps open ones up to date.
+
+A script asks for the address of its page again, as server-sent events. It gets the whole page whenever that has changed,
+and applies the difference. So a page needs no code of its own to be live.
+"""
+
+# shell: serves browsers
+
+import asyncio
+import inspect
+import json
+import os
+import secrets
+import signal
+import time
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import aclosing
+from functools import partial
+from pathlib import Path
+
+from aiohttp import web
+
+from covey.client import certificate_files
+from covey.client.host import Host
+from covey.errors import CoveyError, InvalidArgument, NotFound, PermissionDenied, Refused, Unavailable
+from covey.identity.remote_certificates import read_operator
+from covey.model.states import ClientRole
+
+from . import access
+from .live_cluster import LiveCluster
+from .page import Html, PageRoute, SeeOther, StreamRoute, Visit
+from .pages.routes import ROUTES
+from .rendering import render
+
+_ADDRESS = "127.0.0.1"
+_EVENTS = "text/event-stream"
+_FORM_BYTES_MAX = 64 * 1024
+_SHUTDOWN_S = 0.1  # streams of events never end by themselves
+_ERRORS: Mapping[type[CoveyError], tuple[int, str]] = {
+    NotFound: (404, "Not found"),
+    PermissionDenied: (403, "Not allowed"),
+    InvalidArgument: (400, "Not valid"),
+    Refused: (409, "Refused"),
+    Unavailable: (503, "No answer"),
+    CoveyError: (500, "Failed"),
+}
+
+_Send = Callable[[str, object], Awaitable[None]]
+
+
+async def serve(host: Host, port: int, *, read_only: bool, announce: Callable[[str], None]) -> None:
+    """Serve until SIGTERM, or until cancelled. The URL is announced once the cluster's state has come."""
+    cluster = LiveCluster(host)
+    site = _Site(cluster, secrets.token_urlsafe(24), read_only or _is_viewer(host))
+    runner = web.AppRunner(
+        site.application(), access_log=None, handler_cancellation=True, shutdown_timeout=_SHUTDOWN_S
+    )
+    await runner.setup()
+
+    async def listen() -> None:
+        await cluster.loaded.wait()
+        try:
+            await web.TCPSite(runner, _ADDRESS, port).start()
+        except OSError as error:
+            why = os.strerror(error.errno) if error.errno else error
+            raise Refused(
+                f"cannot listen on {_ADDRESS}, port {port}: {why}; choose another --port, or leave it out"
+            ) from error
+        stopped = asyncio.Event()
+        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stopped.set)
+        announce(f"http://{_ADDRESS}:{runner.addresses[0][1]}/{site.token}/")
+        await stopped.wait()
+
+    tasks = [asyncio.create_task(cluster.run()), asyncio.create_task(listen())]
+    try:
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        done.pop().result()
+    finally:
+        await runner.cleanup()
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)
+
+
+def _is_viewer(host: Host) -> bool:
+    """Tell whether the manager would refuse all actions. It checks that itself; this only hides the buttons."""
+    if host.remote is None or not host.remote.is_tcp:
+        return False
+    certificate = read_operator(certificate_files.load().certificate_pem)
+    return certificate is not None and certificate.role is ClientRole.VIEWER
+
+
+class _Site:
+    def __init__(self, cluster: LiveCluster, token: str, read_only: bool) -> None:
+        self._cluster = cluster
+        self._read_only = read_only
+        self.token = token
+        self._root = f"/{token}/"
+
+    def application(self) -> web.Application:
+        async def guard(
+            request: web.Request, handler: Callable[[web.Request], Awaitable[web.StreamResponse]]
+        ) -> web.StreamResponse:
+            host, origin = request.headers.get("Host", ""), request.headers.get("Origin")
+            if refusal := access.refusal(self.token, request.method, request.path, host, origin):
+                return web.Response(status=403, text=f"Refused: {refusal}\n")
+            return await handler(request)
+
+        async def add_headers(request: web.Request, response: web.StreamResponse) -> None:
+            response.headers.update(access.HEADERS)
+            response.headers["Cache-Control"] = (
+                "no-cache" if isinstance(response, web.FileResponse) else "no-store"
+            )
+
+        app = web.Application(middlewares=[web.middleware(guard)], client_max_size=_FORM_BYTES_MAX)
+        app.on_response_prepare.append(add_headers)
+        app.router.add_static(f"{self._root}static", Path(__file__).parent / "static")
+        for route in ROUTES:
+            if isinstance(route, StreamRoute):
+                app.router.add_route("GET", self._root + route.path, partial(self._stream, route))
+            else:
+                app.router.add_route(route.method, self._root + route.path, partial(self._page, route))
+        without_slash = PageRoute("", lambda visit: SeeOther(""))
+        app.router.add_route("GET", self._root.rstrip("/"), partial(self._page, without_slash))
+        app.router.add_route("GET", self._root + "{rest:.*}", partial(self._page, PageRoute("", _no_page)))
+        return app
+
+    def _visit(self, request: web.Request, form: Mapping[str, str]) -> Visit:
+        cluster = self._cluster
+        return Visit(
+            *(cluster.tables, cluster.status, cluster.client, time.time_ns(), self._read_only),
+            path=[part for part in request.url.parts[2:] if part],
+            match=request.match_info,
+            query=request.query,
+            form=form,
+        )
+
+    async def _page(self, route: PageRoute, request: web.Request) -> web.StreamResponse:
+        if request.method == "GET" and request.headers.get("Accept") == _EVENTS:
+            return await _send_events(request, partial(self._keep_live, route, request))
+        form = {name: value for name, value in (await request.post()).items() if isinstance(value, str)}
+        status, answer = await self._answer(route, self._visit(request, form))
+        if isinstance(answer, SeeOther):
+            return web.Response(status=303, headers={"Location": self._root + answer.to.removeprefix("./")})
+        return web.Response(status=status, text=answer, content_type="text/html")
+
+    async def _answer(self, route: PageRoute, visit: Visit) -> tuple[int, str | SeeOther]:
+        """Return the HTTP status and the page."""
+        status = 200
+        try:
+            if visit.read_only and (route.acts or route.method != "GET"):
+                raise PermissionDenied(
+                    "this dashboard only reads: it runs with --read-only, or with the certificate of a viewer"
+                )
+            made = route.handler(visit)
+            page = await made if inspect.isawaitable(made) else made
+        except CoveyError as error:
+            status, title = next(found for kind, found in _ERRORS.items() if isinstance(error, kind))
+            page = Html("error.html", title=title, message=str(error))
+        if isinstance(page, SeeOther):
+            return status, page
+        frame = {"visit": visit, "root": self._root, "live": route.method == "GET", **self._connection()}
+        return status, render(page.template, **frame, **page.values)
+
+    def _connection(self) -> dict[str, object]:
+        cluster = self._cluster
+        return {
+            "lost": cluster.lost,
+            "lost_for_s": (time.time_ns() - cluster.heard_ns) / 1e9,
+            "has_quorum": cluster.status.has_quorum,
+        }
+
+    async def _keep_live(self, route: PageRoute, request: web.Request, send: _Send) -> None:
+        """A page may wait for a manager for seconds, so the state of the connection is sent apart from it."""
+
+        async def connection() -> str:
+            return render("connection.html", **self._connection())
+
+        async def page() -> str:
+            status, answer = await self._answer(route, self._visit(request, {}))
+            return "" if status == 503 or isinstance(answer, SeeOther) else answer  # the last one stays
+
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._send_changes(send, "connection", connection, 0.1))
+            if route.rest_s is not None:
+                group.create_task(self._send_changes(send, "page", page, route.rest_s))
+
+    async def _send_changes(
+        self, send: _Send, name: str, make: Callable[[], Awaitable[str]], rest_s: float
+    ) -> None:
+        """Send a text whenever it has changed. One that takes long to make gets half of the time at most."""
+        sent = ""
+        while True:
+            changed, began_s = self._cluster.changed, time.monotonic()
+            text = await make()
+            took_s = time.monotonic() - began_s
+            if text and text != sent:
+                await send(name, sent := text)
+            await asyncio.sleep(max(rest_s, took_s))
+            await changed.wait()
+
+    async def _stream(self, route: StreamRoute, request: web.Request) -> web.StreamResponse:
+        async def produce(send: _Send) -> None:
+            try:
+                async with aclosing(route.handler(self._visit(request, {}))) as events:
+                    async for name, data in events:
+                        await send(name, data)
+            except CoveyError as error:
+                await send("end", str(error))
+            else:
+                await send("end", "")
+
+        return await _send_events(request, produce)
+
+
+def _no_page(visit: Visit) -> Html:
+    raise NotFound(f"there is no page /{'/'.join(visit.path)}")
+
+
+async def _send_events(
+    request: web.Request, produce: Callable[[_Send], Awaitable[None]]
+) -> web.StreamResponse:
+    response = web.StreamResponse(headers={"Content-Type": _EVENTS})
+
+    async def send(name: str, data: object) -> None:
+        await response.write(f"event: {name}\ndata: {json.dumps(data)}\n\n".encode())
+
+    try:
+        await response.prepare(request)
+        await produce(send)
+    except* ConnectionError:
+        pass  # the browser has left the page
+    return response
