@@ -33,7 +33,7 @@ from covey.model.objects import (
     Task,
     VolumeLocation,
 )
-from covey.model.specs import ClusterSpec
+from covey.model.specs import ClusterSpec, EndpointSpec
 from covey.option import DeclaredField, Option, fields_of
 
 S = TypeVar("S", bound=Struct)
@@ -72,6 +72,7 @@ DOCKER_SETTINGS = _feature(ClusterSpec, "docker", "settings of the cluster that 
 DOCKER_WORDING = _feature(Revision, "docker_wording", "how Docker's clients wrote a spec")
 ONE_OFFS = _feature(Service, "unstarted", "one-off tasks")
 REBALANCING = _feature(Cluster, "rebalance", "rebalancing")
+ROUTES = _feature(EndpointSpec, "routes", "routes")
 COMPOSE = Feature(3, "covey compose")
 VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volumes")
 CLUSTER_IMAGES = Feature(KINDS_SINCE[ClusterImage], "images that the cluster keeps")

@@ -7,6 +7,9 @@ Where Docker Swarm has the same constant, its value is the default here unless a
 # --- names and sizes ---------------------------------------------------------------------------------
 name_length_chars_max = 63  # length of a DNS label: service and network names become DNS names
 alias_length_chars_max = 253  # of a DNS name
+routes_max = 1_000  # in a cluster: a proxy has a fixed number of backends
+route_path_chars_max = 256  # of the path prefix of a route
+route_trusted_proxies_max = 256  # subnets of load balancers whose forwarded headers count
 label_count_max = 256
 label_length_bytes_max = 4096
 spec_bytes_max = 512 * 1024

@@ -38,6 +38,9 @@ _COMMANDS = {
     "node": LazyCommand("node", "Manage the nodes of the cluster."),
     "service": LazyCommand("service", "Manage services."),
     "network": LazyCommand("network", "Manage networks."),
+    "route": LazyCommand(
+        "route", "Show routes, and manage their certificates. Services get routes by --route."
+    ),
     "secret": LazyCommand("secrets_and_configs", "Manage secrets, which services see as files."),
     "config": LazyCommand("secrets_and_configs", "Manage configs, which services see as files."),
     "volume": LazyCommand("volume", "Manage volumes."),

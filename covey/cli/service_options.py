@@ -33,6 +33,7 @@ from covey.parse import (
     pairs,
     placement,
     ports,
+    routes,
     security,
 )
 from covey.parse.labelled_options import AUTOSCALE, CANARY, DATA_WAIT, LINGER, PLACE, SCHEDULE
@@ -294,6 +295,15 @@ REPEATED_OPTIONS = (
         "Publish a port, such as 8080:80 or 53:53/udp.",
         "[PUBLISHED:]TARGET[/PROTOCOL]",
         "Remove published ports: 80 for all that lead to this port in the container, or 8080:80 for one.",
+    ),
+    RepeatedOption(
+        "--route",
+        ParsedType("host[/path][=port]", routes.route),
+        ParsedType("route", routes.route_to_remove),
+        "Serve a host name by HTTPS on every node, from a port of the container (80): shop.example.com=8080, or "
+        "shop.example.com/api for a path prefix. With http:// in front, by plain HTTP only.",
+        "HOST[/PATH]",
+        "Remove a route.",
     ),
     RepeatedOption(
         "--mount",

@@ -10,10 +10,11 @@ from covey.model import network_options
 from covey.model.expansion import check_container
 from covey.model.log_limits import log_limits
 from covey.model.names import is_alias, name_fault
+from covey.model.routes import route_key
 from covey.model.specs import LogConfig, NetworkSpec, PortConfig, ServiceSpec
 from covey.model.states import Protocol, PublishMode
 from covey.model.volumes import options_fault
-from covey.parse.labelled_options import LabelledOption
+from covey.parse.labelled_options import ROUTE, LabelledOption
 
 from .problems import Path, Problems
 from .stack import DEFAULT_NETWORK, ComposeLogging, ComposeService, Stack
@@ -185,6 +186,16 @@ def check_services(services: Mapping[str, ServiceSpec], problems: Problems) -> N
         with problems.collect(problems.place_of(("services", key)), ("services", key)):
             check_container(service)
     _check_ports(services, problems)
+    _check_routes(services, problems)
+
+
+def _check_routes(services: Mapping[str, ServiceSpec], problems: Problems) -> None:
+    taken = dict[str, str]()
+    for key, service in services.items():
+        for route in map(route_key, service.endpoint.routes):
+            if (other := taken.setdefault(route, key)) != key:
+                path = ("services", key, ROUTE.key)
+                _error(problems, path, f"{other} has the route {route} as well; use another host or path")
 
 
 def _check_ports(services: Mapping[str, ServiceSpec], problems: Problems) -> None:

@@ -39,6 +39,7 @@ _SERVICE_KEYS = {
     "reserve-": "deploy.resources.reservations",
     "restart-": "deploy.restart_policy",
     "rollback-": "deploy.rollback_config",
+    "route": "x-route",
     "secret": "secrets",
     "security-opt": "security_opt",
     "shm-size": "shm_size",

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from covey.errors import InvalidArgument
 from covey.model import predefined
 from covey.parse import addresses, container
-from covey.parse.labelled_options import AUTOSCALE, CANARY, DATA_WAIT, LINGER, PLACE, SCHEDULE
+from covey.parse.labelled_options import AUTOSCALE, CANARY, DATA_WAIT, LINGER, PLACE, ROUTE, SCHEDULE
 
 from .items import (
     Reader,
@@ -373,6 +373,7 @@ _ELSEWHERE: Mapping[str, Reader] = {
     SCHEDULE.key: checked(SCHEDULE.parse),
     CANARY.key: checked(CANARY.parse),
     PLACE.key: checked(PLACE.parse),
+    ROUTE.key: checked(ROUTE.parse, lambda item: ",".join(texts(item)) or "none"),
 }
 """Keys whose values belong to fields with other names. Most are those of plain Compose files."""
 
@@ -394,6 +395,7 @@ def service(item: StackItem) -> tuple[ComposeService, dict[str, str | None]]:
         autoscale=found.get(AUTOSCALE.key, ""),
         schedule=found.get(SCHEDULE.key, ""),
         canary=found.get(CANARY.key, ""),
+        route=found.get(ROUTE.key, ""),
         place=found.get(PLACE.key, ""),
     )
     of_files = _env_file(found["env_file"], complete.environment) if "env_file" in found else {}

@@ -11,7 +11,16 @@ from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
 from msgspec import Struct, field
 
-from covey.parse.labelled_options import AUTOSCALE, CANARY, DATA_WAIT, LINGER, PLACE, SCHEDULE, LabelledOption
+from covey.parse.labelled_options import (
+    AUTOSCALE,
+    CANARY,
+    DATA_WAIT,
+    LINGER,
+    PLACE,
+    ROUTE,
+    SCHEDULE,
+    LabelledOption,
+)
 
 DEFAULT_NETWORK = "default"
 
@@ -284,6 +293,7 @@ class ComposeService(ComposePart, frozen=True):
     canary: str = field(default="", name=CANARY.key)
     place: str = field(default="", name=PLACE.key)
     build: ComposeBuild | None = None
+    route: str = field(default="", name=ROUTE.key)
 
     def labelled_options(self) -> dict[LabelledOption, str]:
         """Return what the keys of the options that also have labels say; empty for those that are left out."""
@@ -294,6 +304,7 @@ class ComposeService(ComposePart, frozen=True):
             SCHEDULE: self.schedule,
             CANARY: self.canary,
             PLACE: self.place,
+            ROUTE: self.route,
         }
 
 

@@ -27,13 +27,13 @@ from .specs import (
     Dependency,
     FileReference,
     GenericResource,
+    HttpRoute,
     Mount,
     NetworkAttachmentSpec,
     PlacementRules,
     Platform,
     PortConfig,
     RegistryAuth,
-    Route,
     Schedule,
     ServiceSpec,
     SpreadPreference,
@@ -175,7 +175,7 @@ def _port(port: PortConfig) -> tuple[str, str]:
     )
 
 
-def _route(route: Route) -> tuple[str, str]:
+def _route(route: HttpRoute) -> tuple[str, str]:
     return route_key(route), f"{'HTTP' if route.plain_http else 'HTTPS'} to port {route.target_port}"
 
 
@@ -224,7 +224,7 @@ def describe_file(reference: FileReference) -> tuple[str, str]:
 
 _ENTRIES: Final[dict[type, Callable[[Any], tuple[str, str]]]] = {
     PortConfig: _port,
-    Route: _route,
+    HttpRoute: _route,
     Mount: _mount,
     Ulimit: _ulimit,
     GenericResource: _generic,

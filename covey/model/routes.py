@@ -7,7 +7,7 @@ them on the ingress network.
 from collections.abc import Iterable
 
 from .objects import Cluster
-from .specs import EndpointSpec, Route, RouteSettings
+from .specs import EndpointSpec, HttpRoute, RouteSettings
 from .states import PublishMode
 
 _USUAL_PORTS = {"http": 80, "https": 443}
@@ -23,17 +23,17 @@ def route_settings(clusters: Iterable[Cluster]) -> RouteSettings:
     return next((cluster.spec.routes for cluster in clusters), None) or RouteSettings()
 
 
-def route_key(route: Route) -> str:
+def route_key(route: HttpRoute) -> str:
     """Return what only one route in a cluster may have: `shop.example.com/api`."""
     return route.host + route.path
 
 
-def route_text(route: Route) -> str:
+def route_text(route: HttpRoute) -> str:
     """Return a route as `--route` takes it."""
     return f"{'http://' if route.plain_http else ''}{route_key(route)}={route.target_port}"
 
 
-def route_url(route: Route, settings: RouteSettings) -> str:
+def route_url(route: HttpRoute, settings: RouteSettings) -> str:
     """Return the address at which clients reach a route."""
     scheme, port = ("http", settings.http_port) if route.plain_http else ("https", settings.https_port)
     return f"{scheme}://{route.host}{'' if port == _USUAL_PORTS[scheme] else f':{port}'}{route.path}"

@@ -445,7 +445,7 @@ def published_twice(ports: Iterable[PortConfig]) -> PortConfig | None:
     return None
 
 
-class Route(Spec, frozen=True):
+class HttpRoute(Spec, frozen=True):
     """Sends the HTTP requests for a host name, on any node, to `target_port` of the service's tasks.
 
     `host` is in lower case and ASCII, without a final dot. `path` is empty for all paths, or a prefix of whole segments
@@ -478,7 +478,7 @@ class EndpointSpec(Spec, frozen=True):
     ] = limits.drain_ns
     affinity: Annotated[Affinity, Option(in_stack_files=False)] = Affinity.NONE
     linger_ns: Annotated[int | None, Option(since=3, managers_only=True, bounds=_LINGER)] = None
-    routes: Annotated[tuple[Route, ...], Option(since=3, managers_only=True, label="route")] = ()
+    routes: Annotated[tuple[HttpRoute, ...], Option(since=3, managers_only=True, label="route")] = ()
 
 
 class Dependency(Spec, frozen=True):

@@ -9,7 +9,7 @@ from hashlib import sha256
 from msgspec import msgpack
 
 from covey.model.objects import ClusterVersion, Part, TunnelKey
-from covey.model.specs import PortConfig, Route, RouteSettings
+from covey.model.specs import HttpRoute, PortConfig, RouteSettings
 from covey.model.states import Affinity, EndpointMode, EndpointState
 
 
@@ -51,7 +51,7 @@ class ServiceRow(Part, frozen=True):
     virtual_ips: tuple[str, ...] = ()
     ports: tuple[PortConfig, ...] = ()
     affinity: Affinity = Affinity.NONE
-    routes: tuple[Route, ...] = ()
+    routes: tuple[HttpRoute, ...] = ()
     route_settings: RouteSettings | None = None
 
 

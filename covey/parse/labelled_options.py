@@ -11,13 +11,14 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.specs import PlacementRules, Schedule, ServiceSpec
+from covey.model.specs import HttpRoute, PlacementRules, Schedule, ServiceSpec
 
 from .amounts import duration_ns
 from .autoscale import autoscale
 from .canary import canary
 from .data_wait import service_wait_ns
 from .placement_rules import placement_rules
+from .routes import routes
 from .schedule import schedule
 
 
@@ -77,6 +78,10 @@ def _put_rules(spec: ServiceSpec, rules: PlacementRules | None) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, placement=replace(spec.task.placement, rules=rules)))
 
 
+def _put_routes(spec: ServiceSpec, wanted: tuple[HttpRoute, ...] | None) -> ServiceSpec:
+    return replace(spec, endpoint=replace(spec.endpoint, routes=wanted or ()))
+
+
 def _put_schedule(spec: ServiceSpec, wanted: Schedule | None) -> ServiceSpec:
     if wanted is not None and spec.schedule is not None:
         wanted = replace(wanted, suspended=spec.schedule.suspended)
@@ -89,7 +94,8 @@ AUTOSCALE: Final = LabelledOption("autoscale", autoscale, lambda spec, value: re
 SCHEDULE: Final = LabelledOption("schedule", schedule, _put_schedule)
 CANARY: Final = LabelledOption("update-canary", canary, lambda spec, value: replace(spec, canary=value))
 PLACE: Final = LabelledOption("place", placement_rules, _put_rules)
-LABELLED_OPTIONS: Final = (DATA_WAIT, LINGER, AUTOSCALE, SCHEDULE, CANARY, PLACE)
+ROUTE: Final = LabelledOption("route", routes, _put_routes)
+LABELLED_OPTIONS: Final = (DATA_WAIT, LINGER, AUTOSCALE, SCHEDULE, CANARY, PLACE, ROUTE)
 
 
 def follow_labels(spec: ServiceSpec, labels_before: Mapping[str, str]) -> ServiceSpec:

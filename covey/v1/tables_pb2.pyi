@@ -55,9 +55,9 @@ class ServiceRow(_message.Message):
     virtual_ips: _containers.RepeatedScalarFieldContainer[str]
     ports: _containers.RepeatedCompositeFieldContainer[_specs_pb2.PortConfig]
     affinity: _types_pb2.Affinity
-    routes: _containers.RepeatedCompositeFieldContainer[_specs_pb2.Route]
+    routes: _containers.RepeatedCompositeFieldContainer[_specs_pb2.HttpRoute]
     route_settings: _specs_pb2.RouteSettings
-    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., aliases: _Optional[_Iterable[str]] = ..., mode: _Optional[_Union[_types_pb2.EndpointMode, str]] = ..., virtual_ips: _Optional[_Iterable[str]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., affinity: _Optional[_Union[_types_pb2.Affinity, str]] = ..., routes: _Optional[_Iterable[_Union[_specs_pb2.Route, _Mapping]]] = ..., route_settings: _Optional[_Union[_specs_pb2.RouteSettings, _Mapping]] = ...) -> None: ...
+    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., aliases: _Optional[_Iterable[str]] = ..., mode: _Optional[_Union[_types_pb2.EndpointMode, str]] = ..., virtual_ips: _Optional[_Iterable[str]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., affinity: _Optional[_Union[_types_pb2.Affinity, str]] = ..., routes: _Optional[_Iterable[_Union[_specs_pb2.HttpRoute, _Mapping]]] = ..., route_settings: _Optional[_Union[_specs_pb2.RouteSettings, _Mapping]] = ...) -> None: ...
 
 class PeerRow(_message.Message):
     __slots__ = ("node_id", "data_address", "tunnel_address", "keys", "generation")

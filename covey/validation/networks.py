@@ -61,6 +61,9 @@ def check_predefined(spec: ServiceSpec) -> None:
         )
         problem = f"cannot be published on network {kind}, {why}; remove it"
         raise invalid("publish", port.published_port or port.target_port, problem)
+    if kind != predefined.BRIDGE and spec.endpoint.routes:
+        problem = f"cannot reach tasks on network {kind}; remove one of them"
+        raise invalid("route", spec.endpoint.routes[0].host, problem)
     for name in spec.task.container.sysctls if kind == predefined.HOST else ():
         if name.replace("/", ".").startswith("net."):
             raise invalid(

@@ -33,6 +33,7 @@ from .errors import (
 from .one_offs import check_one_off
 from .placement import check_placement, check_rules
 from .rollouts import check_mode, check_rollouts
+from .routes import check_routes
 from .schedules import check_schedule
 
 
@@ -58,6 +59,7 @@ def check_service(
     check_rollouts(spec)
     _check_endpoint(spec.endpoint)
     _check_own_ports(spec.endpoint, vxlan_port, control_port)
+    check_routes(spec)
     _check_dependencies(spec)
     check_one_off(spec)
     for grant in spec.grants:

@@ -105,7 +105,7 @@ def take_address(draft: Draft, addresses: AddressPools, network_id: str) -> tupl
     if network is None:
         if not network_id:
             remedy = "create one (covey network create --ingress NAME), or publish in host mode"
-            return f"published ports need an ingress network, and there is none; {remedy}", 0, ()
+            return f"published ports and routes need an ingress network, and there is none; {remedy}", 0, ()
         return f"network {network_id} does not exist; create it, or remove it from the service", 0, ()
     if network.pending_delete:
         return f"network {network.spec.name} is being removed", 0, ()

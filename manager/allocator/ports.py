@@ -17,7 +17,7 @@ from covey.model.objects import Revision, Service, Task
 from covey.model.reasons import UNTIL_REMOVED
 from covey.model.specs import PortConfig
 from covey.model.states import Protocol, PublishMode
-from manager.store.view import BY_SERVICE, View
+from manager.store.view import BY_PORT, BY_SERVICE, View
 
 PortNumber = tuple[Protocol, int]
 PortIdentity = tuple[Protocol, int, PublishMode, str]
@@ -86,6 +86,15 @@ def claimed_ports(view: View, service: Service) -> list[PortConfig]:
     if set(service.ports) - set(ports):
         ports += ports_still_used(service, wanted, ports, older_revisions(view, service))
     return [each for port in ports for each in port.opened() if each.published_port]
+
+
+def services_naming(view: View, numbers: Iterable[int]) -> list[Service]:
+    """List the services that have one of these port numbers, or ask for it in some revision."""
+    ids = set[str]()
+    for number in numbers:
+        ids.update(each.id for each in view.find(Service, BY_PORT, number))
+        ids.update(each.service_id for each in view.find(Revision, BY_PORT, number))
+    return [service for id in sorted(ids) if (service := view.get(Service, id)) is not None]
 
 
 def without_moved_ports(view: View, services: Sequence[Service]) -> Iterator[Service]:

@@ -9,6 +9,8 @@ from covey.model.objects import Cluster, Node, UnlockKeys
 from covey.model.refused_nodes import nodes_ahead
 from covey.model.specs import ClusterSpec
 from covey.validation.errors import check_bounds, check_labels, invalid
+from covey.validation.routes import check_route_settings
+from manager.allocator.routes import check_proxy_ports
 from manager.ca.admission import get_cluster
 from manager.group.bootstrap.epoch import next_epoch
 from manager.store.draft import Draft
@@ -54,6 +56,8 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
     if autolock and not present.spec.autolock:
         keys = UnlockKeys(offered=new_unlock_key())
     spec = replace(spec, autolock=autolock or None, docker=spec.docker or present.spec.docker)
+    if spec.routes is not None and spec.routes != present.spec.routes:
+        check_proxy_ports(draft, spec.routes)
     spec = replace(spec, routes=spec.routes or present.spec.routes)
     after_ns = present.spec.rebalance_after_ns if spec.rebalance_after_ns is None else spec.rebalance_after_ns
     spec = replace(spec, rebalance_after_ns=after_ns or None)
@@ -95,3 +99,5 @@ def check_cluster(spec: ClusterSpec) -> None:
     check_bounds(spec)
     if spec.docker:
         check_labels("label", spec.docker.labels)
+    if spec.routes:
+        check_route_settings(spec.routes)

@@ -7,6 +7,7 @@ from .autoscale_notes import autoscale_note
 from .canary_notes import canary_note
 from .placement_notes import placement_note
 from .rebalance_notes import rebalance_notes
+from .route_notes import route_notes
 from .schedule_notes import schedule_notes
 
 
@@ -19,6 +20,7 @@ def service_notes(view: View, service: Service, revision: Revision) -> list[str]
                 autoscale_note(revision.spec),
                 canary_note(revision.spec),
                 placement_note(view, revision.spec),
+                *route_notes(view, revision.spec),
                 *schedule_notes(service, revision.spec),
                 *rebalance_notes(view, service, revision.spec),
             ),

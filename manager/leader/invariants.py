@@ -26,6 +26,7 @@ from covey.model.objects import (
     content_id,
     location_id,
 )
+from covey.model.routes import route_key
 from covey.model.specs import PortConfig, files_of
 from covey.model.states import (
     Protocol,
@@ -38,6 +39,7 @@ from manager.allocator.endpoints import endpoint_state, network_ids
 from manager.orchestrator.eviction import over_capacity
 from manager.orchestrator.slots import SlotKey, is_live, slot_key
 from manager.scheduler.demand import demand_of, occupies_node
+from manager.store.routes import current_routes
 from manager.store.view import BY_SERVICE, BY_TASK, View
 
 
@@ -49,6 +51,7 @@ def validate(view: View, *, at_rest: bool = True) -> list[str]:
         _addresses,
         _subnets,
         _ports,
+        _routes,
         _slots,
         _jobs,
         _held,
@@ -164,6 +167,13 @@ def _ports(view: View) -> Iterator[str]:
             met = [other for other, theirs in holders[index + 1 :] + host.get(key, []) if theirs.meets(port)]
             if met:
                 yield f"port {key[1]}/{key[0].name} belongs to {', '.join([name, *met])}"
+
+
+def _routes(view: View) -> Iterator[str]:
+    """A host and path belongs to one service."""
+    for key, times in Counter(route_key(route) for _, route in current_routes(view)).items():
+        if times > 1:
+            yield f"route {key} belongs to {times} services"
 
 
 def _endpoints(view: View) -> Iterator[str]:

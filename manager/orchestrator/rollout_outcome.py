@@ -5,11 +5,12 @@ The `RolloutTracker` stays until the new status is seen in the store: the plan t
 
 from msgspec.structs import replace
 
-from covey.errors import FailedPrecondition
+from covey.errors import AlreadyExists, FailedPrecondition, ResourceExhausted
 from covey.model.history import AUTOMATIC
 from covey.model.objects import Revision, UpdateStatus
 from covey.model.specs import UpdateConfig
 from covey.model.states import FailureAction, UpdateState
+from manager.allocator.routes import claim_routes
 from manager.store.view import BY_SERVICE
 
 from . import revisions
@@ -67,7 +68,7 @@ def fail(ctx: ServiceContext, task_id: str, why: str) -> bool:
     may_roll_back = config.failure_action is FailureAction.ROLLBACK and not is_rollback(ctx)
     try:
         rolls_back = may_roll_back and _roll_back(ctx, task)
-    except FailedPrecondition as error:
+    except (FailedPrecondition, AlreadyExists, ResourceExhausted) as error:
         _pause(ctx, task, obstacle=str(error))
     else:
         if not rolls_back:
@@ -104,7 +105,8 @@ def _pause(ctx: ServiceContext, task: str, obstacle: str = "") -> None:
 def _roll_back(ctx: ServiceContext, task: str) -> bool:
     """Make the revision before the current one current again; false if there is none.
 
-    Raises `FailedPrecondition` if that one needs a secret or config that was removed or revoked.
+    Raises `FailedPrecondition` if that one needs a secret or config that was removed or revoked, and what
+    `claim_routes` raises if others have taken its routes or ports.
     """
     plan = ctx.plan
     history = list(plan.draft.find(Revision, BY_SERVICE, ctx.service.id))
@@ -118,6 +120,7 @@ def _roll_back(ctx: ServiceContext, task: str) -> bool:
     back = with_present_files(plan.draft, ctx.revision, back)
     if back.spec == ctx.revision.spec:
         raise FailedPrecondition("the earlier version of its secret or config was revoked")
+    claim_routes(plan.draft, back.spec, ctx.revision.spec)
     plan.draft.put(back)
     message = f"rolling back update due to failure or early termination of {task}"
     ctx.service = revisions.begin_rollback(ctx.service, ctx.revision, back, plan.now_ns, message)

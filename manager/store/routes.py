@@ -3,12 +3,12 @@
 from collections.abc import Iterator
 
 from covey.model.objects import Revision, Service
-from covey.model.specs import Route
+from covey.model.specs import HttpRoute
 
 from .view import BY_ROUTE, BY_ROUTED, View
 
 
-def current_routes(view: View, host: str = "") -> Iterator[tuple[Service, Route]]:
+def current_routes(view: View, host: str = "") -> Iterator[tuple[Service, HttpRoute]]:
     """Yield all routes with their services, or those of one host."""
     for revision in view.find(Revision, BY_ROUTE, host) if host else view.find(Revision, BY_ROUTED, True):
         service = view.get(Service, revision.service_id)

@@ -1,7 +1,7 @@
 """`covey cluster`: the group, the status of the managers, and the settings."""
 
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import click
@@ -16,19 +16,30 @@ from covey.client.views import ClusterStatus, ManagerStatus, Reachability
 from covey.errors import FailedPrecondition
 from covey.model.objects import AuditSummary
 from covey.model.quantity import duration_text, wait_text
-from covey.model.specs import ClusterSpec, DataWait
+from covey.model.routes import route_settings
+from covey.model.specs import ClusterSpec, DataWait, RouteSettings
 from covey.parse.amounts import duration_ns
 from covey.parse.data_wait import cluster_wait
+from covey.parse.routes import trusted_proxies
 from covey.wording import text
 from covey.wording.nodes import manager_word
 
 from ..app import OK, REFUSED, run
 from ..cluster_options import settings_in_fields, settings_options
 from ..lazy_group import LazyCommand, LazyGroup
-from ..options import ParsedType, example, given_options, output_format_of_one
+from ..options import BoundedInt, ParsedType, example, given_options, output_format_of_one
 from ..show.jsonable import formatted
 from ..show.templates import ListTemplate
 from .autolock import hand_over_key
+
+_PORT = BoundedInt(1, 65535)
+_ROUTE_SETTINGS = RouteSettings.__struct_fields__
+_NEWER_SETTINGS = {
+    "data_wait": "--data-wait",
+    "rebalance_after_ns": "--rebalance-after",
+    "autolock": "--autolock",
+    "routes": "routes",
+}
 
 _LAZY = {
     "backup": LazyCommand("cluster_backup", "Back up the whole cluster to FILE."),
@@ -89,35 +100,38 @@ def status(host: Host, form: str | ListTemplate) -> int:
     type=ParsedType("duration", duration_ns),
     help="Move tasks to a node once it has been well for this long, as `covey cluster rebalance` does; 0: never.",
 )
+@click.option("--route-http-port", type=_PORT, help="Port on which nodes serve routes by HTTP. [default: 80]")
+@click.option(
+    "--route-https-port", type=_PORT, help="Port on which nodes serve routes by HTTPS. [default: 443]"
+)
+@click.option(
+    "--route-trusted-proxies",
+    type=ParsedType("subnets", trusted_proxies),
+    help="Addresses or subnets of the load balancers in front of routes, with commas between them, or none. Their "
+    "X-Forwarded-For and X-Forwarded-Proto are believed.",
+)
 @click.pass_obj
 def update(host: Host, /, **options: Any) -> None:
     """Change the settings of the cluster. Without options, show them."""
     chosen = settings_in_fields(given_options(options))
+    of_routes = {name: value for name in _ROUTE_SETTINGS if (value := options[f"route_{name}"]) is not None}
+    chosen = {name: value for name, value in chosen.items() if not name.startswith("route_")}
 
     async def work() -> ClusterSpec:
         async with connect(host) as manager:
 
             async def act() -> ClusterSpec:
                 found = await manager.cluster()
+                if of_routes:
+                    chosen["routes"] = replace(route_settings([found]), **of_routes)
                 spec = replace(found.spec, **chosen)
                 if not spec.autolock and not found.spec.autolock:
                     spec = replace(spec, autolock=None)  # older managers do not know it
                 if chosen:
                     await manager.update_cluster(found.meta.version, spec)
-                if "data_wait" in chosen and (await manager.cluster()).spec.data_wait is None:
-                    raise FailedPrecondition(
-                        "this manager's release has no --data-wait; upgrade all managers first"
-                    )
-                if chosen.get("rebalance_after_ns") and not (await manager.cluster()).spec.rebalance_after_ns:
-                    raise FailedPrecondition(
-                        "this manager's release has no --rebalance-after; upgrade all managers first"
-                    )
+                    _check_known(chosen, (await manager.cluster()).spec)
                 if spec.autolock is False:
                     await manager.wait_autolock_applied()
-                if spec.autolock and not (await manager.cluster()).spec.autolock:
-                    raise FailedPrecondition(
-                        "this manager's release has no --autolock; upgrade all managers first"
-                    )
                 return spec
 
             return await retry_on_conflict(act)
@@ -132,6 +146,13 @@ def update(host: Host, /, **options: Any) -> None:
     if chosen.get("autolock"):
         echo()
         run(show_key)
+
+
+def _check_known(chosen: Mapping[str, Any], stored: ClusterSpec) -> None:
+    """Fail if the manager has ignored a setting, because its release does not have it."""
+    for field, what in _NEWER_SETTINGS.items():
+        if chosen.get(field) and not getattr(stored, field):
+            raise FailedPrecondition(f"this manager's release has no {what}; upgrade all managers first")
 
 
 @cluster.command("accept-loss", epilog=example("covey cluster accept-loss"))
@@ -162,6 +183,11 @@ def _print_settings(spec: ClusterSpec) -> None:
     echo(f"Autolock: {'on' if spec.autolock else 'off'}")
     after_ns = spec.rebalance_after_ns
     echo(f"Rebalancing: {f'once a node has been well for {duration_text(after_ns)}' if after_ns else 'off'}")
+    routes = spec.routes or RouteSettings()
+    trusted = ", ".join(routes.trusted_proxies) or "none"
+    echo(
+        f"Routes: HTTP on port {routes.http_port}, HTTPS on port {routes.https_port}; trusted proxies: {trusted}"
+    )
 
 
 def _data_wait_text(wait: DataWait | None) -> str:

@@ -112,7 +112,7 @@ def _with_dependencies_up(project: ComposeProject, key: str, options: dict[str, 
 def _spec(service: ServiceSpec, options: dict[str, Any]) -> ServiceSpec:
     base = like(marked_service(service, StackMaker.COMPOSE), mounts=True)
     if options["service_ports"]:
-        base = replace(base, endpoint=service.endpoint)
+        base = replace(base, endpoint=replace(service.endpoint, routes=()))
     chosen = flattened(given_options(options)) | {"mount": options["volume"]}
     chosen.setdefault("name", generated_name(f"{service.name}-run", SystemRandom()))
     words, entrypoint = options["words"], options["entrypoint"]

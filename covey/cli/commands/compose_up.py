@@ -28,7 +28,7 @@ from ..show.stacks import done_lines, left_over, summary_text
 from ..spec.apply_options import parse_scale_argument
 from .compose_project import ComposeProject
 from .relative_binds import make_relative_binds
-from .service_urls import print_urls
+from .service_urls import print_routes, print_urls
 from .stack_builds import Builds
 from .stack_deploy import (
     ReadStack,
@@ -122,8 +122,9 @@ def up(
         if not wait_for_stack(project.host, read.name, steps, quiet=False):
             raise SomeFailedError
         print_urls(project.host, [step.name for step in steps])
-        return
-    _attach(project, steps, began_ns, looks)
+    print_routes(project.host, read.specs.services)
+    if not detach:
+        _attach(project, steps, began_ns, looks)
 
 
 def read_project(

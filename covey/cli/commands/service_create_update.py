@@ -14,7 +14,7 @@ from covey.client.views import ServiceDetail
 from covey.errors import NotFound
 from covey.ids import abbreviates, short_id_text
 from covey.model.names import default_name
-from covey.model.specs import FileReference, ServiceSpec
+from covey.model.specs import EndpointSpec, FileReference, ServiceSpec
 from covey.model.states import ServiceModeKind, UpdateState
 from covey.parse import container
 
@@ -28,6 +28,7 @@ from .cluster_warnings import warn_of_cluster
 from .find_registry_login import registry_login_option
 from .plan_option import plan_option, request_and_print_plan
 from .service_history import roll_back
+from .service_urls import print_routes
 from .wait_for import WaitTarget, wait_for
 
 IMAGE = ParsedType("image", container.image)
@@ -115,6 +116,8 @@ def create(host: Host, /, **options: Any) -> None:
     if target is not None and not options["detach"]:
         # Whatever else changes the service meanwhile, all its tasks have been requested.
         wait_for(host, [target], options["quiet"])
+    if target is not None and not options["quiet"]:
+        print_routes(host, [replace(spec, name=target.name)], err=True)  # scripts read the id from stdout
 
 
 @click.command(
@@ -180,6 +183,9 @@ def update(host: Host, /, service: str, **options: Any) -> None:
     waited = run(work)
     if not options["detach"]:
         wait_for(host, [waited], options["quiet"])
+    if not options["quiet"]:
+        added = EndpointSpec(routes=chosen.get("route_add", ()))
+        print_routes(host, [ServiceSpec(name=waited.name, endpoint=added)], err=True)
 
 
 def _check_alone(chosen: Mapping[str, Any], options: Mapping[str, Any]) -> None:

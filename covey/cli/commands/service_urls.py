@@ -1,14 +1,21 @@
-"""Prints where the services of a dev cluster answer on this machine."""
+"""Prints where services answer: at their routes, and those of a dev cluster on this machine."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 
 from click import echo
+from msgspec.structs import replace
 
+from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.localhost import LocalhostForwards, localhost_forwards
-from covey.errors import Unavailable
+from covey.errors import FailedPrecondition, Unavailable
+from covey.feature_level import ROUTES
+from covey.model.objects import Cluster
+from covey.model.routes import route_settings, route_url
+from covey.model.specs import RouteSettings, ServiceSpec
+from covey.model.states import Protocol
 
-from ..app import print_warnings
+from ..app import print_warnings, run
 
 
 def print_urls(host: Host, services: Collection[str], *, err: bool = False) -> None:
@@ -17,6 +24,38 @@ def print_urls(host: Host, services: Collection[str], *, err: bool = False) -> N
     for port in forwards.ports if forwards else ():
         if port.service in services:
             echo(port, err=err)
+
+
+def print_routes(host: Host, specs: Iterable[ServiceSpec], *, err: bool = False) -> None:
+    """Print a line for each route of services that the manager has just accepted."""
+    routes = [(spec.name, route) for spec in specs for route in spec.endpoint.routes]
+    if not routes:
+        return
+
+    async def read() -> Cluster:
+        async with connect(host) as manager:
+            return await manager.cluster()
+
+    cluster = run(read)
+    if cluster.feature_level < ROUTES.level:  # a manager that knows routes would have refused them
+        raise FailedPrecondition(
+            f"this manager's release has no routes, so {routes[0][0]} got none; upgrade all managers first"
+        )
+    settings = _on_this_machine(host, route_settings([cluster]))
+    for name, route in routes:
+        echo(f"{name} answers at {route_url(route, settings)}", err=err)
+
+
+def _on_this_machine(host: Host, settings: RouteSettings) -> RouteSettings:
+    """Return the settings with the ports of localhost that lead to them, if this is a dev cluster."""
+    forwards = forwards_or_warning(host)
+    local = {
+        port.published: port.local
+        for port in (forwards.ports if forwards else ())
+        if port.protocol is Protocol.TCP and not port.problem
+    }
+    http, https = settings.http_port, settings.https_port
+    return replace(settings, http_port=local.get(http, http), https_port=local.get(https, https))
 
 
 def forwards_or_warning(host: Host) -> LocalhostForwards | None:

@@ -27,7 +27,7 @@ from .plan_option import plan_option
 from .relative_binds import check_relative_binds
 from .remove_stack import wait_for_networks
 from .restore_stack import restore_stack
-from .service_urls import print_urls
+from .service_urls import print_routes, print_urls
 from .stack_builds import Builds, with_built_images, with_planned_images
 from .stack_files import compose_files, warnings_before_errors
 from .stack_grants import GrantChanges, find_grants, grant_options
@@ -163,6 +163,7 @@ def deploy_stack(
             echo("\n".join(done_lines(name, pruned)))
     if not quiet:
         print_urls(host, {spec.name for spec in specs.services})
+        print_routes(host, specs.services)
 
 
 def prepare_stack(host: Host, read: ReadStack, builds: Builds, *, quiet: bool) -> StackSpecs:

@@ -10,7 +10,7 @@ from covey.errors import InvalidArgument, NotFound
 from covey.model.cluster_images import is_pinned_name
 from covey.model.specs import DnsConfig, HealthCheck, LogConfig, NodeSpec, PortConfig, ServiceSpec
 from covey.model.states import PublishMode, ServiceModeKind
-from covey.parse.labelled_options import LABELLED_OPTIONS, follow_labels
+from covey.parse.labelled_options import LABELLED_OPTIONS, ROUTE, follow_labels
 
 from .fields import CAPABILITIES, LISTS, MAPS, PORTS, SCALARS, ListField
 from .option_conflicts import check_conflicts
@@ -98,6 +98,9 @@ def _with_labelled_options(
     """Set options by their flags or by their labels. A flag removes the label, which would say something else."""
     flags = {each: given[name] for each in LABELLED_OPTIONS if (name := each.name.replace("-", "_")) in given}
     removed = {option.label for option in flags}
+    if given.get("route_add") or given.get("route_rm"):  # these have changed the routes that the label gave
+        removed.add(ROUTE.label)
+        labels_before = {key: value for key, value in labels_before.items() if key != ROUTE.label}
     labels = {key: value for key, value in spec.labels.items() if key not in removed}
     spec = follow_labels(replace(spec, labels=labels), labels_before)
     for option, text in flags.items():

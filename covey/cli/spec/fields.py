@@ -10,6 +10,7 @@ from typing import Any
 
 from covey.errors import Bug
 from covey.model import constraint
+from covey.model.routes import route_key
 from covey.model.specs import FileReference, ServiceSpec
 from covey.option import fields_of, leaves
 
@@ -89,6 +90,7 @@ _KEYS: dict[str, dict[str, Callable[[Any], Any]]] = {
     "placement_pref": {"key": lambda entry: entry.spread, "key_of_removal": lambda entry: entry.spread},
     "generic_resource": {"key": lambda entry: entry.kind},
     "network": {"key": lambda entry: entry.target},
+    "route": {"key": route_key},
     "depends_on": {"key": lambda entry: entry.service},
 }
 """The arguments of `ListField` for the lists whose entries are not their own key."""

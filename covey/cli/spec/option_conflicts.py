@@ -7,8 +7,11 @@ from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.quantity import size_text
 from covey.model.replicas import check_not_autoscaled, check_replicas
+from covey.model.routes import route_key
 from covey.model.specs import ServiceSpec, published_twice
 from covey.model.states import Affinity, EndpointMode, PublishMode, ServiceModeKind
+from covey.parse.labelled_options import ROUTE
+from covey.validation.errors import check_unique
 
 
 def check_conflicts(spec: ServiceSpec, given: Mapping[str, Any]) -> None:
@@ -19,6 +22,7 @@ def check_conflicts(spec: ServiceSpec, given: Mapping[str, Any]) -> None:
     _check_health(given)
     _check_resources(spec, given)
     _check_ports(spec, given)
+    _check_routes(given)
     both = set(_names(given, "cap_add")) & set(_names(given, "cap_drop"))
     if both:
         raise InvalidArgument(f"--cap-add and --cap-drop both contain {min(both)}; choose one")
@@ -91,3 +95,10 @@ def _check_ports(spec: ServiceSpec, given: Mapping[str, Any]) -> None:
         raise InvalidArgument(f"--publish {name} is given twice; each port can be published once")
     if mode is EndpointMode.DNSRR and given.get("affinity", spec.endpoint.affinity) is not Affinity.NONE:
         raise InvalidArgument("--affinity client needs a virtual IP; use --endpoint-mode vip")
+
+
+def _check_routes(given: Mapping[str, Any]) -> None:
+    added = dict.fromkeys(given.get("route_add", ()))
+    check_unique("--route", map(route_key, added), "is given twice; give each host and path once")
+    if (added or given.get("route_rm")) and ROUTE.label in dict(given.get("label_add", ())):
+        raise InvalidArgument(f"--route and the label {ROUTE.label} both set routes; use one of them")

@@ -167,8 +167,8 @@ def removal_blocker(view: View, network: Network) -> Refused | None:
     named = listed(members)
     if network.spec.ingress:
         return FailedPrecondition(
-            f"network {network.spec.name} carries the published ports of {named}; remove those services, or publish "
-            "their ports in host mode"
+            f"network {network.spec.name} carries the published ports or routes of {named}; remove those services, or "
+            "publish their ports in host mode"
         )
     return FailedPrecondition(
         f"network {network.spec.name} is in use by {named}; remove those services or detach them from it first"

@@ -1,10 +1,10 @@
 """Creates, changes and removes services in a draft, as people ask.
 
-Where several services change at once, ports can move among them. `together` then has their names: the ports of these are
-no obstacle, and the caller calls `check_ports` when it has written all of them.
+Where several services change at once, ports and routes can move among them. `together` then has their names: these are
+no obstacle, and the caller calls `claim_endpoint` when it has written all of them.
 """
 
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Container, Sequence
 from random import Random
 
 from msgspec.structs import replace
@@ -23,7 +23,8 @@ from covey.model.states import PublishMode
 from covey.validation.errors import invalid
 from covey.validation.macvlan import check_macvlan_ports
 from covey.validation.networks import check_predefined
-from manager.allocator.ports import claimed_ports
+from manager.allocator.ports import claimed_ports, services_naming
+from manager.allocator.routes import claim_routes
 from manager.control.feasible import check_feasible
 from manager.control.files.references import with_files
 from manager.images.changes import refer_to_image
@@ -41,7 +42,7 @@ from manager.orchestrator.revisions import (
 )
 from manager.store.draft import Draft
 from manager.store.lookup import find_network
-from manager.store.view import BY_INGRESS, BY_PORT, BY_SERVICE, View
+from manager.store.view import BY_INGRESS, BY_SERVICE, View
 
 from .details import current_revision
 
@@ -73,7 +74,7 @@ def put_service(
 ) -> Service:
     """Store a new service of any kind."""
     check_feasible(draft, spec)
-    check_ports(draft, spec, None, together)
+    claim_endpoint(draft, spec, None, together)
     refer_to_image(draft, spec)
     service_id = new_id(rng)
     revision = first_revision(service_id, with_files(draft, _with_networks(draft, spec)), rng, author=author)
@@ -111,7 +112,7 @@ def update_service(
             draft.put(after)
         return
     check_feasible(draft, spec, current.spec)
-    check_ports(draft, spec, current.spec, together)
+    claim_endpoint(draft, spec, current.spec, together)
     refer_to_image(draft, spec)
     revision = next_revision(service, current, spec, rng, author=author)
     service, revision = with_trial(draft, service, current, revision)
@@ -193,7 +194,7 @@ def roll_back_service(
     revision = with_present_files(draft, current, revision)
     spec = _with_networks(draft, revision.spec)  # they may have been removed
     check_feasible(draft, spec, current.spec)
-    check_ports(draft, spec, current.spec, together)
+    claim_endpoint(draft, spec, current.spec, together)
     draft.put(revision)
     draft.put(begin_rollback(service, current, revision, now_ns))
     return to
@@ -226,7 +227,7 @@ def roll_back_together(
         for id, version, number in wanted
     ]
     for revision, spec in zip(restored, before, strict=True):
-        check_ports(draft, revision.spec, spec)
+        claim_endpoint(draft, revision.spec, spec)
     return restored
 
 
@@ -362,13 +363,23 @@ def _has_family(network: Network, *, ipv6: bool) -> bool:
 
 def _check_joinable(network: Network) -> None:
     if network.spec.ingress:
-        problem = "is the ingress network, which services with published ports use anyway; remove it"
+        problem = (
+            "is the ingress network, which services with published ports or routes use anyway; remove it"
+        )
         raise invalid("network", network.spec.name, problem)
     if network.spec.config_only:
         problem = "is config-only; create a network with its settings (--config-from), and use that"
         raise invalid("network", network.spec.name, problem)
     if network.pending_delete:
         raise FailedPrecondition(f"network: {network.spec.name!r} is being removed; use another one")
+
+
+def claim_endpoint(
+    draft: Draft, spec: ServiceSpec, before: ServiceSpec | None, together: Container[str] = ()
+) -> None:
+    """Refuse the new ports and routes of a service that it cannot have because of others."""
+    check_ports(draft, spec, before, together)
+    claim_routes(draft, spec, before, together)
 
 
 def check_ports(
@@ -380,22 +391,13 @@ def check_ports(
     """
     new = (port for port in spec.endpoint.ports if before is None or port not in before.endpoint.ports)
     numbered = [each for port in new for each in port.opened() if each.published_port]
-    for other in _services_naming(view, {port.published_port for port in numbered}):
+    for other in services_naming(view, {port.published_port for port in numbered}):
         if other.name == spec.name or other.name in together or other.pending_delete:
             continue
         for port in claimed_ports(view, other):
             if any(map(port.excludes, numbered)):
                 text = f"{port.published_port}/{port.protocol.name.lower()}"
                 raise ResourceExhausted(f"port {text} is taken by service {other.name}; publish another one")
-
-
-def _services_naming(view: View, numbers: Iterable[int]) -> list[Service]:
-    """List the services that have one of these port numbers, or ask for it in some revision."""
-    ids = set[str]()
-    for number in numbers:
-        ids.update(each.id for each in view.find(Service, BY_PORT, number))
-        ids.update(each.service_id for each in view.find(Revision, BY_PORT, number))
-    return [service for id in sorted(ids) if (service := view.get(Service, id)) is not None]
 
 
 def with_credentials(view: View, service_id: str, spec: ServiceSpec) -> ServiceSpec:

@@ -23,7 +23,7 @@ from covey.v1.control_pb2 import (
 from manager.control.files.changes import create_file, roll_services, update_file
 from manager.control.networks.changes import create_network
 from manager.control.networks.settings import settings_of
-from manager.control.services.changes import check_ports, create_service, remove_service, update_service
+from manager.control.services.changes import claim_endpoint, create_service, remove_service, update_service
 from manager.control.services.dependency_warnings import dependency_warnings
 from manager.control.services.details import current_revision
 from manager.control.services.port_warnings import port_warnings
@@ -155,7 +155,7 @@ class _StackWriter:
                 yield DeployedPart(action, "service", service.id, name)
 
     def _check_ports(self, parts: list[DeployedPart], before: dict[str, ServiceSpec]) -> None:
-        """Refuse ports that two services have now that all are written. Until then, ports may be on the move.
+        """Refuse ports and routes that two services have now that all are written. Until then, they may be on the move.
 
         Left out are services that were refused, and those of other parts: a large stack was checked as a whole.
         """
@@ -169,7 +169,7 @@ class _StackWriter:
             service = self._draft.get(Service, id)
             assert service is not None, "the service was just written"
             try:
-                check_ports(
+                claim_endpoint(
                     self._draft, current_revision(self._draft, service).spec, before.get(name), unwritten
                 )
             except Refused as error:

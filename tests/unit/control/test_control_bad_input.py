@@ -21,6 +21,7 @@ from covey.model.specs import (
     FileReference,
     GenericResource,
     HealthCheck,
+    HttpRoute,
     LogConfig,
     Mount,
     NetworkAttachmentSpec,
@@ -475,6 +476,10 @@ BAD: dict[str, object] = {
     "canary.promote_ns": -1,
     **{f"task.placement.rules.{name}": ("a b",) for name in ("near", "away")},
     "task.placement.rules.pack": True,  # without reservations
+    "endpoint.routes[].host": "a;b",
+    "endpoint.routes[].path": "/a b",
+    "endpoint.routes[].target_port": 0,
+    "endpoint.routes[].plain_http": None,  # both are possible
     "endpoint.linger_ns": 3601 * 10**9,
     "task.placement.platforms[].os": "a b",
     "task.placement.platforms[].architecture": "a b",
@@ -571,6 +576,7 @@ BAD: dict[str, object] = {
 """For each field a value that no service may have by itself; None where the type holds none."""
 
 ELEMENTS: dict[str, msgspec.Struct] = {
+    "endpoint.routes[]": HttpRoute("shop.test"),
     "one_off": OneOff(),
     "canary": Canary(),
     "task.placement.rules": PlacementRules(near=("db",)),

@@ -316,7 +316,9 @@ def test_a_network_created_twice_is_refused_for_its_name_and_not_its_subnet() ->
 
 def test_the_ingress_network_can_be_replaced_if_no_ports_are_published() -> None:
     tables = stored(net("ingress", "10.255.0.0/16", ingress=True), *publishing())
-    with pytest.raises(FailedPrecondition, match=r"network ingress carries the published ports of web"):
+    with pytest.raises(
+        FailedPrecondition, match=r"network ingress carries the published ports or routes of web"
+    ):
         removed(tables, "ingress")
     tables = stored(net("ingress", "10.255.0.0/16", ingress=True))
     with pytest.raises(

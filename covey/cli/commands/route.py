@@ -1,0 +1,62 @@
+"""`covey route`: the host names that the nodes serve by HTTP and HTTPS."""
+
+import click
+from click import echo
+
+from covey.client.cluster import connect
+from covey.client.host import Host
+from covey.client.routes import RouteDetail, list_routes
+from covey.gotemplate import Fields
+from covey.wording import text
+
+from ..app import run
+from ..docker_compat import DockerCompatGroup
+from ..options import Filters, example, filters, matches_filters, output_format
+from ..show.jsonable import json_array
+from ..show.templates import ListTemplate
+
+_HEADERS = {"URL": "URL", "Service": "SERVICE", "Port": "PORT", "Healthy": "HEALTHY"}
+
+
+@click.group(cls=DockerCompatGroup)
+def route() -> None:
+    """Show routes, and manage their certificates. Services get routes by --route."""
+
+
+@route.command(
+    "ls", epilog=example("covey route ls", "covey route ls --filter service=web --format '{{.Host}}'")
+)
+@filters("host service")
+@output_format
+@click.pass_obj
+def list_(host: Host, filters: Filters, form: str | ListTemplate) -> None:
+    """List routes, with the tasks that get their requests and their certificates."""
+
+    async def work() -> list[RouteDetail]:
+        async with connect(host) as cluster:
+            return await list_routes(cluster)
+
+    shown = [
+        each
+        for each in run(work)
+        if matches_filters(filters, {"host": each.host.startswith, "service": each.service.startswith})
+    ]
+    if isinstance(form, ListTemplate):
+        headers = {**_HEADERS, "Host": "HOST", "Path": "PATH"}
+        echo(form.render((Fields(_fields(each)) for each in shown), headers), nl=False)
+    elif form == "json":
+        echo(json_array(shown))
+    else:
+        rows = ([fields[name] for name in _HEADERS] for fields in map(_fields, shown))
+        echo(text.table(tuple(_HEADERS.values()), rows))
+
+
+def _fields(each: RouteDetail) -> dict[str, str]:
+    return {
+        "URL": each.url,
+        "Host": each.host,
+        "Path": each.path,
+        "Service": each.service,
+        "Port": str(each.target_port),
+        "Healthy": f"{each.healthy}/{each.desired}",
+    }

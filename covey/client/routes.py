@@ -1,0 +1,61 @@
+"""Lists the routes of a cluster, each with its service and the tasks that get its requests."""
+
+from collections.abc import Iterable, Mapping
+
+from covey.model.objects import Part
+from covey.model.routes import route_settings, route_url
+from covey.model.specs import RouteSettings
+from covey.model.states import EndpointState
+
+from .cluster import ClusterClient
+from .views import ServiceDetail
+
+
+class RouteDetail(Part, frozen=True):
+    """A route. `healthy` tasks get its requests, canaries among them; its service should have `desired` tasks."""
+
+    host: str = ""
+    path: str = ""
+    url: str = ""
+    plain_http: bool = False
+    service: str = ""
+    service_id: str = ""
+    target_port: int = 0
+    healthy: int = 0
+    desired: int = 0
+
+
+def route_details(
+    services: Iterable[ServiceDetail], settings: RouteSettings, healthy: Mapping[str, int]
+) -> list[RouteDetail]:
+    """List the routes of services by host and path. `healthy` has the numbers of tasks by service id."""
+    found = (
+        RouteDetail(
+            host=route.host,
+            path=route.path,
+            url=route_url(route, settings),
+            plain_http=route.plain_http,
+            service=each.service.name,
+            service_id=each.service.id,
+            target_port=route.target_port,
+            healthy=healthy.get(each.service.id, 0),
+            desired=each.desired,
+        )
+        for each in services
+        if not each.service.pending_delete
+        for route in each.revision.spec.endpoint.routes
+    )
+    return sorted(found, key=lambda each: (each.host, each.path))
+
+
+async def list_routes(cluster: ClusterClient) -> list[RouteDetail]:
+    """Return all routes. Their healthy tasks are those that the nodes' proxies are told of."""
+    services = [each for each in await cluster.services() if each.revision.spec.endpoint.routes]
+    if not services:
+        return []
+    healthy = dict[str, int]()
+    for network in await cluster.networks():
+        if network.spec.ingress and not network.pending_delete:
+            for row in (await cluster.inspect_network(network.id)).services:
+                healthy[row.service_id] = sum(each.state is EndpointState.ACTIVE for each in row.backends)
+    return route_details(services, route_settings([await cluster.cluster()]), healthy)

@@ -1,0 +1,72 @@
+"""The values of `--route`, `[http://]HOST[/PATH][=PORT]`, and of the cluster's settings for routes."""
+
+import re
+import unicodedata
+
+from covey.errors import InvalidArgument
+from covey.model.routes import route_key
+from covey.model.specs import HttpRoute
+from covey.validation.errors import is_number
+from covey.validation.routes import route_fault
+
+from .addresses import subnet
+
+_SEPARATORS = re.compile(r"[,\s]+")
+
+
+def route(text: str) -> HttpRoute:
+    """Parse a route. Its host gets the form that clients send: lower case, ASCII, without a final dot."""
+    address, equals, port = text.strip().partition("=")
+    scheme, _, address = address.rpartition("://")
+    if scheme.lower() not in ("", "http", "https"):
+        raise InvalidArgument(
+            f"{text!r}: routes are for HTTP; write HOST or http://HOST, or publish a port for other protocols"
+        )
+    if equals and not (is_number(port) and 0 < int(port) < 2**16):
+        raise InvalidArgument(
+            f"{text!r}: {port!r} is not a container port; use 1 to 65535, as in shop.example.com=8080"
+        )
+    host, slash, path = address.partition("/")
+    parsed = HttpRoute(
+        host=".".join(map(_in_ascii, host.removesuffix(".").lower().split("."))),
+        path=(slash + path).removesuffix("/"),
+        target_port=int(port) if equals else HttpRoute().target_port,
+        plain_http=scheme.lower() == "http",
+    )
+    if fault := route_fault(parsed):
+        raise InvalidArgument(fault)
+    return parsed
+
+
+def route_to_remove(text: str) -> str:
+    """Parse what `--route-rm` takes, and return the route's key. Scheme and port do not matter."""
+    return route_key(route(text))
+
+
+def routes(text: str) -> tuple[HttpRoute, ...]:
+    """Parse routes with commas or spaces between them; `none` has none."""
+    return () if text.strip() == "none" else tuple(map(route, _words(text)))
+
+
+def trusted_proxies(text: str) -> tuple[str, ...]:
+    """Parse addresses and subnets with commas between them; `none` has none."""
+    return () if text.strip() == "none" else tuple(dict.fromkeys(map(subnet, _words(text))))
+
+
+def _words(text: str) -> list[str]:
+    return [word for word in _SEPARATORS.split(text) if word]
+
+
+def _in_ascii(label: str) -> str:
+    """Encode a label by IDNA. Python has the rules of 2003, which turn a few names into others (ß into ss)."""
+    if label.isascii():
+        return label
+    try:
+        encoded = label.encode("idna")
+        if encoded.decode("idna") == unicodedata.normalize("NFC", label):
+            return encoded.decode()
+    except UnicodeError:
+        pass
+    raise InvalidArgument(
+        f"{label!r} has no certain form in ASCII; write the name as DNS has it, which begins with xn--"
+    )

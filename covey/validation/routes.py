@@ -1,0 +1,100 @@
+"""Checks routes and the cluster's settings for them. They reach the proxies' commands, so only what is listed passes."""
+
+import ipaddress
+import re
+from typing import Final
+
+from covey import limits
+from covey.errors import InvalidArgument
+from covey.model.routes import route_key, route_text
+from covey.model.specs import HttpRoute, RouteSettings, ServiceSpec
+
+from .errors import check_bounds, check_unique, invalid, is_address
+
+_LABEL: Final = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
+_SEGMENT: Final = re.compile(r"[A-Za-z0-9._~-]+")
+
+
+def check_routes(spec: ServiceSpec) -> None:
+    """Check the routes of a service, except against those of others."""
+    routes = spec.endpoint.routes
+    for route in routes:
+        check_route(route)
+    check_unique("route", map(route_key, routes), "is given twice; give each host and path once")
+    if routes and spec.one_off is not None:
+        raise invalid("route", route_text(routes[0]), "is only for services; use `covey service create`")
+
+
+def check_route(route: HttpRoute) -> None:
+    """Check the host, path and port of a route."""
+    if fault := route_fault(route):
+        raise InvalidArgument(f"route: {fault}")
+    check_bounds(route)
+
+
+def route_fault(route: HttpRoute) -> str:
+    """Say what is wrong with the host or the path of a route, and what to do; empty if nothing is."""
+    if problem := _host_problem(route.host):
+        return f"{route.host!r} {problem}"
+    if problem := _path_problem(route.path):
+        return f"{route.path!r} {problem}"
+    return ""
+
+
+def _host_problem(host: str) -> str:
+    labels = host.split(".")
+    if "*" in host:
+        return "has a wildcard, but a route is for one host; add a route for each name"
+    if is_address(host.strip("[]")) or labels[-1].isdecimal():
+        return "is an address, but routes go by host names; use a name, or publish a port"
+    if ":" in host:
+        return "has a port; write the port of the container after =, as in shop.example.com=8080"
+    if len(host) > limits.alias_length_chars_max or not all(map(_LABEL.fullmatch, labels)):
+        return (
+            f"is not a host name; use up to {limits.alias_length_chars_max} characters: words of up to 63 lower-case "
+            "letters, digits and - with dots between them, like shop.example.com"
+        )
+    return ""
+
+
+def _path_problem(path: str) -> str:
+    first, *segments = path.split("/")
+    if len(path) > limits.route_path_chars_max:
+        return f"has more than {limits.route_path_chars_max} characters; use a shorter prefix"
+    if first or not all(_SEGMENT.fullmatch(each) and each not in (".", "..") for each in segments):
+        return (
+            "is not a path prefix; use letters, digits and . _ ~ - between single slashes, like /api/v1, which "
+            "includes all paths below it"
+        )
+    return ""
+
+
+def check_route_settings(settings: RouteSettings) -> None:
+    """Check the cluster's settings for routes, except against the ports of services."""
+    first, last = limits.published_port_first, limits.published_port_last
+    for field, port in (("route-http-port", settings.http_port), ("route-https-port", settings.https_port)):
+        if port in (limits.control_port, limits.bootstrap_port):
+            raise invalid(field, port, "is used by Covey for the managers; use another port")
+        if first <= port <= last:
+            raise invalid(
+                field, port, f"is among the ports that services are given; use one outside {first} to {last}"
+            )
+    if settings.http_port == settings.https_port:
+        raise invalid("route-https-port", settings.https_port, "is the port for HTTP, too; use two ports")
+    if (count := len(settings.trusted_proxies)) > limits.route_trusted_proxies_max:
+        problem = f"subnets are more than the maximum of {limits.route_trusted_proxies_max}; use larger ones"
+        raise invalid("route-trusted-proxies", count, problem)
+    for text in settings.trusted_proxies:
+        if not _is_subnet(text):
+            raise invalid("route-trusted-proxies", text, "is not a subnet; write one like 192.0.2.0/24")
+        if text.endswith("/0"):
+            problem = "would let every client forge its address; name the subnets of your load balancers"
+            raise invalid("route-trusted-proxies", text, problem)
+
+
+def _is_subnet(text: str) -> bool:
+    """Tell whether a text is a subnet in its usual form. A zone (`%eth0`) could have any characters."""
+    try:
+        return "%" not in text and str(ipaddress.ip_network(text)) == text
+    except ValueError:
+        return False

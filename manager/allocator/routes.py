@@ -1,0 +1,92 @@
+"""A host and path belongs to one service, and while there are routes, the proxies' ports belong to none.
+
+Nothing is allocated for a route, so these checks have the last word. Whoever passes one with something new touches the
+cluster: of two such changes at the same time, one is made again, and sees the other.
+"""
+
+from collections.abc import Container, Iterable, Mapping
+
+from covey import limits
+from covey.errors import AlreadyExists, ResourceExhausted
+from covey.model.objects import Cluster, Service
+from covey.model.routes import route_key, route_settings
+from covey.model.specs import PortConfig, RouteSettings, ServiceSpec
+from covey.model.states import Protocol
+from manager.store.draft import Draft
+from manager.store.routes import current_routes
+from manager.store.view import View
+
+from .ports import claimed_ports, services_naming
+
+_MOVE = "`covey cluster update --route-http-port PORT --route-https-port PORT`"
+
+
+def claim_routes(
+    draft: Draft, spec: ServiceSpec, before: ServiceSpec | None, together: Container[str] = ()
+) -> None:
+    """Refuse the new routes and ports of a service that collide with those of others, apart from `together`."""
+    settings = route_settings(draft.all(Cluster))
+    had = before.endpoint if before is not None else ServiceSpec().endpoint
+    keys = set(map(route_key, had.routes))
+    new = [key for key in map(route_key, spec.endpoint.routes) if key not in keys]
+    port = _proxy_port(spec.endpoint.ports, settings)
+    if not new and (not port or _proxy_port(had.ports, settings)):
+        return
+
+    def counts(other: Service) -> bool:
+        return other.name != spec.name and other.name not in together
+
+    taken = {route_key(route): other.name for other, route in current_routes(draft) if counts(other)}
+    if port and (name := spec.name if spec.endpoint.routes else next(iter(taken.values()), "")):
+        raise ResourceExhausted(
+            f"port {port}/tcp serves the routes of the cluster, such as those of {name}; use a route instead, "
+            f"publish another port, or move routes with {_MOVE}"
+        )
+    if new:
+        _check_free(spec, new, taken)
+        for other, number in _publishers(draft, settings):
+            if counts(other):
+                raise ResourceExhausted(
+                    f"routes need port {number}/tcp of every node, which service {other.name} publishes; give that a "
+                    f"route or another port instead, or move routes with {_MOVE}"
+                )
+    for cluster in draft.all(Cluster):
+        draft.touch(cluster)
+
+
+def _check_free(spec: ServiceSpec, new: Iterable[str], taken: Mapping[str, str]) -> None:
+    """Refuse routes that others have, and too many. `taken` has the names of the others by route."""
+    for key in new:
+        if key in taken:
+            raise AlreadyExists(
+                f"route {key} is taken by service {taken[key]}; use another host or path, or take it from there with "
+                f"`covey service update --route-rm {key} {taken[key]}`"
+            )
+    if (count := len(taken) + len(spec.endpoint.routes)) > limits.routes_max:
+        raise ResourceExhausted(
+            f"the cluster would have {count} routes, more than the maximum of {limits.routes_max}; remove some"
+        )
+
+
+def check_proxy_ports(view: View, settings: RouteSettings) -> None:
+    """Refuse to move the routes that a cluster has to a port that a service publishes."""
+    if any(current_routes(view)):
+        for other, number in _publishers(view, settings):
+            raise ResourceExhausted(
+                f"routes cannot move to port {number}/tcp, which service {other.name} publishes; choose another port"
+            )
+
+
+def _proxy_port(ports: Iterable[PortConfig], settings: RouteSettings) -> int:
+    """Return the first of the proxies' ports that these ports open, in any mode and on any address; else 0."""
+    opened = (
+        each.published_port for port in ports for each in port.opened() if each.protocol is Protocol.TCP
+    )
+    return next((number for number in opened if number in (settings.http_port, settings.https_port)), 0)
+
+
+def _publishers(view: View, settings: RouteSettings) -> list[tuple[Service, int]]:
+    """List the services that publish one of the proxies' ports, each with its number."""
+    services = services_naming(view, (settings.http_port, settings.https_port))
+    found = ((each, claimed_ports(view, each)) for each in services if not each.pending_delete)
+    return [(each, number) for each, ports in found if (number := _proxy_port(ports, settings))]
