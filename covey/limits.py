@@ -452,6 +452,10 @@ dashboard_status_interval_s = (
 )
 dashboard_rest_s = 0.2  # an open page is made again at most this often
 dashboard_page_rows = 100  # of a list; the others are on further pages
+dashboard_overview_services = 6  # with problems, that the first page explains
+dashboard_map_nodes = 36  # on one page of the map
+dashboard_map_tasks = 24  # of one node on the map
+dashboard_map_cells = 1_200  # nodes in the map's summary of a larger cluster
 
 # --- stack files -------------------------------------------------------------------------------------
 stack_file_bytes_max = 16 * 1024 * 1024  # 10,000 services have about 5 MB

@@ -313,7 +313,9 @@ def say_what_next(demo: Demo) -> None:
         f"   covey stack ps {STACK}\n"
         f"   covey dev exec outside -- curl http://{address_of('w2')}:{PORT}/\n"
         "   covey dev kill w2                # and: covey dev start w2\n"
-        "   covey dev down                   # or: make clean\n",
+        "   covey dev down                   # or: make clean\n\n"
+        "To watch all of it in a browser, open the URL that this prints:\n\n"
+        "   covey dashboard\n",
         markup=True,
     )
 

@@ -31,11 +31,12 @@ def row(item: Network, tasks: int, whole: bool) -> tuple[str, ...]:
         item.spec.driver,
         scope(item),
         subnets,
-        _state(item, tasks),
+        state_text(item, tasks),
     )
 
 
-def _state(item: Network, tasks: int) -> str:
+def state_text(item: Network, tasks: int) -> str:
+    """Return `ready`, or what a network waits for. `tasks` counts the tasks on one that is being removed."""
     if item.pending_delete:
         return f"removing, waiting for {counted(tasks)}" if tasks else "removing"
     if item.allocation_error:
@@ -72,7 +73,10 @@ def with_network_names(detail: ServiceDetail, names: Mapping[str, str]) -> Servi
 
 def pretty(item: Network, status: NetworkTruth) -> str:
     """Describe the current state of a network: what its nodes apply, and its services."""
-    nodes = [("NODE", "CONNECTED", "TABLE", "BEHIND", "ENDPOINTS"), *(_node(each) for each in status.nodes)]
+    nodes = [
+        ("NODE", "CONNECTED", "TABLE", "BEHIND", "ENDPOINTS"),
+        *(follower_row(each) for each in status.nodes),
+    ]
     parts = [
         f"Network {item.spec.name} ({item.id})",
         f"Latest table: version {status.version.index}"
@@ -86,7 +90,8 @@ def pretty(item: Network, status: NetworkTruth) -> str:
     return "\n\n".join(parts)
 
 
-def _node(node: NetworkFollower) -> tuple[str, ...]:
+def follower_row(node: NetworkFollower) -> tuple[str, ...]:
+    """Return the name of a node, whether it is connected, its table, how far that is behind, and its addresses."""
     addresses = [address for each in node.endpoints for address in each.addresses]
     behind = "unknown" if node.behind_entries < 0 else "nothing"
     if node.behind_entries > 0:

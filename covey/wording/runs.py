@@ -14,13 +14,18 @@ _HEADERS = ("RUN", "STATE", "BEGUN", "TOOK", "STARTED BY", "SKIPPED")
 
 def runs_table(detail: ServiceDetail, schedule: Schedule) -> str:
     """Format the next run and the last ones, newest first."""
+    return table(_HEADERS, runs_rows(detail, schedule))
+
+
+def runs_rows(detail: ServiceDetail, schedule: Schedule) -> list[tuple[str, ...]]:
+    """Return the cells of that table: run, state, begun, took, started by, skipped."""
     state = detail.service.schedule or ScheduleState()
     if state.next_ns:
         coming = ("next", "due", local_text(schedule, state.next_ns), "", "schedule", "")
     else:
         why = "suspended" if schedule.suspended else "stopped" if detail.service.stopped else state.error
         coming = ("next", why or "being planned", "", "", "", "")
-    return table(_HEADERS, [coming, *(_row(run, schedule) for run in reversed(state.runs))])
+    return [coming, *(_row(run, schedule) for run in reversed(state.runs))]
 
 
 def _row(run: JobRun, schedule: Schedule) -> tuple[str, ...]:

@@ -1,8 +1,8 @@
 """What a page gets and returns. Pure."""
 
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Generic, NamedTuple, TypeVar
+from dataclasses import dataclass, field
+from typing import Any, Generic, NamedTuple, TypeVar
 from urllib.parse import quote, urlencode
 
 from covey import limits
@@ -38,6 +38,8 @@ class Visit:
     match: Mapping[str, str]
     query: Mapping[str, str]
     form: Mapping[str, str]
+    memory: dict[str, Any] = field(default_factory=dict[str, Any], kw_only=True)
+    """What the page has put here when it was last made for this reader."""
 
     def here(self, **changes: object) -> str:
         """Return the address of this page, with other values in its query."""

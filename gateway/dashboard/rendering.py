@@ -1,11 +1,13 @@
 """Fills the templates. Pure, but for reading them."""
 
+import re
 from pathlib import Path
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from covey.model.names import node_name
-from covey.wording import text
+from covey.model.quantity import cpus_text
+from covey.wording import sizes, tasks, text
 
 from .page import url
 
@@ -35,12 +37,19 @@ _ENVIRONMENT.globals.update(url=url)
 _ENVIRONMENT.filters.update(
     age=text.age,
     ago=text.ago,
+    brief_digests=lambda line: re.sub("@sha256:([0-9a-f]{7})[0-9a-f]+", r"@\1", line),
     code_spans=_code_spans,
     counted=_counted,
+    cpus=cpus_text,
     enum_text=text.enum_text,
     first_few=text.first_few,
+    memory_size=sizes.memory_size,
+    mode_word=tasks.mode_word,
     node_name=node_name,
+    ports_of=tasks.ports_of,
+    replicas=tasks.replicas,
     short=text.short,
+    without_digest=lambda image: image.partition("@")[0],
 )
 
 

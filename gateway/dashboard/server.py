@@ -34,6 +34,7 @@ from .rendering import render
 
 _ADDRESS = "127.0.0.1"
 _EVENTS = "text/event-stream"
+_MEMORY = web.RequestKey("memory", dict)
 _FORM_BYTES_MAX = 64 * 1024
 _SHUTDOWN_S = 0.1  # streams of events never end by themselves
 _ERRORS: Mapping[type[CoveyError], tuple[int, str]] = {
@@ -133,6 +134,7 @@ class _Site:
             match=request.match_info,
             query=request.query,
             form=form,
+            memory=request.setdefault(_MEMORY, {}),
         )
 
     async def _page(self, route: PageRoute, request: web.Request) -> web.StreamResponse:

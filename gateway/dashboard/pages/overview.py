@@ -1,8 +1,144 @@
-"""The first page."""
+"""The first page: what is wrong now, what is under way, and what has changed last."""
 
-from ..page import Html, Visit
+# shell: asks the manager why services are as they are
+
+import asyncio
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from heapq import nlargest
+from typing import NamedTuple, cast
+
+from covey import limits
+from covey.client.views import Explanation
+from covey.errors import CoveyError
+from covey.model.names import node_name
+from covey.model.objects import AuditSummary, Revision
+from covey.model.states import NodeState
+from covey.wording import history
+from covey.wording.expired_nodes import expired_warnings
+from covey.wording.nodes import manager_word
+from covey.wording.text import first_few
+
+from ..page import Html, Visit, url
+from .node_loads import node_loads, total_load
+from .states import TONES, ShownService, Tone, detail_of, shown_services, task_tone, tasks_of
+
+_EXPLAIN_S = 2.0  # then the page comes without the explanation
+_EXPLANATION_AGE_NS = 5_000_000_000  # it also depends on nodes and other services
+_CHANGES = 6
 
 
-def overview(visit: Visit) -> Html:
-    """Show the size of the cluster."""
-    return Html("overview.html")
+class Alert(NamedTuple):
+    """Something that is wrong, other than a service. `text` has reason and remedy."""
+
+    tone: Tone
+    title: str
+    text: str
+    link: str = ""
+
+
+async def overview(visit: Visit) -> Html:
+    """Show the cluster at a glance."""
+    tables = visit.tables
+    services = shown_services(tables, visit.now_ns)
+    wrong = sorted(
+        (each for each in services if each.standing.tone in ("bad", "warn")),
+        key=lambda each: TONES.index(each.standing.tone),
+    )
+    busy = [each for each in services if each.standing.tone == "busy"]
+    first = limits.dashboard_overview_services
+    values = {
+        "alerts": list(_alerts(visit)),
+        "wrong": wrong[:first],
+        "more_wrong": len(wrong[first:]),
+        "busy": [(each, _updated(visit, each)) for each in busy[:first]],
+        "more_busy": len(busy[first:]),
+        "services": services,
+        "service_tones": Counter(each.standing.tone for each in services),
+        "ready": sum(node.status.state is NodeState.READY for node in tables.node.values()),
+        "load": total_load(tables, node_loads(tables)),
+        "managers": [(each, manager_word(each)) for each in visit.status.managers],
+        "changes": _last_changes(visit),
+    }
+    return Html("overview.html", explanations=await _explanations(visit, wrong[:first]), **values)
+
+
+def _alerts(visit: Visit) -> Iterator[Alert]:
+    status, nodes = visit.status, visit.tables.node.values()
+    for advice in status.advice:
+        urgent = not status.has_quorum or advice in status.warnings
+        yield Alert("bad" if urgent else "warn", "Cluster", advice, url("nodes"))
+    if down := [node for node in nodes if node.status.state is NodeState.DOWN]:
+        names, reason = first_few(sorted(map(node_name, down))), down[0].status.message
+        remedy = "Check the host and its coveyd. `covey node rm NODE` removes a node that is gone for good."
+        if len(down) == 1:
+            text = f"{reason[:1].upper()}{reason[1:]}. {remedy}".removeprefix(". ")
+            yield Alert("bad", f"Node {names} is down", text, url("nodes", down[0].id))
+        else:
+            yield Alert("bad", f"{len(down)} nodes are down", f"{names}. {remedy}", url("nodes", q="down"))
+    for warning in expired_warnings(nodes, visit.now_ns):
+        yield Alert("bad", "Certificates", warning, url("nodes"))
+    ready = (node for node in nodes if node.status.state is NodeState.READY)
+    audited = sorted(node_name(node) for node in ready if _has_findings(node.description.audit))
+    if places := ["the managers"] * _has_findings(status.audit) + audited:
+        text = f"The last audit found problems on {first_few(places)}; `covey system audit` lists them."
+        yield Alert("warn", "Audit", text)
+    blocked = [each for each in visit.tables.network.values() if each.allocation_error]
+    for network in blocked[: limits.dashboard_overview_services]:
+        name = network.spec.name
+        yield Alert("bad", f"Network {name}", network.allocation_error, url("networks", name))
+
+
+def _has_findings(audit: AuditSummary) -> bool:
+    return any(each.number for each in audit.counts)
+
+
+def _updated(visit: Visit, service: ShownService) -> int:
+    """Count the tasks that run as the current revision demands."""
+    tables, current = visit.tables, service.detail.revision
+    return sum(
+        task_tone(task) == "ok"
+        and tables.revision.get(task.revision_id, Revision()).restart_generation == current.restart_generation
+        for task in tasks_of(tables, current.service_id)
+    )
+
+
+def _last_changes(visit: Visit) -> list[tuple[Revision, list[str]]]:
+    """Return the newest revisions of all services, each with the lines of `covey service history`."""
+    tables = visit.tables
+    kept = (r for r in tables.revision.values() if r.spec.one_off is None and r.service_id in tables.service)
+    networks = {each.id: each.spec.name for each in tables.network.values()}
+    found = list[tuple[Revision, list[str]]]()
+    for revision in nlargest(_CHANGES, kept, key=lambda each: (each.meta.created_at_ns, each.number)):
+        own = (r for r in tables.revision.values() if r.service_id == revision.service_id)
+        pair = [each for each in own if revision.number - 1 <= each.number <= revision.number]
+        detail = detail_of(tables, tables.service[revision.service_id])
+        found.append((revision, history.what_changed(history.entries(detail, pair, networks)[0])))
+    return found
+
+
+async def _explanations(visit: Visit, services: Sequence[ShownService]) -> dict[str, Explanation | str]:
+    """Return for each service what `covey service why` says, or why that is not known."""
+
+    async def explain(id: str) -> Explanation | str:
+        service, tasks = visit.tables.service.get(id), tasks_of(visit.tables, id)
+        state = service, len(tasks), max((task.meta.version for task in tasks), default=0)
+        known_state, at_ns, known = visit.memory.get(id, (None, 0, None))
+        if known_state == state and visit.now_ns - at_ns < _EXPLANATION_AGE_NS:
+            return cast(Explanation, known)
+        if not visit.status.has_quorum:
+            return "the managers have no quorum"
+        try:
+            async with asyncio.timeout(_EXPLAIN_S):
+                found = await visit.client().explain(id)
+        except TimeoutError:
+            return f"the manager has not answered within {_EXPLAIN_S:g} s"
+        except CoveyError as error:
+            return str(error)
+        visit.memory[id] = state, visit.now_ns, found
+        return found
+
+    ids = [each.detail.service.id for each in services]
+    for gone in visit.memory.keys() - ids:
+        del visit.memory[gone]
+    return dict(zip(ids, await asyncio.gather(*map(explain, ids)), strict=True))

@@ -1,0 +1,78 @@
+"""The lists of services and stacks, and one stack. Pure."""
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from covey.errors import NotFound
+from covey.model.stacks import maker_of, stack_of
+
+from ..page import Html, Visit
+from .states import TONES, ShownService, Standing, by_name, shown_services
+
+
+class ShownStack(NamedTuple):
+    """A stack, which stands as its worst service does."""
+
+    name: str
+    services: Sequence[ShownService]
+
+    @property
+    def standing(self) -> Standing:
+        """How it stands."""
+        worst = min((each.standing for each in self.services), key=lambda each: TONES.index(each.tone))
+        return Standing("ok", "Running") if worst.tone == "ok" else worst
+
+    @property
+    def maker(self) -> str:
+        """The command that has made it."""
+        return f"covey {maker_of(self.services[0].detail.revision.spec.labels).value}"
+
+
+def services(visit: Visit) -> Html:
+    """List the services; with `tone`, those that stand so."""
+    found = [each for each in shown_services(visit.tables, visit.now_ns) if _is_wanted(visit, each)]
+    tone = visit.query.get("tone", "")
+    shown = [each for each in found if not tone or _group(each) == tone]
+    return Html("services.html", paged=visit.paged(shown), tone=tone, counts=Counter(map(_group, found)))
+
+
+def _group(service: ShownService) -> str:
+    return "bad" if service.standing.tone == "warn" else service.standing.tone
+
+
+def _is_wanted(visit: Visit, service: ShownService) -> bool:
+    spec = service.detail.revision.spec
+    labels = (f"{key}={value}" for key, value in spec.labels.items())
+    return visit.wants(spec.name, spec.task.container.image.partition("@")[0], service.standing.word, *labels)
+
+
+def _stacks(visit: Visit) -> dict[str, ShownStack]:
+    members = dict[str, list[ShownService]]()
+    for service in shown_services(visit.tables, visit.now_ns):
+        if name := stack_of(service.detail.revision.spec.labels):
+            members.setdefault(name, []).append(service)
+    return {name: ShownStack(name, members[name]) for name in sorted(members, key=by_name)}
+
+
+def stacks(visit: Visit) -> Html:
+    """List the stacks."""
+    found = [each for each in _stacks(visit).values() if visit.wants(each.name)]
+    return Html("stacks.html", paged=visit.paged(found))
+
+
+def stack(visit: Visit) -> Html:
+    """Show what belongs to a stack. Of secrets and configs, the dashboard knows only names and versions."""
+    name, tables = visit.match["name"], visit.tables
+    found = _stacks(visit).get(name)
+    if found is None:
+        raise NotFound(f"there is no stack {name!r}")
+    networks = [each for each in tables.network.values() if stack_of(each.spec.labels) == name]
+    files = [each for each in tables.file.values() if stack_of(each.spec.labels) == name]
+    return Html(
+        "stack.html",
+        stack=found,
+        paged=visit.paged(found.services),
+        networks=sorted(networks, key=lambda each: each.spec.name),
+        files=sorted(files, key=lambda each: (each.spec.kind, each.spec.name)),
+    )

@@ -1,0 +1,53 @@
+"""The volumes, and on which nodes their data is."""
+
+# shell: asks the manager, because the change feed has no volumes
+
+from typing import NamedTuple
+
+from covey.errors import FailedPrecondition
+from covey.feature_level import VOLUME_LOCATIONS
+from covey.model.names import node_name
+from covey.model.objects import Node, VolumeLocation
+from covey.model.states import NodeState
+from covey.wording.volume_copies import claimants
+
+from ..page import Html, Visit
+from .states import Standing, by_name
+
+
+class ShownCopy(NamedTuple):
+    """A volume on one node. `slots` return to it."""
+
+    location: VolumeLocation
+    node: str
+    standing: Standing
+    slots: tuple[str, ...]
+
+
+async def volumes(visit: Visit) -> Html:
+    """List what the managers know, which includes nodes that are down. No node is asked."""
+    if any(each.feature_level < VOLUME_LOCATIONS.level for each in visit.tables.cluster.values()):
+        raise FailedPrecondition(
+            "the managers know where volumes are once all of them run this release; `covey volume ls` asks the nodes"
+        )
+    locations = await visit.client().list_volume_locations(node_id=visit.query.get("node", ""))
+    copies = (_shown(visit, each) for each in locations)
+    found = [c for c in copies if visit.wants(c.location.name, c.node, c.standing.word, *c.slots)]
+    found.sort(key=lambda each: (by_name(each.location.name), each.location.superseded, by_name(each.node)))
+    return Html("volumes.html", paged=visit.paged(found))
+
+
+def _shown(visit: Visit, location: VolumeLocation) -> ShownCopy:
+    node = visit.tables.node.get(location.node_id, Node(location.node_id))
+    if location.superseded:
+        standing = Standing("warn" if location.left_by else "idle", "Old copy")
+    elif location.shared:
+        standing = Standing("idle", "Not on this node's disk")
+    elif node.status.state is NodeState.DOWN:
+        standing = Standing("bad", "Node is down")
+    elif location.move is not None:
+        target = visit.tables.node.get(location.move.to_node_id, Node(location.move.to_node_id))
+        standing = Standing("busy", f"Moving to {node_name(target)}")
+    else:
+        standing = Standing("ok", "Has the data") if location.used else Standing("idle", "Empty")
+    return ShownCopy(location, node_name(node), standing, claimants(location))

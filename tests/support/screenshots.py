@@ -1,0 +1,111 @@
+"""Takes pictures of the dashboard on a dev cluster of its own.
+
+.venv/bin/python -m tests.support.screenshots           # those of the docs, into docs/images
+.venv/bin/python -m tests.support.screenshots FOLDER    # every page: empty, busy, broken, dark, and on a phone
+"""
+
+import os
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+from playwright.sync_api import Page, expect
+
+from devcluster import nodes
+from tests.support.dashboard import open_browser, run_dashboard
+from tests.support.dev_cluster import DevCluster
+from tests.support.managers import several_managers
+
+ROOT = Path(__file__).parents[2]
+LISTS = ("", "map", "stacks", "services", "schedules", "nodes", "networks", "volumes")
+DESK, PHONE = {"width": 1280, "height": 720}, {"width": 390, "height": 800}
+
+
+def fill(dev: DevCluster) -> None:
+    """A stack, services and a scheduled job; `web` stays in the middle of an update."""
+    os.environ["COVEY_DEV_REGISTRY"] = dev.paths.registry
+    dev.covey("stack", "deploy", "-c", str(ROOT / "deploy/stacks/shop.yml"), "shop", timeout_s=180)
+    reserve = ("--reserve-cpu", "0.25", "--reserve-memory", "512M")
+    dev.create("web", "--replicas", "10", "--publish", "8080:80", *reserve, f"{dev.web}:1")
+    dev.create("api", "--replicas", "4", "--network", "shop_default", *reserve, f"{dev.web}:1")
+    dev.covey("service", "update", "--env-add", "POOL=8", "--update-parallelism", "0", "api")
+    dev.covey(
+        "service",
+        "create",
+        "-d",
+        "--name",
+        "backup",
+        "--mode",
+        "replicated-job",
+        "--schedule",
+        "*/20 * * * * *",
+        dev.tools,
+        "true",
+    )
+    dev.covey("node", "update", "--label-add", "zone=north", "w1")
+    slowly = ("--update-parallelism", "4", "--update-delay", "1h")
+    dev.covey("service", "update", "-d", *slowly, "--image", f"{dev.web}:2", "web")
+
+
+def break_services(dev: DevCluster) -> None:
+    """One service fails, and one finds no node."""
+    fail = "echo starting; echo 'cannot reach smtp.internal:25' >&2; exit 1"
+    dev.covey("service", "create", "-d", "--name", "mailer", dev.tools, "sh", "-c", fail)
+    dev.covey("service", "create", "-d", "--name", "train", "--constraint", "node.labels.gpu==yes", dev.tools)
+
+
+def all_paths(dev: DevCluster) -> Iterator[str]:
+    yield from LISTS
+    yield from ("map?service=web", "stacks/shop", "networks/shop_default", "no-such-page")
+    yield "nodes/" + dev.call(lambda client: client.get_node("w1")).id
+    yield from (
+        f"services/web{view}" for view in ("", "/history", "/timeline", "/usage", "/logs", "/rollback")
+    )
+    yield "services/mailer"
+
+
+def take(page: Page, path: str, file: Path, *, whole: bool = True) -> None:
+    page.goto(path)
+    page.screenshot(path=file, full_page=whole)
+
+
+def take_all(page: Page, paths: list[str], folder: Path, prefix: str) -> None:
+    for path in paths:
+        name = "".join(each if each.isalnum() else "-" for each in path[:24]) or "overview"
+        take(page, path, folder / f"{prefix}-{name}.png")
+
+
+def main(folder: Path | None) -> None:
+    with (
+        several_managers("shots", managers=3, workers=3) as dev,
+        run_dashboard(dev.paths.socket("m1")) as dashboard,
+        open_browser(dashboard.url, viewport=DESK) as page,
+    ):
+        if folder:
+            take_all(page, list(LISTS), folder, "empty")
+        fill(dev)
+        page.goto("map?service=web")
+        expect(page.locator("#rollout")).to_contain_text("r2 × 4")  # noqa: RUF001
+        if folder:
+            take_all(page, list(all_paths(dev))[:-1], folder, "busy")
+        else:
+            take(page, "map", ROOT / "docs/images/dashboard-map.png", whole=False)
+        break_services(dev)
+        page.goto("")
+        expect(page.locator("#problems")).to_contain_text("mailer: failing")
+        if not folder:
+            take(page, "", ROOT / "docs/images/dashboard-overview.png", whole=False)
+            return
+        nodes.power_loss(dev.paths, "w1")
+        expect(page.locator("#problems")).to_contain_text("w1 is down")
+        paths = list(all_paths(dev))
+        take_all(page, paths, folder, "broken")
+        page.emulate_media(color_scheme="dark")
+        take_all(page, paths, folder, "dark")
+        page.emulate_media(color_scheme="light")
+        page.set_viewport_size(PHONE)
+        take_all(page, paths, folder, "phone")
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]) if sys.argv[1:] else None)
