@@ -328,6 +328,9 @@ class Agent:
                 self._spawn(self._audit_for_manager(question), f"audit {question.audit_id}")
             case session_events.NoteClone(reason):
                 self._parts.note_clone(reason)
+            case session_events.ServeCertificates(certificates):
+                if self._parts.proxy is not None:
+                    self._parts.proxy.set_certificates(certificates.by_host, certificates.thumbprint)
             case session_events.AnswerCall(call):
                 self._calls.answer(call)
             case (

@@ -12,7 +12,7 @@ field, member of an enumeration, kind of object, or format of the log:
 * 2: release 0.2.0. Besides the fields with `since=2`: secrets and configs, and managers read log entries that have new
   tasks as columns.
 * 3: not released yet. Besides the fields with `since=3`: the locations of volumes, which agents of this level report,
-  and the images that the cluster keeps.
+  the images that the cluster keeps, and the certificates of routes.
 """
 
 from collections.abc import Iterable, Sequence
@@ -28,12 +28,15 @@ from covey.model.objects import (
     FileContent,
     Node,
     Revision,
+    RouteAuthority,
+    RouteCertificate,
     Service,
     StoredFile,
     Task,
     VolumeLocation,
 )
-from covey.model.specs import ClusterSpec, EndpointSpec
+from covey.model.route_certificates import CERTIFICATE_LABEL
+from covey.model.specs import ClusterSpec, EndpointSpec, StoredFileSpec
 from covey.option import DeclaredField, Option, fields_of
 
 S = TypeVar("S", bound=Struct)
@@ -41,7 +44,14 @@ S = TypeVar("S", bound=Struct)
 FEATURE_LEVEL = 3
 """The level of this release."""
 
-KINDS_SINCE: dict[type[Struct], int] = {StoredFile: 2, FileContent: 2, VolumeLocation: 3, ClusterImage: 3}
+KINDS_SINCE: dict[type[Struct], int] = {
+    StoredFile: 2,
+    FileContent: 2,
+    VolumeLocation: 3,
+    ClusterImage: 3,
+    RouteAuthority: 3,
+    RouteCertificate: 3,
+}
 """The levels of the kinds of objects that the first release did not have."""
 
 
@@ -76,6 +86,7 @@ ROUTES = _feature(EndpointSpec, "routes", "routes")
 COMPOSE = Feature(3, "covey compose")
 VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volumes")
 CLUSTER_IMAGES = Feature(KINDS_SINCE[ClusterImage], "images that the cluster keeps")
+ROUTE_CERTIFICATES = Feature(KINDS_SINCE[RouteCertificate], "certificates for routes")
 
 
 def cluster_level(clusters: Iterable[Cluster]) -> int:
@@ -90,6 +101,8 @@ def newest(features: Iterable[Feature]) -> Feature:
 
 def needed_by_managers(value: Struct) -> Feature:
     """Return the newest option that is set in a spec; `BASELINE` if the first release knows them all."""
+    if isinstance(value, StoredFileSpec) and CERTIFICATE_LABEL in value.labels:
+        return ROUTE_CERTIFICATES
     return _newest_option(value, fields_of(type(value), _is_new), BASELINE, for_agents=False)
 
 

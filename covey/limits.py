@@ -457,6 +457,16 @@ dashboard_map_nodes = 36  # on one page of the map
 dashboard_map_tasks = 24  # of one node on the map
 dashboard_map_cells = 1_200  # nodes in the map's summary of a larger cluster
 
+# --- certificates for routes -------------------------------------------------------------------------
+route_certificate_days = 90  # of those that the cluster's root for routes signs
+route_certificate_bytes_max = 28 * 1024  # of a chain with its key
+route_certificate_warning_days = 14  # before the end of one that nothing renews
+acme_call_timeout_s = 25.0  # for all requests of one step of an order; below `rpc_timeout_s`
+acme_order_timeout_s = 3_600  # then an order that the CA has not finished has failed
+acme_retry_minutes = (1, 3, 10, 30, 60, 120, 360)  # after failures in a row; the last repeats
+acme_orders_burst = 100  # of the whole cluster
+acme_order_interval_s = 60  # between orders, once the burst is used up
+
 # --- stack files -------------------------------------------------------------------------------------
 stack_file_bytes_max = 16 * 1024 * 1024  # 10,000 services have about 5 MB
 stack_files_max = 200  # that one stack reads: with `-c`, `include` and `extends`

@@ -36,6 +36,8 @@ from manager.api.autolock.key_reporter import KeyReporter
 from manager.api.autolock.unlock_key_server import UnlockKeyServer
 from manager.api.autoscaling_server import autoscaling_bindings
 from manager.api.backup.backup_server import BackupServer
+from manager.api.certificates.certificate_server import CertificateServer
+from manager.api.certificates.issuing_loop import IssuingLoop
 from manager.api.feed.feed_server import FeedServer
 from manager.api.forwarding import Forwarding, LeaderConnection
 from manager.api.images.image_server import ImageServer
@@ -195,6 +197,7 @@ class _Manager:
         bindings += [*status.bindings(), *BackupServer(self._store).bindings()]
         bindings += [*self._audit.bindings(), *self._files.bindings(), *self._feed.bindings()]
         bindings += [*self._logins.bindings(), *self._rotation.bindings()]
+        bindings += CertificateServer(self._store, self._features.require, self._config.node_id).bindings()
         bindings += autoscaling_bindings(
             lambda id: self._planner.autoscaler.explain(id) if self._planner else ()
         )
@@ -295,6 +298,8 @@ class _Manager:
                 parts.create_task(rotate_keys(self._store), name="key rotation")
                 parts.create_task(self._rotation.run(), name="root rotation")
                 parts.create_task(self._cluster_images.run_copies(), name="copies of images")
+                issuing = IssuingLoop(self._store, dispatcher.has_all_applied_ingress)
+                parts.create_task(issuing.run(), name="certificates of routes")
                 parts.create_task(self._audit.run_periodically(), name="audits")
                 parts.create_task(self._one_offs.expire_leases(), name="leases of one-off tasks")
                 parts.create_task(self._features.run(), name="feature levels")

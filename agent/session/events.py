@@ -5,7 +5,14 @@ Every stream has a number. Events of a stream that is not the current one any mo
 
 from msgspec import Struct
 
-from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, TaskReport, VolumeReport
+from covey.model.assignments import (
+    Assignments,
+    KeptVolumes,
+    NamedVolumes,
+    ProxyCertificates,
+    TaskReport,
+    VolumeReport,
+)
 from covey.model.autoscaling import UsageSample
 from covey.model.objects import AuditSummary, ClusterVersion, NodeCondition, NodeDescription, TunnelKey
 from covey.model.specs import Resources
@@ -198,6 +205,12 @@ class KeepVolumes(Struct, frozen=True):
     message: NamedVolumes | KeptVolumes
 
 
+class ServeCertificates(Struct, frozen=True):
+    """Have the proxy serve exactly these certificates. They must not be saved."""
+
+    certificates: ProxyCertificates
+
+
 class SaveSession(Struct, frozen=True):
     """Save the newest version seen, and the managers' addresses, for the next start.
 
@@ -252,6 +265,7 @@ Effect = (
     | ApplyTable
     | DropTable
     | KeepVolumes
+    | ServeCertificates
     | SaveSession
     | UpdateLogSubscription
     | ApplyMembership

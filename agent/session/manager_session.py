@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import PeerFault
-from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, VolumeReport
+from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, ProxyCertificates, VolumeReport
 from covey.model.autoscaling import UsageSample
 from covey.model.objects import ClusterVersion, NodeDescription, NodeNetworking
 from covey.model.tables import NetworkTable, NetworkTableDelta, table_digest
@@ -46,6 +46,7 @@ from .events import (
     SaveSession,
     SelfAudited,
     SendToManager,
+    ServeCertificates,
     StatusChanged,
     StreamClosed,
     StreamOpened,
@@ -131,6 +132,7 @@ class ManagerSession:
     volumes: VolumeReport | None = None  # None until they have been listed
     samples: tuple[UsageSample, ...] = ()  # for the next heartbeat
     takes_volumes: bool = False  # said by the manager of this session
+    certificates: ProxyCertificates = field(default_factory=ProxyCertificates)  # only ever in memory
     clock: ClockOffset = field(default_factory=ClockOffset)
     selector: ManagerSelector = field(init=False)
     membership_sync: MembershipSync = field(init=False)
@@ -265,7 +267,13 @@ class ManagerSession:
         held = tuple(
             TableVersion(id, self.tables[id].version, self.digests[id]) for id in sorted(self.tables)
         )
-        register = Register(self.description, self.last_seen, held, takes_batches=True)
+        register = Register(
+            self.description,
+            self.last_seen,
+            held,
+            takes_batches=True,
+            certificates_digest=self.certificates.digest,
+        )
         return (SendToManager(self.number, register),)
 
     def _fail(self, reason: str) -> Sequence[Effect]:
@@ -347,6 +355,9 @@ class ManagerSession:
                 return (AnswerCall(message),)
             case NamedVolumes() | KeptVolumes():
                 return (KeepVolumes(message),)
+            case ProxyCertificates():
+                self.certificates = self.certificates.after(message)
+                return (ServeCertificates(self.certificates),)
             case Alive():
                 self.clock.answered(message)
                 return ()

@@ -13,7 +13,7 @@ from google.protobuf.message import Message
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition
 from covey.io import call_errors
-from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, VolumeReport
+from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, ProxyCertificates, VolumeReport
 from covey.model.objects import NodeDescription
 from covey.model.tables import NetworkTable, NetworkTableDelta
 from covey.v1.dispatcher_pb2 import AgentMessage, ManagerMessage
@@ -70,6 +70,7 @@ INCOMING_KINDS: dict[str, type[IncomingMessage]] = {
     "incoming_call": IncomingCall,
     "named_volumes": NamedVolumes,
     "kept_volumes": KeptVolumes,
+    "proxy_certificates": ProxyCertificates,
 }
 _OUTGOING_TYPES = {name: type(getattr(AgentMessage(), name)) for name in OUTGOING_KINDS.values()}
 

@@ -5,7 +5,14 @@ are sent as they are.
 """
 
 from covey import limits
-from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, TaskReport, VolumeReport
+from covey.model.assignments import (
+    Assignments,
+    KeptVolumes,
+    NamedVolumes,
+    ProxyCertificates,
+    TaskReport,
+    VolumeReport,
+)
 from covey.model.audit import AuditReport
 from covey.model.autoscaling import UsageSample
 from covey.model.host_files import HostFile
@@ -29,6 +36,7 @@ class Register(Part, frozen=True):
     last_seen: ClusterVersion = ClusterVersion()
     tables: tuple[TableVersion, ...] = ()
     takes_batches: bool = False
+    certificates_digest: bytes = b""
 
 
 class Heartbeat(Part, frozen=True):
@@ -176,4 +184,5 @@ IncomingMessage = (
     | IncomingCall
     | NamedVolumes
     | KeptVolumes
+    | ProxyCertificates
 )

@@ -56,7 +56,7 @@ def new_key() -> bytes:
     return private_pem(ec.generate_private_key(_CURVE()))
 
 
-def create_root(cluster_id: str, now_ns: int) -> RootAuthority:
+def create_root(cluster_id: str, now_ns: int, common_name: str = "covey-root") -> RootAuthority:
     """Make the root of a new cluster, valid for `limits.root_certificate_days`.
 
     It begins long before `now_ns`: if the clock is ahead now, no certificate would be valid once it is corrected.
@@ -64,7 +64,7 @@ def create_root(cluster_id: str, now_ns: int) -> RootAuthority:
     key = ec.generate_private_key(_CURVE())
     name = x509.Name(
         [
-            x509.NameAttribute(NameOID.COMMON_NAME, "covey-root"),
+            x509.NameAttribute(NameOID.COMMON_NAME, common_name),
             x509.NameAttribute(NameOID.ORGANIZATION_NAME, cluster_id),
         ]
     )

@@ -104,3 +104,28 @@ class KeptVolumes(Part, frozen=True):
     """All volumes of one node that no prune removes because of what has happened to them there, each with the reason."""
 
     reasons: dict[str, str] = {}  # noqa: RUF012  msgspec copies it
+
+
+class ProxyCertificates(Part, frozen=True):
+    """What the proxies of all nodes need for TLS: everything (`full`), or what has changed. Nodes never store it.
+
+    `by_host` has PEM: the chain, then the key. `thumbprint` is that of the ACME account, or empty. `digest` stands for
+    the state after this message.
+    """
+
+    full: bool = False
+    by_host: dict[str, bytes] = {}  # noqa: RUF012  msgspec copies it
+    removed: tuple[str, ...] = ()
+    thumbprint: str = ""
+    digest: bytes = b""
+
+    def after(self, message: "ProxyCertificates") -> "ProxyCertificates":
+        """Return everything, as it is after a further message."""
+        by_host = {} if message.full else dict(self.by_host)
+        for host in message.removed:
+            by_host.pop(host, None)
+        return ProxyCertificates(True, by_host | message.by_host, (), message.thumbprint, message.digest)
+
+    def __repr__(self) -> str:
+        """Leave out the keys."""
+        return f"ProxyCertificates(full={self.full}, hosts={sorted(self.by_host)}, removed={self.removed})"

@@ -25,6 +25,8 @@ from covey.model.objects import (
     Object,
     Part,
     Revision,
+    RouteAuthority,
+    RouteCertificate,
     Service,
     StoredFile,
     Task,
@@ -62,6 +64,8 @@ class ClusterContent(Part, frozen=True):
     contents: tuple[FileContent, ...] = ()
     volumes: tuple[VolumeLocation, ...] = ()
     images: tuple[ClusterImage, ...] = ()
+    route_authorities: tuple[RouteAuthority, ...] = ()
+    route_certificates: tuple[RouteCertificate, ...] = ()
 
     def objects(self) -> Iterator[Object]:
         """Give all objects, the cluster last."""
@@ -75,6 +79,8 @@ class ClusterContent(Part, frozen=True):
         yield from self.contents
         yield from self.volumes
         yield from self.images
+        yield from self.route_authorities
+        yield from self.route_certificates
         yield self.cluster
 
 
@@ -105,6 +111,8 @@ def content_of(cluster: Cluster, objects: Sequence[Object]) -> ClusterContent:
         contents=of(FileContent),
         volumes=of(VolumeLocation),
         images=of(ClusterImage),
+        route_authorities=of(RouteAuthority),
+        route_certificates=of(RouteCertificate),
     )
 
 

@@ -23,6 +23,7 @@ from covey.model.specs import (
     StoredFileSpec,
 )
 from covey.model.states import (
+    CertificateIssuer,
     ClientRole,
     DataState,
     EndpointState,
@@ -694,6 +695,103 @@ class ClusterImage(Part, frozen=True):
         return self.names[0] if self.names else self.id[: len("sha256:") + 12]
 
 
+class AcmeSettings(Part, frozen=True):
+    """Which ACME CA is used, and who has agreed to its terms. With `ca_pem`, only that is trusted for its TLS."""
+
+    directory_url: str = ""
+    ca_pem: str = ""
+    email: str = ""
+    terms_url: str = ""
+    agreed_by: str = ""
+    agreed_at_ns: int = 0
+
+
+class AcmeAccount(Part, frozen=True):
+    """The cluster's account at an ACME CA. Nodes answer challenges with the `thumbprint` of its key (RFC 7638)."""
+
+    settings: AcmeSettings = AcmeSettings()
+    url: str = ""
+    key_pem: str = ""
+    thumbprint: str = ""
+
+    def __repr__(self) -> str:
+        """Leave out the key."""
+        return f"AcmeAccount(url={self.url!r})"
+
+
+class RouteAuthority(Part, frozen=True):
+    """What issues the certificates of routes. There is one, from when it is first needed.
+
+    `root` is not the root of nodes. Each order moves `orders_paced_ns` ahead, which limits their rate.
+    """
+
+    id: str = ""
+    meta: Meta = Meta()
+    root: RootCa = RootCa()
+    account: AcmeAccount | None = None
+    orders_paced_ns: int = 0
+
+    def __repr__(self) -> str:
+        """Leave out the keys."""
+        return f"RouteAuthority(root={self.root.digest!r}, account={self.account!r})"
+
+
+class KeyedCertificate(Part, frozen=True):
+    """A certificate with its intermediates, and its key. The times are those of the certificate."""
+
+    chain_pem: str = ""
+    key_pem: str = ""
+    begins_at_ns: int = 0
+    expires_at_ns: int = 0
+
+    def __repr__(self) -> str:
+        """Leave out the key."""
+        return f"KeyedCertificate(begins_at_ns={self.begins_at_ns}, expires_at_ns={self.expires_at_ns})"
+
+
+class AcmeOrder(Part, frozen=True):
+    """An order for a certificate with this key. It has a `url` once the CA has accepted it."""
+
+    key_pem: str = ""
+    url: str = ""
+    begun_at_ns: int = 0
+
+    def __repr__(self) -> str:
+        """Leave out the key."""
+        return f"AcmeOrder(url={self.url!r})"
+
+
+class CertificateProblem(Part, frozen=True):
+    """Why a host lacks the certificate that it should have, or soon will. `detail` has the CA's own words."""
+
+    kind: str = ""
+    cause: str = ""
+    remedy: str = ""
+    detail: str = ""
+
+
+class RouteCertificate(Part, frozen=True):
+    """The certificate that nodes serve for a host, and the order for the next one. Its id is the host.
+
+    `source` is the name of the secret, or the directory of the ACME CA. Without a route it is `unused`, and only kept
+    to spare the CA another order. The CA is asked at `hint_at_ns` when to renew it. Nothing is ordered before
+    `retry_at_ns`; `failures` counts the attempts that have failed in a row.
+    """
+
+    id: str = ""
+    meta: Meta = Meta()
+    served: KeyedCertificate = KeyedCertificate()
+    issuer: CertificateIssuer = CertificateIssuer.CLUSTER
+    source: str = ""
+    unused: bool = False
+    renew_at_ns: int = 0
+    hint_at_ns: int = 0
+    order: AcmeOrder | None = None
+    failures: int = 0
+    retry_at_ns: int = 0
+    problem: CertificateProblem | None = None
+
+
 Object = (
     Cluster
     | Node
@@ -706,6 +804,8 @@ Object = (
     | FileContent
     | VolumeLocation
     | ClusterImage
+    | RouteAuthority
+    | RouteCertificate
 )
 
 KINDS: tuple[type[Object], ...] = (
@@ -720,4 +820,6 @@ KINDS: tuple[type[Object], ...] = (
     FileContent,
     VolumeLocation,
     ClusterImage,
+    RouteAuthority,
+    RouteCertificate,
 )

@@ -289,3 +289,11 @@ class RunState(IntEnum):
     FAILED = 2
     REPLACED = 3
     STOPPED = 4
+
+
+class CertificateIssuer(IntEnum):
+    """Where the certificate of a route's host is from: the cluster's root for routes, an ACME CA, or a secret."""
+
+    CLUSTER = 0
+    ACME = 1
+    SECRET = 2

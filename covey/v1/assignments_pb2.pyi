@@ -116,3 +116,24 @@ class KeptVolumes(_message.Message):
     REASONS_FIELD_NUMBER: _ClassVar[int]
     reasons: _containers.ScalarMap[str, str]
     def __init__(self, reasons: _Optional[_Mapping[str, str]] = ...) -> None: ...
+
+class ProxyCertificates(_message.Message):
+    __slots__ = ("full", "by_host", "removed", "thumbprint", "digest")
+    class ByHostEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: bytes
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[bytes] = ...) -> None: ...
+    FULL_FIELD_NUMBER: _ClassVar[int]
+    BY_HOST_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_FIELD_NUMBER: _ClassVar[int]
+    THUMBPRINT_FIELD_NUMBER: _ClassVar[int]
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    full: bool
+    by_host: _containers.ScalarMap[str, bytes]
+    removed: _containers.RepeatedScalarFieldContainer[str]
+    thumbprint: str
+    digest: bytes
+    def __init__(self, full: _Optional[bool] = ..., by_host: _Optional[_Mapping[str, bytes]] = ..., removed: _Optional[_Iterable[str]] = ..., thumbprint: _Optional[str] = ..., digest: _Optional[bytes] = ...) -> None: ...

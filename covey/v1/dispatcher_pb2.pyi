@@ -72,16 +72,18 @@ class AgentMessage(_message.Message):
     def __init__(self, register: _Optional[_Union[Register, _Mapping]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., status_report: _Optional[_Union[StatusReport, _Mapping]] = ..., tables_applied: _Optional[_Union[TablesApplied, _Mapping]] = ..., description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., audit_answer: _Optional[_Union[AuditAnswer, _Mapping]] = ..., volume_report: _Optional[_Union[_assignments_pb2.VolumeReport, _Mapping]] = ...) -> None: ...
 
 class Register(_message.Message):
-    __slots__ = ("description", "last_seen", "tables", "takes_batches")
+    __slots__ = ("description", "last_seen", "tables", "takes_batches", "certificates_digest")
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
     LAST_SEEN_FIELD_NUMBER: _ClassVar[int]
     TABLES_FIELD_NUMBER: _ClassVar[int]
     TAKES_BATCHES_FIELD_NUMBER: _ClassVar[int]
+    CERTIFICATES_DIGEST_FIELD_NUMBER: _ClassVar[int]
     description: _objects_pb2.NodeDescription
     last_seen: _objects_pb2.ClusterVersion
     tables: _containers.RepeatedCompositeFieldContainer[TableVersion]
     takes_batches: bool
-    def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., last_seen: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ..., tables: _Optional[_Iterable[_Union[TableVersion, _Mapping]]] = ..., takes_batches: _Optional[bool] = ...) -> None: ...
+    certificates_digest: bytes
+    def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., last_seen: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ..., tables: _Optional[_Iterable[_Union[TableVersion, _Mapping]]] = ..., takes_batches: _Optional[bool] = ..., certificates_digest: _Optional[bytes] = ...) -> None: ...
 
 class Heartbeat(_message.Message):
     __slots__ = ("sent_ns", "clock_offset_ns", "tables", "samples")
@@ -134,7 +136,7 @@ class TableVersion(_message.Message):
     def __init__(self, network_id: _Optional[str] = ..., version: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ..., digest: _Optional[bytes] = ...) -> None: ...
 
 class ManagerMessage(_message.Message):
-    __slots__ = ("session_started", "status_acknowledged", "assignments", "table", "table_delta", "log_subscription", "redirect", "alive", "membership", "withdrawn", "audit_question", "incoming_call", "named_volumes", "kept_volumes", "clone_refused", "batch", "pace")
+    __slots__ = ("session_started", "status_acknowledged", "assignments", "table", "table_delta", "log_subscription", "redirect", "alive", "membership", "withdrawn", "audit_question", "incoming_call", "named_volumes", "kept_volumes", "clone_refused", "batch", "pace", "proxy_certificates")
     SESSION_STARTED_FIELD_NUMBER: _ClassVar[int]
     STATUS_ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
     ASSIGNMENTS_FIELD_NUMBER: _ClassVar[int]
@@ -152,6 +154,7 @@ class ManagerMessage(_message.Message):
     CLONE_REFUSED_FIELD_NUMBER: _ClassVar[int]
     BATCH_FIELD_NUMBER: _ClassVar[int]
     PACE_FIELD_NUMBER: _ClassVar[int]
+    PROXY_CERTIFICATES_FIELD_NUMBER: _ClassVar[int]
     session_started: SessionStarted
     status_acknowledged: StatusAcknowledged
     assignments: _assignments_pb2.Assignments
@@ -169,7 +172,8 @@ class ManagerMessage(_message.Message):
     clone_refused: CloneRefused
     batch: Batch
     pace: Pace
-    def __init__(self, session_started: _Optional[_Union[SessionStarted, _Mapping]] = ..., status_acknowledged: _Optional[_Union[StatusAcknowledged, _Mapping]] = ..., assignments: _Optional[_Union[_assignments_pb2.Assignments, _Mapping]] = ..., table: _Optional[_Union[_tables_pb2.NetworkTable, _Mapping]] = ..., table_delta: _Optional[_Union[_tables_pb2.NetworkTableDelta, _Mapping]] = ..., log_subscription: _Optional[_Union[LogSubscription, _Mapping]] = ..., redirect: _Optional[_Union[Redirect, _Mapping]] = ..., alive: _Optional[_Union[Alive, _Mapping]] = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., withdrawn: _Optional[_Union[Withdrawn, _Mapping]] = ..., audit_question: _Optional[_Union[AuditQuestion, _Mapping]] = ..., incoming_call: _Optional[_Union[_incoming_call_pb2.IncomingCall, _Mapping]] = ..., named_volumes: _Optional[_Union[_assignments_pb2.NamedVolumes, _Mapping]] = ..., kept_volumes: _Optional[_Union[_assignments_pb2.KeptVolumes, _Mapping]] = ..., clone_refused: _Optional[_Union[CloneRefused, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., pace: _Optional[_Union[Pace, _Mapping]] = ...) -> None: ...
+    proxy_certificates: _assignments_pb2.ProxyCertificates
+    def __init__(self, session_started: _Optional[_Union[SessionStarted, _Mapping]] = ..., status_acknowledged: _Optional[_Union[StatusAcknowledged, _Mapping]] = ..., assignments: _Optional[_Union[_assignments_pb2.Assignments, _Mapping]] = ..., table: _Optional[_Union[_tables_pb2.NetworkTable, _Mapping]] = ..., table_delta: _Optional[_Union[_tables_pb2.NetworkTableDelta, _Mapping]] = ..., log_subscription: _Optional[_Union[LogSubscription, _Mapping]] = ..., redirect: _Optional[_Union[Redirect, _Mapping]] = ..., alive: _Optional[_Union[Alive, _Mapping]] = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., withdrawn: _Optional[_Union[Withdrawn, _Mapping]] = ..., audit_question: _Optional[_Union[AuditQuestion, _Mapping]] = ..., incoming_call: _Optional[_Union[_incoming_call_pb2.IncomingCall, _Mapping]] = ..., named_volumes: _Optional[_Union[_assignments_pb2.NamedVolumes, _Mapping]] = ..., kept_volumes: _Optional[_Union[_assignments_pb2.KeptVolumes, _Mapping]] = ..., clone_refused: _Optional[_Union[CloneRefused, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., pace: _Optional[_Union[Pace, _Mapping]] = ..., proxy_certificates: _Optional[_Union[_assignments_pb2.ProxyCertificates, _Mapping]] = ...) -> None: ...
 
 class Batch(_message.Message):
     __slots__ = ("messages",)

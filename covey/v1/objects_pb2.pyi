@@ -755,3 +755,31 @@ class ClusterImage(_message.Message):
     receivers: _containers.RepeatedScalarFieldContainer[str]
     nameless: bool
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., names: _Optional[_Iterable[str]] = ..., media_type: _Optional[str] = ..., manifest: _Optional[_Union[ImageBlob, _Mapping]] = ..., config: _Optional[_Union[ImageBlob, _Mapping]] = ..., layers: _Optional[_Iterable[_Union[ImageBlob, _Mapping]]] = ..., platform: _Optional[_Union[_specs_pb2.Platform, _Mapping]] = ..., created_ns: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., holders: _Optional[_Iterable[str]] = ..., receivers: _Optional[_Iterable[str]] = ..., nameless: _Optional[bool] = ...) -> None: ...
+
+class AcmeSettings(_message.Message):
+    __slots__ = ("directory_url", "ca_pem", "email", "terms_url", "agreed_by", "agreed_at_ns")
+    DIRECTORY_URL_FIELD_NUMBER: _ClassVar[int]
+    CA_PEM_FIELD_NUMBER: _ClassVar[int]
+    EMAIL_FIELD_NUMBER: _ClassVar[int]
+    TERMS_URL_FIELD_NUMBER: _ClassVar[int]
+    AGREED_BY_FIELD_NUMBER: _ClassVar[int]
+    AGREED_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    directory_url: str
+    ca_pem: str
+    email: str
+    terms_url: str
+    agreed_by: str
+    agreed_at_ns: int
+    def __init__(self, directory_url: _Optional[str] = ..., ca_pem: _Optional[str] = ..., email: _Optional[str] = ..., terms_url: _Optional[str] = ..., agreed_by: _Optional[str] = ..., agreed_at_ns: _Optional[int] = ...) -> None: ...
+
+class CertificateProblem(_message.Message):
+    __slots__ = ("kind", "cause", "remedy", "detail")
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    REMEDY_FIELD_NUMBER: _ClassVar[int]
+    DETAIL_FIELD_NUMBER: _ClassVar[int]
+    kind: str
+    cause: str
+    remedy: str
+    detail: str
+    def __init__(self, kind: _Optional[str] = ..., cause: _Optional[str] = ..., remedy: _Optional[str] = ..., detail: _Optional[str] = ...) -> None: ...

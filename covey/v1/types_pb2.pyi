@@ -167,6 +167,12 @@ class RunState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     RUN_STATE_FAILED: _ClassVar[RunState]
     RUN_STATE_REPLACED: _ClassVar[RunState]
     RUN_STATE_STOPPED: _ClassVar[RunState]
+
+class CertificateIssuer(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    CERTIFICATE_ISSUER_CLUSTER: _ClassVar[CertificateIssuer]
+    CERTIFICATE_ISSUER_ACME: _ClassVar[CertificateIssuer]
+    CERTIFICATE_ISSUER_SECRET: _ClassVar[CertificateIssuer]
 TASK_STATE_NEW: TaskState
 TASK_STATE_PENDING: TaskState
 TASK_STATE_ASSIGNED: TaskState
@@ -256,3 +262,6 @@ RUN_STATE_COMPLETE: RunState
 RUN_STATE_FAILED: RunState
 RUN_STATE_REPLACED: RunState
 RUN_STATE_STOPPED: RunState
+CERTIFICATE_ISSUER_CLUSTER: CertificateIssuer
+CERTIFICATE_ISSUER_ACME: CertificateIssuer
+CERTIFICATE_ISSUER_SECRET: CertificateIssuer

@@ -14,6 +14,7 @@ from covey.v1 import (
     node_calls_pb2,
     node_pb2,
     raft_pb2,
+    route_certificates_pb2,
 )
 
 from .control_service import ControlService as ControlService
@@ -213,6 +214,64 @@ class ClusterImagesService:
     )
 
 
+class RouteCertificatesService:
+    """The certificates of routes, and what issues them. No response has a key."""
+
+    name = "covey.v1.RouteCertificates"
+    list_route_certificates = Unary(
+        name,
+        "ListRouteCertificates",
+        route_certificates_pb2.ListRouteCertificatesRequest,
+        route_certificates_pb2.ListRouteCertificatesResponse,
+        READERS,
+        ServedBy.UP_TO_DATE,
+    )
+    get_route_root = Unary(
+        name,
+        "GetRouteRoot",
+        route_certificates_pb2.GetRouteRootRequest,
+        route_certificates_pb2.GetRouteRootResponse,
+        READERS,
+        ServedBy.UP_TO_DATE,
+    )
+    create_route_root = Unary(
+        name,
+        "CreateRouteRoot",
+        route_certificates_pb2.CreateRouteRootRequest,
+        route_certificates_pb2.CreateRouteRootResponse,
+        OPERATORS,
+    )
+    get_acme = Unary(
+        name,
+        "GetAcme",
+        route_certificates_pb2.GetAcmeRequest,
+        route_certificates_pb2.GetAcmeResponse,
+        OPERATORS,
+        ServedBy.UP_TO_DATE,
+    )
+    enable_acme = Unary(
+        name,
+        "EnableAcme",
+        route_certificates_pb2.EnableAcmeRequest,
+        route_certificates_pb2.EnableAcmeResponse,
+        OPERATORS,
+    )
+    disable_acme = Unary(
+        name,
+        "DisableAcme",
+        route_certificates_pb2.DisableAcmeRequest,
+        route_certificates_pb2.DisableAcmeResponse,
+        OPERATORS,
+    )
+    renew_route_certificate = Unary(
+        name,
+        "RenewRouteCertificate",
+        route_certificates_pb2.RenewRouteCertificateRequest,
+        route_certificates_pb2.RenewRouteCertificateResponse,
+        OPERATORS,
+    )
+
+
 class NodeCaService:
     """Renews the certificates of nodes."""
 
@@ -299,6 +358,7 @@ SERVICES = (
     NodeCallsService,
     NodeCallBrokerService,
     ClusterImagesService,
+    RouteCertificatesService,
     NodeCaService,
     StoreKeepingService,
     RaftService,

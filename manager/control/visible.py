@@ -14,6 +14,8 @@ from covey.model.objects import (
     Node,
     Object,
     Revision,
+    RouteAuthority,
+    RouteCertificate,
     Service,
     StoredFile,
     Task,
@@ -26,8 +28,8 @@ from covey.wire.codec import message_fields
 from manager.control.services.details import without_credentials
 from manager.store.transaction import Change
 
-HIDDEN_KINDS = (FileContent, VolumeLocation, ClusterImage)
-"""What the feed leaves out: the data of secrets and configs, and kinds that released readers cannot skip."""
+HIDDEN_KINDS = (FileContent, VolumeLocation, ClusterImage, RouteAuthority, RouteCertificate)
+"""What the feed leaves out: the data of secrets and configs, keys, and kinds that released readers cannot skip."""
 
 
 def visible_change(change: Change) -> dict[str, Any]:
@@ -64,7 +66,7 @@ def _visible_fields(item: Object) -> dict[str, Any]:
             return {"endpoint": message_fields(item)}
         case StoredFile():
             return {"file": message_fields(item)}
-        case FileContent() | VolumeLocation() | ClusterImage():
+        case FileContent() | VolumeLocation() | ClusterImage() | RouteAuthority() | RouteCertificate():
             raise AssertionError("the hidden kinds are left out")
 
 

@@ -16,6 +16,7 @@ from typing import TypeVar
 
 from covey.errors import Conflict, ResourceExhausted
 from covey.io.clock import now_ms
+from covey.model.objects import Network
 from covey.statemachine import Tick
 from covey.v1 import objects_pb2, types_pb2
 from covey.v1.dispatcher_pb2 import (
@@ -68,6 +69,7 @@ from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
 from manager.store.store import Store
 from manager.store.transaction import Commit
+from manager.store.view import BY_INGRESS
 from manager.store.watch_queue import Lagged
 from manager.timeline import AssignmentTimes
 
@@ -216,6 +218,12 @@ class Dispatcher:
     def applied_versions(self, network_id: str) -> AppliedVersions:
         """Return which nodes have applied which version of a network's table."""
         return applied_versions(self.core, network_id)
+
+    def has_all_applied_ingress(self) -> bool:
+        """Tell whether every node that is up has applied the table of the ingress network that it was sent last."""
+        ingress = {each.id for each in self._store.find(Network, BY_INGRESS, True)}
+        lags = any(network_id in ingress for (_, network_id), _ in self.core.lagging_tables())
+        return not lags and self.core.by_node.keys() >= self.core.ready.ids
 
     async def run(self) -> None:
         """Run until cancelled or broken."""

@@ -170,6 +170,7 @@ def _event(message: AgentMessage, session_id: str, caller: Caller) -> Event:
                 _versions(message.register.tables),
                 tuple((table.network_id, table.digest) for table in message.register.tables),
                 message.register.takes_batches,
+                message.register.certificates_digest,
             )
         case kind:
             raise PeerFault(

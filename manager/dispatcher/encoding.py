@@ -3,7 +3,7 @@
 Nodes get tables and deltas of many different versions, but these share their rows. Encoding a row takes a hundred times
 as long as copying it. So a message is joined from encoded rows, which protobuf allows: the encoding of a message is that
 of its fields, one after another (https://protobuf.dev/programming-guides/encoding/). The volumes that services name
-are encoded once, too.
+and the certificates of routes are encoded once, too.
 """
 
 from collections.abc import Sequence
@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from google.protobuf.message import Message
 
-from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes
+from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, ProxyCertificates
 from covey.model.objects import ClusterVersion
 from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, PeerRow, ServiceRow
 from covey.v1 import assignments_pb2, tables_pb2
@@ -21,7 +21,7 @@ from covey.wire.codec import to_message
 ENCODED_KEPT_MS = 30_000  # then all is encoded anew, so that rows which have been replaced are freed
 
 _Row = EndpointRow | ServiceRow | PeerRow
-_Shared = NetworkTable | NetworkTableDelta | NamedVolumes
+_Shared = NetworkTable | NetworkTableDelta | NamedVolumes | ProxyCertificates
 _LENGTH_DELIMITED = 2  # protobuf's wire type of messages
 
 
@@ -30,7 +30,7 @@ class Encoder:
     """Encodes messages, and keeps what several nodes get for a while.
 
     `rows` are keyed by the identity of the row, which `_alive` keeps from being reused. `last` has the last message of
-    each network (empty for volumes) and kind.
+    each network (empty if it is about none) and kind.
     """
 
     rows: dict[int, bytes] = field(default_factory=dict[int, bytes])
@@ -48,7 +48,10 @@ class Encoder:
         if isinstance(message, KeptVolumes):
             kept = to_message(message, assignments_pb2.KeptVolumes)
             return _field(ManagerMessage, "kept_volumes", kept.SerializeToString())
-        key = "" if isinstance(message, NamedVolumes) else message.network_id, type(message)
+        key = (
+            "" if isinstance(message, NamedVolumes | ProxyCertificates) else message.network_id,
+            type(message),
+        )
         known = self.last.get(key)
         if known is None or known[0] is not message:
             known = self.last[key] = message, self._shared(message)
@@ -63,6 +66,9 @@ class Encoder:
         if isinstance(message, NamedVolumes):
             named = to_message(message, assignments_pb2.NamedVolumes)
             return _field(ManagerMessage, "named_volumes", named.SerializeToString())
+        if isinstance(message, ProxyCertificates):
+            certificates = to_message(message, assignments_pb2.ProxyCertificates)
+            return _field(ManagerMessage, "proxy_certificates", certificates.SerializeToString())
         head: Message
         if isinstance(message, NetworkTable):
             name = "table"

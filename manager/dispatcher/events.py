@@ -5,7 +5,14 @@ Events say what has happened; effects say what the dispatcher has to do.
 
 from dataclasses import dataclass, field
 
-from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, TaskReport, VolumeReport
+from covey.model.assignments import (
+    Assignments,
+    KeptVolumes,
+    NamedVolumes,
+    ProxyCertificates,
+    TaskReport,
+    VolumeReport,
+)
 from covey.model.autoscaling import UsageSample
 from covey.model.objects import ClusterVersion, NodeDescription, NodeHost, NodeTrust
 from covey.model.states import NodeRole, NodeState
@@ -28,6 +35,7 @@ class Registered:
     tables: tuple[tuple[str, ClusterVersion], ...] = ()
     digests: tuple[tuple[str, bytes], ...] = ()
     takes_batches: bool = False
+    certificates_digest: bytes = b""
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,10 +190,10 @@ class SendMembership:
 
 @dataclass(frozen=True, slots=True)
 class SendUpdate:
-    """Send an agent assignments, or a network's table, or a delta of them."""
+    """Send an agent assignments, a network's table or the certificates of routes, or a delta of them."""
 
     session_id: str
-    message: Assignments | NetworkTable | NetworkTableDelta
+    message: Assignments | NetworkTable | NetworkTableDelta | ProxyCertificates
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,6 +19,7 @@ from covey.statemachine import StateMachine, Tick
 from manager.autoscaler.samples import Samples
 from manager.dispatcher.agent_session import AgentSession
 from manager.dispatcher.assignments import assignment_set, assignments_delta, full_assignments
+from manager.dispatcher.certificate_delivery import CertificateDelivery
 from manager.dispatcher.clock_offsets import ClockOffsets
 from manager.dispatcher.clones import Clones, host_of
 from manager.dispatcher.dirty_set import DirtySet
@@ -98,6 +99,7 @@ class Sessions:
     withdrawals: Withdrawals = field(init=False)
     silence: MassSilence = field(init=False)
     volume_keeping: VolumeKeeping = field(init=False)
+    certificates: CertificateDelivery = field(init=False)
     reports: list[tuple[str, TaskReport]] = field(default_factory=list[tuple[str, TaskReport]])
     acknowledgements: dict[str, int] = field(default_factory=dict[str, int])
     index: int = 0
@@ -116,6 +118,7 @@ class Sessions:
         self.clones = Clones(self.view, self.liveness)
         self.lost_log = LostLog(self._version())
         self.volume_keeping = VolumeKeeping(self.view)
+        self.certificates = CertificateDelivery(self.view)
         # Before the first tick: it takes a time without ticks that is longer than this period for a stall.
         self.liveness.period_ms = max(self.liveness.period_ms, self._period_ms(len(self.ready.ids)))
         for node in self.view.all(Node):
@@ -358,6 +361,7 @@ class Sessions:
         effects.extend(self._send_pace(session))
         effects.extend(self._send_membership((session.node_id,)))
         effects.extend(self.volume_keeping.session_started(session))
+        effects.extend(self.certificates.session_started(session, event.certificates_digest))
         effects.append(SendUpdate(session.id, full_assignments(session.assigned, version)))
         effects.extend(self.delivery.follow(session, version, dict(event.tables), dict(event.digests)))
         self.withdrawals.session_started(session.node_id, session.sent_tables)
@@ -368,6 +372,7 @@ class Sessions:
         self.index = max(self.index, commit.index)
         self.withdrawals.committed(commit)
         effects: list[Effect] = list(self.volume_keeping.committed(commit, self.by_node))
+        effects.extend(self.certificates.committed(commit, self.by_node.values()))
         for change in commit.changes:
             if change.kind is Node:
                 self.ready.changed(change.id)

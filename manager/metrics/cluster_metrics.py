@@ -17,6 +17,7 @@ from covey.model.objects import (
     Network,
     Node,
     Revision,
+    RouteCertificate,
     Service,
     StoredFile,
     Task,
@@ -68,6 +69,7 @@ def cluster_families(objects: ObjectsByKind, node_id: str) -> Iterator[MetricFam
     )
     yield _findings(nodes)
     yield _conditions(nodes)
+    yield from _certificate_families([each for each in _all(objects, RouteCertificate) if not each.unused])
     yield from _service_families(objects, tasks)
 
 
@@ -94,6 +96,25 @@ def _conditions(nodes: Iterable[Node]) -> MetricFamily:
             for node, each, peer in in_effect(nodes)[:most]
         },
         ("node", "kind", "peer", "cause", "remedy"),
+    )
+
+
+def _certificate_families(certificates: Sequence[RouteCertificate]) -> Iterator[MetricFamily]:
+    yield gauge(
+        "covey_route_certificate_expiry_timestamp_seconds",
+        "When the certificate of a route's host ends. `issuer` is cluster, acme or secret.",
+        {(each.id, each.issuer.name.lower()): each.served.expires_at_ns / 1e9 for each in certificates},
+        ("host", "issuer"),
+    )
+    yield gauge(
+        "covey_route_certificate_problem",
+        "1 for each host whose certificate cannot be ordered, or ends soon and is not renewed.",
+        {
+            (each.id, problem.kind, problem.cause, problem.remedy): 1
+            for each in certificates
+            if (problem := each.problem) is not None
+        },
+        ("host", "kind", "cause", "remedy"),
     )
 
 

@@ -11,6 +11,8 @@ from covey.model.objects import (
     Node,
     Object,
     Revision,
+    RouteAuthority,
+    RouteCertificate,
     Service,
     StoredFile,
     Task,
@@ -33,6 +35,8 @@ TAGS: dict[ObjectKind, int] = {
     FileContent: 9,
     VolumeLocation: 10,
     ClusterImage: 11,
+    RouteAuthority: 12,
+    RouteCertificate: 13,
 }
 KIND_OF_TAG: dict[int, ObjectKind] = {tag: kind for kind, tag in TAGS.items()}
 

@@ -69,7 +69,7 @@ def ca(
         raise click.UsageError("--ca-cert, --ca-key, --cert-expiry and --revoke-clients need --rotate")
 
     async def work() -> None:
-        certificate, key = _read_pem("--ca-cert", ca_cert), _read_pem("--ca-key", ca_key)
+        certificate, key = read_pem("--ca-cert", ca_cert), read_pem("--ca-key", ca_key)
         async with connect(host) as manager:
             before = found = await manager.cluster()
             if rotate:
@@ -86,7 +86,7 @@ def ca(
     run(work)
 
 
-def _read_pem(flag: str, path: Path | None) -> str:
+def read_pem(flag: str, path: Path | None, content: str = "a PEM file") -> str:
     """Read a file, also one in UTF-16 or with a byte order mark, as Windows saves them."""
     if path is None:
         return ""
@@ -98,7 +98,7 @@ def _read_pem(flag: str, path: Path | None) -> str:
     wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     text = data.decode("utf-16" if wide else "utf-8-sig", errors="replace")
     if not text.strip():
-        raise InvalidArgument(f"{flag}: {path} is empty; give a PEM file")
+        raise InvalidArgument(f"{flag}: {path} is empty; give {content}")
     return text
 
 

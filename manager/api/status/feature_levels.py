@@ -18,6 +18,7 @@ from covey.feature_level import (
     FILES,
     REGISTRY_LOGINS,
     ROOT_ROTATION,
+    ROUTE_CERTIFICATES,
     STACKS,
     VIEWERS,
     VOLUME_LOCATIONS,
@@ -28,7 +29,7 @@ from covey.feature_level import (
 )
 from covey.model.objects import Cluster
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, ServiceSpec, StoredFileSpec
-from covey.v1 import cluster_images_pb2
+from covey.v1 import cluster_images_pb2, route_certificates_pb2
 from covey.v1 import control_pb2 as pb
 from covey.wire.codec import from_message
 from manager.ca.admission import get_cluster
@@ -52,6 +53,10 @@ _FEATURES_OF_REQUESTS: Mapping[type[Message], Feature] = {
     cluster_images_pb2.BeginImageLoadRequest: CLUSTER_IMAGES,
     cluster_images_pb2.TagImageRequest: CLUSTER_IMAGES,
     cluster_images_pb2.UntagImageRequest: CLUSTER_IMAGES,
+    route_certificates_pb2.CreateRouteRootRequest: ROUTE_CERTIFICATES,
+    route_certificates_pb2.EnableAcmeRequest: ROUTE_CERTIFICATES,
+    route_certificates_pb2.DisableAcmeRequest: ROUTE_CERTIFICATES,
+    route_certificates_pb2.RenewRouteCertificateRequest: ROUTE_CERTIFICATES,
 }
 _SPECS = {kind.__name__: kind for kind in (ClusterSpec, NetworkSpec, NodeSpec, ServiceSpec, StoredFileSpec)}
 

@@ -13,6 +13,7 @@ from covey.model.states import TaskState
 from covey.v1 import objects_pb2
 from covey.v1.control_pb2 import ExplainServiceResponse, RuledOut, TaskExplanation
 from covey.wire.codec import to_message
+from manager.certificates.status import certificate_advice
 from manager.control.lingering_notes import lingering_advice, lingering_text
 from manager.control.service_notes import service_notes
 from manager.orchestrator.slots import SlotKey, is_live, slot_key
@@ -64,6 +65,7 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         advice=[
             *advice(service, shown if isinstance(target, Task) else tasks, feasibility),
             *lingering_advice(view, revision.spec),
+            *certificate_advice(view, revision.spec),
             *left_notes(view, service, tasks),
             *_conditions(view, [target] if isinstance(target, Task) else tasks),
         ],

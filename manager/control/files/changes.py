@@ -23,6 +23,11 @@ from covey.model.objects import (
 from covey.model.specs import FileReference, ServiceSpec, StoredFileSpec, files_of
 from covey.model.states import FileKind
 from covey.validation.errors import check_labels, invalid
+from manager.certificates.own_certificates import (
+    check_certificate_label,
+    check_own_certificate,
+    is_own_certificate,
+)
 from manager.control.services.details import current_revision
 from manager.orchestrator.canaries import with_trial
 from manager.orchestrator.revisions import adopt, next_revision
@@ -43,6 +48,7 @@ def check_file(spec: StoredFileSpec, data: bytes | None) -> None:
             f"{noun} name", name, f"is not a valid name; use up to {most} letters, digits, -, _ and ."
         )
     check_labels("labels", spec.labels)
+    check_certificate_label(spec)
     if data is None:
         return
     most = limits.secret_bytes_max if spec.kind is FileKind.SECRET else limits.config_bytes_max
@@ -64,6 +70,7 @@ def create_file(draft: Draft, spec: StoredFileSpec, data: bytes, rng: Random, no
             f"{noun} {spec.name} already exists; use another name, or give it a new version: "
             f"covey {noun} update {spec.name} FILE"
         )
+    check_own_certificate(spec, data, now_ns)
     file = StoredFile(id=new_id(rng), spec=spec)
     return _add_version(draft, file, 1, data, now_ns)
 
@@ -90,10 +97,14 @@ def update_file(
         raise FailedPrecondition(
             f"name: {file.spec.name!r} cannot be changed; create another one with that name"
         )
-    file = replace(file, spec=spec)
     newest = file.versions[-1].number
     content = draft.get(FileContent, content_id(file.id, newest))
-    if data is None or (content is not None and content.data == data):
+    assert content is not None, "the data of the newest version is always kept"
+    is_new = data is not None and data != content.data
+    if is_new or is_own_certificate(spec) != is_own_certificate(file.spec):
+        check_own_certificate(spec, data or content.data, now_ns)
+    file = replace(file, spec=spec)
+    if data is None or not is_new:
         draft.put(file)
     else:
         file = _add_version(draft, file, newest + 1, data, now_ns)

@@ -13,7 +13,18 @@ KINDS = {
     (True, False): ClientStream,
     (True, True): Bidirectional,
 }
-FILES = ("control", "dispatcher", "logs", "ca", "bootstrap", "node", "node_calls", "cluster_images", "raft")
+FILES = (
+    "control",
+    "dispatcher",
+    "logs",
+    "ca",
+    "bootstrap",
+    "node",
+    "node_calls",
+    "cluster_images",
+    "raft",
+    "route_certificates",
+)
 
 
 def declared() -> dict[str, tuple[type, str, str]]:

@@ -9,6 +9,9 @@ from covey.model.states import RestartCondition, TaskState
 from covey.v1 import assignments_pb2, objects_pb2, specs_pb2, tables_pb2
 from covey.wire.codec import fields_of, from_message, to_message
 
+# They have private keys. Without a message, no response can contain them by mistake.
+NEVER_SENT = ("AcmeAccount", "AcmeOrder", "KeyedCertificate", "RouteAuthority", "RouteCertificate")
+
 PAIRS = [
     (struct, getattr(protos, name))
     for module, protos in (
@@ -21,7 +24,7 @@ PAIRS = [
     if isinstance(struct, type)
     and issubclass(struct, msgspec.Struct)
     and struct.__module__ == module.__name__
-    and name not in ("Spec", "Part")
+    and name not in ("Spec", "Part", *NEVER_SENT)
 ]
 
 

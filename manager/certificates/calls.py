@@ -1,0 +1,71 @@
+"""What the leader asks of the ACME CA (RFC 8555), and what comes of it. Each call is a few requests, and never waits."""
+
+from msgspec import Struct
+
+from covey.model.objects import AcmeAccount, AcmeOrder, KeyedCertificate
+
+
+class PlaceOrder(Struct, frozen=True):
+    """Ask for a certificate. The order must have been committed, and its URL must be before it is advanced."""
+
+    host: str
+    account: AcmeAccount
+    order: AcmeOrder
+
+
+class AdvanceOrder(Struct, frozen=True):
+    """Read an order, and do what its state asks for. Any leader may repeat this at any time."""
+
+    host: str
+    account: AcmeAccount
+    order: AcmeOrder
+
+
+class AskForHint(Struct, frozen=True):
+    """Ask when a certificate should be renewed (RFC 9773)."""
+
+    host: str
+    account: AcmeAccount
+    chain_pem: str
+
+
+class OrderPlaced(Struct, frozen=True):
+    """The CA has accepted the order."""
+
+    url: str
+
+
+class OrderPending(Struct, frozen=True):
+    """The CA is validating or signing. It may have said when to ask again."""
+
+    retry_at_ns: int = 0
+
+
+class OrderCompleted(Struct, frozen=True):
+    """The CA has issued a certificate, which fits the host and the key."""
+
+    keyed: KeyedCertificate
+
+
+class HintReceived(Struct, frozen=True):
+    """The CA suggests `renew_at_ns`, or with 0 nothing. It wants to be asked again at `next_at_ns`."""
+
+    renew_at_ns: int
+    next_at_ns: int
+
+
+class CallFailed(Struct, frozen=True):
+    """A call has failed. `code` is ACME's type of error, or one of `problems`; `address` is what the CA has dialled.
+
+    Unless it `ends_order`, the same order can still succeed.
+    """
+
+    code: str
+    detail: str = ""
+    ends_order: bool = False
+    retry_at_ns: int = 0
+    address: str = ""
+
+
+CaCall = PlaceOrder | AdvanceOrder | AskForHint
+CaAnswer = OrderPlaced | OrderPending | OrderCompleted | HintReceived | CallFailed

@@ -1,0 +1,96 @@
+"""People's own certificates: secrets with the label `covey.route-certificate`."""
+
+from covey.errors import InvalidArgument
+from covey.model.objects import FileContent, StoredFile, content_id
+from covey.model.route_certificates import CERTIFICATE_LABEL
+from covey.model.specs import StoredFileSpec
+from covey.model.states import FileKind
+from manager.store.view import View
+
+from .pem import NamedCertificate, check_valid_now, read_keyed_certificate
+
+_ON, _OFF = ("", "true"), "false"
+
+
+def is_own_certificate(spec: StoredFileSpec) -> bool:
+    """Tell whether a secret is meant to serve routes."""
+    return spec.kind is FileKind.SECRET and spec.labels.get(CERTIFICATE_LABEL, _OFF).lower() in _ON
+
+
+def check_certificate_label(spec: StoredFileSpec) -> None:
+    """Refuse the label where it cannot be followed."""
+    value = spec.labels.get(CERTIFICATE_LABEL, _OFF)
+    if value.lower() == _OFF:
+        return
+    if spec.kind is not FileKind.SECRET:
+        raise InvalidArgument(
+            f"config {spec.name} has the label {CERTIFICATE_LABEL}, but viewers can read configs; make it a secret"
+        )
+    if value.lower() not in _ON:
+        raise InvalidArgument(
+            f"secret {spec.name}: the label {CERTIFICATE_LABEL} is {value!r}; use true or false: the certificate itself "
+            "names its hosts"
+        )
+    if spec.templated:
+        raise InvalidArgument(
+            f"secret {spec.name}: a certificate for routes is no template; leave out the template driver"
+        )
+
+
+def check_own_certificate(spec: StoredFileSpec, data: bytes, now_ns: int) -> None:
+    """Refuse the data of a secret that is meant to serve routes, if it cannot."""
+    if is_own_certificate(spec):
+        try:
+            check_valid_now(read_keyed_certificate(data).keyed, now_ns)
+        except InvalidArgument as error:
+            raise InvalidArgument(f"secret {spec.name} {error}") from error
+
+
+class OwnCertificates:
+    """The certificates in the newest versions of secrets. Each version is parsed once.
+
+    `unreadable` says by the names of secrets why they are left out: an older release has stored them unchecked.
+    """
+
+    def __init__(self) -> None:
+        self.unreadable: dict[str, str] = {}
+        self._parsed: dict[str, NamedCertificate | str] = {}
+        self._by_name: dict[str, list[tuple[str, NamedCertificate]]] = {}
+
+    def read(self, view: View) -> None:
+        """Follow the secrets of a view."""
+        known, self._parsed, self._by_name, self.unreadable = self._parsed, {}, {}, {}
+        for file in view.all(StoredFile):
+            if not is_own_certificate(file.spec):
+                continue
+            id = content_id(file.id, file.versions[-1].number)
+            found = self._parsed[id] = known.get(id) or _parse(view, id)
+            if isinstance(found, str):
+                self.unreadable[file.spec.name] = found
+                continue
+            for name in found.names:
+                self._by_name.setdefault(name, []).append((file.spec.name, found))
+
+    def best_for(self, host: str, now_ns: int) -> tuple[str, NamedCertificate] | None:
+        """Choose a secret for a host: one that has not expired, then one without a wildcard, then the latest end."""
+
+        def rank(each: tuple[str, NamedCertificate]) -> tuple[bool, bool, int, str]:
+            end_ns = each[1].keyed.expires_at_ns
+            return end_ns > now_ns, host in each[1].names, end_ns, each[0]
+
+        found = (each for name in names_covering(host) for each in self._by_name.get(name, ()))
+        return max(found, key=rank, default=None)
+
+
+def names_covering(host: str) -> tuple[str, str]:
+    """Return the names in certificates that clients accept for a host. A wildcard is one label (RFC 9525, 6.3)."""
+    return host, f"*.{host.partition('.')[2]}"
+
+
+def _parse(view: View, id: str) -> NamedCertificate | str:
+    content = view.get(FileContent, id)
+    assert content is not None, "the data of the newest version is always kept"
+    try:
+        return read_keyed_certificate(content.data)
+    except InvalidArgument as error:
+        return str(error)

@@ -1,0 +1,75 @@
+"""Sends the certificates of routes, with their keys, to the agents that serve routes.
+
+All of them get the same messages, which are encoded once. An agent registers with the digest of what it has, so after
+an election nothing is sent again.
+"""
+
+from collections.abc import Iterable, Iterator
+from hashlib import sha256
+
+from covey.model.assignments import ProxyCertificates
+from covey.model.objects import RouteAuthority, RouteCertificate
+from manager.certificates.authority import find_authority
+from manager.dispatcher.agent_session import AgentSession
+from manager.dispatcher.events import SendUpdate
+from manager.store.transaction import Commit
+from manager.store.view import View
+
+
+class CertificateDelivery:
+    """What all agents that serve routes have been sent. That is nothing in a cluster that never needed a certificate."""
+
+    def __init__(self, view: View) -> None:
+        self._view = view
+        self._whole = ProxyCertificates()
+        self._hosts_digest = (
+            0  # the XOR of those of all hosts, so that a change costs the same however many there are
+        )
+        self._follow(each.id for each in view.all(RouteCertificate))
+
+    def session_started(self, session: AgentSession, digest: bytes) -> Iterator[SendUpdate]:
+        """Send an agent everything, unless that is what it has."""
+        if _serves_routes(session) and digest != self._whole.digest:
+            yield SendUpdate(session.id, self._whole if self._whole.full else ProxyCertificates(full=True))
+
+    def committed(self, commit: Commit, sessions: Iterable[AgentSession]) -> Iterator[SendUpdate]:
+        """Send what a commit has changed."""
+        changes = [each for each in commit.changes if each.kind in (RouteCertificate, RouteAuthority)]
+        if changes and (delta := self._follow(each.id for each in changes if each.kind is RouteCertificate)):
+            yield from (SendUpdate(session.id, delta) for session in sessions if _serves_routes(session))
+
+    def _follow(self, hosts: Iterable[str]) -> ProxyCertificates | None:
+        """Read the account and these hosts again. Returns what has changed, if anything has."""
+        if (authority := find_authority(self._view)) is None:
+            return None
+        changed, removed = dict[str, bytes](), list[str]()
+        for host in hosts:
+            before, now = self._whole.by_host.get(host, b""), _pem(self._view.get(RouteCertificate, host))
+            if now != before:
+                self._hosts_digest ^= _digest(host, before) ^ _digest(host, now)
+                if now:
+                    changed[host] = now
+                else:
+                    removed.append(host)
+        thumbprint = authority.account.thumbprint if authority.account is not None else ""
+        digest = sha256(f"{self._hosts_digest} {thumbprint}".encode()).digest()
+        if digest == self._whole.digest:
+            return None
+        delta = ProxyCertificates(False, changed, tuple(removed), thumbprint, digest)
+        self._whole = self._whole.after(delta)
+        return delta
+
+
+def _serves_routes(session: AgentSession) -> bool:
+    """Tell whether a node may have keys. One that has opted out, or runs an older release, may not."""
+    return session.description.networking.serves_routes
+
+
+def _pem(certificate: RouteCertificate | None) -> bytes:
+    if certificate is None or certificate.unused:
+        return b""
+    return (certificate.served.chain_pem + certificate.served.key_pem).encode()
+
+
+def _digest(host: str, pem: bytes) -> int:
+    return int.from_bytes(sha256(host.encode() + pem).digest()) if pem else 0
