@@ -1,13 +1,16 @@
 """Lists the routes of a cluster, each with its service and the tasks that get its requests."""
 
 from collections.abc import Iterable, Mapping
+from types import MappingProxyType
 
 from covey.model.objects import Part
+from covey.model.route_certificates import CertificateStatus, status_text
 from covey.model.routes import route_settings, route_url
 from covey.model.specs import RouteSettings
 from covey.model.states import EndpointState
 
 from .cluster import ClusterClient
+from .route_certificates import RouteCertificates
 from .views import ServiceDetail
 
 
@@ -23,10 +26,18 @@ class RouteDetail(Part, frozen=True):
     target_port: int = 0
     healthy: int = 0
     desired: int = 0
+    certificate: CertificateStatus | None = None
+
+    def certificate_text(self, now_ns: int) -> str:
+        """Say where its certificate is from and when it ends, or what is wrong with it."""
+        return "none (plain HTTP)" if self.plain_http else status_text(self.certificate, now_ns)
 
 
 def route_details(
-    services: Iterable[ServiceDetail], settings: RouteSettings, healthy: Mapping[str, int]
+    services: Iterable[ServiceDetail],
+    settings: RouteSettings,
+    healthy: Mapping[str, int],
+    certificates: Mapping[str, CertificateStatus] = MappingProxyType({}),
 ) -> list[RouteDetail]:
     """List the routes of services by host and path. `healthy` has the numbers of tasks by service id."""
     found = (
@@ -40,6 +51,7 @@ def route_details(
             target_port=route.target_port,
             healthy=healthy.get(each.service.id, 0),
             desired=each.desired,
+            certificate=None if route.plain_http else certificates.get(route.host),
         )
         for each in services
         if not each.service.pending_delete
@@ -58,4 +70,5 @@ async def list_routes(cluster: ClusterClient) -> list[RouteDetail]:
         if network.spec.ingress and not network.pending_delete:
             for row in (await cluster.inspect_network(network.id)).services:
                 healthy[row.service_id] = sum(each.state is EndpointState.ACTIVE for each in row.backends)
-    return route_details(services, route_settings([await cluster.cluster()]), healthy)
+    certificates = await RouteCertificates(cluster.channel).statuses()
+    return route_details(services, route_settings([await cluster.cluster()]), healthy, certificates)

@@ -1,5 +1,7 @@
 """`covey route`: the host names that the nodes serve by HTTP and HTTPS."""
 
+import time
+
 import click
 from click import echo
 
@@ -14,13 +16,24 @@ from ..docker_compat import DockerCompatGroup
 from ..options import Filters, example, filters, matches_filters, output_format
 from ..show.jsonable import json_array
 from ..show.templates import ListTemplate
+from .route_certificates import acme, ca, renew
 
-_HEADERS = {"URL": "URL", "Service": "SERVICE", "Port": "PORT", "Healthy": "HEALTHY"}
+_HEADERS = {
+    "URL": "URL",
+    "Service": "SERVICE",
+    "Port": "PORT",
+    "Healthy": "HEALTHY",
+    "Certificate": "CERTIFICATE",
+}
 
 
 @click.group(cls=DockerCompatGroup)
 def route() -> None:
     """Show routes, and manage their certificates. Services get routes by --route."""
+
+
+for _command in (acme, ca, renew):
+    route.add_command(_command)
 
 
 @route.command(
@@ -59,4 +72,5 @@ def _fields(each: RouteDetail) -> dict[str, str]:
         "Service": each.service,
         "Port": str(each.target_port),
         "Healthy": f"{each.healthy}/{each.desired}",
+        "Certificate": each.certificate_text(time.time_ns()),
     }

@@ -11,9 +11,11 @@ from covey.client.host import Host
 from covey.client.route_certificates import RouteCertificates
 from covey.model.objects import AcmeSettings
 from covey.model.route_certificates import AcmeRegistration
+from covey.parse import routes
 from covey.wording import text
 
-from ..app import run
+from ..app import as_usage_error, run
+from ..docker_compat import DockerCompatGroup
 from ..options import example, output_format_of_one
 from ..show.jsonable import formatted
 from ..show.templates import ListTemplate
@@ -46,6 +48,7 @@ def renew(host: Host, name: str) -> None:
     Certificates are renewed without this. Use it after you have mended the cause of a failed order, or if a key has
     leaked. Each use counts against the CA's rate limits.
     """
+    name = as_usage_error(lambda: routes.route(name).host)
 
     async def work() -> None:
         async with connect(host) as manager:
@@ -55,7 +58,7 @@ def renew(host: Host, name: str) -> None:
     run(work)
 
 
-@click.group("acme")
+@click.group("acme", cls=DockerCompatGroup)
 def acme() -> None:
     """Get the certificates of routes from an ACME CA, such as Let's Encrypt."""
 

@@ -50,7 +50,7 @@ log = logging.getLogger(__name__)
 logging.getLogger("acme").setLevel(logging.INFO)  # below that, it logs whole requests
 
 
-class _Connection:
+class _CaSession:
     """One account's requests to its CA. `retry_at_ns` is what the last answer has asked for, or 0."""
 
     def __init__(self, account: AcmeAccount, verify: Any) -> None:
@@ -86,7 +86,7 @@ class _Connection:
 def make_call(call: CaCall) -> CaAnswer:
     """Make a call about a certificate."""
 
-    def work(ca: _Connection) -> CaAnswer:
+    def work(ca: _CaSession) -> CaAnswer:
         match call:
             case PlaceOrder(host):
                 name = messages.Identifier(typ=messages.IDENTIFIER_FQDN, value=host)
@@ -106,7 +106,7 @@ def register(wanted: AcmeRegistration, key_pem: str) -> AcmeAccount | CallFailed
     """Register an account for a key, or give the one that it has the new address. Raises `FailedPrecondition`."""
     settings = AcmeSettings(wanted.directory_url, wanted.ca_pem, wanted.email)
 
-    def work(ca: _Connection) -> AcmeAccount:
+    def work(ca: _CaSession) -> AcmeAccount:
         directory = ca.client.directory
         url, terms = directory["newAccount"], _printable(directory.meta.terms_of_service or "")
         if not wanted.agrees_to_terms:
@@ -135,7 +135,7 @@ def _printable(url: str) -> str:
     return re.sub(r"[^!-~]", "", url)[: problems.DETAIL_CHARS_MAX]
 
 
-def _connected(account: AcmeAccount, work: Callable[[_Connection], R]) -> R | CallFailed:
+def _connected(account: AcmeAccount, work: Callable[[_CaSession], R]) -> R | CallFailed:
     with ExitStack() as stack:
         # Without a CA file, the host's roots count, as for registries. requests would use its own.
         verify: str | bool = ssl.get_default_verify_paths().cafile or True
@@ -143,7 +143,7 @@ def _connected(account: AcmeAccount, work: Callable[[_Connection], R]) -> R | Ca
             file = stack.enter_context(os.fdopen(memfd_create("acme-ca"), "w"))
             print(account.settings.ca_pem, file=file, flush=True)
             verify = f"/proc/self/fd/{file.fileno()}"
-        ca = _Connection(account, verify)
+        ca = _CaSession(account, verify)
         stack.enter_context(ca.net.session)
         try:
             ca.open()
@@ -179,7 +179,7 @@ def _code(error: messages.Error) -> str:
     return str(error.typ).rpartition(":")[2]
 
 
-def _advance(ca: _Connection, host: str, order: AcmeOrder) -> CaAnswer:
+def _advance(ca: _CaSession, host: str, order: AcmeOrder) -> CaAnswer:
     state = messages.Order.from_json(ca.post(order.url).json())
     if state.status in (messages.STATUS_PENDING, messages.STATUS_INVALID):
         for url in state.authorizations or ():
@@ -199,7 +199,7 @@ def _advance(ca: _Connection, host: str, order: AcmeOrder) -> CaAnswer:
     return OrderPending(ca.retry_at_ns)
 
 
-def _authorize(ca: _Connection, url: str, may_begin: bool) -> CallFailed | None:
+def _authorize(ca: _CaSession, url: str, may_begin: bool) -> CallFailed | None:
     """Ask the CA to validate by HTTP, unless it has been asked. Nodes need not be told: they answer any token."""
     answer = ca.post(url).json()
     authorization = messages.Authorization.from_json(answer)

@@ -44,6 +44,7 @@ def test_the_methods_of_viewers() -> None:
         *("GetCluster", "GetClusterStatus", "AuditCluster", "WatchChanges"),
         *("ListNodes", "GetNode", "ListVolumeLocations", "CallNode", "ListClusterImages", "ReadImageBlob"),
         *("ListServices", "GetService", "ExplainService", "ExplainScaling", "ListRevisions", "WatchService"),
+        *("ListRouteCertificates", "GetRouteRoot"),
         *("ListTasks", "ReadLogs", "ListNetworks", "GetNetwork", "InspectNetwork", "ListFiles", "GetFile"),
     }
 

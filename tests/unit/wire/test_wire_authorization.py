@@ -12,6 +12,7 @@ from covey.wire.services import (
     DispatcherService,
     LogsService,
     NodeCallsService,
+    RouteCertificatesService,
     NodeDaemonService,
     all_methods,
 )
@@ -41,5 +42,6 @@ def test_operators_may_do_to_the_cluster_what_root_on_a_manager_may() -> None:
     allowed = {method.path for method in all_methods() if Role.OPERATOR in method.roles}
     services = (ControlService.name, LogsService.name, NodeCallsService.name, ClusterImagesService.name)
     wanted = {method.path for method in all_methods() if method.service in services}
+    wanted |= {method.path for method in all_methods() if method.service == RouteCertificatesService.name}
     wanted -= {ClusterImagesService.list_held_images.path, ClusterImagesService.report_blobs.path}
     assert allowed == wanted - {ControlService.issue_server_certificate.path}
