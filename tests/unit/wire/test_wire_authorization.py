@@ -12,8 +12,8 @@ from covey.wire.services import (
     DispatcherService,
     LogsService,
     NodeCallsService,
-    RouteCertificatesService,
     NodeDaemonService,
+    RouteCertificatesService,
     all_methods,
 )
 
