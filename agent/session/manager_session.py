@@ -80,6 +80,7 @@ from .tables import apply_delta
 
 MANAGER_GRACE_PERIODS = 2  # then an agent looks for another manager, which costs little if it was not needed
 REGISTER_TIMEOUT_MS = 5_000
+CONFIRM_DELAY_MS = 50  # in a large cluster; tables that came in one message are confirmed in one
 HEARTBEAT_SLOT_MS = 100  # the agents of a large cluster send heartbeats at multiples of this
 
 NEVER = ClusterVersion()
@@ -121,6 +122,7 @@ class ManagerSession:
     dial_at_ms: int = 0
     deadline_ms: int = 0
     heartbeat_at_ms: int = 0
+    confirm_at_ms: int | None = None  # when to report tables that tasks wait for
     period_ms: int = limits.heartbeat_period_ms
     # The version of the assignments, to which a delta must apply; None until they came complete in this session.
     assigned: ClusterVersion | None = None
@@ -166,7 +168,12 @@ class ManagerSession:
             case SessionPhase.CONNECTING | SessionPhase.REGISTERING:
                 return self.deadline_ms
             case SessionPhase.OPEN:
-                wakes = (self.heartbeat_at_ms, self.outbox.due_ms, self.manager_timeout_at_ms)
+                wakes = (
+                    self.heartbeat_at_ms,
+                    self.confirm_at_ms,
+                    self.outbox.due_ms,
+                    self.manager_timeout_at_ms,
+                )
                 return min(at for at in wakes if at is not None)
 
     def step(self, event: Event | Tick) -> Sequence[Effect]:
@@ -453,11 +460,25 @@ class ManagerSession:
                 )
             )
             self.samples = ()
-        if (self.applied.is_urgent or not self.spread_ms) and (versions := self.applied.take()):
-            effects.append(SendToManager(self.number, TablesApplied(versions)))
+        effects.extend(self._confirm_tables())
         while (report := self.outbox.take(self.now_ms)) is not None:
             effects.append(SendToManager(self.number, report))
         return effects
+
+    def _confirm_tables(self) -> Sequence[Effect]:
+        """Report the tables in force: in a large cluster only if tasks wait for that, and many at a time.
+
+        When nodes die, most tables of most nodes change at once. A message for each would keep the leader busy for so
+        long that the withdrawals of a rollout come late, or that it loses its lead.
+        """
+        if self.spread_ms and self.applied.is_urgent:
+            if self.confirm_at_ms is None:
+                self.confirm_at_ms = self.now_ms + CONFIRM_DELAY_MS
+            if self.now_ms < self.confirm_at_ms:
+                return ()
+        self.confirm_at_ms = None
+        versions = self.applied.take() if self.applied.is_urgent or not self.spread_ms else ()
+        return (SendToManager(self.number, TablesApplied(versions)),) if versions else ()
 
     def _next_heartbeat_ms(self) -> int:
         """In a large cluster, move the heartbeat to the nearest slot by the time of day.

@@ -25,7 +25,6 @@ def test_the_leader_dies_and_then_a_tenth_of_the_nodes(etcd: bool) -> None:
         assert replaced["tasks stopped"] == 0
         assert len(large.marked_down()) == DEAD_NODES
 
-        large.rest()  # at once, a withdrawal can be late: see docs/explanation/scale.md
         updated = large.update_published_service().totals
         assert updated["stopped before withdrawn"] == 0
 

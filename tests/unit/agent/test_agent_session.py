@@ -23,12 +23,13 @@ from agent.session.events import (
     UpdateLogSubscription,
     VolumesListed,
 )
-from agent.session.manager_session import NEVER, REGISTER_TIMEOUT_MS, ManagerSession
+from agent.session.manager_session import CONFIRM_DELAY_MS, NEVER, REGISTER_TIMEOUT_MS, ManagerSession
 from agent.session.messages import (
     Alive,
     Heartbeat,
     IncomingMessage,
     LogSubscription,
+    Pace,
     Register,
     SessionStarted,
     StatusAcknowledged,
@@ -39,7 +40,7 @@ from agent.session.messages import (
 from covey import limits
 from covey.model.assignments import Assignments, AssignmentSet, ReportedVolume, TaskReport, VolumeReport
 from covey.model.objects import ClusterVersion, Network, NodeDescription, NodeNetworking, TaskStatus
-from covey.model.states import TaskState
+from covey.model.states import EndpointState, TaskState
 from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, ServiceRow
 from covey.statemachine import Tick
 
@@ -234,6 +235,19 @@ def test_tables_in_force_are_reported_to_each_new_manager() -> None:
     session.step(Tick(session.dial_at_ms))
     session.step(StreamOpened(session.number))
     assert told in sent(hear(session, STARTED))
+
+
+def test_in_a_large_cluster_tables_that_change_together_are_confirmed_together() -> None:
+    session, version, ids = opened(), ClusterVersion(1, 10), ("a", "b", "c")
+    hear(session, Pace(2_000, 2_500))
+    hear(session, replace(SET, changed=AssignmentSet(networks=tuple(Network(id=id) for id in ids))))
+    for id in ids:
+        hear(session, NetworkTable(id, version, (EndpointRow("e", state=EndpointState.DRAINING),)))
+        assert sent([*session.step(TableInForce(id, version)), *session.step(Tick(0))]) == []
+    assert session.wake_ms == CONFIRM_DELAY_MS
+    confirmed = TablesApplied(tuple(TableVersion(id, version) for id in ids))
+    assert sent(list(session.step(Tick(CONFIRM_DELAY_MS)))) == [confirmed]
+    assert session.wake_ms == session.heartbeat_at_ms
 
 
 def test_statuses_are_batched_and_only_a_tasks_newest_is_sent() -> None:

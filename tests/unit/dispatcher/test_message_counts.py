@@ -9,6 +9,7 @@ from functools import cache
 
 import pytest
 
+from agent.session.manager_session import CONFIRM_DELAY_MS
 from covey import limits
 from covey.model.objects import Endpoint
 from covey.model.states import EndpointState
@@ -79,4 +80,4 @@ def test_each_state_of_a_row_is_encoded_once() -> None:
 
 
 def test_a_withdrawal_waits_neither_for_turns_nor_for_heartbeats() -> None:
-    assert costs(LARGE)["stop"]["steps"] <= 3 * STOPPED
+    assert costs(LARGE)["stop"]["steps"] <= (3 + CONFIRM_DELAY_MS // STEP_MS) * STOPPED
