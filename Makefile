@@ -10,7 +10,7 @@ tests = $(wildcard $(addprefix tests/,$(1)))
 
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
-.PHONY: help setup demo test check bench campaign clients newest vm sim proto docs clean lock gates python
+.PHONY: help setup demo test check bench campaign clients newest deb vm sim proto docs clean lock gates python
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  make %-7s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -52,6 +52,9 @@ newest:  ## the tests that need no root, on the newest Python; COVEY_PYTHON=path
 	@tests/newest_python.sh -n 2 --dist worksteal -m "not root and not programs" $(call tests,shape unit properties scenarios sim integration)
 	@test "$$(id -u)" != 0 || tests/newest_python.sh tests/integration/runtime/test_stored_volumes.py
 
+deb:  ## build the Debian package of hosts into dist/, for the release of this machine
+	@deploy/deb/build.sh
+
 vm: setup  ## what only a host with systemd can show, on one that is emulated here: half an hour or more (as root)
 	@$(PYTEST) -x -s $(call tests,vm)
 
@@ -74,4 +77,4 @@ clean:  ## remove this checkout's dev clusters and test leftovers; .venv stays
 
 lock: python  ## resolve the dependencies anew into requirements.lock, and those of hosts into requirements-host.lock
 	@$(COMPILE) --group dev -o requirements.lock
-	@$(COMPILE) --extra acme --extra etcd --group build -o requirements-host.lock
+	@$(COMPILE) --extra acme --extra etcd --extra otel --group build -o requirements-host.lock

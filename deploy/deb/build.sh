@@ -1,0 +1,130 @@
+#!/usr/bin/env bash
+# Builds the Debian package of this checkout, for the release and the architecture of this machine. For `make deb`.
+# It needs python3-venv and a package index, but no root. It prints the path of the package.
+#
+#   deploy/deb/build.sh [FOLDER]    where the package goes [dist]
+#
+# The package has a virtual environment in /usr/lib/covey/package. `postinst` says how the programs run from it.
+set -euo pipefail
+umask 022
+checkout=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
+output=$(realpath -m "${1:-$checkout/dist}")
+cd "$checkout"
+home=/usr/lib/covey/package
+plugins=/usr/local/lib/covey # for packages that add commands; upgrades leave it alone
+
+fail() { printf 'build.sh: %s\n' "$*" >&2; exit 1; }
+
+command -v dpkg-deb >/dev/null || fail "there is no dpkg-deb; build the package on the Debian or Ubuntu release that it is for"
+/usr/bin/python3 -c 'import ensurepip, tomllib' 2>/dev/null ||
+    fail "/usr/bin/python3 must be 3.11 or newer, with venv; on Debian 12, Ubuntu 24.04 or newer: apt-get install python3-venv"
+python=$(realpath /usr/bin/python3)
+
+mkdir -p build "$output"
+work=$(mktemp -d "$checkout/build/deb.XXXX")
+trap 'rm -rf "$work"' EXIT
+tree=$work/tree
+venv=$tree$home
+
+project() { "$python" -c 'import sys, tomllib; print(tomllib.load(sys.stdin.buffer)["project"][sys.argv[1]])' "$1" <pyproject.toml; }
+
+# As in 0.2.0-20260131.120000+debian13. The time is the commit's, so that apt takes a later one for an upgrade.
+version() {
+    local time changes
+    if [[ -e .git ]] && changes=$(git status --porcelain) && [[ -z $changes ]]; then
+        time=$(git log -1 --format=%ct)
+    else
+        time=$(date +%s)
+    fi
+    printf '%s-%s+%s' "$(project version | sed -E 's/\.?(a|b|rc|dev)/~\1/')" "$(date -ud "@$time" +%Y%m%d.%H%M%S)" \
+        "$(. /etc/os-release && tr -cd 'a-z0-9.' <<<"$ID${VERSION_ID:-}")"
+}
+
+install_python_packages() (
+    "$python" -m venv "$work/tools"
+    "$python" -m venv --without-pip "$venv"
+    pip=("$work/tools/bin/python" -m pip -q --disable-pip-version-check --no-input)
+    "${pip[@]}" download --no-deps --only-binary :all: --require-hashes -r requirements-host.lock -d "$work/wheels"
+    # From here on, pip sees only these wheels. Those that only build Covey's are not installed.
+    unset "${!PIP_@}" PYTHONPATH
+    export PIP_CONFIG_FILE=/dev/null PIP_NO_INDEX=1
+    cd "$work"
+    "${pip[@]}" wheel --find-links wheels --no-deps -w wheels "$checkout"
+    "${pip[@]}" --python "$venv/bin/python" install --find-links wheels --no-compile 'covey[acme,etcd,otel]'
+)
+
+make_relocatable() { # Nothing may name the folder of this build.
+    local program site=$venv/lib/${python##*/}/site-packages
+    mv "$venv/bin" "$work/bin"
+    mkdir "$venv/bin"
+    ln -s "$python" "$venv/bin/python"
+    for program in covey coveyd; do
+        { echo "#!$home/bin/python"; sed -n '/^import /,$p' "$work/bin/$program"; } >"$venv/bin/$program"
+        chmod 755 "$venv/bin/$program"
+    done
+    printf 'home = /usr/bin\ninclude-system-site-packages = false\n' >"$venv/pyvenv.cfg"
+    echo "$plugins" >"$site/covey-plugins.pth"
+    rm -rf "$venv"/{include,.gitignore}
+    find "$site/numpy" -name tests -prune -exec rm -r {} +
+    "$python" -m compileall -q -f -j 0 --invalidation-mode timestamp -s "$tree" -p / "$site"
+}
+
+add_system_files() {
+    local program
+    mkdir -p "$tree"/usr/{bin,lib/systemd/system,share/{bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d}}
+    sed 's|/usr/local/bin/coveyd|/usr/bin/coveyd|' deploy/coveyd.service >"$tree/usr/lib/systemd/system/coveyd.service"
+    for program in covey coveyd; do
+        ln -s "../lib/covey/current/bin/$program" "$tree/usr/bin/$program"
+        completion "$program" bash >"$tree/usr/share/bash-completion/completions/$program"
+        completion "$program" zsh >"$tree/usr/share/zsh/vendor-completions/_$program"
+        completion "$program" fish >"$tree/usr/share/fish/vendor_completions.d/$program.fish"
+    done
+}
+
+completion() { env "_${1^^}_COMPLETE=$2_source" "$venv/bin/python" -I "$venv/bin/$1"; }
+
+libraries() { # The packages of the system's libraries that the wheels use. pip chose the wheels by the version of libc.
+    local libc
+    libc=$(getconf GNU_LIBC_VERSION)
+    find "$venv" -name '*.so' -exec ldd {} + | awk '$3 ~ "^(/usr)?/lib" { print $3 }' | grep -vF "$tree" |
+        sed -E 's|.*(/[^/]+/[^/]+)$|*\1|' | sort -u | xargs -d '\n' dpkg-query --search | cut -d: -f1 | sort -u |
+        sed "s/^libc6$/& (>= ${libc#* })/" | paste -sd, | sed 's/,/, /g'
+}
+
+add_control_files() {
+    local script needs
+    needs="${python##*/}, $(libraries)"
+    mkdir "$tree/DEBIAN"
+    cat >"$tree/DEBIAN/control" <<END
+Package: covey
+Version: $version
+Architecture: $architecture
+Maintainer: The maintainers of Covey
+Section: admin
+Priority: optional
+Installed-Size: $(du -sk "$tree" | cut -f1)
+$(deploy/install.sh --control | sed "s/^Depends:/& $needs,/")
+Description: cluster scheduler for containers
+ $(project description)
+ .
+ This package was built for $(. /etc/os-release && echo "$PRETTY_NAME").
+END
+    for script in postinst prerm postrm; do
+        sed '/^\. \.\/unit\.sh/{r deploy/deb/unit.sh
+            d}' "deploy/deb/$script" >"$tree/DEBIAN/$script"
+        chmod 755 "$tree/DEBIAN/$script"
+    done
+}
+
+unset SOURCE_DATE_EPOCH # dpkg-deb would change the times of the files, by which Python trusts what is compiled
+version=$(version) architecture=$(dpkg --print-architecture)
+install_python_packages >&2
+make_relocatable >&2
+add_system_files
+add_control_files
+chmod -R g-s "$tree"
+dpkg-deb --root-owner-group -Zzstd -z9 --build "$tree" "$work/covey.deb" >/dev/null
+package=$output/covey_${version}_$architecture.deb
+rm -f "$output"/covey_*+"${version##*+}_$architecture.deb" # so that covey_*.deb is one file
+mv "$work/covey.deb" "$package"
+echo "$package"
