@@ -8,6 +8,7 @@ from functools import cache
 from pathlib import Path
 
 from covey.errors import InvalidArgument, NotFound
+from covey.io import debian_package
 
 BASE = Path("/var/lib/covey-dev")
 CHECKOUT = Path(__file__).resolve().parents[1]
@@ -32,7 +33,8 @@ _NODE = re.compile(r"([mw])([1-9]\d{0,2})")
 @cache
 def checkout_digest() -> str:
     """Return eight characters that identify this checkout in all names."""
-    return hashlib.sha256(str(CHECKOUT).encode()).hexdigest()[:8]
+    folder = debian_package.HOME if debian_package.is_in_use() else CHECKOUT
+    return hashlib.sha256(str(folder).encode()).hexdigest()[:8]
 
 
 def image_cache() -> Path:

@@ -1,8 +1,9 @@
 """Finds and stops processes that a killed coveyd left behind, before new ones start.
 
-They are recognised by their command line, and by an environment variable with the device and inode of this
-node's lock file. (Programs that they have started inherit the variable, but have another command line.) Pid
-files would not be reliable, because coveyd may die between starting a process and writing its pid file.
+They are recognised by their arguments, and by an environment variable with the device and inode of this
+node's lock file. (Programs that they have started inherit the variable, but have other arguments.) The path of
+their Python does not count, because an upgrade changes it. Pid files would not be reliable, because coveyd may
+die between starting a process and writing its pid file.
 """
 
 # shell: waits a bounded time for processes to end
@@ -52,7 +53,7 @@ def find(own: str, commands: Sequence[Sequence[str]]) -> dict[int, int]:
 def _is_ours(process: Path, own: str, commands: Sequence[Sequence[str]]) -> bool:
     try:
         words = os.fsdecode((process / "cmdline").read_bytes()).rstrip("\0").split("\0")
-        if not any(list(command) == words for command in commands):
+        if not any(list(command[1:]) == words[1:] for command in commands):
             return False
         return f"{VARIABLE}={own}".encode() in (process / "environ").read_bytes().split(b"\0")
     except OSError:

@@ -11,6 +11,7 @@ from tests.support.waiting import wait_until
 SCRIPT = Path(__file__).with_name("vm.sh")
 BUILD_S, COMMAND_S, ANSWER_S = 3600, 900, 30
 ADDRESS = "192.0.2.10"
+APT = "DEBIAN_FRONTEND=noninteractive apt-get -qy -o Dpkg::Use-Pty=0"
 # The host's only interface. After a boot it comes later than coveyd, as some do.
 LAN = f"""
 cat >/etc/systemd/system/lan.service <<END
@@ -72,12 +73,12 @@ class Vm:
 def vm() -> Iterator[Vm]:
     """The virtual host, with Covey installed as `docs/how-to/deploy-on-hosts.md` says, in a cluster of its own."""
     subprocess.run([SCRIPT, "build"], timeout=BUILD_S, check=True)
-    subprocess.run([SCRIPT, "up"], timeout=COMMAND_S, check=True)
+    subprocess.run([SCRIPT, "up"], timeout=BUILD_S, check=True)
     host = Vm()
     try:
         host.run(LAN)
         host.run(IMAGES)
-        host.run("covey system install && systemctl daemon-reload && systemctl enable --now coveyd")
+        host.run(f"{APT} install /root/first/covey_*.deb")
         # An emulated host is slow enough to count as down, and would lose its tasks.
         host.run(f"covey info && covey init --advertise-addr {ADDRESS} --dispatcher-heartbeat 1m")
         yield host

@@ -3,7 +3,8 @@
 # so it runs anywhere, about ten times slower. It has no network: all it needs is on its disk. For `make vm`.
 #
 #   vm.sh build      make the disk (as root), unless there is one with the same packages
-#   vm.sh up         boot it as it was made, with this checkout in /opt/covey, and wait until it has booted
+#   vm.sh up         boot it as it was made, and wait until it has booted (as root). It has this checkout in /opt/covey,
+#                    and two Debian packages of it in /root/first and /root/next; none is installed
 #   vm.sh run CMD    run a line of shell in it, as root in /opt/covey; prints its output, returns its exit code
 #   vm.sh down       end it, and forget what it wrote; the disk stays until `make clean`
 #
@@ -12,6 +13,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 checkout=$(realpath "$here/../..")
 folder=$checkout/build/vm
+root=$folder/root # the files of the disk; they stay, so that packages are built here and not under emulation
 memory_mib=${VM_MEMORY:-3072} cpus=${VM_CPUS:-2} boot_s=${VM_BOOT_S:-900}
 release=trixie disk_size=8G
 inside=/opt/covey # where the docs put Covey on a host
@@ -30,6 +32,12 @@ files() { # An archive of the checkout as it is now, without what git ignores or
 # Mounts and processes are in namespaces, and end with the command, however that ends.
 in_root() { unshare --mount --pid --fork --kill-child --mount-proc="$root/proc" chroot "$root" "$@"; }
 
+lend_network() { # pip may need what this machine trusts
+    mkdir -p "$root/etc/ssl/certs"
+    cp -L /etc/resolv.conf "$root/etc/"
+    cp -L /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/"
+}
+
 build() {
     [[ ! -s $folder/disk || $(cat "$folder/digest" 2>/dev/null) != "$(digest)" ]] || return 0
     ((EUID == 0)) || fail "build needs root: it installs packages into a folder"
@@ -39,13 +47,11 @@ build() {
     mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Identifier: Packages' 'Label: Debian' | sed 1q)
     [[ $mirror ]] || fail "apt has no list of a Debian mirror; first: apt-get update"
     mkdir -p "$folder"
-    rm -rf --one-file-system "$folder"/{disk,root.*}
-    root=$(mktemp -d "$folder/root.XXXX") && chmod 755 "$root"
-    trap 'rm -rf --one-file-system "$root"' EXIT
+    rm -rf --one-file-system "$folder"/{digest,disk,root}
     unshare --mount debootstrap --variant=minbase "$release" "$root" "$mirror"
-    cp -L /etc/resolv.conf "$root/etc/"
+    lend_network
     in_root apt-get install -qy --no-install-recommends "${packages[@]}"
-    install_covey
+    install_clone
     agent
     rm -rf "$root"/{var/cache/apt/archives,root/.cache,var/lib/apt/lists/*,etc/resolv.conf}
     echo vm >"$root/etc/hostname"
@@ -57,15 +63,24 @@ build() {
     digest >"$folder/digest"
 }
 
-install_covey() { # As docs/how-to/deploy-on-hosts.md says, with what `covey dev` needs. The tests do the last steps.
+install_clone() { # With the programs that Covey and `covey dev` need, and the tools of the tests.
     mkdir -p "$root$inside"
     files | tar -C "$root$inside" --no-same-owner -x
     in_root "$inside/deploy/install.sh" --dev
-    cp -L /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/" # pip may need what this machine trusts
+    lend_network # again: the package ca-certificates has written its own list
     in_root env -u PIP_FIND_LINKS "$inside/deploy/setup.sh" --python
     in_root update-ca-certificates
-    in_root ln -s "$inside"/.venv/bin/{covey,coveyd} /usr/local/bin/
     in_root "$inside/.venv/bin/python" -m compileall -q "$inside" # the VM would take minutes
+}
+
+build_packages() { # The second one has the next version, for upgrades.
+    lend_network
+    rm -rf "$root/srv/build" && mkdir -p "$root/srv/build/checkout"
+    tar -C "$root/srv/build/checkout" --no-same-owner -xf "$folder/checkout.tar"
+    in_root env -u PIP_FIND_LINKS /srv/build/checkout/deploy/deb/build.sh /srv/build/first
+    sed -i 's/^\(version = ".*\)"$/\1.post1"/' "$root/srv/build/checkout/pyproject.toml"
+    in_root env -u PIP_FIND_LINKS /srv/build/checkout/deploy/deb/build.sh /srv/build/next
+    tar -C "$root/srv/build" -cf "$folder/packages.tar" first next
 }
 
 agent() { # In the VM: takes lines "TOKEN BASE64"; answers "TOKEN begin", what the command prints, "TOKEN CODE".
@@ -90,6 +105,7 @@ up() {
     ! running || fail "it runs already; first: vm.sh down"
     [[ -s $folder/disk ]] || fail "there is no disk; first: vm.sh build"
     files >"$folder/checkout.tar"
+    build_packages
     cd "$folder" # a socket's path may have 107 bytes
     words="quiet systemd.show_status=no mitigations=off" # each saves time
     TMPDIR=$folder qemu-system-x86_64 -snapshot -machine q35 -accel tcg,thread=multi -cpu max -smp "$cpus" -m "$memory_mib" -nic none \
@@ -97,11 +113,12 @@ up() {
         -append "root=/dev/vda rw console=ttyS0 $words systemd.default_timeout_start_sec=$boot_s" \
         -drive file=disk,format=raw,if=virtio,cache=unsafe \
         -drive file=checkout.tar,format=raw,if=virtio,read-only=on \
+        -drive file=packages.tar,format=raw,if=virtio,read-only=on \
         -device virtio-rng-pci -device virtio-serial \
         -chardev socket,id=vm,path=socket,server=on,wait=off -device virtserialport,chardev=vm,name=vm
     timeout "$boot_s" "$here/vm.sh" run 'systemctl is-system-running --wait || true' ||
         fail "it has not booted in $boot_s s; see $folder/console.log"
-    run 'tar -xf /dev/vdb --no-same-owner && comm -23 \
+    run 'tar -xf /dev/vdc -C /root && tar -xf /dev/vdb --no-same-owner && comm -23 \
         <(find . \( -name .venv -o -name __pycache__ \) -prune -o -type f -printf "%P\n" | sort) \
         <(tar -tf /dev/vdb | sort) | xargs -rd "\n" rm'
 }
@@ -135,5 +152,5 @@ down() {
 
 case "${1:-}" in
     build | up | run | down) "$@" ;;
-    *) sed -n '2,12s/^# \{0,1\}//p' "$0"; exit 2 ;;
+    *) sed -n '2,11s/^# \{0,1\}//p' "$0"; exit 2 ;;
 esac

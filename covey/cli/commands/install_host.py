@@ -8,6 +8,7 @@ import click
 from click import echo
 
 from covey.errors import FailedPrecondition
+from covey.io import debian_package
 
 from ..options import example
 
@@ -48,12 +49,17 @@ def install(unit_dir: Path, force: bool) -> int:
     """Set up this host to run coveyd.
 
     Creates the systemd unit of coveyd, and lists the system packages that are missing. Nothing is started or
-    installed.
+    installed. The Debian package needs neither, and brings its own unit.
 
     The exit code is 1 if packages are missing or too old.
     """
     unit = unit_dir / _UNIT
-    _write_unit(unit, unit_text(_coveyd()), force=force)
+    if not debian_package.is_in_use():
+        _write_unit(unit, unit_text(_coveyd()), force=force)
+    elif unit.exists():
+        echo(f"{unit} hides the unit of the Debian package; remove it to use that")
+    else:
+        echo(f"{_UNIT} comes with the Debian package")
     script = deploy_file("install.sh")
     listed = subprocess.run(
         ["bash", str(script), "--list"], capture_output=True, text=True, timeout=60, check=False
