@@ -1,4 +1,4 @@
-"""Covey installed as people install it: from a wheel, and by setup.sh.
+"""Covey installed as people install it: from a wheel, by setup.sh, and as a Debian package.
 
 The dependencies are borrowed from .venv. `make campaign` also downloads them: the oldest allowed, and the locked ones.
 """
@@ -79,6 +79,57 @@ def test_a_wheel_brings_what_a_host_needs(installed: Path, tmp_path: Path) -> No
     assert f"ExecStart={installed}/coveyd\n" in (tmp_path / "coveyd.service").read_text()
     (package,) = (installed.parent / "lib" / PYTHON / "site-packages").glob("covey")
     assert (package / "py.typed").exists()
+
+
+def missing_files(site: Path) -> list[str]:
+    """The files of Covey's packages that an installation lacks, such as templates."""
+    packages = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["build"]["targets"][
+        "wheel"
+    ]
+    files = [name for name in repository.files() if name.partition("/")[0] in packages["packages"]]
+    return [name for name in files if not (site / name).exists()]
+
+
+def test_a_wheel_has_every_file_of_the_packages(installed: Path) -> None:
+    assert missing_files(installed.parent / "lib" / PYTHON / "site-packages") == []
+
+
+def test_the_debian_package_depends_on_what_the_installer_finds_missing(tmp_path: Path) -> None:
+    fields = dict(line.split(": ") for line in run(ROOT / "deploy/install.sh", "--control").splitlines())
+    bare_host = ("env", f"COVEY_INSTALL_ROOT={tmp_path}")
+    missing = run(*bare_host, ROOT / "deploy/install.sh", "--list").split()
+    assert fields["Depends"].split(", ") == [each for each in missing if not each.startswith("python3")]
+    assert "haproxy" in fields["Recommends"].split(", ")
+
+
+@pytest.mark.campaign
+@pytest.mark.timeout(900)
+def test_a_debian_package_works_on_the_release_that_built_it(tmp_path: Path) -> None:
+    """It is only unpacked; `tests/vm` installs one."""
+    package = Path(run(ROOT / "deploy/deb/build.sh", tmp_path).strip())
+    python = Path("/usr/bin/python3").resolve().name
+    libc = os.confstr("CS_GNU_LIBC_VERSION") or ""
+    assert run("dpkg-deb", "--field", package, "Depends").startswith(
+        f"{python}, libc6 (>= {libc.split()[1]}), "
+    )
+    (tmp_path / "status").touch()  # as if nothing were installed
+    bare_host = ("-o", f"Dir::State::status={tmp_path}/status", "-o", f"Dir::Cache={tmp_path}")
+    planned = run("apt-get", "--simulate", *bare_host, "install", package)
+    assert all(f"Inst {name} " in planned for name in (python, "conmon", "covey"))
+
+    run("dpkg-deb", "--extract", package, tmp_path / "host")
+    home = tmp_path / "host/usr/lib/covey/package"
+    site = home / "lib" / python / "site-packages"
+    run(home / "bin/python", "-P", "-c", f"{IMPORT_ALL}\nimport acme, aetcd, opentelemetry.sdk", cwd=tmp_path)
+    imports = run(
+        "sh", "-c", '"$0" -v "$1" --help 2>&1', home / "bin/python", home / "bin/covey", cwd=tmp_path
+    )
+    assert f"matches {site}/covey/cli/app.py" in imports, "what was compiled at the build is used"
+    assert missing_files(site) == []
+    assert not [name for name in ("hatchling", "pip", "pytest") if (site / name).exists()]
+    assert run("sh", "-c", 'grep -rlF "$0" "$1" || true', ROOT, tmp_path / "host") == "", (
+        "no path of the build"
+    )
 
 
 @pytest.mark.campaign
