@@ -35,6 +35,8 @@ from agent.network.netlink_networks import NetlinkNetworks
 from agent.network.networks import Networks
 from agent.network.settings import NetworkSettings
 from agent.paths.path_prober import PathProber
+from agent.proxy.io.haproxy_process import HaproxyProcess
+from agent.proxy.node_proxy import NodeProxy
 from agent.runtime.oci.docker_socket import GatewaySockets
 from agent.runtime.oci.garbage import mounted_images
 from agent.runtime.oci.oci_runtime import OciRuntime
@@ -203,6 +205,7 @@ async def _serve(config: NodeConfig) -> None:
                 note_clone=partial(_note_clone, config.run / CLONE_FILE),
                 blobs=BlobStore(config.state / "blobs"),
                 registries=config.registries,
+                proxy=NodeProxy(config.run, enabled=not config.no_routes, ipv6=has_ipv6()),
             )
             session = _session(config, networking, stored, rng)
             agent = Agent(parts, session, NodeTasks(_node_facts(config)), stored)
@@ -253,11 +256,14 @@ async def _run_until_signal(agent: Agent) -> None:
 
 async def _stop(config: NodeConfig) -> None:
     database = Database(config.state / "agent" / "tasks.db", config.cluster_id)
+    proxy = HaproxyProcess(config.run)
     try:
+        await proxy.stop(at_once=False)  # open requests end while the containers do
         async with _open_parts(config, NOT_TRIED, _tunnels(config, None, "")) as (runtime, networks, _):
             await stop_everything(runtime, networks, database)
     finally:
         await database.close()
+        await proxy.stop(at_once=True)
 
 
 def _probe_networking(config: NodeConfig) -> tuple[NodeNetworking, Tunnels]:

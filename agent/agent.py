@@ -160,6 +160,7 @@ class Agent:
             parts.networks,
             parts.names,
             lambda: known_tasks(tasks.records.values(), tasks.assignments.revisions),
+            parts.proxy,
         )
         self.collector = ImageCollector(
             parts.images,
@@ -190,7 +191,9 @@ class Agent:
                 self._spawn(self._cluster_blobs.run(self._is_connected), "blobs of the cluster's images")
             self._spawn(self._report_remarks(), "remarks")
             disks = () if self._parts.disks is None else (self._parts.disks,)
-            sources = (KnownConditions(self.session.clock.conditions), *disks, *self._parts.condition_sources)
+            proxy = () if self._parts.proxy is None else (self._parts.proxy,)
+            clock = KnownConditions(self.session.clock.conditions)
+            sources = (clock, *disks, *proxy, *self._parts.condition_sources)
             for source in sources:
                 self._spawn(source.run(self._is_connected), type(source).__name__)
             self._spawn(report_conditions(sources, self._inbox.put_nowait), "conditions")
@@ -235,6 +238,7 @@ class Agent:
                 blobs=parts.blobs,
                 cluster_blobs=self._cluster_blobs,
                 registries=parts.registries,
+                proxy=parts.proxy,
             )
         )
 
@@ -242,7 +246,8 @@ class Agent:
         """Copy what the agent's metrics are computed from."""
         connected = self._is_connected()
         records, revisions = self.tasks.records.values(), self.tasks.assignments.revisions
-        return partial(agent_families, read_agent(connected, records, revisions, self._action_runner.stats))
+        facts = read_agent(connected, records, revisions, self._action_runner.stats)
+        return partial(agent_families, facts, self._parts.proxy)
 
     def _is_connected(self) -> bool:
         return self.session.phase is SessionPhase.OPEN
@@ -266,6 +271,8 @@ class Agent:
             log.error("cannot build the networks yet: %s", error)
             blocked = frozenset(network.id for network in restore.networks)
         self._parts.names.reset(stored_tables, restore.resolvers)
+        for table in stored_tables:
+            self._update_proxy(table.network_id)
         # Before the node registers: other nodes remove their tunnels to a node that has no keys.
         self._statemachine.handle(session_events.KeysChanged(await self._parts.tunnels.keys()))
         self._statemachine.perform(rest)
@@ -317,8 +324,10 @@ class Agent:
             case session_events.DropTable(network_id):
                 self._parts.database.tables.drop(network_id)
                 self._update_health_ports()
+                self._update_proxy(network_id)
             case table_queue.KernelTableApplied(network_id, version):
                 self._update_health_ports()
+                self._update_proxy(network_id)
                 self._spawn(self._report_table_in_force(network_id, version), f"table in force {network_id}")
             case table_queue.UpdateFailed(network_id, error):
                 log.error("network %s could not be updated, trying again: %s", network_id, error)
@@ -382,6 +391,10 @@ class Agent:
     def _update_health_ports(self) -> None:
         self._health_ports.update(self._active_tasks.by_health_port(self.session.tables.values()))
 
+    def _update_proxy(self, network_id: str) -> None:
+        if self._parts.proxy is not None:
+            self._parts.proxy.set_table(network_id, self.session.tables.get(network_id))
+
     async def _report_remarks(self) -> None:
         """Tell the managers of problems of this host, whenever they change."""
         networks, reported = self._parts.networks, session_events.RemarksChanged(())
@@ -411,10 +424,15 @@ class Agent:
             self._inbox.put_nowait(session_events.KeysChanged(reported))
 
     async def _report_table_in_force(self, network_id: str, version: ClusterVersion) -> None:
-        """Report that a table is in force once the DNS server has it, too.
+        """Report that a table is in force once the proxy and the DNS server have it, too.
 
         The kernel's next table does not wait for this.
         """
+        try:
+            if self._parts.proxy is not None:
+                await self._parts.proxy.wait_table(network_id)
+        except Unavailable as error:
+            log.warning("the network's table is in force, but routes may lead to old tasks: %s", error)
         try:
             await self._parts.names.wait_table(network_id)
         except Unavailable as error:

@@ -4,6 +4,7 @@ Each part reads back its own state and reports differences:
 
 * `Networks.audit` runs the planner that also builds the networks. Each operation that it would need is a finding.
 * `Names.audit` asks the DNS server what it serves.
+* `Proxy.audit` plans the changes of HAProxy in the same way as networks are planned.
 * `Runtime.audit` looks for garbage: what containers that are gone left on this host.
 * `findings.py` compares the tasks that the agent knows (`known_tasks.py`) with the containers on the host, and builds the
   report. Images that no task uses are counted; they are no problem.

@@ -13,6 +13,7 @@ from agent.dns.names import Names
 from agent.images.collection import count_unused, used_images
 from agent.images.images import Images
 from agent.network.networks import Networks
+from agent.proxy.proxy import Proxy
 from agent.runtime.runtime import Runtime
 from agent.session.messages import AuditAnswer, AuditQuestion
 from covey import limits
@@ -37,7 +38,9 @@ class Auditor:
         networks: Networks,
         names: Names,
         known: Callable[[], KnownTasks],
+        proxy: Proxy | None = None,
     ) -> None:
+        self._proxy = proxy
         self._runtime = runtime
         self._images = images
         self._networks = networks
@@ -125,6 +128,7 @@ class Auditor:
             ("leftovers of containers", lambda: self._runtime.audit(self._is_known)),
             ("networks", self._audit_networks),
             ("names", self._names.audit),
+            ("the proxy", self._audit_proxy),
         )
         return merge_results([await self._audit_part(*each) for each in parts])
 
@@ -147,6 +151,9 @@ class Auditor:
         processes = container_processes(each for each in observed if each.id in with_network)
         return await self._networks.audit(repair=repair, processes=processes)
 
+    async def _audit_proxy(self, *, repair: bool = False) -> AuditResult:
+        return await self._proxy.audit(repair=repair) if self._proxy else AuditResult()
+
     def _is_known(self, task_id: str) -> bool:
         return task_id in self._get_known().tasks
 
@@ -166,6 +173,7 @@ class Auditor:
             ("leftovers of containers", lambda: self._runtime.remove_garbage(self._is_known)),
             ("networks", lambda: self._audit_networks(repair=True)),
             ("names", lambda: self._names.audit(repair=True)),
+            ("the proxy", lambda: self._audit_proxy(repair=True)),
         )
         for part, repair in steps:
             try:

@@ -10,6 +10,7 @@ from agent.images.cluster_blobs import ClusterBlobs
 from agent.images.image_collector import ImageCollector
 from agent.images.images import Images
 from agent.network.networks import Networks
+from agent.proxy.proxy import Proxy
 from agent.runtime.runtime import Runtime
 from agent.tasks.kept_volumes import VolumesToKeep
 from agent.tasks.node_tasks import NodeTasks
@@ -44,3 +45,4 @@ class NodeParts:
     blobs: BlobStore | None = None
     cluster_blobs: ClusterBlobs | None = None
     registries: RegistrySettings = DEFAULTS
+    proxy: Proxy | None = None

@@ -9,6 +9,7 @@ from .node_parts import NodeParts
 from .path_operations import PathOperations
 from .port_operations import PortOperations
 from .received_call import Operations
+from .route_operations import RouteOperations
 from .usage_operations import UsageOperations
 from .volume_operations import VolumeOperations
 
@@ -23,6 +24,7 @@ def all_operations(node: NodeParts) -> Operations:
         **ExecOperations(node).operations(),
         **PathOperations().operations(),
         **PortOperations(node).operations(),
+        **(RouteOperations(node.proxy).operations() if node.proxy else {}),
         **UsageOperations(node).operations(),
         **VolumeOperations(node).operations(),
     }

@@ -1,5 +1,6 @@
 """What is copied from the agent for one scrape, and the metrics made of it."""
 
+import logging
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cache
@@ -7,17 +8,23 @@ from pathlib import Path
 
 from msgspec import Struct, field
 
+from agent.proxy.proxy import Proxy
+from agent.proxy.traffic import route_families
 from agent.runtime.oci.cgroups import hierarchies
 from agent.runtime.runtime import HOST_NETNS
 from agent.tasks.lifecycle import ActionKind, ContainerPhase
 from agent.tasks.task_record import TaskRecord
+from covey.errors import Unavailable
 from covey.metrics.family import MetricFamily, counter, gauge, histogram
 from covey.model.names import task_name
 from covey.model.objects import Revision
 from covey.model.states import HealthState, TaskState
+from covey.v1.route_traffic_pb2 import RouteTraffic
 
 from .action_stats import ActionStats
 from .container_usage import UsageReader
+
+log = logging.getLogger(__name__)
 
 
 class RunningTask(Struct, frozen=True):
@@ -59,8 +66,8 @@ def read_agent(
     return AgentFacts(connected, states, health, running, actions)
 
 
-def agent_families(facts: AgentFacts) -> Iterator[MetricFamily]:
-    """Return all metrics of an agent."""
+def agent_families(facts: AgentFacts, proxy: Proxy | None = None) -> Iterator[MetricFamily]:
+    """Return all metrics of an agent. This blocks."""
     yield gauge("covey_agent_connected", "Whether the agent has a session with a manager.", facts.connected)
     yield gauge(
         "covey_node_tasks",
@@ -76,8 +83,17 @@ def agent_families(facts: AgentFacts) -> Iterator[MetricFamily]:
     )
     yield from _usage_families(facts.running)
     yield from _action_families(facts.actions)
+    yield from route_families(_read_traffic(proxy))
     for name, (file, meaning) in _CONNTRACK.items():
         yield gauge(name, meaning, {(): int(file.read_text())} if file.exists() else {})
+
+
+def _read_traffic(proxy: Proxy | None) -> Sequence[RouteTraffic]:
+    try:
+        return proxy.read_traffic() if proxy else ()
+    except Unavailable as error:
+        log.warning("the metrics of routes are left out: %s", error)
+        return ()
 
 
 _CONNTRACK = {

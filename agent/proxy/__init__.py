@@ -1,1 +1,16 @@
-"""The node's proxy for routes: an HAProxy that the agent starts, and changes through its runtime API (ADR 40)."""
+"""The node's proxy for routes: an HAProxy that the agent starts, and changes through its runtime API (ADR 40).
+
+* `desired`: what the proxy should serve, from the table of the ingress network.
+* `config`: HAProxy's configuration. It has no route in it, only maps to look them up in, and spare backends.
+* `state`: what a running HAProxy has, read from its answers.
+* `plan`: the commands that lead from the one to the other.
+* `node_proxy`: repeats that whenever something changes, and starts and stops HAProxy (`io/`).
+* `traffic`: requests, errors and times by route.
+
+Rules:
+
+* HAProxy is never reloaded: that loses requests. Only other ports, or another configuration after an upgrade, need a
+  new process.
+* HAProxy holds all state, so the next agent reads it there. Keys are only in memory, the agent's and HAProxy's.
+* What people typed becomes a key in a map, or a name in the list of certificates. It is never part of a command.
+"""

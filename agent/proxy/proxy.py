@@ -1,11 +1,28 @@
 """What the rest of the agent needs of the proxy for routes."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol
+
+from agent.audit.audit_result import AuditResult
+from covey.model.objects import NodeCondition
+from covey.model.tables import NetworkTable
+from covey.v1.route_traffic_pb2 import RouteTraffic
 
 
 class Proxy(Protocol):
     """Serves the cluster's routes on this node."""
+
+    async def run(self, is_connected: Callable[[], bool]) -> None:
+        """Keep the proxy as it should be, until cancelled. It serves on after that."""
+        ...
+
+    def set_table(self, network_id: str, table: NetworkTable | None) -> None:
+        """Serve the routes in a network's table; None if the node has left the network."""
+        ...
+
+    async def wait_table(self, network_id: str) -> None:
+        """Wait until no request goes to a task that has left that table. Raises `Unavailable` after a bounded time."""
+        ...
 
     def set_certificates(self, by_host: Mapping[str, bytes], thumbprint: str) -> None:
         """Serve exactly these from now on: for each host one PEM text with its chain and its key.
@@ -13,4 +30,16 @@ class Proxy(Protocol):
         `thumbprint` is that of the cluster's ACME account, or empty. Until the first call, the proxy keeps what the
         previous agent gave it.
         """
+        ...
+
+    def conditions(self) -> tuple[NodeCondition, ...]:
+        """Why routes, or some of them, are not served."""
+        ...
+
+    def read_traffic(self) -> Sequence[RouteTraffic]:
+        """The figures of each route. This blocks, so call it in a thread. Raises `Unavailable`."""
+        ...
+
+    async def audit(self, *, repair: bool = False) -> AuditResult:
+        """Compare what the proxy has with what it should have; with `repair`, apply the difference first."""
         ...

@@ -21,7 +21,10 @@ _SCHEMES = {
 
 
 class LocalhostPort(msgspec.Struct, frozen=True):
-    """A published port of a service, and the port of localhost that leads to it. `problem` says why there is none."""
+    """A published port of a service, and the port of localhost that leads to it. `problem` says why there is none.
+
+    Without a `service`, it is a port of the nodes' proxies for routes.
+    """
 
     service: str
     protocol: Protocol
@@ -31,11 +34,12 @@ class LocalhostPort(msgspec.Struct, frozen=True):
     problem: str = ""
 
     def __str__(self) -> str:
+        name = self.service or "the proxy for routes"
         if self.problem:
-            return f"{self.service} does not answer at port {self.published} of localhost: {self.problem}"
+            return f"{name} does not answer at port {self.published} of localhost: {self.problem}"
         scheme = "udp" if self.protocol is Protocol.UDP else _SCHEMES.get(self.target, "http")
         taken = f" (port {self.published} of this machine was taken)" if self.local != self.published else ""
-        return f"{self.service} answers at {scheme}://localhost:{self.local}{taken}"
+        return f"{name} answers at {scheme}://localhost:{self.local}{taken}"
 
 
 class LocalhostForwards(msgspec.Struct, frozen=True):

@@ -34,12 +34,17 @@ TUNNEL_BLOCKED = "tunnel-blocked"
 TUNNEL_MTU = "tunnel-mtu"
 CLOCK_OFF = "clock-off"
 ADDRESS_GONE = "address-gone"
+PROXY_MISSING = "proxy-missing"
+PROXY_PORT_TAKEN = "proxy-port-taken"
+PROXY_FAILED = "proxy-failed"
+CERTIFICATE_REFUSED = "certificate-refused"
 
 EFFECT_RANK_LAST = "rank-last"
 EFFECT_EXCLUDE = "exclude"
 EFFECT_UNREACHABLE = "unreachable"
 
 _EXCLUDING = frozenset({EFFECT_EXCLUDE, EFFECT_UNREACHABLE})
+_NO_ROUTES = frozenset({PROXY_MISSING, PROXY_PORT_TAKEN, PROXY_FAILED})
 _SEEN_FROM_BOTH_ENDS = frozenset({PATH_BLOCKED, TUNNEL_BLOCKED})
 
 
@@ -132,6 +137,14 @@ def is_ranked_last(node: Node) -> bool:
 def is_unreachable(node: Node) -> bool:
     """Tell whether the running tasks of a node get no requests."""
     return any(each.effect == EFFECT_UNREACHABLE for each in _effective(node))
+
+
+def why_no_routes(node: Node) -> str:
+    """Say why a node does not serve the cluster's routes; empty if it does."""
+    if not node.description.networking.serves_routes:
+        return "it has the setting no-routes, or runs an older release"
+    found = (each for each in node.description.conditions if each.kind in _NO_ROUTES)
+    return next((f"{each.cause}; {each.remedy}" for each in found), "")
 
 
 def _effective(node: Node) -> Sequence[NodeCondition]:

@@ -1,4 +1,4 @@
-"""Keeps a port of localhost for each port that the services of a dev cluster publish."""
+"""Keeps a port of localhost for each port that the services of a dev cluster publish, and for those of its routes."""
 
 import asyncio
 import ipaddress
@@ -16,7 +16,8 @@ from covey.client.host import Host
 from covey.client.localhost import LocalhostForwards, LocalhostPort
 from covey.errors import CoveyError, Unavailable
 from covey.model.objects import Service
-from covey.model.specs import PortConfig
+from covey.model.routes import route_settings
+from covey.model.specs import PortConfig, RouteSettings
 from covey.model.states import Protocol, TaskState
 
 from .. import cluster_config, queries
@@ -96,8 +97,11 @@ class LocalhostForwarder:
         async with self._updating:
             try:
                 async with asyncio.timeout(_answer_timeout_s), connect(self._manager()) as cluster:
-                    services = [each.service for each in await cluster.services() if each.service.ports]
+                    details = await cluster.services()
+                    services = [each.service for each in details if each.service.ports]
                     nodes = await _nodes_with_tasks(cluster) if services else {}
+                    if any(each.revision.spec.endpoint.routes for each in details):
+                        services.append(_proxies(route_settings([await cluster.cluster()])))
                 await self._open_fabric(services)
                 await self._forward(services, nodes)
             except (CoveyError, TimeoutError) as error:
@@ -160,6 +164,14 @@ class LocalhostForwarder:
         return RelayTarget(
             self._paths.netns(node if address.is_loopback else OUTSIDE), str(address), port.published_port
         )
+
+
+def _proxies(settings: RouteSettings) -> Service:
+    """Return the nodes' proxies as a service without a name, which publishes their ports."""
+    ports = {80: settings.http_port, 443: settings.https_port}
+    return Service(
+        ports=tuple(PortConfig(target_port=usual, published_port=own) for usual, own in ports.items())
+    )
 
 
 async def _nodes_with_tasks(cluster: ClusterClient) -> dict[str, set[str]]:

@@ -1,6 +1,7 @@
 """A web server that keeps connections open, as the first process of a container. Standard library, few modules.
 
-`GET /` returns version, task, node and client; `GET /?ms=N` takes N milliseconds. On SIGTERM it shuts down gracefully:
+`GET /` returns version, task, node and client; `GET /?ms=N` takes N milliseconds. `/headers` adds the request's
+headers, and a WebSocket gets back the bytes that it sends. On SIGTERM it shuts down gracefully:
 it accepts no new connections, finishes the requests in progress, and closes idle connections.
 """
 
@@ -12,6 +13,10 @@ import socket
 import time
 
 TIMEOUT_S = 2.0
+UPGRADED = (  # with the answer to the key in RFC 6455, 1.3
+    b"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
+    b"Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n"
+)
 
 
 class Client:
@@ -22,6 +27,8 @@ class Client:
         self.heard = b""
         self.busy = False
         self.last = False  # close after this answer
+        self.headers = b""  # to send back
+        self.echoes = False
 
 
 class Server:
@@ -29,7 +36,7 @@ class Server:
 
     def __init__(self, port: int, identity: str) -> None:
         self.identity = identity
-        self.listener = socket.create_server(("0.0.0.0", port), backlog=512)
+        self.listener = socket.create_server((os.environ.get("ADDRESS", "0.0.0.0"), port), backlog=512)
         self.listener.setblocking(False)
         self.selector = selectors.DefaultSelector()
         self.selector.register(self.listener, selectors.EVENT_READ)
@@ -92,12 +99,24 @@ class Server:
         if not data:
             self.close(client)
             return
+        if client.echoes:
+            client.opened.send(data)
+            return
         client.heard += data
         if not client.busy and b"\r\n\r\n" in client.heard:
-            head, _, client.heard = client.heard.partition(b"\r\n\r\n")
+            head, _, rest = client.heard.partition(b"\r\n\r\n")
+            length = int(head.lower().partition(b"\ncontent-length:")[2].split(b"\r")[0] or b"0")
+            if len(rest) < length:
+                return
+            client.heard = rest[length:]
+            if b"upgrade: websocket" in head.lower():
+                client.echoes = True
+                client.opened.send(UPGRADED)
+                return
             client.busy = True
             client.last = b"connection: close" in head.lower()
             target = head.split(b" ", 2)[1]
+            client.headers = head if target.endswith(b"/headers") else b""
             _, _, ms = target.partition(b"?ms=")
             self.number += 1
             heapq.heappush(self.due, (time.monotonic() + int(ms or b"0") / 1000, self.number, client))
@@ -106,7 +125,7 @@ class Server:
         if client.opened not in self.clients:
             return
         last = client.last or bool(self.end_by)
-        body = f"{self.identity} client={client.address}\n".encode()
+        body = f"{self.identity} client={client.address}\n".encode() + client.headers
         head = f"HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: {len(body)}\r\n"
         head += "Connection: close\r\n\r\n" if last else "\r\n"
         client.busy = False

@@ -1,0 +1,134 @@
+"""HAProxy's configuration, for versions 2.6 to 3.0. Pure.
+
+It is the same for all clusters, but for the ports. Paths are relative to the proxy's directory.
+"""
+
+from hashlib import sha256
+
+from covey import limits
+from covey.model.specs import RouteSettings
+
+CONFIG_FILE = "haproxy.cfg"
+EMPTY_ROOT = "empty"
+SOCKET = "proxy.sock"  # beside the directory, because the path of a socket must be short
+USER = "haproxy"  # made by Debian's package
+BUFFER_BYTES = 32_768  # holds all headers of a request, and a whole command with its certificate
+
+BACKENDS = tuple(f"r{number}" for number in range(limits.routes_max))
+"""HAProxy cannot add backends while it runs, so it starts with one for every route that a cluster may have."""
+ROUTES = "routes.map"
+"""From `HOST/PATH/` to a `RouteEntry`; the longest prefix wins. It has the key `FILLED` from its first change on."""
+FILLED = "/"
+CHALLENGES = "challenges.map"
+"""From a host to the thumbprint with which its ACME challenges are answered."""
+TRUSTED = "trusted.map"
+"""The subnets of trusted load balancers."""
+DIGESTS = "digests.map"
+"""From the name of a certificate to a digest of what was loaded. Only the agent reads it."""
+CERTIFICATES = "certificates.list"
+EMPTY_FILES = (ROUTES, CHALLENGES, TRUSTED, DIGESTS, CERTIFICATES)
+
+_GLOBAL = f"""\
+    user {USER}
+    group {USER}
+    chroot {EMPTY_ROOT}
+    stats socket unix@../{SOCKET} mode 600 level admin
+    # Otherwise it would share a port with another program that has it.
+    noreuseport
+    fd-hard-limit {2 * limits.proxy_connections_max + 100}
+    hard-stop-after {limits.proxy_stop_s}s
+    tune.bufsize {BUFFER_BYTES}
+    # Its own HTTP client is not used, and would load all CA certificates of the host.
+    httpclient.ssl.verify none
+    # The keys of session tickets would never be rotated.
+    ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets
+    ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
+
+defaults
+    mode http
+    balance roundrobin
+    timeout connect 2s
+    timeout http-request {limits.proxy_headers_timeout_s}s
+    timeout http-keep-alive {limits.proxy_keep_alive_s}s
+    timeout client {limits.proxy_silence_s}s
+    timeout server {limits.proxy_silence_s}s
+    timeout tunnel {limits.proxy_websocket_silence_s}s
+    timeout client-fin 30s
+    # Only a request that no task has got is sent again, and then to another task.
+    retries 3
+    option redispatch 1
+    # An idle client must not get an answer 408 that it takes for that of its next request.
+    option http-ignore-probes
+"""
+
+_FORWARDED_HEADERS = f"""\
+    http-request set-var(txn.trusted) src,map_ip({TRUSTED})
+    acl trusted var(txn.trusted) -m found
+    # Many frameworks read _ as -.
+    http-request del-header '^(forwarded|x[-_]real[-_]ip|x[-_]forwarded[-_].*)$' -m reg unless trusted
+    acl forwarded req.fhdr(x-forwarded-for) -m found
+    http-request set-header x-real-ip %[req.hdr(x-forwarded-for,-1)] if forwarded
+    http-request set-header x-real-ip %[src] unless forwarded
+    http-request set-header x-forwarded-for "%[req.fhdr(x-forwarded-for,-1)], %[src]" if forwarded
+    http-request set-header x-forwarded-for %[src] unless forwarded
+    http-request set-header x-forwarded-proto %[ssl_fc,iif(https,http)] unless {{ req.fhdr(x-forwarded-proto) -m found }}
+    http-request set-header x-forwarded-host %[req.fhdr(host)] unless {{ req.fhdr(x-forwarded-host) -m found }}
+"""
+
+_TEXT = "content-type text/plain hdr x-content-type-options nosniff"
+_NO_ROUTE = f'status 404 {_TEXT} string "no route for this host and path\\n"'
+
+_LOOK_UP = f"""\
+    # HAProxy accepts a host such as a.test/api, which would find the route of another path.
+    http-request return {_NO_ROUTE} unless {{ req.fhdr(host) -m reg '^[A-Za-z0-9][A-Za-z0-9.-]*(:[0-9]*)?$' }}
+    http-request set-var(txn.host) req.fhdr(host),field(1,:),rtrim(.),lower
+    http-request set-var(txn.path) path
+    # RFC 8555, 8.3. Only a well-formed token is sent back.
+    acl challenge path_reg '^/\\.well-known/acme-challenge/[A-Za-z0-9_-]{{22,128}}$'
+    acl orders var(txn.host),map_str({CHALLENGES}) -m found
+    http-request return status 200 {_TEXT} lf-string "%[path,field(-1,/)].%[var(txn.host),map_str({CHALLENGES})]" \
+if challenge METH_GET orders
+    http-request set-var(txn.route) var(txn.host),concat(,txn.path,/),map_beg({ROUTES})
+    acl routed var(txn.route) -m found
+    http-request return status 503 {_TEXT} string "the proxy is starting\\n" \
+if !routed !{{ str({FILLED}),map_beg({ROUTES}) -m found }}
+    acl plain var(txn.route),field(2,:) -m str http
+    http-request return {_NO_ROUTE} if !routed || plain {{ ssl_fc }}
+    acl secure ssl_fc
+    acl secure req.fhdr(x-forwarded-proto) -i https
+    # Never true: a map exists only if a rule names it.
+    acl digests str(-),map_str({DIGESTS}) -m found
+"""
+
+
+def configuration(settings: RouteSettings, *, ipv6: bool) -> tuple[str, str]:
+    """Return the text of the configuration, and its digest, which the running HAProxy tells as its description."""
+    tls = f"ssl crt-list {CERTIFICATES} strict-sni alpn h2,http/1.1"
+    binds = [f"0.0.0.0:{settings.http_port}", f"0.0.0.0:{settings.https_port} {tls}"]
+    binds += [f":::{settings.http_port} v6only", f":::{settings.https_port} v6only {tls}"] if ipv6 else []
+    parts = [
+        _GLOBAL,
+        "\nfrontend routes\n",
+        *(f"    bind {each}\n" for each in binds),
+        _FORWARDED_HEADERS,
+        _LOOK_UP,
+        *_redirects(settings),
+        "    use_backend %[var(txn.route),field(1,:)]\n\n",
+        *(f"backend {name}\n" for name in BACKENDS),
+    ]
+    text = "".join(parts)
+    digest = sha256(text.encode()).hexdigest()[:16]
+    return f"# Written by Covey's agent.\nglobal\n    description {digest}\n{text}", digest
+
+
+def _redirects(settings: RouteSettings) -> list[str]:
+    """Rules that redirect to HTTPS. Whoever asked port 80 of a proxy on another port came through a load balancer."""
+
+    def redirect(port: str, condition: str = "") -> str:
+        target = f"https://%[var(txn.host)]{port}%[pathq]"
+        return f"    http-request redirect code 308 location {target} if !plain !secure{condition}\n"
+
+    if settings.https_port == 443:
+        return [redirect("")]
+    translated = [redirect("", " !{ req.fhdr(host) -m sub : }")] if settings.http_port != 80 else []
+    return [*translated, redirect(f":{settings.https_port}")]

@@ -1,0 +1,77 @@
+"""What the proxy should serve, computed from the table of the ingress network. Pure."""
+
+from collections import defaultdict
+from collections.abc import Mapping
+from ipaddress import ip_address
+from typing import NamedTuple
+
+from msgspec import Struct
+
+from covey.model.routes import route_key
+from covey.model.specs import HttpRoute, RouteSettings
+from covey.model.states import EndpointState
+from covey.model.tables import EndpointRow, NetworkTable
+from covey.validation.routes import route_fault
+
+
+class ServedRoute(NamedTuple):
+    """A route with its active tasks: `ADDRESS:PORT` by the name of the server."""
+
+    route: HttpRoute
+    service_name: str
+    servers: Mapping[str, str]
+
+
+class ServedRoutes(Struct, frozen=True):
+    """All routes of the cluster, by host and path."""
+
+    network_id: str
+    settings: RouteSettings
+    routes: Mapping[str, ServedRoute]
+
+    @property
+    def https_hosts(self) -> set[str]:
+        """The hosts that need a certificate."""
+        return {each.route.host for each in self.routes.values() if not each.route.plain_http}
+
+
+class ServedCertificates(Struct, frozen=True):
+    """See `Proxy.set_certificates`."""
+
+    by_host: Mapping[str, bytes]
+    thumbprint: str
+
+    def __repr__(self) -> str:
+        return f"<certificates of {len(self.by_host)} hosts>"  # the keys must not reach a log
+
+
+def served_routes(table: NetworkTable) -> ServedRoutes | None:
+    """Return the routes in a table; None if it has none.
+
+    Managers refuse invalid routes. They are left out here as well, because their text could become a command.
+    """
+    services = [each for each in table.services if each.routes]
+    if not services:
+        return None
+    active = defaultdict[str, list[EndpointRow]](list)
+    for row in table.endpoints:
+        if row.state is EndpointState.ACTIVE and row.addresses:
+            active[row.service_id].append(row)
+    routes = {
+        route_key(route): ServedRoute(
+            route,
+            service.name,
+            dict(_server(row, route.target_port) for row in active[service.service_id]),
+        )
+        for service in services
+        for route in service.routes
+        if not route_fault(route)
+    }
+    return ServedRoutes(table.network_id, services[0].route_settings or RouteSettings(), routes)
+
+
+def _server(row: EndpointRow, port: int) -> tuple[str, str]:
+    """The name and the address of a server. A task that gets the address of an earlier one is another server."""
+    address = min(map(ip_address, row.addresses), key=lambda each: each.version)
+    endpoint = "".join(filter(str.isalnum, row.endpoint_id))
+    return f"{endpoint}_{address}_{port}", f"{address}:{port}"

@@ -1,0 +1,4 @@
+"""HAProxy itself: its process (`haproxy_process`), and the socket by which it is changed (`runtime_api`).
+
+Nothing here decides what is served. Only root can open the socket, and no key is written to a file.
+"""

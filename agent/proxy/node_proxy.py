@@ -1,0 +1,276 @@
+"""Keeps the node's HAProxy as the table and the certificates want it."""
+
+# shell: starts HAProxy, waits for changes and for its end, and talks to it in threads
+
+import asyncio
+import logging
+import os
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from agent.audit.audit_result import AuditResult
+from covey import limits
+from covey.errors import FailedPrecondition, Unavailable
+from covey.model import conditions
+from covey.model.audit import Finding
+from covey.model.objects import NodeCondition
+from covey.model.tables import NetworkTable
+from covey.v1.route_traffic_pb2 import RouteTraffic
+
+from .config import ROUTES, configuration
+from .desired import ServedCertificates, ServedRoutes, served_routes
+from .io.haproxy_process import HaproxyProcess, ProxyFault, failed
+from .io.runtime_api import RuntimeApi
+from .plan import ProxyChange, choose_backends, pem_digest, plan_certificates, plan_routes
+from .state import ProxyState, ServerPhase, route_entries
+from .traffic import route_traffic
+
+PROXY_PAUSE_S_MIN = 0.01  # between passes while servers drain, or after a failure; it doubles each time
+PROXY_DRAIN_PAUSE_S_MAX = 0.5
+PROXY_RETRY_PAUSE_S_MAX = 5.0
+PROXY_CERTIFICATES_S = (
+    0.5  # after this, a pass leaves certificates to the next, so that no task's drain waits for them
+)
+PROXY_START_PERIOD_S = 1.0  # at least, between two starts
+PROXY_REQUESTS_WAIT_S = (
+    1.0  # how long a table's report waits for open requests; the task's own node waits longer
+)
+
+log = logging.getLogger(__name__)
+
+
+class NodeProxy:
+    """See `Proxy`. Unless it is `enabled`, it only stops an HAProxy that ran before the node opted out."""
+
+    def __init__(self, run: Path, *, enabled: bool = True, ipv6: bool = True) -> None:
+        self._process = HaproxyProcess(run)
+        self._api = RuntimeApi(self._process.socket)
+        self._enabled, self._ipv6 = enabled, ipv6
+        self._served: ServedRoutes | None = None
+        self._certificates: ServedCertificates | None = None
+        self._has_table = False  # until then, what the previous agent left stays as it is
+        self._wanted = self._applied = 0  # changes of the routes: made, and in force
+        self._draining = frozenset[str]()
+        self._fault: NodeCondition | None = None
+        self._refused: dict[str, tuple[str, str]] = {}  # by host: the digest of its certificate, and why
+        self._pidfd: int | None = None
+        self._running = ""  # the digest of the configuration of that process
+        self._started_s = -PROXY_START_PERIOD_S
+        self._changed = asyncio.Event()
+        self._passing = asyncio.Lock()
+        self._passed = asyncio.Condition()
+
+    def set_table(self, network_id: str, table: NetworkTable | None) -> None:
+        """See `Proxy`."""
+        served = served_routes(table) if table is not None and self._enabled else None
+        if served is None and self._served is not None and self._served.network_id != network_id:
+            return
+        if served != self._served or not self._has_table:
+            self._served, self._has_table = served, True
+            self._wanted += 1
+            self._changed.set()
+
+    def set_certificates(self, by_host: Mapping[str, bytes], thumbprint: str) -> None:
+        """See `Proxy`."""
+        if (certificates := ServedCertificates(dict(by_host), thumbprint)) != self._certificates:
+            self._certificates = certificates
+            self._changed.set()
+
+    async def wait_table(self, network_id: str) -> None:
+        """See `Proxy`. A request that is open may not have reached its task yet, so those get a moment, too."""
+        wanted, before = self._wanted, self._draining
+        if self._applied >= wanted or (self._served is not None and self._served.network_id != network_id):
+            return
+        try:
+            await self._wait(lambda: self._applied >= wanted, limits.withdrawal_wait_ms / 1000)
+        except TimeoutError:
+            raise Unavailable(
+                self._fault.cause if self._fault else "HAProxy is still being changed"
+            ) from None
+        left = self._draining - before
+        with suppress(TimeoutError):
+            await self._wait(lambda: not left & self._draining, PROXY_REQUESTS_WAIT_S)
+
+    async def _wait(self, is_done: Callable[[], bool], most_s: float) -> None:
+        async with asyncio.timeout(most_s), self._passed:
+            await self._passed.wait_for(is_done)
+
+    def conditions(self) -> tuple[NodeCondition, ...]:
+        """See `Proxy`."""
+        found = [
+            NodeCondition(
+                conditions.CERTIFICATE_REFUSED,
+                f"HAProxy refuses the certificate of {host}: {reason}",
+                "replace the certificate",
+            )
+            for host, (_, reason) in sorted(self._refused.items())[:1]
+        ]
+        if self._served is not None and len(self._served.routes) > limits.routes_max:
+            cause = f"the cluster has more routes than the {limits.routes_max} that this node serves"
+            found.append(NodeCondition(conditions.PROXY_FAILED, cause, "remove routes, or upgrade this node"))
+        return (*([self._fault] if self._fault else []), *found)
+
+    def read_traffic(self) -> Sequence[RouteTraffic]:
+        """See `Proxy`."""
+        if (served := self._served) is None or not self._running:
+            return ()
+        entries = route_entries(self._api.read_map(ROUTES))
+        backends = self._api.read_backends([each.backend for each in entries.values()])
+        return list(route_traffic(served, entries, backends))
+
+    async def audit(self, *, repair: bool = False) -> AuditResult:
+        """See `Proxy`. An HAProxy that cannot run is a condition of the node, and no finding."""
+        if repair and self._has_table:
+            await self._pass()
+            self._changed.set()  # servers may be draining now
+        async with self._passing:
+            if (served := self._served) is None or not self._running:
+                return AuditResult()
+            state, changes = await asyncio.to_thread(self._plan, served, self._certificates)
+        compared = len(state.servers) + len(state.listed) + sum(map(len, state.maps.values()))
+        findings = (Finding("proxy", each.place, each.problem) for each in changes if each.problem)
+        return AuditResult(compared, tuple(findings))
+
+    async def run(self, is_connected: Callable[[], bool]) -> None:
+        """See `Proxy`."""
+        pause_s = PROXY_PAUSE_S_MIN
+        try:
+            while True:
+                self._changed.clear()
+                most_s = await self._pass() if self._has_table or not self._enabled else None
+                try:
+                    async with asyncio.timeout(most_s and min(pause_s, most_s)):
+                        await self._changed.wait()
+                    pause_s = PROXY_PAUSE_S_MIN
+                except TimeoutError:
+                    pause_s = min(2 * pause_s, PROXY_RETRY_PAUSE_S_MAX)
+        finally:
+            self._forget_process()
+
+    async def _pass(self) -> float | None:
+        """Apply what is wanted now. Returns the longest pause until the next pass; None if none is needed."""
+        async with self._passing:
+            wanted, most_s = self._wanted, None
+            try:
+                most_s = await self._reconcile(self._served, self._certificates)
+                self._fault, self._applied = None, wanted
+            except Unavailable as error:
+                self._fault = (error if isinstance(error, ProxyFault) else failed(str(error))).condition
+                most_s = PROXY_RETRY_PAUSE_S_MAX
+                if not self._api.is_listening():  # none runs, so no request goes anywhere
+                    self._applied, self._draining = wanted, frozenset()
+        async with self._passed:
+            self._passed.notify_all()
+        return most_s
+
+    async def _reconcile(
+        self, served: ServedRoutes | None, certificates: ServedCertificates | None
+    ) -> float | None:
+        if served is None:
+            if self._running:
+                log.info("stopping HAProxy: the cluster has no routes")
+            self._forget_process()
+            self._draining, self._refused = frozenset(), {}
+            await self._process.stop(at_once=False)
+            return None
+        await self._ensure_running(served, has_keys=certificates is not None)
+        state, has_more = await asyncio.to_thread(self._apply, served, certificates)
+        self._draining = frozenset(
+            name for name, each in state.servers.items() if each.phase is ServerPhase.DRAIN
+        )
+        if has_more:
+            self._changed.set()
+        if self._draining:
+            return PROXY_DRAIN_PAUSE_S_MAX
+        has_leftovers = any(each.phase is ServerPhase.MAINT for each in state.servers.values())
+        return PROXY_RETRY_PAUSE_S_MAX if has_leftovers else None
+
+    async def _ensure_running(self, served: ServedRoutes, *, has_keys: bool) -> None:
+        """Take over the HAProxy that runs, or start one. One with another configuration stays until there are keys."""
+        text, digest = configuration(served.settings, ipv6=self._ipv6)
+        if not self._api.is_listening():
+            self._forget_process()
+        elif not self._running:
+            await self._watch_process()
+        if self._running == digest or (self._running and served.https_hosts and not has_keys):
+            return
+        if self._running:
+            log.info("replacing HAProxy: its ports or its configuration have changed")
+        self._forget_process()
+        await self._process.stop(at_once=False)
+        await asyncio.sleep(self._started_s + PROXY_START_PERIOD_S - time.monotonic())
+        ports = served.settings.http_port, served.settings.https_port
+        self._started_s = time.monotonic()
+        await self._process.start(text, ports)
+        await self._watch_process()
+        log.info("started HAProxy on ports %d and %d", *ports)
+
+    async def _watch_process(self) -> None:
+        info = await asyncio.to_thread(self._api.read_info)
+        self._pidfd = self._process.open(int(info.get("Pid", "0")))
+        if self._pidfd is None:
+            raise Unavailable("HAProxy has ended")
+        self._running = info.get("description", "unknown")
+        asyncio.get_running_loop().add_reader(self._pidfd, self._process_ended)
+
+    def _process_ended(self) -> None:
+        log.error("HAProxy has ended; starting it again")
+        self._forget_process()
+        self._changed.set()
+
+    def _forget_process(self) -> None:
+        if self._pidfd is not None:
+            asyncio.get_running_loop().remove_reader(self._pidfd)
+            os.close(self._pidfd)
+        self._pidfd, self._running = None, ""
+
+    def _plan(
+        self, served: ServedRoutes, certificates: ServedCertificates | None
+    ) -> tuple[ProxyState, list[ProxyChange]]:
+        """Read what HAProxy has, and plan. A certificate that it has refused is not offered again."""
+        state = self._api.read_state()
+        backends = choose_backends(served, state)
+        new = self._api.read_backends(
+            set(backends.values()) - {each.backend for each in state.routes.values()}
+        )
+        changes = plan_routes(served, state, backends, {name: counts for name, (counts, _) in new.items()})
+        changes += [
+            each for each in plan_certificates(served, certificates, state) if each.host not in self._refused
+        ]
+        return state, changes
+
+    def _apply(
+        self, served: ServedRoutes, certificates: ServedCertificates | None
+    ) -> tuple[ProxyState, bool]:
+        """Make the changes, also if some fail. Returns what HAProxy has then, and whether more are to be made."""
+        pems = certificates.by_host if certificates else {}
+        self._refused = {
+            host: each
+            for host, each in self._refused.items()
+            if host in served.https_hosts and each[0] == pem_digest(pems.get(host, b""))
+        }
+        state, changes = self._plan(served, certificates)
+        failures = list[str]()
+        until_s = time.monotonic() + PROXY_CERTIFICATES_S
+        for number, change in enumerate(changes):
+            if change.host and number and time.monotonic() > until_s:
+                break
+            try:
+                self._api.apply(change)
+            except FailedPrecondition as error:
+                if change.host:
+                    self._refused = {
+                        **self._refused,
+                        change.host: (pem_digest(pems[change.host]), str(error)),
+                    }
+                else:
+                    failures.append(f"HAProxy refuses a change of {change.place}: {error}")
+        if failures:
+            raise Unavailable(failures[0])
+        if not changes:
+            return state, False
+        state = self._api.read_state()
+        # A backend that has just lost its route is free for another one only in the next plan.
+        return state, time.monotonic() > until_s or not served.routes.keys() <= state.routes.keys()

@@ -1,0 +1,180 @@
+"""The commands that turn what HAProxy has into what it should have. Pure.
+
+The order loses no request: servers are added, then the map of routes is replaced in one step, then servers are drained.
+A later plan, which finds them without requests, closes their idle connections. Closing those at once would not do: a
+request under way returns its connection to the pool afterwards.
+"""
+
+import re
+from collections.abc import Iterator, Mapping
+from hashlib import sha256
+from typing import NamedTuple
+from zlib import crc32
+
+from msgspec import Struct
+
+from .config import BACKENDS, CERTIFICATES, CHALLENGES, DIGESTS, FILLED, ROUTES, TRUSTED
+from .desired import ServedCertificates, ServedRoutes
+from .state import ProxyState, RequestCounts, RouteEntry, ServerPhase, certificate_name
+
+_POOL = "pool-max-conn -1 pool-purge-delay 5s"  # without these, an added server keeps no connections
+_THUMBPRINT = re.compile(r"[A-Za-z0-9_-]+")
+
+
+class ProxyCommand(Struct, frozen=True):
+    """One command. Its answer must contain `success`, or be empty if that is. With None, any answer will do."""
+
+    line: str
+    success: str | None = ""
+    payload: bytes = b""
+
+    def __repr__(self) -> str:
+        return f"<{self.line}>"  # the payload may be a key
+
+
+class ReplaceMap(NamedTuple):
+    """Replace all entries of a map in one step."""
+
+    name: str
+    entries: Mapping[str, str]
+
+
+class AbortTransaction(NamedTuple):
+    """Drop a change of a certificate that was refused or interrupted. HAProxy has one transaction for all of them."""
+
+
+ProxyStep = ProxyCommand | ReplaceMap | AbortTransaction
+
+
+class ProxyChange(NamedTuple):
+    """Steps that depend on each other: after a failure the others are left out.
+
+    `problem` is what an audit reports; it is empty for the last steps of a drain. `host`: whose certificate is loaded.
+    """
+
+    place: str
+    problem: str
+    steps: tuple[ProxyStep, ...]
+    host: str = ""
+
+
+def choose_backends(served: ServedRoutes, state: ProxyState) -> dict[str, str]:
+    """Return the backend of each route. One that is missing must wait until another route's backend is free.
+
+    The search for a free one begins at a hash, so that a backend seldom has the response times of an earlier route.
+    """
+    entries, chosen = state.routes, dict[str, str]()
+    taken = {each.backend for each in entries.values()}
+    taken |= {name.split("/")[0] for name, each in state.servers.items() if each.phase is ServerPhase.READY}
+    for key in served.routes:
+        start = crc32(key.encode()) % len(BACKENDS)
+        if key in entries:
+            chosen[key] = entries[key].backend
+        elif free := next((name for name in BACKENDS[start:] + BACKENDS[:start] if name not in taken), ""):
+            chosen[key] = free
+            taken.add(free)
+    return chosen
+
+
+def plan_routes(
+    served: ServedRoutes, state: ProxyState, backends: Mapping[str, str], counted: Mapping[str, RequestCounts]
+) -> list[ProxyChange]:
+    """Plan the routes and their servers. `counted` has the counts of the backends that get a new route."""
+    servers = {
+        f"{backend}/{name}": address
+        for key, backend in backends.items()
+        for name, address in served.routes[key].servers.items()
+    }
+    before = {each.backend: each.before for each in state.routes.values()} | dict(counted)
+    routes = {
+        f"{key}/": str(RouteEntry(backend, served.routes[key].route.plain_http, before[backend]))
+        for key, backend in backends.items()
+    }
+    return [
+        *_add_servers(servers, state),
+        *_replace_map(TRUSTED, dict.fromkeys(served.settings.trusted_proxies, "1"), state),
+        *_replace_map(ROUTES, {FILLED: "1", **routes}, state),
+        *_remove_servers(servers, state),
+    ]
+
+
+def _replace_map(name: str, entries: Mapping[str, str], state: ProxyState) -> Iterator[ProxyChange]:
+    if entries != state.maps.get(name, {}):
+        yield ProxyChange(name, "it has other entries than it should", (ReplaceMap(name, entries),))
+
+
+def _set_phase(server: str, phase: ServerPhase) -> ProxyCommand:
+    return ProxyCommand(f"set server {server} state {phase}")
+
+
+def _add_servers(servers: Mapping[str, str], state: ProxyState) -> Iterator[ProxyChange]:
+    for name, address in servers.items():
+        ready = _set_phase(name, ServerPhase.READY)
+        if name not in state.servers:
+            add = ProxyCommand(f"add server {name} {address} {_POOL}", "New server registered")
+            yield ProxyChange(f"server {name}", "it is missing", (add, ready))
+        elif state.servers[name].phase is not ServerPhase.READY:
+            yield ProxyChange(f"server {name}", "it gets no requests", (ready,))
+
+
+def _remove_servers(wanted: Mapping[str, str], state: ProxyState) -> Iterator[ProxyChange]:
+    for name, server in state.servers.items():
+        if name in wanted:
+            continue
+        if server.phase is ServerPhase.READY:
+            drain = _set_phase(name, ServerPhase.DRAIN)
+            yield ProxyChange(f"server {name}", "it gets requests, but is no active task", (drain,))
+        elif server.phase is ServerPhase.DRAIN and not server.requests:
+            close = _set_phase(name, ServerPhase.MAINT)
+            yield ProxyChange(f"server {name}", "", (close,))
+        elif server.phase is ServerPhase.MAINT and name not in state.referenced:
+            # HAProxy 2.6 would free a server that a stream still refers to. It refuses while connections are closing.
+            yield ProxyChange(f"server {name}", "", (ProxyCommand(f"del server {name}", None),))
+
+
+def pem_digest(pem: bytes) -> str:
+    """Return what tells a certificate with its chain and key from others."""
+    return sha256(pem).hexdigest()[:32]
+
+
+def plan_certificates(
+    served: ServedRoutes, certificates: ServedCertificates | None, state: ProxyState
+) -> list[ProxyChange]:
+    """Plan certificates and the answers to challenges. While `certificates` are not known, HAProxy keeps what it has."""
+    if certificates is None:
+        return []
+    hosts, digests = served.https_hosts, state.maps.get(DIGESTS, {})
+    answered = hosts if _THUMBPRINT.fullmatch(certificates.thumbprint) else ()
+    changes = list(_replace_map(CHALLENGES, dict.fromkeys(answered, certificates.thumbprint), state))
+    wanted = {certificate_name(host): host for host in sorted(hosts & certificates.by_host.keys())}
+    for name, host in wanted.items():
+        pem = certificates.by_host[host]
+        if name not in state.listed or digests.get(name) != pem_digest(pem):
+            steps = tuple(_load_certificate(name, host, pem, state))
+            changes.append(ProxyChange(f"certificate of {host}", "it is missing or outdated", steps, host))
+    for name in sorted(state.stored - wanted.keys()):
+        unlist = ProxyCommand(f"del ssl crt-list {CERTIFICATES} {name}", "deleted")
+        delete = ProxyCommand(f"del ssl cert {name}", "deleted")
+        steps = (_forget_digest(name), *([unlist] if name in state.listed else []), delete)
+        changes.append(ProxyChange(f"certificate {name}", "no route needs it", steps))
+    return changes
+
+
+def _forget_digest(name: str) -> ProxyCommand:
+    return ProxyCommand(f"del map {DIGESTS} {name}", None)
+
+
+def _load_certificate(name: str, host: str, pem: bytes, state: ProxyState) -> Iterator[ProxyStep]:
+    """The digest is there only while it is true, wherever an agent dies."""
+    yield _forget_digest(name)
+    yield AbortTransaction()
+    if name not in state.stored:
+        yield ProxyCommand(f"new ssl cert {name}", "New empty certificate store")
+    lines = b"".join(
+        line + b"\n" for line in pem.splitlines() if line.strip()
+    )  # an empty line ends a payload
+    yield ProxyCommand(f"set ssl cert {name}", "Transaction", lines)
+    yield ProxyCommand(f"commit ssl cert {name}", "Success!")
+    if name not in state.listed:
+        yield ProxyCommand(f"add ssl crt-list {CERTIFICATES}", "Success!", f"{name} {host}\n".encode())
+    yield ProxyCommand(f"add map {DIGESTS} {name} {pem_digest(pem)}")

@@ -1,0 +1,57 @@
+"""Requests, errors and times by route, for people and for Prometheus. Pure."""
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from covey.metrics.family import MetricFamily, counter, gauge
+from covey.v1.route_traffic_pb2 import RouteTraffic
+
+from .desired import ServedRoutes
+from .state import RequestCounts, RouteEntry
+
+
+def route_traffic(
+    served: ServedRoutes, entries: Mapping[str, RouteEntry], backends: Mapping[str, tuple[RequestCounts, int]]
+) -> Iterator[RouteTraffic]:
+    """Return the figures of the routes that HAProxy has, from those of their backends."""
+    for key in sorted(entries.keys() & served.routes.keys()):
+        each, (counts, response_ms) = served.routes[key], backends[entries[key].backend]
+        own = RequestCounts(
+            *(max(now - then, 0) for now, then in zip(counts, entries[key].before, strict=True))
+        )
+        yield RouteTraffic(
+            host=each.route.host,
+            path=each.route.path,
+            service_name=each.service_name,
+            requests=own.requests,
+            client_errors=own.client_errors,
+            server_errors=own.server_errors,
+            response_ms=response_ms if own.requests else 0,
+        )
+
+
+def route_families(traffic: Sequence[RouteTraffic]) -> Iterator[MetricFamily]:
+    """Return the metrics of routes."""
+    labels = ("route", "service")
+    routes = {(each.host + each.path, each.service_name): each for each in traffic}
+    yield counter(
+        "covey_route_requests_total",
+        "Requests that this node's proxy has got for a route, without those that it redirected to HTTPS.",
+        {key: each.requests for key, each in routes.items()},
+        labels,
+    )
+    yield counter(
+        "covey_route_errors_total",
+        "Those of them that were answered with a `code` of `4xx` or `5xx`, by a task or by the proxy.",
+        {
+            (*key, code): number
+            for key, each in routes.items()
+            for code, number in (("4xx", each.client_errors), ("5xx", each.server_errors))
+        },
+        (*labels, "code"),
+    )
+    yield gauge(
+        "covey_route_response_seconds",
+        "Time until a task begins to answer: a moving average over about 1,000 requests.",
+        {key: each.response_ms / 1000 for key, each in routes.items()},
+        labels,
+    )
