@@ -42,6 +42,7 @@ dev=(
     prometheus=promtool                          # tests the alerts of deploy/monitoring
     iptables=iptables-legacy mount=mount         # for the tests with a host's firewall, and with a full disk
     chromium=chromium                            # the browser for the tests of the dashboard
+    pebble=pebble                                # an ACME CA for the tests of certificates
     strace=strace                                # records disk writes for the power-loss test
     "postgresql=/usr/lib/postgresql/*/bin/initdb"  # contents of the image for the tests with a database
 )

@@ -145,6 +145,26 @@ groups:
           summary: "The certificate of {{ $labels.node }} expires in {{ humanizeDuration $value }}"
           runbook: docs/how-to/answer-alerts.md#coveycertificateexpiring
 
+      # By then, an order has failed four times.
+      - alert: CoveyRouteCertificate
+        expr: max by (host, kind, cause, remedy) (covey_route_certificate_problem) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Certificate of {{ $labels.host }}: {{ $labels.cause }}"
+          description: "To do: {{ $labels.remedy }}"
+          runbook: docs/how-to/answer-alerts.md#coveyroutecertificate
+
+      - alert: CoveyRouteCertificateExpiring
+        expr: >-
+          max by (host) (covey_route_certificate_expiry_timestamp_seconds) - time() < 3 * 86400
+          and on (host) covey_route_certificate_problem
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The certificate of {{ $labels.host }} has less than three days left, and is not being renewed"
+          runbook: docs/how-to/answer-alerts.md#coveyroutecertificateexpiring
+
       - alert: CoveyDiskNearlyFull
         expr: >-
           (covey_node_disk_free_bytes / covey_node_disk_size_bytes < 0.1)

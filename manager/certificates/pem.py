@@ -6,6 +6,7 @@ Messages continue a sentence that names the input, and never quote it.
 import codecs
 import re
 from collections.abc import Iterable
+from datetime import datetime
 from typing import NamedTuple
 
 from cryptography import x509
@@ -56,14 +57,19 @@ def read_keyed_certificate(data: bytes) -> NamedCertificate:
     keyed = KeyedCertificate(
         certificates_pem(dict.fromkeys((leaf, *certificates))),
         private_pem(key).decode(),
-        utc_ns(leaf.not_valid_before_utc),
-        utc_ns(leaf.not_valid_after_utc),
+        _storable(leaf.not_valid_before_utc),
+        _storable(leaf.not_valid_after_utc),
     )
     if (size := len(keyed.chain_pem) + len(keyed.key_pem)) > (most := limits.route_certificate_bytes_max):
         raise InvalidArgument(
             f"has {size} bytes of certificates, and the maximum is {most}; leave out those that are not of its chain"
         )
     return NamedCertificate(keyed, names)
+
+
+def _storable(time: datetime) -> int:
+    """Convert a time to 64 bits. A certificate without an end has the year 9999 (RFC 5280, 4.1.2.5)."""
+    return min(max(utc_ns(time), 0), 2**63 - 1)
 
 
 def check_valid_now(keyed: KeyedCertificate, now_ns: int) -> None:

@@ -78,7 +78,7 @@ class _CaSession:
 
     def _note_retry_after(self, response: requests.Response, **_: object) -> None:
         value, self.retry_at_ns = response.headers.get("Retry-After", "").strip(), 0
-        with suppress(ValueError):  # there is none, or it is neither seconds nor a date
+        with suppress(ValueError, OverflowError):  # there is none, or it is neither seconds nor a date
             at_s = time.time() + int(value) if value.isdigit() else parsedate_to_datetime(value).timestamp()
             self.retry_at_ns = int(at_s * 1e9)
 
@@ -158,7 +158,7 @@ def _failure(error: Exception, retry_at_ns: int) -> CallFailed:
     if isinstance(error, messages.Error):
         code = _code(error)
         may_pass = code in ("serverInternal", "badNonce", "rateLimited", "orderNotReady")
-        return CallFailed(code, error.detail or code, not may_pass, retry_at_ns)
+        return CallFailed(code, _detail(error), not may_pass, retry_at_ns)
     if isinstance(error, requests.RequestException) and not isinstance(error, ValueError):
         cause: BaseException = error  # the outer ones quote the URL, whose path may be a secret
         while (inner := cause.__cause__ or cause.__context__) is not None:
@@ -179,6 +179,10 @@ def _code(error: messages.Error) -> str:
     return str(error.typ).rpartition(":")[2]
 
 
+def _detail(error: messages.Error) -> str:
+    return str(error.detail or error.typ)  # the package does not check the types of fields
+
+
 def _advance(ca: _CaSession, host: str, order: AcmeOrder) -> CaAnswer:
     state = messages.Order.from_json(ca.post(order.url).json())
     if state.status in (messages.STATUS_PENDING, messages.STATUS_INVALID):
@@ -193,7 +197,7 @@ def _advance(ca: _CaSession, host: str, order: AcmeOrder) -> CaAnswer:
     if state.status == messages.STATUS_INVALID:
         if state.error is None:
             return CallFailed(problems.UNFINISHED, "the order is invalid, and the CA gives no reason", True)
-        return CallFailed(_code(state.error), state.error.detail or "", True)
+        return CallFailed(_code(state.error), _detail(state.error), True)
     if state.status == messages.STATUS_VALID and state.certificate:
         return _checked(ca.post(state.certificate).content, host, order)
     return OrderPending(ca.retry_at_ns)
@@ -207,7 +211,7 @@ def _authorize(ca: _CaSession, url: str, may_begin: bool) -> CallFailed | None:
         if not isinstance(challenge.chall, challenges.HTTP01):
             continue
         if authorization.status == messages.STATUS_INVALID and challenge.error is not None:
-            code, detail = _code(challenge.error), challenge.error.detail or ""
+            code, detail = _code(challenge.error), _detail(challenge.error)
             code = problems.WRONG_ANSWER if code == "unauthorized" else code
             return CallFailed(code, detail, True, address=_dialled(fields, detail))
         if may_begin and authorization.status == challenge.status == messages.STATUS_PENDING:

@@ -172,3 +172,20 @@ tests:
       - {expr: *firing, eval_time: 0m}
       - {expr: *firing, eval_time: 2m, exp_samples: [{labels: '{alertname="CoveyNodeCondition"}', value: 1}]}
       - {expr: *firing, eval_time: 20m}
+
+  - name: Orders fail for half an hour, for a certificate that ends soon. A short one that is renewed is no alert.
+    interval: 1m
+    input_series:
+      - {series: 'covey_manager_has_leader{instance="m1"}', values: 1x40}
+      - {series: 'covey_route_certificate_problem{host="a", kind="port-closed", cause="c", remedy="r", instance="m1"}', values: 1x30 stale}
+      - {series: 'covey_route_certificate_expiry_timestamp_seconds{host="a", issuer="acme", instance="m1"}', values: 260400x40}
+      - {series: 'covey_route_certificate_expiry_timestamp_seconds{host="b", issuer="acme", instance="m1"}', values: 86400x40}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 14m}
+      - {expr: *firing, eval_time: 16m, exp_samples: [{labels: '{alertname="CoveyRouteCertificate"}', value: 1}]}
+      - expr: *firing
+        eval_time: 28m
+        exp_samples:
+          - {labels: '{alertname="CoveyRouteCertificate"}', value: 1}
+          - {labels: '{alertname="CoveyRouteCertificateExpiring"}', value: 1}
+      - {expr: *firing, eval_time: 33m}
