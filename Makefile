@@ -10,10 +10,10 @@ tests = $(wildcard $(addprefix tests/,$(1)))
 
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
-.PHONY: help setup demo test check bench campaign clients newest deb vm sim proto docs clean lock gates python
+.PHONY: help setup demo test check bench campaign clients newest deb vm sim proto docs screenshots clean lock gates python
 
 help:  ## this list
-	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  make %-7s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 setup:  ## install what is missing: system packages (as root) and .venv
 	@deploy/setup.sh
@@ -67,6 +67,9 @@ proto: python  ## generate covey/v1 from proto/covey/v1
 docs: python  ## regenerate the reference pages, and add to the list of what is public
 	@$(BIN)/python docs/reference/generate.py
 	@$(BIN)/python -m tests.compat.surface
+
+screenshots: setup  ## the pictures in docs/images (as root); TO=folder takes all pages of the dashboard instead
+	@$(BIN)/python -m tests.support.screenshots $(TO)
 
 clean:  ## remove this checkout's dev clusters and test leftovers; .venv stays
 	@$$(test -x $(BIN)/python && echo $(BIN)/python || echo python3) -m devcluster.sweep

@@ -27,6 +27,9 @@ _RESERVED = {
 }
 """What no plugin ever had, because Covey had it first. New commands do not belong here."""
 
+_LATER = {"gateway.dashboard.command:dashboard"}
+"""Covey's own entry points whose names another package may have had first."""
+
 
 def find_plugin(words: Sequence[str]) -> click.Command | None:
     """Return the plugin that a command line begins with."""
@@ -41,7 +44,7 @@ def installed_plugins() -> dict[str, Callable[[], click.Command]]:
     from importlib.metadata import entry_points  # here, because most commands do not need it
 
     found = dict[str, Callable[[], click.Command]]()
-    for point in sorted(entry_points(group=GROUP), key=lambda each: each.name):
+    for point in sorted(entry_points(group=GROUP), key=lambda each: (each.name, each.value in _LATER)):
         if point.name not in _RESERVED:
             found.setdefault(point.name, partial(_load, point))
     return found

@@ -1,6 +1,5 @@
 """Fills the templates. Pure, but for reading them."""
 
-import re
 from pathlib import Path
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
@@ -37,7 +36,6 @@ _ENVIRONMENT.globals.update(url=url)
 _ENVIRONMENT.filters.update(
     age=text.age,
     ago=text.ago,
-    brief_digests=lambda line: re.sub("@sha256:([0-9a-f]{7})[0-9a-f]+", r"@\1", line),
     code_spans=_code_spans,
     counted=_counted,
     cpus=cpus_text,

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.bench import dashboard_speed
 from tests.bench.figures import QUICK, Benchmark
 from tests.bench.large_cluster import Cost, large_cluster
 from tests.bench.placing import REPLICAS, SERVICES_PER_NETWORK
@@ -70,3 +71,12 @@ def test_faults(table: Benchmark) -> None:
                     add(table, row, fault())
                 table.add(row, "Slowest `node ls`", "s", max(seconds))
             assert len(large.marked_down()) == LARGE // 10
+
+
+def test_the_dashboard(table: Benchmark) -> None:
+    table.workload = (
+        f"`covey dashboard` and Chromium, with {LARGE:,} nodes and {LARGE * TASKS_PER_NODE:,} tasks of {LARGE:,} "
+        "services, which exist only in a manager's store. A page is loaded with its style sheet and script, without a "
+        "cache. The change is a node that goes down; it counts from before its commit until the open page has it."
+    )
+    dashboard_speed.measure(table, LARGE, TASKS_PER_NODE)

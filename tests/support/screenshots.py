@@ -17,6 +17,7 @@ from tests.support.dev_cluster import DevCluster
 from tests.support.managers import several_managers
 
 ROOT = Path(__file__).parents[2]
+IMAGES = ROOT / "docs/images"
 LISTS = ("", "map", "stacks", "services", "schedules", "nodes", "networks", "volumes")
 DESK, PHONE = {"width": 1280, "height": 720}, {"width": 390, "height": 800}
 
@@ -66,7 +67,7 @@ def all_paths(dev: DevCluster) -> Iterator[str]:
 
 def take(page: Page, path: str, file: Path, *, whole: bool = True) -> None:
     page.goto(path)
-    page.screenshot(path=file, full_page=whole)
+    page.screenshot(path=file, full_page=whole, animations="disabled")
 
 
 def take_all(page: Page, paths: list[str], folder: Path, prefix: str) -> None:
@@ -88,16 +89,19 @@ def main(folder: Path | None) -> None:
         expect(page.locator("#rollout")).to_contain_text("r2 × 4")  # noqa: RUF001
         if folder:
             take_all(page, list(all_paths(dev))[:-1], folder, "busy")
-        else:
-            take(page, "map", ROOT / "docs/images/dashboard-map.png", whole=False)
         break_services(dev)
         page.goto("")
         expect(page.locator("#problems")).to_contain_text("mailer: failing")
         if not folder:
-            take(page, "", ROOT / "docs/images/dashboard-overview.png", whole=False)
-            return
+            take(page, "", IMAGES / "dashboard-overview.png", whole=False)
         nodes.power_loss(dev.paths, "w1")
         expect(page.locator("#problems")).to_contain_text("w1 is down")
+        expect(page.locator("#busy")).to_contain_text("4 of 10")
+        expect(page.locator("#busy")).not_to_contain_text("api")
+        if not folder:
+            page.set_viewport_size({**DESK, "height": 630})
+            take(page, "map", IMAGES / "dashboard-map.png", whole=False)
+            return
         paths = list(all_paths(dev))
         take_all(page, paths, folder, "broken")
         page.emulate_media(color_scheme="dark")

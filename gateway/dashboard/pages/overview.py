@@ -103,17 +103,18 @@ def _updated(visit: Visit, service: ShownService) -> int:
     )
 
 
-def _last_changes(visit: Visit) -> list[tuple[Revision, list[str]]]:
-    """Return the newest revisions of all services, each with the lines of `covey service history`."""
+def _last_changes(visit: Visit) -> list[tuple[Revision, str]]:
+    """Return the newest revisions of all services, each with the names of what it has changed. Values may be private."""
     tables = visit.tables
     kept = (r for r in tables.revision.values() if r.spec.one_off is None and r.service_id in tables.service)
     networks = {each.id: each.spec.name for each in tables.network.values()}
-    found = list[tuple[Revision, list[str]]]()
+    found = list[tuple[Revision, str]]()
     for revision in nlargest(_CHANGES, kept, key=lambda each: (each.meta.created_at_ns, each.number)):
         own = (r for r in tables.revision.values() if r.service_id == revision.service_id)
         pair = [each for each in own if revision.number - 1 <= each.number <= revision.number]
         detail = detail_of(tables, tables.service[revision.service_id])
-        found.append((revision, history.what_changed(history.entries(detail, pair, networks)[0])))
+        lines = history.what_changed(history.entries(detail, pair, networks)[0])
+        found.append((revision, ", ".join(line.partition(": ")[0] for line in lines)))
     return found
 
 

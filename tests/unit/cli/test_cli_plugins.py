@@ -10,7 +10,7 @@ import pytest
 
 from covey.cli.app import OK, run_command
 
-NAMES = ("inspect", "run", "build", "compose", "load", "container", "service", "images")
+NAMES = ("dashboard", "inspect", "run", "build", "compose", "load", "container", "service", "images")
 FILES = {
     "guest-1.dist-info/METADATA": "Metadata-Version: 2.1\nName: guest\nVersion: 1\n",
     "guest-1.dist-info/entry_points.txt": "[covey.commands]\n"
