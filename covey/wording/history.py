@@ -66,18 +66,23 @@ def history_table(found: Sequence[HistoryEntry], now_ns: int) -> str:
 
 def what_changed(entry: HistoryEntry) -> list[str]:
     """Say in lines what a revision changed."""
+    remarks, fields = changes_of(entry)
+    return [*remarks, *changes_text(fields)]
+
+
+def changes_of(entry: HistoryEntry) -> tuple[list[str], list[FieldChange]]:
+    """Return what a revision changed: remarks, and the fields that differ."""
     revision = entry.revision
     lines = [f"restores {revision.restores}"] if revision.restores else []
     if revision.number == 1:
-        return [f"created: {revision.spec.task.container.image}"]
+        return [f"created: {revision.spec.task.container.image}"], []
     if entry.previous_unknown:
-        return [*lines, "(the revision before this one is no longer kept)"]
+        return [*lines, "(the revision before this one is no longer kept)"], []
     visible = [change for change in entry.changed if change.path != _FORCE]
     if len(visible) < len(entry.changed) and not revision.restores:
         what = "a run was asked for" if revision.spec.schedule else "all tasks replaced"
         lines.append(f"{what} (restart, or update --force)")
-    lines += changes_text(visible)
-    return lines or ["(no visible changes)"]
+    return (lines if lines or visible else ["(no visible changes)"]), visible
 
 
 def history_json(found: Sequence[HistoryEntry]) -> list[dict[str, object]]:

@@ -102,11 +102,23 @@ def rows(
     return found
 
 
+def state_word(task: Task) -> str:
+    """Return the state of a task, such as `Running`."""
+    if counted_state(task) is not task.status.state:
+        return "Waiting (its node is down)"
+    return enum_text(task.status.state).capitalize()
+
+
+def task_reason(task: Task) -> str:
+    """Return the whole error of a task, or why its start is delayed."""
+    return task.status.message if not task.status.err and _is_delayed(task) else task.status.err
+
+
 def state_text(task: Task, now_ns: int) -> str:
     """Return the state of a task, since when it has been in it, and the result of its health check."""
     if counted_state(task) is not task.status.state:
-        return "Waiting (its node is down)"
-    state = f"{enum_text(task.status.state).capitalize()} {ago(task.status.at_ns, now_ns)}".rstrip()
+        return state_word(task)
+    state = f"{state_word(task)} {ago(task.status.at_ns, now_ns)}".rstrip()
     known = task.status.health is not HealthState.NONE and task.status.state is TaskState.RUNNING
     notes = ["canary"] * task.canary + [enum_text(task.status.health)] * known
     return f"{state} ({', '.join(notes)})" if notes else state

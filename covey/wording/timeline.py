@@ -191,11 +191,21 @@ def _lines(timeline: ShownTimeline, now_ns: int) -> Iterator[str]:
         what = "; ".join(timeline.changes)
         yield f"Revision {timeline.revision}, {ago(timeline.asked_at_ns, now_ns)} by {who}: {what}"
     yield ""
-    rows = [_row(step) for step in timeline.start]
-    rows += [_row(step, is_moment=number == 0) for number, step in enumerate(timeline.stop)]
+    rows = [
+        (label, began, f"{took}  <- slowest" if step.slowest else took, detail)
+        for step, (label, began, took, detail) in zip(
+            (*timeline.start, *timeline.stop), step_rows(timeline), strict=True
+        )
+    ]
     yield table(("STEP", "BEGAN (UTC)", "TOOK", "DETAIL"), rows)
     if len(timeline.start) == 1 and timeline.node:
         yield "The other steps are not known: an earlier release started this task."
+
+
+def step_rows(timeline: ShownTimeline) -> list[tuple[str, str, str, str]]:
+    """Return for each step of the start, and then of the stop: its name, when it began, how long it took, and details."""
+    stop = (_row(step, is_moment=number == 0) for number, step in enumerate(timeline.stop))
+    return [*map(_row, timeline.start), *stop]
 
 
 def _row(step: ShownStep, *, is_moment: bool = False) -> tuple[str, str, str, str]:
@@ -206,7 +216,7 @@ def _row(step: ShownStep, *, is_moment: bool = False) -> tuple[str, str, str, st
     began = (date(step.begun_at_ns) or "")[11:23]
     took = "-" if step.took_ms is None or is_moment else duration(step.took_ms)
     took += " so far" if step.under_way else "" if step.done else ", not done"
-    return label, began, f"{took}  <- slowest" if step.slowest else took, step.detail
+    return label, began, took, step.detail
 
 
 def duration(ms: int) -> str:

@@ -26,10 +26,10 @@ FIELD_HEADERS: Mapping[str, str] = {
 
 def usage_table(tasks: Sequence[TaskUsage], *, whole: bool) -> str:
     """Return the table, with a sum below if there are several tasks."""
-    lines = [(each.name, short(each.task_id, whole), each.node, *_cells(each)) for each in tasks]
+    lines = [(each.name, short(each.task_id, whole), each.node, *usage_cells(each)) for each in tasks]
     if len(tasks) > 1:
         total = _total(tasks)
-        _, _, _, *cells = ("", "", "", *_cells(total))
+        _, _, _, *cells = ("", "", "", *usage_cells(total))
         cells[1], cells[2] = memory_size(total.memory_bytes), ""
         lines.append((f"{len(tasks)} tasks", "", "", *cells))
     return table(HEADERS, lines)
@@ -37,7 +37,7 @@ def usage_table(tasks: Sequence[TaskUsage], *, whole: bool) -> str:
 
 def usage_fields(task: TaskUsage) -> Fields:
     """Return the fields that templates have."""
-    cpu, memory, share, network, block, pids = _cells(task)
+    cpu, memory, share, network, block, pids = usage_cells(task)
     return Fields(
         Container=short(task.task_id),
         ID=short(task.task_id),
@@ -52,7 +52,8 @@ def usage_fields(task: TaskUsage) -> Fields:
     )
 
 
-def _cells(task: TaskUsage) -> tuple[str, ...]:
+def usage_cells(task: TaskUsage) -> tuple[str, ...]:
+    """Return the figures of a task as text, in the order of the table."""
     share = 100 * task.memory_bytes / task.memory_limit_bytes if task.memory_limit_bytes else 0
     return (
         f"{task.cpu_percent:.2f}%",

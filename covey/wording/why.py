@@ -27,7 +27,7 @@ def _lines(explanation: Explanation) -> Iterator[str]:
             yield f"and {more} more; see `covey service ps`"
     if explanation.ruled_out or explanation.open:
         yield ""
-        yield from _nodes(explanation)
+        yield from node_lines(explanation)
 
 
 def _alike(tasks: Sequence[TaskExplanation]) -> list[list[TaskExplanation]]:
@@ -43,7 +43,8 @@ def _row(tasks: Sequence[TaskExplanation]) -> tuple[str, str, str]:
     return names, tasks[0].node_name or "-", tasks[0].text
 
 
-def _nodes(explanation: Explanation) -> Iterator[str]:
+def node_lines(explanation: Explanation) -> Iterator[str]:
+    """Say which nodes could run another task, and what rules out the others."""
     free = first_few(explanation.open)
     which = explanation.nodes_for or "another task"
     yield f"Nodes that could run {which}: {len(explanation.open)} of {explanation.nodes} ({free})"

@@ -7,6 +7,7 @@ It is no part of coveyd. It listens on the caller's loopback, and calls a manage
 * `access`: the checks of token, `Host` and `Origin`, and the content policy.
 * `server`: answers requests, and sends an open page again whenever it has changed.
 * `page`: what a page gets and returns. `rendering` fills `templates/` with it. `static/` has the style sheet and scripts.
+* `charts` lays out plots, `usage_recorder` keeps their samples, and `log_lines` makes text of logs.
 * `pages`: one module for each kind of page, and the list of their paths.
 
 Rules:

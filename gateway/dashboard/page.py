@@ -11,6 +11,7 @@ from covey.client.views import ClusterStatus
 from covey.errors import InvalidArgument
 
 from ..read_model import StateTables
+from .usage_recorder import UsageRecorder
 
 Row = TypeVar("Row")
 
@@ -34,6 +35,7 @@ class Visit:
     client: Callable[[], ClusterClient]
     now_ns: int
     read_only: bool
+    usage: UsageRecorder
     path: Sequence[str]
     match: Mapping[str, str]
     query: Mapping[str, str]

@@ -1,5 +1,6 @@
 """Fills the templates. Pure, but for reading them."""
 
+import re
 from pathlib import Path
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
@@ -10,7 +11,22 @@ from covey.wording import sizes, tasks, text
 
 from .page import url
 
+# Control characters but tab and newline, and those that turn the direction of the text around them.
+_INVISIBLE = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]")
+
+
+def visible(words: str) -> str:
+    """Write out the characters that would hide or reorder text: `\\x1b`, `\\u202e`."""
+    return _INVISIBLE.sub(lambda found: ascii(found[0])[1:-1], words)
+
+
+def _finalize(value: object) -> object:
+    """What a macro returns is a subclass of `str`, and has been through here."""
+    return visible(value) if type(value) is str and not value.isprintable() else value
+
+
 _ENVIRONMENT = Environment(
+    finalize=_finalize,
     loader=FileSystemLoader(Path(__file__).parent / "templates"),
     autoescape=True,
     undefined=StrictUndefined,

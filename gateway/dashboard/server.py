@@ -31,6 +31,7 @@ from .live_cluster import LiveCluster
 from .page import Html, PageRoute, SeeOther, StreamRoute, Visit
 from .pages.routes import ROUTES
 from .rendering import render
+from .usage_recorder import UsageRecorder
 
 _ADDRESS = "127.0.0.1"
 _EVENTS = "text/event-stream"
@@ -78,6 +79,7 @@ async def serve(host: Host, port: int, *, read_only: bool, announce: Callable[[s
         done.pop().result()
     finally:
         await runner.cleanup()
+        await site.usage.stop()
         for task in tasks:
             task.cancel()
         await asyncio.wait(tasks)
@@ -96,6 +98,7 @@ class _Site:
         self._cluster = cluster
         self._read_only = read_only
         self.token = token
+        self.usage = UsageRecorder(cluster)
         self._root = f"/{token}/"
 
     def application(self) -> web.Application:
@@ -130,6 +133,7 @@ class _Site:
         cluster = self._cluster
         return Visit(
             *(cluster.tables, cluster.status, cluster.client, time.time_ns(), self._read_only),
+            usage=self.usage,
             path=[part for part in request.url.parts[2:] if part],
             match=request.match_info,
             query=request.query,

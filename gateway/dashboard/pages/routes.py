@@ -1,7 +1,20 @@
 """The paths of all pages."""
 
 from ..page import PageRoute, StreamRoute
-from . import cluster_map, networks, nodes, overview, schedules, services, volumes
+from . import (
+    actions,
+    cluster_map,
+    logs,
+    networks,
+    nodes,
+    overview,
+    schedules,
+    service,
+    services,
+    timeline,
+    usage,
+    volumes,
+)
 
 ROUTES: tuple[PageRoute | StreamRoute, ...] = (
     # the cluster
@@ -17,4 +30,21 @@ ROUTES: tuple[PageRoute | StreamRoute, ...] = (
     PageRoute("networks/{name}", networks.network, rest_s=1.0),
     PageRoute("volumes", volumes.volumes, rest_s=1.0),
     # one service, one task, and actions
+    PageRoute("services/{name}", service.service),
+    PageRoute("services/{name}/history", service.service_history),
+    PageRoute("tasks/{task}", service.task),
+    *(
+        route
+        for subject in ("services/{name}", "tasks/{task}")
+        for route in (
+            PageRoute(f"{subject}/timeline", timeline.timeline, rest_s=1.0),
+            PageRoute(f"{subject}/usage", usage.usage, rest_s=1.0),
+            PageRoute(f"{subject}/logs", logs.logs),
+            StreamRoute(f"{subject}/logs/lines", logs.lines),
+        )
+    ),
+    PageRoute(actions.SERVICE_PATH, actions.plan_for_service, rest_s=None, acts=True),
+    PageRoute(actions.SERVICE_PATH, actions.act_on_service, method="POST"),
+    PageRoute(actions.NODE_PATH, actions.plan_for_node, rest_s=None, acts=True),
+    PageRoute(actions.NODE_PATH, actions.act_on_node, method="POST"),
 )

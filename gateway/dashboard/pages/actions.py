@@ -1,0 +1,167 @@
+"""Scales, restarts, rolls back and promotes services, and drains and activates nodes.
+
+A GET shows the plan and the command, in a form with the version of the object for which the plan was made. The POST is
+for that version only: if the object has changed, nothing is done, and the new plan is shown.
+"""
+
+# shell: asks a manager for plans, and for changes
+
+import shlex
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from covey.client import actions
+from covey.client.cluster import ClusterClient
+from covey.client.views import Plan, ServiceDetail
+from covey.errors import Conflict, InvalidArgument, Refused
+from covey.model.difference import FieldChange
+from covey.model.jobs import extent
+from covey.model.names import node_name
+from covey.model.objects import Node
+from covey.model.specs import NodeSpec
+from covey.model.states import Availability
+from covey.wording.plan import node_plan_lines, node_plan_warnings, task_lines
+from covey.wording.text import enum_text
+
+from ..page import Html, SeeOther, Visit, url
+
+SERVICE_PATH = "services/{name}/{action:scale|restart|rollback|promote}"
+NODE_PATH = "nodes/{node}/{action:drain|activate}"
+
+
+class ServiceAction(NamedTuple):
+    """What a button does. `fields` are what the form passes on, and `words` what follows `covey service`."""
+
+    title: str
+    button: str
+    words: str
+    fields: Mapping[str, int]
+    plan: Callable[[], Awaitable[Plan]]
+    act: Callable[[], Awaitable[object]]
+
+
+def _service_action(visit: Visit, client: ClusterClient, detail: ServiceDetail) -> ServiceAction:
+    service, spec = detail.service, detail.revision.spec
+    name, id, version = service.name, service.id, service.meta.version
+    match visit.match["action"]:
+        case "scale":
+            count = visit.number(
+                "replicas", extent(spec.mode)[0] if spec.mode.kind.job else spec.mode.replicas
+            )
+            return ServiceAction(
+                *(f"Scale {name}", f"Scale to {count}", f"scale {name}={count}", {"replicas": count}),
+                partial(actions.plan_scaling, client, detail, count),
+                partial(actions.scale_service, client, detail, count),
+            )
+        case "rollback":
+            to = visit.number("to", 0)
+            button, flag = (f"Roll back to revision {to}", f"--to {to} ") if to else ("Roll back", "")
+            return ServiceAction(
+                *(f"Roll back {name}", button, f"rollback {flag}{name}", {"to": to}),
+                partial(client.plan_rollback, id, version, to),
+                partial(client.roll_back_service, id, version, to),
+            )
+        case "promote":
+            return ServiceAction(
+                *(f"Promote the canaries of {name}", "Promote", f"promote {name}", {}),
+                partial(actions.plan_promotion, client, detail),
+                partial(actions.promote_service, client, detail),
+            )
+        case _:
+            title, button = (
+                (f"Run {name} now", "Run now") if spec.mode.kind.job else (f"Restart {name}", "Restart")
+            )
+            return ServiceAction(
+                *(title, button, f"restart {name}", {}),
+                partial(actions.plan_restart, client, detail),
+                partial(actions.restart_service, client, detail),
+            )
+
+
+async def plan_for_service(visit: Visit) -> Html:
+    """Show what an action would do to a service, or why it would be refused."""
+    client = visit.client()
+    detail = await client.get_service(visit.match["name"])
+    service, action = detail.service, _service_action(visit, client, detail)
+    lines: Sequence[str] = ()
+    try:
+        plan, refusal = await action.plan(), ""
+        lines = list(task_lines(plan, service.name, detail.revision.spec.mode.kind))
+    except Refused as error:
+        plan, refusal = Plan(), str(error)
+    return Html(
+        "service/action.html",
+        title=action.title,
+        button=action.button,
+        command=f"covey service {action.words}",
+        fields={**action.fields, "version": service.meta.version},
+        subject=("services", service.name, service.name),
+        changes=plan.changes,
+        lines=lines,
+        warnings=plan.warnings,
+        refusal=refusal,
+    )
+
+
+async def act_on_service(visit: Visit) -> SeeOther:
+    """Do what the plan showed."""
+    client = visit.client()
+    detail = await client.get_service(visit.match["name"])
+    action = _service_action(visit, client, detail)
+    done = await _act(visit, detail.service.meta.version, action.fields, action.act)
+    return SeeOther(url("services", detail.service.name) if done else visit.here(**action.fields, changed=1))
+
+
+def _wanted(visit: Visit, node: Node) -> NodeSpec:
+    drains = visit.match["action"] == "drain"
+    return replace(node.spec, availability=Availability.DRAIN if drains else Availability.ACTIVE)
+
+
+async def plan_for_node(visit: Visit) -> Html:
+    """Show what draining a node, or making it active, would do."""
+    client = visit.client()
+    node = await client.get_node(visit.match["node"])
+    spec, name = _wanted(visit, node), node_name(node)
+    plan = await actions.plan_node_update(client, node, spec)
+    before, after = enum_text(node.spec.availability), enum_text(spec.availability)
+    is_unique = sum(node_name(each) == name for each in visit.tables.node.values()) == 1
+    verb = visit.match["action"].capitalize()
+    return Html(
+        "service/action.html",
+        title=f"{verb} {name}",
+        button=verb,
+        command=f"covey node update --availability {after} {shlex.quote(name) if is_unique else node.id}",
+        fields={"version": node.meta.version},
+        subject=("nodes", node.id, name),
+        changes=[FieldChange("availability", before, after)] * (before != after),
+        lines=list(node_plan_lines(plan)),
+        warnings=node_plan_warnings(plan),
+        refusal="",
+    )
+
+
+async def act_on_node(visit: Visit) -> SeeOther:
+    """Do what the plan showed."""
+    client = visit.client()
+    node = await client.get_node(visit.match["node"])
+    version = node.meta.version
+    done = await _act(visit, version, {}, partial(client.update_node, node.id, version, _wanted(visit, node)))
+    return SeeOther(url("nodes", node.id) if done else visit.here(changed=1))
+
+
+async def _act(
+    visit: Visit, version: int, fields: Mapping[str, int], act: Callable[[], Awaitable[object]]
+) -> bool:
+    """Act if the form is for this version, which the manager checks again; tells whether it was."""
+    if missing := [name for name in (*fields, "version") if not visit.form.get(name)]:
+        raise InvalidArgument(f"the form has no {missing[0]}; open the plan, and use its button")
+    if visit.form["version"] != str(version):
+        return False
+    try:
+        await act()
+    except Conflict:
+        return False
+    return True

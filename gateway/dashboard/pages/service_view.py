@@ -1,0 +1,139 @@
+"""One service as all of its pages need it: its state, and which of its tasks count now. Pure."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from covey.client.views import ServiceDetail
+from covey.errors import NotFound
+from covey.model.history import goes_back_to
+from covey.model.names import node_name
+from covey.model.objects import Revision, Task
+from covey.model.schedules import last_run
+from covey.model.stacks import stack_of
+from covey.model.states import TaskState
+from covey.wording import tasks as wording
+
+from ...read_model import StateTables
+from ..page import Visit
+from .states import Standing, current_failures, shown_service, task_tone, tasks_of
+
+
+class ShownTask(NamedTuple):
+    """A task with what a row says of it. One that is `past` is history, and does not count any more."""
+
+    task: Task
+    name: str
+    node: str
+    revision: Revision
+    tone: str
+    state: str
+    error: str
+    past: bool
+
+    @property
+    def has_logs(self) -> bool:
+        """Whether its program may have run."""
+        state = self.task.status.state
+        return bool(self.task.node_id) and state >= TaskState.STARTING and state is not TaskState.REJECTED
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceView:
+    """A service at one moment; templates have it as `view`.
+
+    `current` are the tasks that count now, by slot; among them the `failures` from which it has not recovered. `past` are
+    the others, the last one first.
+    """
+
+    tables: StateTables
+    detail: ServiceDetail
+    standing: Standing
+    revisions: Sequence[Revision]
+    current: Sequence[Task]
+    failures: Sequence[Task]
+    past: Sequence[Task]
+
+    @property
+    def name(self) -> str:
+        """The name of the service."""
+        return self.detail.service.name
+
+    @property
+    def stack(self) -> str:
+        """The name of its stack, if any."""
+        return stack_of(self.detail.revision.spec.labels)
+
+    @property
+    def can_roll_back(self) -> bool:
+        """Whether there is a revision to go back to."""
+        return goes_back_to(self.detail.revision, self.revisions) is not None
+
+    def visited_row(self, visit: Visit) -> ShownTask | None:
+        """Return the task that the address names; None on the pages of the whole service."""
+        if "task" not in visit.match:
+            return None
+        task = visited_task(visit)
+        return self.shown([task], past=all(each.id != task.id for each in self.current))[0]
+
+    def shown(self, tasks: Iterable[Task], *, past: bool = False) -> list[ShownTask]:
+        """Return the rows of some of its tasks."""
+        names = wording.service_names([self.detail])
+        return [
+            ShownTask(
+                task,
+                wording.task_name(task, names),
+                node_name(node) if (node := self.tables.node.get(task.node_id)) else "",
+                self.tables.revision.get(task.revision_id, Revision()),
+                "idle" if past else task_tone(task),
+                wording.state_word(task),
+                wording.task_reason(task),
+                past,
+            )
+            for task in tasks
+        ]
+
+
+def visited_service(visit: Visit) -> ServiceView:
+    """Return the service that the address names, by its name or its id, or that of its task."""
+    tables = visit.tables
+    if "task" in visit.match:
+        return _view_of(tables, visited_task(visit).service_id, visit.now_ns)
+    name = visit.match["name"]
+    for service in tables.service.values():
+        if name == service.id or (name == service.name and not service.pending_delete):
+            return _view_of(tables, service.id, visit.now_ns)
+    raise NotFound(f"there is no service {name!r}; `covey service ls` lists them")
+
+
+def visited_task(visit: Visit) -> Task:
+    """Return the task that the address names."""
+    id = visit.match["task"]
+    task = visit.tables.task.get(id)
+    if task is None or task.service_id not in visit.tables.service:
+        raise NotFound(
+            f"there is no task {id!r}; of those that have ended, only the last few of each slot are kept"
+        )
+    return task
+
+
+def _view_of(tables: StateTables, service_id: str, now_ns: int) -> ServiceView:
+    detail, standing, _ = shown_service(tables, tables.service[service_id], now_ns)
+    failures = current_failures(tables, detail, now_ns)
+    failed, current, past = {task.id for task in failures}, list[Task](), list[Task]()
+    for task in wording.newest_first(tasks_of(tables, service_id), wording.service_names([detail])):
+        counts = not task.status.state.terminal or task.id in failed or _is_result(tables, detail, task)
+        (current if counts else past).append(task)
+    past.sort(key=lambda task: -task.status.at_ns)
+    revisions = [each for each in tables.revision.values() if each.service_id == service_id]
+    return ServiceView(tables, detail, standing, revisions, current, failures, past)
+
+
+def _is_result(tables: StateTables, detail: ServiceDetail, task: Task) -> bool:
+    """Tell whether a task has completed in the last run of a job."""
+    if task.status.state is not TaskState.COMPLETE or not detail.revision.spec.mode.kind.job:
+        return False
+    if (run := last_run(detail.service)) is not None:
+        return task.run == run.number
+    revision = tables.revision.get(task.revision_id, Revision())
+    return revision.restart_generation == detail.revision.restart_generation
