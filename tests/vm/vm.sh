@@ -14,7 +14,8 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 checkout=$(realpath "$here/../..")
 folder=$checkout/build/vm
 root=$folder/root # the files of the disk; they stay, so that packages are built here and not under emulation
-memory_mib=${VM_MEMORY:-3072} cpus=${VM_CPUS:-2} boot_s=${VM_BOOT_S:-900}
+# With several processors, a kernel that patches its own code can panic under the QEMU of Debian 12 ("Oops: int3").
+memory_mib=${VM_MEMORY:-3072} cpus=${VM_CPUS:-1} boot_s=${VM_BOOT_S:-900}
 release=trixie disk_size=8G
 inside=/opt/covey # where the docs put Covey on a host
 tools=(debootstrap qemu-system-x86 e2fsprogs)
