@@ -67,6 +67,7 @@ build() {
 install_clone() { # With the programs that Covey and `covey dev` need, and the tools of the tests.
     mkdir -p "$root$inside"
     files | tar -C "$root$inside" --no-same-owner -x
+    ln -s /bin/false "$root/usr/local/bin/chromium" # counts as installed: no test here needs a browser
     in_root "$inside/deploy/install.sh" --dev
     lend_network # again: the package ca-certificates has written its own list
     in_root env -u PIP_FIND_LINKS "$inside/deploy/setup.sh" --python
