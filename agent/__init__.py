@@ -12,6 +12,7 @@ agent sends back the status of each task, and which tables are in force.
 * `paths`, `disk_watcher.py`: probe the paths to other nodes, and the disks. `condition_reporter.py` tells the managers
   what is wrong with the node.
 * `dns`: the DNS server of the containers, a process of its own.
+* `proxy`: the HAProxy that serves routes.
 * `health`, `health_ports`: health checks of containers; answers for load balancers outside the cluster.
 * `logs`: streams the containers' output to managers.
 * `audit`: compares what the node should have with what it has.

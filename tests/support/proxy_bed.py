@@ -4,6 +4,7 @@ import asyncio
 import os
 import subprocess
 import sys
+import tempfile
 import threading
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
@@ -29,7 +30,7 @@ from covey.model.specs import HttpRoute, RouteSettings
 from covey.model.states import EndpointState
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from devcluster import namespaces
-from tests.support import keepalive_server
+from tests.support import keepalive_server, leftovers
 from tests.support.pki import own_root
 from tests.support.route_clients import RouteClient
 from tests.support.waiting import TIMEOUT_S, wait_until
@@ -160,6 +161,6 @@ def certificate_of(authority: tuple[str, str], name: str) -> bytes:
 
 
 @contextmanager
-def proxy_bed(run: Path) -> Iterator[ProxyBed]:
-    with ExitStack() as stack:
-        yield ProxyBed(run, stack)
+def proxy_bed() -> Iterator[ProxyBed]:
+    with tempfile.TemporaryDirectory(prefix=f"{leftovers.prefix()} proxy") as run, ExitStack() as stack:
+        yield ProxyBed(Path(run), stack)

@@ -4,7 +4,6 @@ import os
 import signal
 import ssl
 import subprocess
-import tempfile
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
@@ -31,7 +30,7 @@ CHALLENGE = "/.well-known/acme-challenge/" + "t" * 43
 
 @pytest.fixture
 def bed() -> Iterator[ProxyBed]:
-    with tempfile.TemporaryDirectory(prefix="covey proxy") as run, proxy_bed(Path(run)) as made:
+    with proxy_bed() as made:
         yield made
 
 
