@@ -171,8 +171,15 @@ def test_it_serves_through_restarts_and_without_managers(dev: DevCluster, tmp_pa
     nodes.power_loss(dev.paths, "w2")
     dev.power_on()
     until_served(dev, clients, SHOP)
+    places = (dev.paths.state("w1"), dev.paths.run("w1") / "proxy", dev.paths.log("w1"))
     keys = dev.exec(
-        "w1", "grep", "-rl", "PRIVATE KEY", str(dev.paths.state("w1")), str(dev.paths.run("w1") / "proxy")
+        "w1",
+        "grep",
+        "-rl",
+        "--exclude-dir=images",
+        "--exclude-dir=containers",
+        "PRIVATE KEY",
+        *map(str, places),
     )
     assert [Path(each).parent.name for each in keys.split()] == ["identity"]
 
@@ -254,7 +261,8 @@ def test_a_node_that_opts_out_or_has_its_port_taken_runs_tasks(dev: DevCluster, 
                 lambda: "version=2 task=web" in (text := clients[0].get(SHOP).text) and "node=w1" in text,
             )
     finally:
-        dev.restart_with("w1", settings)
+        if (dev.paths.home("w1") / "coveyd.toml").read_text() != settings:
+            dev.restart_with("w1", settings)
     until_served(dev, clients, SHOP)
     dev.until("the condition to end", lambda: not why())
 
