@@ -27,4 +27,10 @@ def dashboard(host: Host, port: int, read_only: bool) -> None:
 
     from .server import serve
 
-    asyncio.run(serve(host, port, read_only=read_only, announce=click.echo))
+    def announce(url: str) -> None:
+        click.echo(
+            "Open this URL in a browser on this machine, and keep it to yourself. Ctrl-C ends it.", err=True
+        )
+        click.echo(url)
+
+    asyncio.run(serve(host, port, read_only=read_only, announce=announce))

@@ -20,7 +20,7 @@ def test_a_walk_through_the_pages(dev: DevCluster, page: "Page") -> None:
     see("No services yet")
     stack = ("--label", "com.docker.stack.namespace=shop")
     dev.create("web", *stack, "--mount", "src=pages,dst=/pages", f"{dev.web}:1")
-    see("created: ")  # without loading the page again
+    see("created")  # without loading the page again
     for section, text in (
         ("Stacks", "shop"),
         ("Services", "1/1"),

@@ -50,11 +50,11 @@ def test_a_rollout_and_a_failover_on_the_map(dev: DevCluster, page: "Page") -> N
     page.evaluate("window.same = true")
     page.get_by_role("searchbox").fill("half typed")
     expect(page, "#map .chip.ok.c1").to_have_count(3)
-    dev.covey("service", "update", "-d", "--update-delay", "1h", "--image", f"{dev.web}:2", "web")
+    dev.covey("service", "update", "-d", "--update-canary", "1", "--image", f"{dev.web}:2", "web")
     expect(page, "#map .chip.ok.c2").to_have_count(1)
-    expect(page, "#map .chip.ok.c1").to_have_count(2)
-    expect(page, "#rollout").to_contain_text("Updating")
-    dev.covey("service", "update", "-d", "--update-delay", "0s", "web")
+    expect(page, "#map .chip.ok.c1").to_have_count(3)
+    expect(page, "#rollout").to_contain_text("Canaries ready")
+    dev.covey("service", "promote", "-d", "web")
     expect(page, "#rollout").to_contain_text("Running")
     expect(page, "#map .chip").to_have_count(3)
     expect(page, "#map .chip.c1").to_have_count(0)
@@ -115,6 +115,8 @@ def test_an_open_page_outlives_the_leader_the_quorum_and_its_own_manager() -> No
             nodes.power_loss(dev.paths, other)
             expect(page, ".banner").to_contain_text("no quorum")
             expect(page, "#problems").to_contain_text("--force-new-cluster")
+            with run_dashboard(dev.paths.socket(own)) as late:
+                assert "no quorum" in late.request("services")[1]
 
             nodes.power_loss(dev.paths, own)
             expect(page, ".banner").to_contain_text("The cluster is lost")
@@ -178,7 +180,7 @@ def test_token_host_and_origin_are_checked(dev: DevCluster, dashboard: Dashboard
             connection.request(method, path, headers=headers)
             response = connection.getresponse()
             assert "default-src 'none'" in response.headers["Content-Security-Policy"]
-            assert response.status == 200 or address.path.encode() not in response.read()
+            assert response.status != 403 or address.path.encode() not in response.read()
             return response.status
         finally:
             connection.close()

@@ -114,4 +114,4 @@ def open_browser(url: str, **options: Any) -> Iterator["Page"]:
             yield page
         finally:
             browser.close()
-    assert not faults
+    assert not faults, faults

@@ -1,7 +1,9 @@
 """Takes pictures of the dashboard on a dev cluster of its own.
 
-.venv/bin/python -m tests.support.screenshots           # those of the docs, into docs/images
-.venv/bin/python -m tests.support.screenshots FOLDER    # every page: empty, busy, broken, dark, and on a phone
+    make screenshots              # those of the docs, into docs/images
+    make screenshots TO=FOLDER    # every page: empty, busy, broken, dark, and on a phone
+
+Those of the docs have the font Inter (Debian's fonts-inter). Without it, the dashboard uses that of the system.
 """
 
 import os
