@@ -143,7 +143,13 @@ async def _open_parts(
         overlays.facts, config.netns_dir.parent / "trial" / "paths", config.vxlan_port, SystemRandom()
     )
     try:
-        runtime = OciRuntime(config.state, config.run, config.cgroup_parent, gateway=_gateway_sockets(config))
+        runtime = OciRuntime(
+            config.state,
+            config.run,
+            config.cgroup_parent,
+            gateway=_gateway_sockets(config),
+            cdi_dirs=config.cdi_spec_dirs,
+        )
         try:
             await runtime.open()
             yield runtime, networks, prober
@@ -321,7 +327,15 @@ def _node_facts(config: NodeConfig) -> NodeFacts:
     own = config.advertise_address if mtu_of(config.advertise_address) else config.source_address
     if is_loopback(own):  # in a container, that is the container
         own = next((each for each in addresses_by_interface().values() if ":" not in each), own)
-    return NodeFacts(config.node_id, name, ipv6=has_ipv6(), address=own).with_resolv_conf(text)
+    facts = NodeFacts(
+        config.node_id,
+        name,
+        ipv6=has_ipv6(),
+        address=own,
+        allowed=config.allowed,
+        generic=config.generic_resources,
+    )
+    return facts.with_resolv_conf(text)
 
 
 def _connect(config: NodeConfig, address: str) -> Channel:

@@ -24,6 +24,7 @@ nano_cpus_min = 1_000_000  # 0.001 of a CPU
 replicas_max = 100_000
 generic_resource_count_max = 1_000_000  # of one kind, on a node or for a task
 generic_resources_bytes_max = 4 * 1024  # for the names on one node, whose description is limited too
+allowed_access_bytes_max = 1024  # for what the settings of a host allow, for the same reason
 engine_labels_bytes_max = 2 * 1024  # for the labels in the settings of a host, for the same reason
 health_check_ns_min = 1_000_000  # same as Docker: at most one check per millisecond
 

@@ -60,7 +60,8 @@ def covey(
 def up(paths: ClusterPaths, config: DevClusterConfig, say: ReportStep) -> DevClusterConfig:
     """Create a cluster, or extend an existing one, and return its configuration.
 
-    Only nodes can be added to an existing cluster. Raises FailedPrecondition for other differences.
+    In an existing cluster, nodes can be added, and can allow other access.
+    Raises FailedPrecondition for other differences.
     """
     with cluster_config.locked(paths):
         _adopt(paths, config)
@@ -73,7 +74,11 @@ def up(paths: ClusterPaths, config: DevClusterConfig, say: ReportStep) -> DevClu
             fabric.build(config.publish)
         if not netns.exists(paths.netns(OUTSIDE)):
             fabric.plug(OUTSIDE)
+        before = cluster_config.load(paths) if paths.config_file.exists() else config
         cluster_config.save(paths, config)
+        for node in before.nodes:
+            if before.allowed_on(node) != config.allowed_on(node):
+                nodes.reload(paths, node)
         say("registry and nodes")
         with ThreadPoolExecutor(max_workers=4) as making:
             images = making.submit(_registry, paths)

@@ -3,17 +3,20 @@
 import fcntl
 import json
 import os
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 
 from covey.errors import Corrupt, InvalidArgument, NotFound
 from covey.model.generic import offered
+from covey.model.node_access import check_allowed
 
 from .fabric import default_publish, port_range
 from .paths import ClusterPaths, managers_max, workers_max
 
 _format = 1
+_OF_NODE = re.compile(r"(\w+):(.*)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +28,7 @@ class DevClusterConfig:
     publish: tuple[str, ...] = default_publish
     generic: tuple[str, ...] = ()  # generic resources of nodes, as NODE:KIND=VALUE
     localhost: bool = False  # whether published ports are forwarded to this machine
+    allow: tuple[str, ...] = ()  # the access that nodes allow, as [NODE:]ACCESS
 
     def __post_init__(self) -> None:
         if not 1 <= self.managers <= managers_max:
@@ -40,6 +44,11 @@ class DevClusterConfig:
             self.require(node)
         for node in self.nodes:
             offered(self.generic_of(node), f"{node}'s generic resources")
+        for entry in self.allow:
+            if one := _OF_NODE.fullmatch(entry):
+                self.require(one[1])
+        for node in self.nodes:
+            check_allowed(self.allowed_on(node))
 
     @property
     def manager_nodes(self) -> list[str]:
@@ -60,6 +69,11 @@ class DevClusterConfig:
         """Return the generic resources of a node, in the format of coveyd's option."""
         pairs = (offer.partition(":") for offer in self.generic)
         return [offer for name, _, offer in pairs if name == node]
+
+    def allowed_on(self, node: str) -> list[str]:
+        """Return the access that a node allows, in the format of coveyd's option."""
+        entries = ((_OF_NODE.fullmatch(entry), entry) for entry in self.allow)
+        return [one[2] if one else entry for one, entry in entries if not one or one[1] == node]
 
     def require(self, node: str) -> None:
         """Raise NotFound if this cluster has no such node."""
@@ -84,9 +98,10 @@ def load(paths: ClusterPaths) -> DevClusterConfig:
                 f"{paths.config_file} has format {kept['format']}, not {_format}; run `covey dev down`"
             )
         generic = tuple(map(str, kept.get("generic", ())))
+        allow = tuple(map(str, kept.get("allow", ())))
         managers, workers = int(kept["managers"]), int(kept["workers"])
         return DevClusterConfig(
-            managers, workers, tuple(kept["publish"]), generic, bool(kept.get("localhost"))
+            managers, workers, tuple(kept["publish"]), generic, bool(kept.get("localhost")), allow
         )
     except FileNotFoundError as error:
         raise NotFound(

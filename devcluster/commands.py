@@ -65,6 +65,13 @@ def named(command: F) -> F:
     help="Give a node a generic resource: w1:gpu=UUID-1 or w1:ssd=3; repeatable.",
 )
 @click.option(
+    "--allow",
+    multiple=True,
+    metavar="[NODE:]ACCESS",
+    help="Let tasks on all nodes, or on one, have this access to this machine: privileged, host-pid, host-ipc, devices, "
+    "or a device such as /dev/fuse; repeatable. It replaces what a running cluster allows.",
+)
+@click.option(
     "--no-localhost",
     is_flag=True,
     help="Forward no ports to this machine. Services can then publish only those of --publish-range.",
@@ -75,6 +82,7 @@ def up(
     workers: int,
     publish: tuple[str, ...],
     generic: tuple[str, ...],
+    allow: tuple[str, ...],
     no_localhost: bool,
 ) -> None:
     """Start a dev cluster, or add nodes to a running one.
@@ -82,7 +90,7 @@ def up(
     Example: covey dev up --name t --workers 3
     """
     config = DevClusterConfig(
-        managers, workers, publish or default_publish, generic, localhost=not no_localhost
+        managers, workers, publish or default_publish, generic, localhost=not no_localhost, allow=allow
     )
     console = Console(stderr=True)
     with console.status("starting") as status:

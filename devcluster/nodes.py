@@ -15,6 +15,7 @@ from covey.client.localhost import LOCALHOST_SOCKET
 from covey.errors import FailedPrecondition, Unavailable
 from covey.io import netns
 from covey.io.process import open_pidfd
+from covey.model.node_config import CDI_SPEC_DIRS
 
 from . import cluster_config, members
 from .fabric import Fabric
@@ -40,6 +41,14 @@ def boot(paths: ClusterPaths, node: str) -> None:
     with suppress(FileExistsError):
         (paths.run(node) / LOCALHOST_SOCKET).symlink_to(paths.localhost_socket)
     members.start(paths, node, coveyd(paths, node))
+
+
+def reload(paths: ClusterPaths, node: str) -> None:
+    """Write the node's settings again, and have its coveyd read them if it runs."""
+    coveyd(paths, node)
+    for pid in members.processes_of_module(paths, node, "node"):
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGHUP)
 
 
 def coveyd_runs(paths: ClusterPaths, node: str) -> bool:
@@ -74,6 +83,8 @@ def settings(paths: ClusterPaths, node: str) -> dict[str, bool | str | Sequence[
         "metrics-address": "127.0.0.1",
         "insecure-registry": [address_of(REGISTRY)],
         "generic-resource": cluster_config.load(paths).generic_of(node),
+        "allow": cluster_config.load(paths).allowed_on(node),
+        "cdi-spec-dir": [*CDI_SPEC_DIRS, str(paths.home(node) / "cdi")],
     }
 
 

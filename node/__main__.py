@@ -68,7 +68,19 @@ def _config_name(process: str) -> str:
 @click.option(
     "--generic-resource",
     multiple=True,
-    help="Generic resource of this node: gpu=UUID-1 for a named one, or ssd=3 for a number; repeatable.",
+    help="Generic resource of this node: gpu=UUID-1 for a named one, gpu=nvidia.com/gpu=0 for one that is passed in, "
+    "or ssd=3 for a number; repeatable.",
+)
+@click.option(
+    "--allow",
+    multiple=True,
+    help="Access to this host that tasks may have: privileged, host-pid, host-ipc, devices (all), or some devices, such "
+    "as /dev/ttyUSB* or nvidia.com/gpu=*; repeatable [none].",
+)
+@click.option(
+    "--cdi-spec-dir",
+    multiple=True,
+    help="Directory with CDI files, which describe devices; repeatable, later ones win [/etc/cdi, /var/run/cdi].",
 )
 @click.option(
     "--label",

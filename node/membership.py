@@ -164,6 +164,8 @@ def host_config(settings: DaemonSettings) -> NodeConfig:
         insecure_registries=settings.insecure_registry,
         log_level=settings.log_level,
         generic_resources=settings.generic_resources,
+        allowed=settings.allow,
+        cdi_spec_dirs=settings.cdi_spec_dir,
         engine_labels=settings.engine_labels,
         gateway_subnet=settings.gateway_subnet,
         docker_socket=settings.docker_socket,

@@ -15,8 +15,9 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.io import logs, text_files
-from covey.model import generic
+from covey.model import generic, node_access
 from covey.model.address import is_server_name, parse_listen_address
+from covey.model.node_config import CDI_SPEC_DIRS
 from covey.model.registries import REGISTRY, parse_ca_files, parse_mirrors
 from covey.model.specs import GenericResource
 from covey.parse import amounts
@@ -45,7 +46,9 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
     traces. `registry_mirror` and `registry_ca` have mirrors and certificate authorities of registries
     (`covey.model.registries`). `image_gc_...` say when unused images are removed: above the high threshold of the disk's
     use, in percent, until it is at the low one, or at the maximum age. With a key in `unlock_key_file`, a locked manager
-    unlocks itself. With `no_routes`, this node runs no proxy for routes, and gets none of their keys.
+    unlocks itself. `allow` is the access to this host that tasks may have (`covey.model.node_access`), and
+    `cdi_spec_dir` where CDI files are; later directories win.
+    With `no_routes`, this node runs no proxy for routes, and gets none of their keys.
     """
 
     state_dir: str = "/var/lib/covey"
@@ -75,6 +78,8 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
     image_gc_min_age: str = f"{limits.image_age_min_ns // 1_000_000_000}s"
     image_gc_max_age: str = "0"
     unlock_key_file: str = ""
+    allow: tuple[str, ...] = ()
+    cdi_spec_dir: tuple[str, ...] = CDI_SPEC_DIRS
     no_routes: bool = False
 
     @property
@@ -184,6 +189,7 @@ def _check(settings: DaemonSettings) -> None:
     if settings.gateway_subnet:
         _check_gateway_subnet(settings.gateway_subnet)
     _ = settings.generic_resources, settings.engine_labels  # these raise an error with the reason
+    node_access.check_allowed(settings.allow)
     _check_logs(settings)
     if settings.otlp_endpoint and not _URL.fullmatch(settings.otlp_endpoint):
         raise InvalidArgument(
@@ -203,6 +209,7 @@ def _check_paths(settings: DaemonSettings) -> None:
         ("docker-socket", settings.docker_socket or "/"),
         ("metrics-certificate", settings.metrics_certificate or "/"),
         ("unlock-key-file", settings.unlock_key_file or "/"),
+        *(("cdi-spec-dir", each) for each in settings.cdi_spec_dir),
     ):
         if not path.startswith("/") or "\0" in path or ".." in Path(path).parts:
             raise InvalidArgument(f"--{flag} {path!r} is not an absolute path")

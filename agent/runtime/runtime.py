@@ -12,7 +12,7 @@ from msgspec import Struct
 from agent.audit.audit_result import AuditResult
 from covey.errors import InvalidArgument
 from covey.model.log_limits import LogLimits
-from covey.model.specs import ContainerSpec, Mount, Resources
+from covey.model.specs import ContainerSpec, Device, Mount, Resources
 
 from .capabilities import DEFAULT_CAPABILITIES
 from .node_volumes import NodeVolumes
@@ -46,6 +46,7 @@ class Container(Struct, frozen=True, kw_only=True):
     - `user`: as images write it (`name`, `uid`, `name:group`, `uid:gid`, or empty for root). Names are looked up in the
       image's passwd and group files.
     - `capabilities`: the final set (`agent.runtime.capabilities.resolve_capabilities`).
+    - `devices`: those of the spec, and those that are reserved for the task. The node allows them.
     - `netns`: the path of the network namespace to join, `HOST_NETNS`, or empty for a new one without interfaces.
     - `resolv_conf`, `hosts`: the contents of these files; empty leaves the image's own.
     - `stop_signal`: saved for the next agent (`ObservedContainer.stop_signal`).
@@ -65,6 +66,7 @@ class Container(Struct, frozen=True, kw_only=True):
     mounts: tuple[Mount, ...] = ()
     resources: Resources = Resources()
     capabilities: tuple[str, ...] = DEFAULT_CAPABILITIES
+    devices: tuple[Device, ...] = ()
     netns: str = ""
     resolv_conf: str = ""
     hosts: str = ""

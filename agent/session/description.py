@@ -30,6 +30,7 @@ def describe(
         networking=networking,
         feature_level=FEATURE_LEVEL,
         boot_id=boot_id,
+        allowed=config.allowed,
     )
 
 

@@ -5,20 +5,20 @@ ignored then; `args` replace the image's command; an environment entry replaces 
 without `=` removes it.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from agent.dns.feed import Resolver
 from agent.dns.resolv_conf import resolv_conf
 from agent.images.images import ImageConfig, LocalImage
-from agent.runtime.capabilities import resolve_capabilities
+from agent.runtime.capabilities import ALL_CAPABILITIES, resolve_capabilities
 from agent.runtime.runtime import HOST_NETNS, Container
-from covey.errors import InvalidArgument
-from covey.model import generic, predefined
+from covey.errors import FailedPrecondition, InvalidArgument
+from covey.model import generic, node_access, predefined
 from covey.model.log_limits import log_limits
 from covey.model.names import task_name
 from covey.model.objects import Revision, Task
 from covey.model.signals import signal_number
-from covey.model.specs import ContainerSpec, Mount
+from covey.model.specs import ContainerSpec, Device, Mount
 from covey.model.states import MountKind
 
 from .container_files import NodeFacts, hostname_of, hosts_file, static_resolv_conf
@@ -46,8 +46,10 @@ def build_container(
 
     Raises:
         InvalidArgument: the spec and the image together give nothing that can be run.
+        FailedPrecondition: the node's settings do not allow it.
     """
     spec = revision.spec.task.container
+    _check_allowed(spec, node)
     shared = uses_host_network(revision)
     hostname = hostname_of(task.id, spec, node if shared else None)
     return Container(
@@ -61,7 +63,10 @@ def build_container(
         hostname=hostname,
         mounts=_mounts(spec.mounts, image.config.volumes),
         resources=revision.spec.task.resources.limits,
-        capabilities=resolve_capabilities(spec.capability_add, spec.capability_drop),
+        capabilities=ALL_CAPABILITIES
+        if spec.privileged
+        else resolve_capabilities(spec.capability_add, spec.capability_drop),
+        devices=(*spec.devices, *_reserved_devices(task, node)),
         netns=HOST_NETNS if shared else netns,
         resolv_conf=resolv_conf(resolver) if resolver else static_resolv_conf(spec, node, shared=shared),
         hosts=hosts_file(hostname, (node.address,) if shared else own_addresses, spec.hosts, node),
@@ -72,6 +77,27 @@ def build_container(
         exposed_ports=image.config.exposed_ports,
         entrypoint=spec.command or image.config.entrypoint,
     )
+
+
+def _check_allowed(spec: ContainerSpec, node: NodeFacts) -> None:
+    """Refuse what the node does not allow. The managers may not know that yet, or may be wrong."""
+    if lacking := node_access.not_allowed(node_access.needs_of(spec), node.allowed):
+        remedy = node_access.remedy(lacking, node.name)
+        raise FailedPrecondition(
+            f"node {node.name} does not allow {node_access.flags_text(lacking)}; {remedy}"
+        )
+
+
+def _reserved_devices(task: Task, node: NodeFacts) -> Iterator[Device]:
+    """The task's generic resources that have CDI names. By offering one, a node allows it."""
+    for given in task.generic:
+        if node_access.is_cdi_name(given.value):
+            if given not in node.generic:
+                raise FailedPrecondition(
+                    f"node {node.name} does not offer {generic.describe((given,))}; add it to generic-resource in its "
+                    "coveyd.toml, and reload coveyd"
+                )
+            yield Device(given.value)
 
 
 def uses_host_network(revision: Revision) -> bool:

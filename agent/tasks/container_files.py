@@ -13,7 +13,7 @@ from agent.network.firewall import Family, family_of
 from agent.network.networks import Sandbox
 from covey.errors import InvalidArgument
 from covey.model.address import HOST_GATEWAY
-from covey.model.specs import ContainerSpec, DnsConfig
+from covey.model.specs import ContainerSpec, DnsConfig, GenericResource
 
 _LOCAL = "127.0.0.1\tlocalhost\n"
 _LOCAL_IPV6 = """\
@@ -29,7 +29,7 @@ _NO_ADDRESS = "127.0.1.1"  # what Debian uses for the name of a host without a f
 class NodeFacts(Struct, frozen=True):
     """What containers need to know of their node: its id and name, resolver settings, and whether it has IPv6.
 
-    `address` is where others reach it.
+    `address` is where others reach it. `allowed` and `generic` are what its own settings allow and offer to tasks.
     """
 
     node_id: str = ""
@@ -39,6 +39,8 @@ class NodeFacts(Struct, frozen=True):
     options: tuple[str, ...] = ()
     ipv6: bool = True
     address: str = ""
+    allowed: tuple[str, ...] = ()
+    generic: tuple[GenericResource, ...] = ()
 
     def with_resolv_conf(self, text: str) -> "NodeFacts":
         """The same facts with the resolver settings in the text of a resolv.conf."""

@@ -67,7 +67,9 @@ _BY_NAMES = {
     "--status --filter": DockerFlag("use covey stack ps --filter KEY=VALUE PROJECT"),
     "--until": DockerFlag("use --timestamps, and cut the output"),
     "--index": DockerFlag("use covey service logs TASK; covey compose ps lists the tasks"),
-    "--privileged": _switch("tasks cannot be privileged; write what they need into cap_add"),
+    "--privileged": _switch(
+        "commands have the privileges of their container; write privileged or cap_add into the file"
+    ),
     "--cap-add --cap-drop": DockerFlag("write cap_add or cap_drop into the file, or use covey run"),
     "--use-aliases": _switch(
         "a one-off task must not get the service's requests; give it a --name, by which it is found"

@@ -104,7 +104,9 @@ _INPUT = DockerFlag(
 _OF_RUN = {
     "--add-host": DockerFlag("use --host"),
     "--cpus": DockerFlag("use --limit-cpu"),
-    "--device": DockerFlag("devices are not there yet; leave it out"),
+    "--gpus": DockerFlag("use --generic-resource gpu=1 to reserve one, or --device with a CDI name"),
+    "--blkio-weight-device": DockerFlag("use --blkio-weight, which counts for all disks"),
+    "--device-cgroup-rule": DockerFlag("name the devices themselves, with --device"),
     "--expose": DockerFlag("tasks on one network reach all ports of each other; leave it out"),
     "--interactive": _INPUT,
     "-i": _INPUT,
@@ -114,9 +116,6 @@ _OF_RUN = {
     "--memory": DockerFlag("use --limit-memory"),
     "-m": DockerFlag("use --limit-memory"),
     "--net": DockerFlag("use --network"),
-    "--privileged": DockerFlag(
-        "tasks cannot be privileged; use --cap-add for what they need", ("false",), is_switch=True
-    ),
     "--restart": DockerFlag("use --restart-condition any, on-failure or none"),
     "--rm": DockerFlag(
         "a service is restarted whenever its command ends; to run it once, use `covey run --rm`",
@@ -135,14 +134,15 @@ _OF_RUN = {
 """Flags of `docker run` that people try with services."""
 
 _BY_NAME = DockerFlag("the managers assign addresses; reach it by its --name or --network-alias")
-_ISOLATED = DockerFlag("each task has its own namespaces, but for --network host; leave it out")
+_ISOLATED = DockerFlag("only --network, --pid and --ipc can be those of the node; leave it out")
 _LIMITS = DockerFlag("there is no such limit; use --cpus, --memory or --pids-limit")
 
 FLAGS = {
     "run": {
-        **{flag: _OF_RUN[flag] for flag in ("--device", "--expose", "--link", "--privileged")},
+        **{flag: _OF_RUN[flag] for flag in ("--expose", "--link", "--gpus")},
+        **{flag: _OF_RUN[flag] for flag in ("--blkio-weight-device", "--device-cgroup-rule")},
         **dict.fromkeys(("--ip", "--ip6", "--mac-address"), _BY_NAME),
-        **dict.fromkeys(("--pid", "--ipc", "--uts", "--userns", "--cgroupns", "--cgroup-parent"), _ISOLATED),
+        **dict.fromkeys(("--uts", "--userns", "--cgroupns", "--cgroup-parent"), _ISOLATED),
         **dict.fromkeys(("-c", "--cpu-shares", "--cpuset-cpus", "--cpu-quota", "--memory-swap"), _LIMITS),
         **dict.fromkeys(
             ("-P", "--publish-all"),
@@ -155,7 +155,6 @@ FLAGS = {
         "--detach-keys": DockerFlag(
             "sessions cannot be left and resumed; start it with -d, and use covey exec -it"
         ),
-        "--gpus": DockerFlag("devices are not there yet; --generic-resource reserves what nodes declare"),
         "--memory-reservation": DockerFlag("use --reserve-memory, which the scheduler keeps free for it"),
         "--platform": DockerFlag("choose the nodes instead, as with --constraint node.platform.arch==arm64"),
         "--runtime": DockerFlag("each node has one OCI runtime; leave it out", ("runc", "crun")),
@@ -176,7 +175,7 @@ FLAGS = {
         "--max-snapshots": _RAFT,
         "--snapshot-interval": _RAFT,
         "--privileged": DockerFlag(
-            "commands have the capabilities of their container; give the service more with --cap-add",
+            "commands have the capabilities of their container; give the service more with --cap-add or --privileged",
             ("false",),
             is_switch=True,
         ),

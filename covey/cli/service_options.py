@@ -27,6 +27,7 @@ from covey.parse import (
     amounts,
     container,
     dependencies,
+    devices,
     environment,
     file_references,
     mounts,
@@ -52,6 +53,7 @@ PAIR = ParsedType("key=value", pairs.key_value)
 PORT = ParsedType("port", ports.publish)
 VARIABLE = ParsedType("variable", lambda text: environment.variable(text, os.environ) or ())
 FILE = ParsedType("file", file_references.file_reference)
+NAMESPACE = ParsedType("mode", devices.namespace_mode)
 FLAG = click.BOOL
 
 
@@ -115,6 +117,28 @@ def _rollout(noun: str, to_roll_out: str, actions: EnumChoice) -> tuple[SingleOp
             f"--{noun}-start-deadline",
             DURATION,
             f"How long a new task of the {noun} may take to start before it has failed; 0: no limit. [default: 5m]",
+        ),
+    )
+
+
+def _disk_limits(verb: str) -> tuple[RepeatedOption, ...]:
+    """Return the options that limit how much a task may read, or write."""
+    return (
+        RepeatedOption(
+            f"--device-{verb}-bps",
+            ParsedType("path:size", devices.bytes_rate),
+            str,
+            f"Limit the bytes per second that a task may {verb} on a disk of its node: /dev/sda:10m.",
+            "PATH",
+            f"Remove the limit on bytes to {verb} on a disk.",
+        ),
+        RepeatedOption(
+            f"--device-{verb}-iops",
+            ParsedType("path:number", devices.operations_rate),
+            str,
+            f"Limit how often per second a task may {verb} on a disk of its node: /dev/sda:1000.",
+            "PATH",
+            f"Remove the limit on how often to {verb} on a disk.",
         ),
     )
 
@@ -240,6 +264,24 @@ SINGLE_OPTIONS = (
         "--no-new-privileges",
         FLAG,
         "Keep processes in the container from gaining privileges, for example with setuid programs.",
+    ),
+    SingleOption(
+        "--privileged",
+        FLAG,
+        "Give the container all capabilities and devices, without seccomp and AppArmor. Its node must allow it.",
+    ),
+    SingleOption(
+        "--pid",
+        NAMESPACE,
+        "With host, share the processes of the node, which must allow it. [default: private]",
+    ),
+    SingleOption(
+        "--ipc",
+        NAMESPACE,
+        "With host, share the IPC and /dev/shm of the node, which must allow it. [default: private]",
+    ),
+    SingleOption(
+        "--blkio-weight", COUNT, "Share of a task in the time of busy disks, 10 to 1000; 0: the default."
     ),
     SingleOption(
         "--oom-score-adj",
@@ -371,6 +413,16 @@ REPEATED_OPTIONS = (
         "KIND",
         "Remove the reservation of a generic resource.",
     ),
+    RepeatedOption(
+        "--device",
+        ParsedType("device", devices.device),
+        ParsedType("device", devices.device),
+        "Pass in a device of the node, which must allow it: PATH[:TARGET][:rwm], or a CDI name such as nvidia.com/gpu=0.",
+        "DEVICE",
+        "Remove a device, given its path or its CDI name.",
+    ),
+    *_disk_limits("read"),
+    *_disk_limits("write"),
     RepeatedOption(
         "-l --label", PAIR, str, "Set a service label: KEY=VALUE.", "KEY", "Remove a service label."
     ),

@@ -26,9 +26,9 @@ What Docker accepts gives the same services, networks, secrets and configs, exce
 * of several files, `!reset`, `!override`, and what `merge` says.
 
 Accepted as well: `name`, `build`, `include`, `extends`, `profiles`, `depends_on` with conditions, `env_file` with
-`required`, secrets and configs from `content` and `environment`, `devices` and `gpus` as generic resources, `scale`,
-`cpus`, `mem_limit`, `mem_reservation`, `pids_limit`, true and false as labels, numbers in quotes, keys without a value,
-and `x-` everywhere.
+`required`, secrets and configs from `content` and `environment`, reserved `devices` and `gpus` as generic resources,
+`scale`, `cpus`, `mem_limit`, `mem_reservation`, `pids_limit`, `blkio_config`, the keys of `grants`, true and false as
+labels, numbers in quotes, keys without a value, and `x-` everywhere.
 """
 
 from .convert import check_convertible, convert

@@ -9,11 +9,13 @@ from covey.model import reference
 from covey.model import specs as model
 from covey.model.stacks import NAMESPACE_LABEL
 from covey.model.states import MountKind, PullPolicy
+from covey.parse.devices import device
 
 from .stack import (
     PASS_THROUGH,
     Bytes,
     ComposeBindOptions,
+    ComposeDeviceRate,
     ComposeFile,
     ComposeHealthCheck,
     ComposeService,
@@ -66,8 +68,22 @@ def container_spec(stack: Stack, service: ComposeService, name: str) -> model.Co
         configs=_references(service.configs, stack.configs, name),
         log=model.LogConfig(log.driver, log.options) if log and (log.driver or log.options) else None,
         pull=PullPolicy.__members__.get(service.pull_policy.upper(), PullPolicy.MISSING),
+        devices=tuple({each.target or each.source: each for each in map(device, service.devices)}.values()),
+        privileged=service.privileged,
+        pid_mode=service.pid,
+        ipc_mode=service.ipc,
+        blkio_weight=service.blkio_config.weight,
+        device_read_bps=_rates(service.blkio_config.device_read_bps),
+        device_write_bps=_rates(service.blkio_config.device_write_bps),
+        device_read_iops=_rates(service.blkio_config.device_read_iops),
+        device_write_iops=_rates(service.blkio_config.device_write_iops),
         **{target.field: _plain(getattr(service, key)) for key, (_, target) in PASS_THROUGH.items()},
     )
+
+
+def _rates(limits: Iterable[ComposeDeviceRate]) -> tuple[model.DeviceRate, ...]:
+    """Return one limit for each disk: that of the last file, as with devices at the same path."""
+    return tuple({each.path: model.DeviceRate(each.path, each.rate) for each in limits}.values())
 
 
 def _plain(value: Any) -> Any:

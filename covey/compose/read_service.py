@@ -34,6 +34,7 @@ from .items import (
 )
 from .read_build import build
 from .read_deploy import cpus, deploy, device, generic
+from .read_devices import DEVICE_KEYS
 from .read_mounts import file_of_service, published, tmpfs, volume
 from .stack import (
     PASS_THROUGH,
@@ -55,7 +56,6 @@ _LIMITS = "write it into deploy.resources"
 NO_EFFECT: Mapping[str, str] = {
     "annotations": "use labels",
     "attach": "leave it out",
-    "blkio_config": _LIMITS,
     "cgroup": "leave it out",
     "cgroup_parent": "leave it out",
     "cgroupns_mode": "leave it out",
@@ -72,13 +72,11 @@ NO_EFFECT: Mapping[str, str] = {
         "nothing watches files; after a change run `covey compose up --build`, or on a dev cluster bind the folder "
         "(./src:/app)"
     ),
-    "device_cgroup_rules": "leave it out",
-    "devices": "reserve generic resources in deploy.resources.reservations, or mount what the service needs",
+    "device_cgroup_rules": "name the devices themselves, in devices",
     "domainname": "write the whole name into hostname",
     "driver_opts": "write them into the networks of the stack",
     "expose": "services on the same network reach all ports of each other; leave it out",
     "external_links": _NO_SUCH_NETWORK,
-    "ipc": "leave it out",
     "isolation": "it is for Windows; leave it out",
     "label_file": "write the labels into labels",
     "links": _NO_SUCH_NETWORK,
@@ -87,11 +85,9 @@ NO_EFFECT: Mapping[str, str] = {
     "memswap_limit": _LIMITS,
     "models": "run the model as a service",
     "oom_kill_disable": "use oom_score_adj",
-    "pid": "leave it out",
     "platform": "use a constraint such as node.platform.arch == arm64 in deploy.placement",
     "post_start": "write it into command",
     "pre_stop": "use stop_signal and stop_grace_period",
-    "privileged": "add what the service needs to cap_add",
     "provider": "leave it out",
     "runtime": "leave it out",
     "stdin_open": "services have no input; use tty if the program needs a terminal",
@@ -354,6 +350,7 @@ _OWN: Mapping[str, Reader] = {
     "dns_opt": texts,
     "extra_hosts": _extra_hosts,
     "profiles": texts,
+    **DEVICE_KEYS,
 }
 
 _ELSEWHERE: Mapping[str, Reader] = {

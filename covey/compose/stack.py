@@ -2,8 +2,8 @@
 
 Structs and fields are named as in the files, in their long form: a port is always a `ComposePort`, whether the file has
 `8080:80` or a map. What was said elsewhere is in its place: variables are filled in, the lines of `env_file` are in
-`environment`, `tmpfs` is a volume, `devices` are generic resources. `write_stack` prints a stack so that reading it gives
-an equal one.
+`environment`, `tmpfs` is a volume, reserved `devices` are generic resources. `write_stack` prints a stack so that
+reading it gives an equal one.
 """
 
 from collections.abc import Sequence
@@ -144,6 +144,23 @@ class ComposeUlimit(ComposePart, frozen=True):
 
     soft: int = 0
     hard: int = 0
+
+
+class ComposeDeviceRate(ComposePart, frozen=True):
+    """A limit for a disk: bytes or operations per second."""
+
+    path: str = ""
+    rate: int = 0
+
+
+class ComposeBlkio(ComposePart, frozen=True):
+    """Limits on disk I/O."""
+
+    weight: int = 0
+    device_read_bps: tuple[ComposeDeviceRate, ...] = ()
+    device_write_bps: tuple[ComposeDeviceRate, ...] = ()
+    device_read_iops: tuple[ComposeDeviceRate, ...] = ()
+    device_write_iops: tuple[ComposeDeviceRate, ...] = ()
 
 
 class ComposeUpdateConfig(ComposePart, frozen=True):
@@ -294,6 +311,11 @@ class ComposeService(ComposePart, frozen=True):
     place: str = field(default="", name=PLACE.key)
     build: ComposeBuild | None = None
     route: str = field(default="", name=ROUTE.key)
+    devices: tuple[str, ...] = ()
+    privileged: bool = False
+    pid: str = ""
+    ipc: str = ""
+    blkio_config: ComposeBlkio = ComposeBlkio()
 
     def labelled_options(self) -> dict[LabelledOption, str]:
         """Return what the keys of the options that also have labels say; empty for those that are left out."""

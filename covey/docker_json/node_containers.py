@@ -24,6 +24,7 @@ from .container_networks import (
     published_ports,
 )
 from .containers import DockerHealthCheck, DockerMount, DockerUlimit, container_spec, image
+from .devices import DockerDevice, DockerDeviceRate, DockerDeviceRequest, device_requests, devices, rates
 from .durations import human_duration
 
 UNKNOWN_EXIT_CODE = 255
@@ -152,6 +153,10 @@ class DockerHostConfig(DockerPart, frozen=True):
     NanoCpus: int = always(0)
     CgroupParent: str = always("")
     BlkioWeight: int = always(0)
+    BlkioDeviceReadBps: tuple[DockerDeviceRate, ...] = ()
+    BlkioDeviceWriteBps: tuple[DockerDeviceRate, ...] = ()
+    BlkioDeviceReadIOps: tuple[DockerDeviceRate, ...] = ()
+    BlkioDeviceWriteIOps: tuple[DockerDeviceRate, ...] = ()
     CpuPeriod: int = always(0)
     CpuQuota: int = always(0)
     CpusetCpus: str = always("")
@@ -162,7 +167,8 @@ class DockerHostConfig(DockerPart, frozen=True):
     OomKillDisable: bool = always(False)
     PidsLimit: int | None = always(None)
     Ulimits: tuple[DockerUlimit, ...] = always(())
-    Devices: None = always(None)
+    Devices: tuple[DockerDevice, ...] | None = always(None)
+    DeviceRequests: tuple[DockerDeviceRequest, ...] | None = None
     Mounts: tuple[DockerMount, ...] = ()
     MaskedPaths: None = always(None)
     ReadonlyPaths: None = always(None)
@@ -383,7 +389,8 @@ def _health(health: ContainerHealth) -> DockerHealth:
 
 
 def _host_config(container: NodeContainer) -> DockerHostConfig:
-    spec = container_spec(container.revision.spec.task.container, defaults=False)
+    own = container.revision.spec.task.container
+    spec = container_spec(own, defaults=False)
     limits = container.revision.spec.task.resources.limits
     reserved = container.revision.spec.task.resources.reservations
     dns, one_off = spec.DNSConfig, container.revision.spec.one_off
@@ -401,12 +408,12 @@ def _host_config(container: NodeContainer) -> DockerHostConfig:
         Dns=(dns.Nameservers or None) if dns else None,
         DnsOptions=(dns.Options or None) if dns else None,
         DnsSearch=(dns.Search or None) if dns else None,
-        ExtraHosts=container.revision.spec.task.container.hosts or None,
+        ExtraHosts=own.hosts or None,
         GroupAdd=spec.Groups or None,
         OomScoreAdj=spec.OomScoreAdj,
         ReadonlyRootfs=spec.ReadOnly,
-        SecurityOpt=_security(container.revision.spec.task.container) or None,
-        ShmSize=container.revision.spec.task.container.shm_bytes or _SHM_BYTES,
+        SecurityOpt=_security(own) or None,
+        ShmSize=own.shm_bytes or _SHM_BYTES,
         Sysctls=spec.Sysctls,
         Memory=limits.memory_bytes,
         MemorySwap=limits.memory_bytes,
@@ -416,6 +423,16 @@ def _host_config(container: NodeContainer) -> DockerHostConfig:
         Ulimits=spec.Ulimits,
         Mounts=spec.Mounts,
         Init=spec.Init,
+        Privileged=own.privileged,
+        PidMode=own.pid_mode,
+        IpcMode=own.ipc_mode or "private",
+        Devices=devices(own),
+        DeviceRequests=device_requests(own),
+        BlkioWeight=own.blkio_weight,
+        BlkioDeviceReadBps=rates(own.device_read_bps),
+        BlkioDeviceWriteBps=rates(own.device_write_bps),
+        BlkioDeviceReadIOps=rates(own.device_read_iops),
+        BlkioDeviceWriteIOps=rates(own.device_write_iops),
     )
 
 

@@ -25,6 +25,8 @@ from .specs import (
     Autoscale,
     Canary,
     Dependency,
+    Device,
+    DeviceRate,
     FileReference,
     GenericResource,
     HttpRoute,
@@ -198,6 +200,15 @@ def _ulimit(ulimit: Ulimit) -> tuple[str, str]:
     return ulimit.name, f"{ulimit.soft}:{ulimit.hard}"
 
 
+def _device(device: Device) -> tuple[str, str]:
+    access = device.permissions or "rwm"
+    return device.target or device.source, f"{device.source} {access}" if device.target else access
+
+
+def _rate(limit: DeviceRate) -> tuple[str, str]:
+    return limit.path, str(limit.rate)
+
+
 def _generic(resource: GenericResource) -> tuple[str, str]:
     return resource.kind, resource.value or str(resource.count)
 
@@ -227,6 +238,8 @@ _ENTRIES: Final[dict[type, Callable[[Any], tuple[str, str]]]] = {
     HttpRoute: _route,
     Mount: _mount,
     Ulimit: _ulimit,
+    Device: _device,
+    DeviceRate: _rate,
     GenericResource: _generic,
     SpreadPreference: _spread,
     Platform: _platform,

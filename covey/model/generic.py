@@ -1,7 +1,8 @@
 """Generic resources: countable things that a node has, such as `gpu=UUID-1` or `ssd=3`.
 
 For each kind, a node either lists names or has a number, like Docker's `node-generic-resources`. Tasks reserve
-a number of a kind. The container gets its share in the variable `DOCKER_RESOURCE_<KIND>`, as in Swarm.
+a number of a kind. The container gets its share in the variable `DOCKER_RESOURCE_<KIND>`, as in Swarm. A
+name such as `nvidia.com/gpu=0` is that of a CDI device, which the container gets as well.
 """
 
 import re
@@ -9,6 +10,7 @@ from collections.abc import Iterable
 
 from covey import limits
 from covey.errors import InvalidArgument
+from covey.model.node_access import is_cdi_name
 from covey.model.specs import GenericResource
 
 _KIND = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9_.-]*[A-Za-z0-9])?")
@@ -70,9 +72,9 @@ def _one(field: str, text: str) -> GenericResource:
                 f"{field}: {text!r} is not a number from 1 to {most}; leave it out if there are none"
             )
         return GenericResource(kind=kind, count=count)
-    if not _VALUE.fullmatch(value):
+    if not _VALUE.fullmatch(value) and not is_cdi_name(value):
         raise InvalidArgument(
-            f"{field}: {text!r} contains a name with spaces, = or special characters; use another name"
+            f"{field}: {text!r} contains a name with spaces, = or special characters; use another name, or a CDI name"
         )
     return GenericResource(kind=kind, value=value, count=1)
 

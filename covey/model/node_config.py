@@ -11,6 +11,8 @@ from covey.model.registries import RegistrySettings, parse_ca_files, parse_mirro
 from covey.model.specs import GenericResource
 from covey.model.states import NodeRole
 
+CDI_SPEC_DIRS = ("/etc/cdi", "/var/run/cdi")
+
 
 class NodeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The settings of one node. All paths are derived from `state_dir` and `run_dir`.
@@ -57,6 +59,8 @@ class NodeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     local_data_address: str = ""
     advertise_is_local: bool = False
     no_routes: bool = False
+    allowed: tuple[str, ...] = ()
+    cdi_spec_dirs: tuple[str, ...] = CDI_SPEC_DIRS
 
     @property
     def control_address(self) -> str:

@@ -239,7 +239,8 @@ class AuditSummary(Part, frozen=True):
 class NodeDescription(Part, frozen=True):
     """What an agent reports about its node. `data_address` is the source address of its VXLAN packets.
 
-    `boot_id` changes when the host boots: then all its containers have ended.
+    `boot_id` changes when the host boots: then all its containers have ended. `allowed` is the access to the node
+    that tasks may have (`covey.model.node_access`).
     """
 
     hostname: str = ""
@@ -254,6 +255,7 @@ class NodeDescription(Part, frozen=True):
     boot_id: Annotated[str, Option(since=2)] = ""
     trust: Annotated[NodeTrust, Option(since=3)] = NodeTrust()
     conditions: Annotated[tuple[NodeCondition, ...], Option(since=3)] = ()
+    allowed: Annotated[tuple[str, ...], Option(since=3)] = ()
 
 
 class NodeHost(Part, frozen=True):

@@ -66,6 +66,7 @@ _MEMORY = Bounds(
     f"bytes are below the minimum of {limits.memory_bytes_min >> 20} MiB; use that or more, or leave it out",
     or_zero=True,
 )
+_BLKIO_WEIGHT = Bounds(10, 1000, "is out of range; use 10 to 1000, or 0 for the default", or_zero=True)
 _TARGET_PORT = Bounds(1, 65535, "is not a container port; use 1 to 65535")
 _PUBLISHED_PORT = Bounds(0, 65535, "is not a port; use 1 to 65535, or leave it out to have one chosen")
 _PROXY_PORT = Bounds(1, 65535, "is not a port; use 1 to 65535")
@@ -142,6 +143,25 @@ class Ulimit(Spec, frozen=True):
     name: str = ""
     soft: int = 0
     hard: int = 0
+
+
+class Device(Spec, frozen=True):
+    """A device of the node, or a directory of them, that the container sees at `target`; empty means at `source`.
+
+    `permissions` are some of `r`, `w` and `m` (mknod); empty means all. `source` can also be a CDI name, such as
+    `nvidia.com/gpu=0`. Then the node's CDI file says the rest.
+    """
+
+    source: str = ""
+    target: str = ""
+    permissions: str = ""
+
+
+class DeviceRate(Spec, frozen=True):
+    """A limit for a disk of the node: bytes or operations per second."""
+
+    path: str = ""
+    rate: int = 0
 
 
 class DnsConfig(Spec, frozen=True):
@@ -270,6 +290,15 @@ class ContainerSpec(Spec, frozen=True):
     image_from_cluster: Annotated[bool, Option(since=3, label="image-from-cluster")] = False
     open_stdin: Annotated[bool, Option(since=3, in_stack_files=False)] = False  # only of one-off tasks
     stdin_once: Annotated[bool, Option(since=3, in_stack_files=False)] = False  # closed after one caller
+    devices: Annotated[tuple[Device, ...], Option(since=3, label="device")] = ()
+    privileged: Annotated[bool, Option(since=3)] = False
+    pid_mode: Annotated[str, Option(since=3, label="pid")] = ""  # `host`: it shares the node's processes
+    ipc_mode: Annotated[str, Option(since=3, label="ipc")] = ""  # `host`: and its shared memory
+    blkio_weight: Annotated[int, Option(since=3, unset_at_zero=True, bounds=_BLKIO_WEIGHT)] = 0
+    device_read_bps: Annotated[tuple[DeviceRate, ...], Option(since=3)] = ()
+    device_write_bps: Annotated[tuple[DeviceRate, ...], Option(since=3)] = ()
+    device_read_iops: Annotated[tuple[DeviceRate, ...], Option(since=3)] = ()
+    device_write_iops: Annotated[tuple[DeviceRate, ...], Option(since=3)] = ()
 
 
 class GenericResource(Spec, frozen=True):

@@ -11,6 +11,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from . import node_access
 from .specs import NetworkSpec, ServiceSpec, StoredFileSpec
 from .states import FileKind
 
@@ -25,7 +26,7 @@ MAKER_LABEL: Final = "covey.stack.made-by"
 
 HOST_NETWORK: Final = "host-network"
 
-GRANTS: Final = (HOST_NETWORK,)
+GRANTS: Final = (HOST_NETWORK, *node_access.WORDS)
 """The kinds of access to nodes that `covey stack deploy --allow` can give to the keys of stack files."""
 
 

@@ -69,6 +69,24 @@ class Ulimit(_message.Message):
     hard: int
     def __init__(self, name: _Optional[str] = ..., soft: _Optional[int] = ..., hard: _Optional[int] = ...) -> None: ...
 
+class Device(_message.Message):
+    __slots__ = ("source", "target", "permissions")
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    TARGET_FIELD_NUMBER: _ClassVar[int]
+    PERMISSIONS_FIELD_NUMBER: _ClassVar[int]
+    source: str
+    target: str
+    permissions: str
+    def __init__(self, source: _Optional[str] = ..., target: _Optional[str] = ..., permissions: _Optional[str] = ...) -> None: ...
+
+class DeviceRate(_message.Message):
+    __slots__ = ("path", "rate")
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    RATE_FIELD_NUMBER: _ClassVar[int]
+    path: str
+    rate: int
+    def __init__(self, path: _Optional[str] = ..., rate: _Optional[int] = ...) -> None: ...
+
 class DnsConfig(_message.Message):
     __slots__ = ("nameservers", "search", "options")
     NAMESERVERS_FIELD_NUMBER: _ClassVar[int]
@@ -137,7 +155,7 @@ class LogConfig(_message.Message):
     def __init__(self, driver: _Optional[str] = ..., options: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class ContainerSpec(_message.Message):
-    __slots__ = ("image", "image_digest", "command", "args", "env", "labels", "user", "groups", "workdir", "hostname", "stop_signal", "stop_grace_ns", "mounts", "read_only", "init", "capability_add", "capability_drop", "seccomp_unconfined", "no_new_privileges", "sysctls", "ulimits", "oom_score_adj", "hosts", "dns", "registry_auth", "health", "secrets", "configs", "tty", "log", "shm_bytes", "seccomp_profile", "apparmor_profile", "pull", "open_stdin", "stdin_once", "image_from_cluster")
+    __slots__ = ("image", "image_digest", "command", "args", "env", "labels", "user", "groups", "workdir", "hostname", "stop_signal", "stop_grace_ns", "mounts", "read_only", "init", "capability_add", "capability_drop", "seccomp_unconfined", "no_new_privileges", "sysctls", "ulimits", "oom_score_adj", "hosts", "dns", "registry_auth", "health", "secrets", "configs", "tty", "log", "shm_bytes", "seccomp_profile", "apparmor_profile", "pull", "open_stdin", "stdin_once", "image_from_cluster", "devices", "privileged", "pid_mode", "ipc_mode", "blkio_weight", "device_read_bps", "device_write_bps", "device_read_iops", "device_write_iops")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -189,6 +207,15 @@ class ContainerSpec(_message.Message):
     OPEN_STDIN_FIELD_NUMBER: _ClassVar[int]
     STDIN_ONCE_FIELD_NUMBER: _ClassVar[int]
     IMAGE_FROM_CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    DEVICES_FIELD_NUMBER: _ClassVar[int]
+    PRIVILEGED_FIELD_NUMBER: _ClassVar[int]
+    PID_MODE_FIELD_NUMBER: _ClassVar[int]
+    IPC_MODE_FIELD_NUMBER: _ClassVar[int]
+    BLKIO_WEIGHT_FIELD_NUMBER: _ClassVar[int]
+    DEVICE_READ_BPS_FIELD_NUMBER: _ClassVar[int]
+    DEVICE_WRITE_BPS_FIELD_NUMBER: _ClassVar[int]
+    DEVICE_READ_IOPS_FIELD_NUMBER: _ClassVar[int]
+    DEVICE_WRITE_IOPS_FIELD_NUMBER: _ClassVar[int]
     image: str
     image_digest: str
     command: _containers.RepeatedScalarFieldContainer[str]
@@ -226,7 +253,16 @@ class ContainerSpec(_message.Message):
     open_stdin: bool
     stdin_once: bool
     image_from_cluster: bool
-    def __init__(self, image: _Optional[str] = ..., image_digest: _Optional[str] = ..., command: _Optional[_Iterable[str]] = ..., args: _Optional[_Iterable[str]] = ..., env: _Optional[_Iterable[str]] = ..., labels: _Optional[_Mapping[str, str]] = ..., user: _Optional[str] = ..., groups: _Optional[_Iterable[str]] = ..., workdir: _Optional[str] = ..., hostname: _Optional[str] = ..., stop_signal: _Optional[str] = ..., stop_grace_ns: _Optional[int] = ..., mounts: _Optional[_Iterable[_Union[Mount, _Mapping]]] = ..., read_only: _Optional[bool] = ..., init: _Optional[bool] = ..., capability_add: _Optional[_Iterable[str]] = ..., capability_drop: _Optional[_Iterable[str]] = ..., seccomp_unconfined: _Optional[bool] = ..., no_new_privileges: _Optional[bool] = ..., sysctls: _Optional[_Mapping[str, str]] = ..., ulimits: _Optional[_Iterable[_Union[Ulimit, _Mapping]]] = ..., oom_score_adj: _Optional[int] = ..., hosts: _Optional[_Iterable[str]] = ..., dns: _Optional[_Union[DnsConfig, _Mapping]] = ..., registry_auth: _Optional[_Union[RegistryAuth, _Mapping]] = ..., health: _Optional[_Union[HealthCheck, _Mapping]] = ..., secrets: _Optional[_Iterable[_Union[FileReference, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[FileReference, _Mapping]]] = ..., tty: _Optional[bool] = ..., log: _Optional[_Union[LogConfig, _Mapping]] = ..., shm_bytes: _Optional[int] = ..., seccomp_profile: _Optional[str] = ..., apparmor_profile: _Optional[str] = ..., pull: _Optional[_Union[_types_pb2.PullPolicy, str]] = ..., open_stdin: _Optional[bool] = ..., stdin_once: _Optional[bool] = ..., image_from_cluster: _Optional[bool] = ...) -> None: ...
+    devices: _containers.RepeatedCompositeFieldContainer[Device]
+    privileged: bool
+    pid_mode: str
+    ipc_mode: str
+    blkio_weight: int
+    device_read_bps: _containers.RepeatedCompositeFieldContainer[DeviceRate]
+    device_write_bps: _containers.RepeatedCompositeFieldContainer[DeviceRate]
+    device_read_iops: _containers.RepeatedCompositeFieldContainer[DeviceRate]
+    device_write_iops: _containers.RepeatedCompositeFieldContainer[DeviceRate]
+    def __init__(self, image: _Optional[str] = ..., image_digest: _Optional[str] = ..., command: _Optional[_Iterable[str]] = ..., args: _Optional[_Iterable[str]] = ..., env: _Optional[_Iterable[str]] = ..., labels: _Optional[_Mapping[str, str]] = ..., user: _Optional[str] = ..., groups: _Optional[_Iterable[str]] = ..., workdir: _Optional[str] = ..., hostname: _Optional[str] = ..., stop_signal: _Optional[str] = ..., stop_grace_ns: _Optional[int] = ..., mounts: _Optional[_Iterable[_Union[Mount, _Mapping]]] = ..., read_only: _Optional[bool] = ..., init: _Optional[bool] = ..., capability_add: _Optional[_Iterable[str]] = ..., capability_drop: _Optional[_Iterable[str]] = ..., seccomp_unconfined: _Optional[bool] = ..., no_new_privileges: _Optional[bool] = ..., sysctls: _Optional[_Mapping[str, str]] = ..., ulimits: _Optional[_Iterable[_Union[Ulimit, _Mapping]]] = ..., oom_score_adj: _Optional[int] = ..., hosts: _Optional[_Iterable[str]] = ..., dns: _Optional[_Union[DnsConfig, _Mapping]] = ..., registry_auth: _Optional[_Union[RegistryAuth, _Mapping]] = ..., health: _Optional[_Union[HealthCheck, _Mapping]] = ..., secrets: _Optional[_Iterable[_Union[FileReference, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[FileReference, _Mapping]]] = ..., tty: _Optional[bool] = ..., log: _Optional[_Union[LogConfig, _Mapping]] = ..., shm_bytes: _Optional[int] = ..., seccomp_profile: _Optional[str] = ..., apparmor_profile: _Optional[str] = ..., pull: _Optional[_Union[_types_pb2.PullPolicy, str]] = ..., open_stdin: _Optional[bool] = ..., stdin_once: _Optional[bool] = ..., image_from_cluster: _Optional[bool] = ..., devices: _Optional[_Iterable[_Union[Device, _Mapping]]] = ..., privileged: _Optional[bool] = ..., pid_mode: _Optional[str] = ..., ipc_mode: _Optional[str] = ..., blkio_weight: _Optional[int] = ..., device_read_bps: _Optional[_Iterable[_Union[DeviceRate, _Mapping]]] = ..., device_write_bps: _Optional[_Iterable[_Union[DeviceRate, _Mapping]]] = ..., device_read_iops: _Optional[_Iterable[_Union[DeviceRate, _Mapping]]] = ..., device_write_iops: _Optional[_Iterable[_Union[DeviceRate, _Mapping]]] = ...) -> None: ...
 
 class StoredFileSpec(_message.Message):
     __slots__ = ("kind", "name", "labels", "templated")

@@ -15,6 +15,7 @@ from covey.model.specs import ContainerSpec, HealthCheck, Mount, RegistryAuth, S
 from covey.model.states import MountKind
 from covey.model.volumes import options_fault
 
+from .devices import check_devices
 from .errors import (
     check_labels,
     check_unique,
@@ -67,6 +68,7 @@ def check_container(spec: ServiceSpec) -> None:
         _check_health(container.health)
     check_references(container)
     _check_isolation(container)
+    check_devices(container)
     if container.log is not None:
         log_limits(container.log)
 

@@ -5,8 +5,8 @@ There are two reasons. The task says in its status which one it was.
 * Its node is *lost*: down, removed or drained. What runs on a drained node may stay for a while (`drain`),
   and so may what runs on one that is down (`silent_nodes`).
 * Its node has changed so that the task does not fit there any more. Somebody took a label off a node. Or a host came back
-  with less memory, another processor, without its GPU or without what encrypts. Where there is not enough for all, the
-  newest tasks go until the rest fits. Or a condition excludes the node: tasks that have not started go.
+  with less memory, another processor, without its GPU or without what encrypts, or allows less. Where there is not enough
+  for all, the newest tasks go until the rest fits. Or a condition excludes the node: tasks that have not started go.
 
 A paused node keeps what it has.
 """
@@ -14,7 +14,7 @@ A paused node keeps what it has.
 from collections import Counter
 from collections.abc import Iterable
 
-from covey.model import network_options
+from covey.model import network_options, node_access
 from covey.model.conditions import excluding
 from covey.model.constraint import parse_all
 from covey.model.names import node_name
@@ -169,6 +169,20 @@ def lost_encryption(view: View, node: Node) -> dict[str, str]:
         if name:
             why[task.id] = f"network {name} is encrypted, and node {node_name(node)} can no longer encrypt"
     return why
+
+
+def lost_access(view: View, node: Node) -> dict[str, str]:
+    """Say which tasks have privileges or devices that their node does not allow any more: their ids, with the reason."""
+    if not is_evictable(node):
+        return {}
+    tasks = [task for task in view.find(Task, BY_NODE, node.id) if _occupies_node(task)]
+    why: dict[str, str] = {}  # by revision
+    for id in {task.revision_id for task in tasks}:
+        revision = view.get(Revision, id)
+        needs = node_access.needs_of(revision.spec.task.container) if revision else ()
+        if lacking := node_access.not_allowed(needs, node.description.allowed):
+            why[id] = f"node {node_name(node)} no longer allows {node_access.flags_text(lacking)}"
+    return {task.id: why[task.revision_id] for task in tasks if task.revision_id in why}
 
 
 def cannot_start(node: Node, tasks: Iterable[Task]) -> dict[str, str]:

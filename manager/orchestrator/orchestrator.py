@@ -314,6 +314,7 @@ class Orchestrator:
                 found = {
                     **eviction.over_capacity(draft, node),
                     **eviction.lost_encryption(draft, node),
+                    **eviction.lost_access(draft, node),
                     **eviction.cannot_start(node, tasks),
                 }
                 if found:

@@ -11,6 +11,7 @@ from typing import NamedTuple, Protocol
 import numpy as np
 
 from covey.feature_level import needed_by_agents, newest
+from covey.model import node_access
 from covey.model.conditions import excluding
 from covey.model.constraint import Constraint
 from covey.model.names import listed
@@ -278,6 +279,36 @@ class FeatureFilter:
         return Reason(f"an older release of Covey, without {self._feature.name}", f"upgrade {nodes[0].name}")
 
 
+class AccessFilter:
+    """The node's settings allow the privileges and devices of the task."""
+
+    name = "access"
+
+    def __init__(self) -> None:
+        self._needs: tuple[str, ...] = ()
+
+    def prepare(self, group: TaskGroup) -> Hashable:
+        """It applies to tasks that need some."""
+        self._needs = node_access.needs_of(group.revision.spec.task.container)
+        return self._needs
+
+    def capacity(self, info: NodeInfo) -> int:
+        """All or nothing."""
+        return 0 if self._lacking(info) else UNLIMITED
+
+    def explain(self, nodes: Sequence[NodeInfo]) -> Reason:
+        """Name the node that lacks the least, and what it would have to allow."""
+        info = min(nodes, key=lambda each: len(self._lacking(each)))
+        lacking = self._lacking(info)
+        return Reason(
+            f"{info.name} does not allow {node_access.flags_text(lacking)}",
+            node_access.remedy(lacking, info.name),
+        )
+
+    def _lacking(self, info: NodeInfo) -> list[str]:
+        return node_access.not_allowed(self._needs, info.node.description.allowed)
+
+
 class ConstraintFilter:
     """The node satisfies the constraints of the service."""
 
@@ -462,6 +493,7 @@ FILTERS: tuple[type[Filter], ...] = (
     ConstraintFilter,
     PlatformFilter,
     FeatureFilter,
+    AccessFilter,
     EncryptionFilter,
     IPv6Filter,
     ParentInterfaceFilter,

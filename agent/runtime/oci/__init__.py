@@ -20,6 +20,7 @@ Also here:
   children before their parents, so that no zombies are left. `runtime_errors.py` reads the runtime's error messages.
 * `stored_volumes.py` creates, removes, backs up and restores volumes for people. `volume_records.py` has what is known of
   each one, and `io/volume_files.py` reads and writes their files in a process of its own.
+* `devices.py` looks up devices and disks on the host, and `cdi.py` reads the files that describe devices.
 * `interpreter.py` refuses a command whose interpreter or loader is missing.
 * `garbage.py` finds what containers that are gone left on the host.
 * `io/log_rotation.py` keeps logs within their size limit.

@@ -22,7 +22,8 @@ class RecordedPhase(StrEnum):
 class ContainerRecord(Struct, frozen=True, gc=False):
     """What the next agent needs to find a container's processes. Stored as `record.json`.
 
-    `volumes` are the names of those that it uses; None if an earlier release wrote this.
+    `volumes` are the names of those that it uses; None if an earlier release wrote this. `shares_pids`: it has no PID
+    namespace of its own. `has_hooks`: only the OCI runtime may start and delete it, as that runs them.
 
     A pid is valid only together with its start time (`*_start`, clock ticks since boot) and the boot id.
     """
@@ -39,6 +40,8 @@ class ContainerRecord(Struct, frozen=True, gc=False):
     log_bytes_max: int = 0
     log_files: int = 1
     volumes: tuple[str, ...] | None = None
+    shares_pids: bool = False
+    has_hooks: bool = False
 
 
 class ContainerNotes(Struct, frozen=True):

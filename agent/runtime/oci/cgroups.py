@@ -68,6 +68,7 @@ class _LimitFiles(Struct, frozen=True):
     v1: str = ""
     v2: str = ""
     v2_beside: str = ""
+    v1_controller: str = ""  # if it has another name there
 
 
 LIMITS = {
@@ -75,6 +76,9 @@ LIMITS = {
     "swap": _LimitFiles("memory", "memory.memsw.limit_in_bytes", "memory.swap.max", "memory.max"),
     "cpu": _LimitFiles("cpu", "cpu.cfs_quota_us", "cpu.max", "cpu.weight"),
     "pids": _LimitFiles("pids"),
+    "io": _LimitFiles("io", "blkio.throttle.read_bps_device", "io.max", "io.stat", "blkio"),
+    # On v1 only the scheduler BFQ has weights, and the root cgroup has only its counters.
+    "io weight": _LimitFiles("io", "blkio.bfq.io_service_bytes", "io.weight", "io.stat", "blkio"),
 }
 """The limits of containers."""
 
@@ -88,7 +92,8 @@ def settable_limits(trees: Sequence[CgroupHierarchy]) -> frozenset[str]:
 
 def _is_settable(files: _LimitFiles, tree: CgroupHierarchy) -> bool:
     if not tree.v2:
-        return files.controller in tree.controllers and Path(tree.mount, files.v1).exists()
+        controller = files.v1_controller or files.controller
+        return controller in tree.controllers and Path(tree.mount, files.v1).exists()
     if files.controller not in Path(tree.mount, "cgroup.controllers").read_text().split():
         return False
     beside = next(Path(tree.mount).glob(f"*/{files.v2_beside}"), None) if files.v2 else None
@@ -193,6 +198,18 @@ def move(tree: CgroupHierarchy, path: str, pids: Iterable[int]) -> None:
     for pid in pids:
         with suppress(ProcessLookupError, FileNotFoundError):
             (_place(tree, path) / "cgroup.procs").write_text(str(pid))
+
+
+def for_processes(tree: CgroupHierarchy, path: str) -> str:
+    """`path`, or a cgroup below it if it can have no processes itself.
+
+    On v2 it cannot once it passes controllers on, as systemd or Docker have it do in a privileged container.
+    """
+    with suppress(FileNotFoundError):  # the container may have ended
+        if tree.v2 and (_place(tree, path) / "cgroup.subtree_control").read_text().strip():
+            (_place(tree, path) / "covey-background").mkdir(exist_ok=True)
+            return f"{path}/covey-background"
+    return path
 
 
 def exec_hierarchy(trees: Sequence[CgroupHierarchy]) -> CgroupHierarchy:

@@ -8,10 +8,10 @@ from msgspec import Struct
 
 from covey.errors import Unavailable
 from covey.io.architecture import architecture
+from covey.model.capability import BY_NUMBER, CAPABILITIES
 
 from .cgroups import LIMITS, CgroupHierarchy, CgroupLayout, hierarchies, layout, settable_limits
 
-_CAP_SYS_RESOURCE = 24
 _NO_MEMORY = (
     "add cgroup_enable=memory to the kernel's command line (on a Raspberry Pi in /boot/firmware/cmdline.txt), remove "
     "cgroup_disable=memory, and reboot"
@@ -28,7 +28,7 @@ class HostInfo(Struct, frozen=True):
 
     `limits` are those of `cgroups.LIMITS` that the kernel can set. `rlimit_hard` has the highest value that each ulimit
     can have; one that is not there has none. `thermal_throttles` are the directories that count how often each CPU got
-    too hot.
+    too hot. `lacking_capabilities` are those that we cannot give to containers.
     """
 
     trees: tuple[CgroupHierarchy, ...]
@@ -40,6 +40,7 @@ class HostInfo(Struct, frozen=True):
     limits: frozenset[str] = frozenset(LIMITS)
     rlimit_hard: dict[str, int] = {}
     thermal_throttles: tuple[str, ...] = ()
+    lacking_capabilities: frozenset[str] = frozenset()
 
     def missing_limits(self) -> tuple[str, ...]:
         """For each limit that this kernel cannot set for containers: what follows, and what to do."""
@@ -66,10 +67,18 @@ def probe_host() -> HostInfo:
         boot_id=Path("/proc/sys/kernel/random/boot_id").read_text().strip(),
         limits=settable_limits(trees),
         rlimit_hard=_rlimits_hard(),
+        lacking_capabilities=frozenset(f"CAP_{name}" for name in CAPABILITIES - _capabilities("CapBnd")),
         thermal_throttles=tuple(
             sorted(map(str, Path("/sys/devices/system/cpu").glob("cpu*/thermal_throttle")))
         ),
     )
+
+
+def _capabilities(which: str) -> set[str]:
+    """The names in one of our sets of capabilities (proc(5)), without `CAP_`."""
+    status = Path("/proc/self/status").read_text()
+    bits = int(next(line for line in status.splitlines() if line.startswith(f"{which}:")).split()[1], 16)
+    return {name for number, name in enumerate(BY_NUMBER) if bits >> number & 1}
 
 
 def _rlimits_hard() -> dict[str, int]:
@@ -78,9 +87,7 @@ def _rlimits_hard() -> dict[str, int]:
     That counts only in the first user namespace, not in one such as LXC's (user_namespaces(7)). The kernel's limit on
     open files always holds (getrlimit(2)).
     """
-    status = Path("/proc/self/status").read_text()
-    effective = int(next(line for line in status.splitlines() if line.startswith("CapEff:")).split()[1], 16)
-    if effective >> _CAP_SYS_RESOURCE & 1 and not _in_user_namespace():
+    if "SYS_RESOURCE" in _capabilities("CapEff") and not _in_user_namespace():
         return {"RLIMIT_NOFILE": int(Path("/proc/sys/fs/nr_open").read_text())}
     names = [name for name in dir(resource) if name.startswith("RLIMIT_")]
     hard = {name: resource.getrlimit(getattr(resource, name))[1] for name in names}

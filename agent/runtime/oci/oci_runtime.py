@@ -91,6 +91,7 @@ class OciRuntime:
         cgroup_parent: str,
         host: HostInfo | None = None,
         gateway: GatewaySockets | None = None,
+        cdi_dirs: Sequence[str] = (),
     ) -> None:
         self._host = host or probe_host()
         self._containers_dir = state_dir / "containers"
@@ -109,6 +110,7 @@ class OciRuntime:
             self._memory_files,
             cgroup_parent,
             gateway or GatewaySockets(),
+            cdi_dirs,
         )
         self._handles: dict[str, ContainerHandle] = {}
         self._slots = asyncio.Semaphore(CONTAINER_STARTS_AT_ONCE)
@@ -240,7 +242,7 @@ class OciRuntime:
             )
         async with self._slots:
             self._record_phase(handle, RecordedPhase.STARTING)
-            fifo = await self._programs.start_fifo(container_id)
+            fifo = None if handle.record.has_hooks else await self._programs.start_fifo(container_id)
             if fifo is not None:
                 error = await start_by_fifo(fifo, handle.pidfd)
             else:
@@ -478,7 +480,8 @@ class OciRuntime:
         """
         record = bundle.read_record()
         place = cgroups.location(record.cgroup) if record and record.cgroup else ""
-        if (self._runtime_root / bundle.id).exists() and (not place or await self._programs.must_delete()):
+        is_plain = record is not None and place and not record.has_hooks
+        if (self._runtime_root / bundle.id).exists() and (not is_plain or await self._programs.must_delete()):
             await self._runtime("delete", "--force", bundle.id)
         left: Sequence[str] = ()
         for _ in range(_CLEAN_UP_TRIES):

@@ -24,9 +24,10 @@ from covey.model.specs import Mount, TmpfsOptions
 from covey.model.states import MountKind
 
 from .bundle import Bundle, ContainerNotes, ContainerRecord, RecordedPhase
+from .devices import block_io, find_devices
 from .docker_socket import DOCKER_SOCKET, GatewaySockets, SocketLink, replace_sockets
 from .host_info import HostInfo
-from .io.apparmor import AppArmor
+from .io.apparmor import UNCONFINED, AppArmor
 from .io.programs import find_init
 from .io.volume_mounts import VolumeMounts
 from .memory_files import MemoryFiles
@@ -55,6 +56,7 @@ class Preparation:
         memory_files: MemoryFiles,
         cgroup_parent: str,
         gateway: GatewaySockets,
+        cdi_dirs: Sequence[str],
     ) -> None:
         self._host = host
         self._volumes = volumes
@@ -62,6 +64,7 @@ class Preparation:
         self._memory_files = memory_files
         self._cgroup_parent = cgroup_parent.rstrip("/")
         self._gateway = gateway
+        self._cdi_dirs = cdi_dirs
         self.apparmor = AppArmor()
         self._default_seccomp = profile_compiler(PROFILE, host.architecture, host.kernel)
 
@@ -112,6 +115,7 @@ class Preparation:
             log_bytes_max=container.log.max_bytes,
             log_files=container.log.files,
             volumes=volume_names(container.mounts),
+            shares_pids=bool(container.spec.pid_mode),
         )
         bundle.write_record(record)
         for folder in (bundle.rootfs, bundle.work, bundle.exit_dir):
@@ -122,7 +126,15 @@ class Preparation:
         bundle.lower.write_bytes(msgspec.json.encode(layers))
         mount_overlay(layers, bundle.layers, bundle.upper, bundle.work, bundle.rootfs)
         self._link_sockets(links, bundle.rootfs)
+        return self._specify(container, bundle, record, init)
+
+    def _specify(
+        self, container: Container, bundle: Bundle, record: ContainerRecord, init: str
+    ) -> ContainerRecord:
+        """Write the runtime specification of a container whose root is mounted."""
         identity = self._identity(container, bundle.rootfs)
+        devices = find_devices(container, identity, self._cdi_dirs)
+        profile = container.spec.apparmor_profile or (UNCONFINED if container.spec.privileged else "")
         spec = specification(
             container,
             self._host,
@@ -132,13 +144,22 @@ class Preparation:
             mounts=self._mounts(container, bundle),
             seccomp=self._seccomp(container),
             init=init,
-            apparmor=self.apparmor.profile(container.spec.apparmor_profile),
+            apparmor=self.apparmor.profile(profile),
             by_systemd=self.by_systemd,
+            devices=devices,
+            block_io=block_io(container.spec, self._host),
         )
         bundle.config.write_bytes(msgspec.json.encode(spec))
         bundle.notes.write_bytes(msgspec.json.encode(_notes(container)))
         for what in clamped(container.spec.ulimits, self._host.rlimit_hard):
             _log.warning("container %s: ulimit %s: this host allows no more", container.id, what)
+        if container.spec.blkio_weight and "io weight" not in self._host.limits:
+            _log.warning(
+                "container %s: blkio-weight has no effect: this kernel has no weights for disks", container.id
+            )
+        if devices.hooks:
+            record = replace(record, has_hooks=True)
+            bundle.write_record(record)
         return record
 
     def _link_sockets(self, links: Sequence[SocketLink], rootfs: Path) -> None:
@@ -153,7 +174,7 @@ class Preparation:
         if container.spec.seccomp_unconfined:
             return None
         if not container.spec.seccomp_profile:
-            return self._default_seccomp(container.capabilities)
+            return None if container.spec.privileged else self._default_seccomp(container.capabilities)
         profile = parse_profile(container.spec.seccomp_profile)
         return compile_profile(profile, container.capabilities, self._host.architecture, self._host.kernel)
 

@@ -6,9 +6,11 @@ Masked paths, default mounts and default limits are Docker's, so that images fin
 from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from agent.runtime.runtime import HOST_NETNS, Container
 from covey.errors import InvalidArgument
+from covey.model.node_access import HOST
 from covey.model.specs import Ulimit
 
 from .cgroups import CgroupLayout
@@ -18,6 +20,7 @@ from .users import ContainerUser
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 INIT_TARGET = "/sbin/docker-init"
 _NOFILE_DEFAULT = 1_048_576
+_SHM = "/dev/shm"  # noqa: S108  no temporary file
 _SHM_BYTES = 64 * 1024 * 1024
 _CPU_PERIOD_US = 100_000
 _CPU_QUOTA_US_MIN = 1_000
@@ -70,6 +73,29 @@ class BoundMount(Struct, frozen=True, gc=False):
     options: tuple[str, ...]
 
 
+class DeviceNode(Struct, frozen=True, gc=False):
+    """A device file in the container. `type` is `c` or `b`, and `access` some of `rwm`."""
+
+    path: str
+    type: str
+    major: int
+    minor: int
+    mode: int
+    uid: int
+    gid: int
+    access: str
+
+
+class DeviceEdits(Struct):
+    """What its devices add to a container. `nodes` and `mounts` are by their paths in it, `hooks` by their steps."""
+
+    nodes: dict[str, DeviceNode] = {}
+    mounts: dict[str, BoundMount] = {}
+    env: list[str] = []
+    groups: list[int] = []
+    hooks: dict[str, list[dict[str, object]]] = {}
+
+
 def specification(
     container: Container,
     host: HostInfo,
@@ -82,20 +108,19 @@ def specification(
     init: str = "",
     apparmor: str = "",
     by_systemd: bool = False,
+    devices: DeviceEdits | None = None,
+    block_io: Mapping[str, object] | None = None,
 ) -> dict[str, object]:
     """The content of `config.json`. The mounts that every container has are added to `mounts`.
 
     `init` is the path of the program that shall be the first process, if one shall, and `apparmor` the name of the
     container's AppArmor profile, if it has one. `by_systemd`: systemd makes its cgroup, as that of a scope.
     """
-    linux: dict[str, object] = {
-        "namespaces": _namespaces(container, host),
-        "resources": _resources(container, host),
-        "cgroupsPath": cgroup,
-        "maskedPaths": (*_MASKED, *host.thermal_throttles),
-        "readonlyPaths": _READ_ONLY,
-        "sysctl": container.spec.sysctls,
-    }
+    devices = devices or DeviceEdits()
+    container = replace(container, env=(*container.env, *devices.env))
+    identity = replace(identity, groups=(*identity.groups, *devices.groups))
+    mounts = [*devices.mounts.values(), *mounts]
+    linux = _linux(container, host, devices, block_io) | {"cgroupsPath": cgroup}
     if seccomp is not None:
         linux["seccomp"] = seccomp
     if propagation := _root_propagation(mounts):
@@ -112,6 +137,34 @@ def specification(
         "mounts": [*_standard_mounts(container), *own],
         "linux": linux,
         "annotations": _SCOPE if by_systemd else {},
+        **({"hooks": devices.hooks} if devices.hooks else {}),
+    }
+
+
+def _linux(
+    container: Container, host: HostInfo, devices: DeviceEdits, block_io: Mapping[str, object] | None
+) -> dict[str, object]:
+    privileged, nodes = container.spec.privileged, devices.nodes.values()
+    rules: list[dict[str, object]] = [
+        {"allow": privileged, "access": "rwm"}
+    ]  # the runtime adds the harmless ones
+    files = list[dict[str, object]]()
+    for node in nodes:
+        number = {"type": node.type, "major": node.major, "minor": node.minor}
+        files.append({"path": node.path, **number, "fileMode": node.mode, "uid": node.uid, "gid": node.gid})
+        if node.access and not privileged:
+            rules.append({"allow": True, **number, "access": node.access})
+    return {
+        "namespaces": _namespaces(container, host),
+        "resources": {
+            "devices": rules,
+            **_resources(container, host),
+            **({"blockIO": block_io} if block_io else {}),
+        },
+        "devices": files,
+        "maskedPaths": () if privileged else (*_MASKED, *host.thermal_throttles),
+        "readonlyPaths": () if privileged else _READ_ONLY,
+        "sysctl": container.spec.sysctls,
     }
 
 
@@ -139,7 +192,7 @@ def _process(container: Container, host: HostInfo, identity: ContainerUser, init
         "args": [INIT_TARGET, "--", *container.args] if init else container.args,
         "env": environment(container, identity),
         "cwd": container.cwd,
-        "capabilities": _capabilities(container, identity),
+        "capabilities": _capabilities(container, host, identity),
         "noNewPrivileges": container.spec.no_new_privileges,
         "rlimits": rlimits(container.spec.ulimits, host.rlimit_hard),
         "oomScoreAdj": container.spec.oom_score_adj,
@@ -197,7 +250,8 @@ def _namespaces(container: Container, host: HostInfo) -> list[dict[str, str]]:
     network = [{"type": "network", "path": container.netns} if container.netns else {"type": "network"}]
     if container.netns == HOST_NETNS:
         network = []  # what is not named is shared with the runtime
-    kinds = ["pid", "ipc", "uts", "mount"]
+    modes = {"pid": container.spec.pid_mode, "ipc": container.spec.ipc_mode, "uts": "", "mount": ""}
+    kinds = [kind for kind, mode in modes.items() if mode != HOST]
     if host.layout is CgroupLayout.V2:
         # On v1 Docker leaves it out too: the mounts below already show only what is ours.
         kinds.append("cgroup")
@@ -206,8 +260,7 @@ def _namespaces(container: Container, host: HostInfo) -> list[dict[str, str]]:
 
 def _resources(container: Container, host: HostInfo) -> dict[str, object]:
     asked, limits = container.resources, host.limits
-    # The runtime adds the harmless ones.
-    out: dict[str, object] = {"devices": [{"allow": False, "access": "rwm"}]}
+    out = dict[str, object]()
     if asked.memory_bytes and "memory" in limits:
         memory = {"limit": asked.memory_bytes}
         if "swap" in limits:
@@ -221,16 +274,26 @@ def _resources(container: Container, host: HostInfo) -> dict[str, object]:
     return out
 
 
-def _capabilities(container: Container, identity: ContainerUser) -> dict[str, Sequence[str]]:
-    """Root has all of them at once. Other users can only gain them by a setuid program."""
+def _capabilities(container: Container, host: HostInfo, identity: ContainerUser) -> dict[str, Sequence[str]]:
+    """Root has all of them at once. Other users can only gain them by a setuid program.
+
+    A privileged container has those that we have: the OCI runtime would fail to give it others.
+    """
+    names = container.capabilities
+    if container.spec.privileged:
+        names = tuple(name for name in names if name not in host.lacking_capabilities)
     if identity.uid != 0:
-        return {"bounding": container.capabilities}
-    return dict.fromkeys(("bounding", "effective", "permitted"), container.capabilities)
+        return {"bounding": names}
+    return dict.fromkeys(("bounding", "effective", "permitted"), names)
 
 
 def _standard_mounts(container: Container) -> list[BoundMount]:
     quiet = ("nosuid", "noexec", "nodev")
     shm_size = f"size={container.spec.shm_bytes or _SHM_BYTES}"
+    shm = BoundMount(_SHM, "tmpfs", "shm", (*quiet, "mode=1777", shm_size))
+    if container.spec.ipc_mode == HOST:
+        shm = BoundMount(_SHM, "bind", _SHM, ("rbind", "rprivate", *quiet))
+    access = "rw" if container.spec.privileged else "ro"
     return [
         BoundMount("/proc", "proc", "proc", quiet),
         BoundMount("/dev", "tmpfs", "tmpfs", ("nosuid", "strictatime", "mode=755", "size=65536k")),
@@ -240,8 +303,8 @@ def _standard_mounts(container: Container) -> list[BoundMount]:
             "devpts",
             ("nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5"),
         ),
-        BoundMount("/dev/shm", "tmpfs", "shm", (*quiet, "mode=1777", shm_size)),  # noqa: S108  its own
+        shm,
         BoundMount("/dev/mqueue", "mqueue", "mqueue", quiet),
-        BoundMount("/sys", "sysfs", "sysfs", (*quiet, "ro")),
-        BoundMount("/sys/fs/cgroup", "cgroup", "cgroup", (*quiet, "relatime", "ro")),
+        BoundMount("/sys", "sysfs", "sysfs", (*quiet, access)),
+        BoundMount("/sys/fs/cgroup", "cgroup", "cgroup", (*quiet, "relatime", access)),
     ]

@@ -29,7 +29,7 @@ from .compose_up import bring_up, prepared, read_project, resolution, with_only
 from .run import volume_option
 from .service_urls import print_urls
 from .stack_builds import Builds
-from .stack_grants import GrantChanges
+from .stack_grants import GrantChanges, allow_option
 from .stack_makers import take_over_option
 from .wait_for_stack import wait_for_stack
 
@@ -63,6 +63,7 @@ _OF_SERVICES = (
 )
 @volume_option
 @some_options(_OF_SERVICES)
+@allow_option
 @take_over_option
 @click.pass_context
 def run(ctx: click.Context, /, key: str, no_tty: bool, interactive: bool, **options: Any) -> int:
@@ -95,7 +96,8 @@ def run(ctx: click.Context, /, key: str, no_tty: bool, interactive: bool, **opti
 
 def _with_dependencies_up(project: ComposeProject, key: str, options: dict[str, Any]) -> ServiceSpec:
     """Deploy all that a service needs, but not itself. Returns the spec of its one-off task."""
-    read = read_project(project, [key], GrantChanges((), (), False), take_over=options["take_over"])
+    grants = GrantChanges(options["allow"], (), False)
+    read = read_project(project, [key], grants, take_over=options["take_over"])
     read = with_only(read, [key] if options["no_deps"] else read.loaded.stack.with_dependencies([key]))
     name = f"{read.name}_{key}"
     app.as_usage_error(
@@ -114,6 +116,7 @@ def _spec(service: ServiceSpec, options: dict[str, Any]) -> ServiceSpec:
     if options["service_ports"]:
         base = replace(base, endpoint=replace(service.endpoint, routes=()))
     chosen = flattened(given_options(options)) | {"mount": options["volume"]}
+    chosen.pop("allow", None)  # it is about the files
     chosen.setdefault("name", generated_name(f"{service.name}-run", SystemRandom()))
     words, entrypoint = options["words"], options["entrypoint"]
     if entrypoint == ():  # none, not even the image's

@@ -34,6 +34,8 @@ _OF_SERVICES = (
     *("--init", "--read-only", "--no-new-privileges", "--pull", "--log-driver", "--stop-signal"),
     *("--health-cmd", "--health-interval", "--health-timeout", "--health-retries", "--health-start-period"),
     *("--health-start-interval", "--no-healthcheck"),
+    *("--device", "--privileged", "--pid", "--ipc", "--blkio-weight"),
+    *("--device-read-bps", "--device-write-bps", "--device-read-iops", "--device-write-iops"),
 )
 
 volume_option = click.option(

@@ -21,11 +21,12 @@ from ..app import print_notes, run
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-_allow = click.option(
+allow_option = click.option(
     "--allow",
     type=click.Choice(GRANTS),
     multiple=True,
-    help="Let the files use this access to nodes (host-network: `network_mode: host`). The stack remembers it.",
+    help="Let the files use this access to nodes: the keys network_mode, devices, privileged, pid or ipc. The stack "
+    "remembers it.",
 )
 _revoke = click.option(
     "--revoke",
@@ -37,7 +38,7 @@ _revoke = click.option(
 
 def grant_options(command: F) -> F:
     """Add `--allow` and `--revoke` to a command."""
-    return _allow(_revoke(command))
+    return allow_option(_revoke(command))
 
 
 class GrantChanges(Struct, frozen=True):

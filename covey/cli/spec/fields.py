@@ -11,7 +11,7 @@ from typing import Any
 from covey.errors import Bug
 from covey.model import constraint
 from covey.model.routes import route_key
-from covey.model.specs import FileReference, ServiceSpec
+from covey.model.specs import Device, FileReference, ServiceSpec
 from covey.option import fields_of, leaves
 
 _SET_AS_A_WHOLE = ("autoscale.", "schedule.", "canary.", "task.placement.rules.")
@@ -55,6 +55,10 @@ def _plainest(text: str) -> str:
     return str(constraint.parse(text))
 
 
+def _place(entry: Device) -> str:
+    return entry.target or entry.source
+
+
 def _name_and_target(entry: FileReference) -> str:
     """Return the key of a secret or config, which a service can see at several paths."""
     name = entry.name or entry.file
@@ -86,6 +90,11 @@ _KEYS: dict[str, dict[str, Callable[[Any], Any]]] = {
     "config": {"key": _name_and_target, "group": lambda entry: entry.name},
     "host": {"group": lambda entry: entry.partition(":")[0]},
     "ulimit": {"key": lambda entry: entry.name},
+    "device": {"key": _place, "key_of_removal": _place, "group": lambda entry: entry.source},
+    **{
+        f"device_{limit}": {"key": lambda entry: entry.path}
+        for limit in ("read_bps", "write_bps", "read_iops", "write_iops")
+    },
     "constraint": {"key": _plainest, "key_of_removal": _plainest},
     "placement_pref": {"key": lambda entry: entry.spread, "key_of_removal": lambda entry: entry.spread},
     "generic_resource": {"key": lambda entry: entry.kind},

@@ -15,7 +15,10 @@ from covey.model import predefined
 from covey.model.one_offs import as_one_off
 from covey.model.specs import (
     ContainerSpec,
+    Device,
+    DeviceRate,
     EndpointSpec,
+    GenericResource,
     Mount,
     NetworkAttachmentSpec,
     PortConfig,
@@ -26,11 +29,13 @@ from covey.model.specs import (
 )
 from covey.parse import addresses, mounts, ports
 from covey.parse.container import restart_policy
+from covey.parse.devices import device_of, namespace_mode
 from covey.parse.security import security_option
 
 from ..common import DockerDriver, DockerPart
 from ..container_networks import DockerPortBinding
 from ..containers import DockerContainerSpec, DockerDns, DockerHealthCheck, DockerMount, DockerUlimit
+from ..devices import CDI_DRIVER, DockerDevice, DockerDeviceRate, DockerDeviceRequest
 from ..node_containers import DockerContainerRestarts, DockerLogConfig
 from .containers import container_spec
 from .decode import decode
@@ -41,15 +46,23 @@ class DockerWantedHostConfig(DockerPart, frozen=True):
 
     AutoRemove: bool = False
     Binds: tuple[str, ...] = ()
+    BlkioDeviceReadBps: tuple[DockerDeviceRate, ...] = ()
+    BlkioDeviceReadIOps: tuple[DockerDeviceRate, ...] = ()
+    BlkioDeviceWriteBps: tuple[DockerDeviceRate, ...] = ()
+    BlkioDeviceWriteIOps: tuple[DockerDeviceRate, ...] = ()
+    BlkioWeight: int = 0
     CapAdd: tuple[str, ...] = ()
     CapDrop: tuple[str, ...] = ()
     ConsoleSize: tuple[int, ...] = ()
+    DeviceRequests: tuple[DockerDeviceRequest, ...] = ()
+    Devices: tuple[DockerDevice, ...] = ()
     Dns: tuple[str, ...] = ()
     DnsOptions: tuple[str, ...] = ()
     DnsSearch: tuple[str, ...] = ()
     ExtraHosts: tuple[str, ...] = ()
     GroupAdd: tuple[str, ...] = ()
     Init: bool = False
+    IpcMode: str = ""
     Isolation: str = ""
     LogConfig: DockerLogConfig = DockerLogConfig(Type="")
     Memory: int = 0
@@ -59,8 +72,10 @@ class DockerWantedHostConfig(DockerPart, frozen=True):
     NanoCpus: int = 0
     NetworkMode: str = ""
     OomScoreAdj: int = 0
+    PidMode: str = ""
     PidsLimit: int = 0
     PortBindings: dict[str, Any] = field(default_factory=dict)
+    Privileged: bool = False
     PublishAllPorts: bool = False
     ReadonlyRootfs: bool = False
     RestartPolicy: DockerContainerRestarts = DockerContainerRestarts()
@@ -110,7 +125,6 @@ class DockerContainerCreate(DockerPart, frozen=True):
 _FOR_CLIENTS = {"attachstdin", "attachstdout", "attachstderr", "containeridfile", "argsescaped"}
 _AS_IT_IS: Mapping[str, tuple[object, ...]] = {
     "memoryswappiness": (-1,),
-    "ipcmode": ("private", "shareable"),
     "cgroupnsmode": ("private",),
     "usernsmode": ("host",),
     "volumedriver": ("local",),
@@ -121,13 +135,10 @@ _AS_IT_IS: Mapping[str, tuple[object, ...]] = {
 _OUT, _CPUS = "leave it out", "limit the processor with --cpus"
 _DYNAMIC = "the managers assign addresses, so find it by its name"
 _REFUSED = {
-    "privileged": ("--privileged", "add what it needs with --cap-add"),
-    "devices": ("--device", _OUT),
-    "devicerequests": ("--gpus", _OUT),
+    "blkioweightdevice": ("--blkio-weight-device", "use --blkio-weight, which counts for all disks"),
+    "devicecgrouprules": ("--device-cgroup-rule", "name the devices themselves, with --device"),
     "links": ("--link", "containers on one network (--network) reach each other by name"),
     "volumesfrom": ("--volumes-from", "name the volumes with -v"),
-    "pidmode": ("--pid", _OUT),
-    "ipcmode": ("--ipc", "for more shared memory, use --shm-size"),
     "utsmode": ("--uts", "set the name with --hostname"),
     "cgroupnsmode": ("--cgroupns", _OUT),
     "domainname": ("--domainname", "write the whole name with --hostname"),
@@ -188,7 +199,7 @@ def one_off_spec(wanted: DockerContainerCreate, name: str, exposed: Sequence[str
     restart = restart_policy(f"{policy}:{attempts}" if attempts else policy)
     resources = ResourceRequirements(
         Resources(config.NanoCpus, config.Memory, max(config.PidsLimit, 0)),
-        Resources(memory_bytes=config.MemoryReservation),
+        Resources(memory_bytes=config.MemoryReservation, generic=_gpus(config.DeviceRequests)),
     )
     spec = ServiceSpec(
         name=name,
@@ -240,13 +251,57 @@ def _container(wanted: DockerContainerCreate) -> ContainerSpec:
             found, **security_option(option, read=str)
         )  # clients send a profile's text, not its path
     return replace(
-        found,
+        _with_devices(found, config),
         mounts=_mounts(wanted, found.mounts),
         hosts=tuple(addresses.host_entry(each) for each in config.ExtraHosts),
         shm_bytes=config.ShmSize,
         open_stdin=wanted.OpenStdin,
         stdin_once=wanted.StdinOnce and wanted.OpenStdin,
     )
+
+
+def _with_devices(spec: ContainerSpec, config: DockerWantedHostConfig) -> ContainerSpec:
+    def rates(limits: Sequence[DockerDeviceRate]) -> tuple[DeviceRate, ...]:
+        return tuple(DeviceRate(each.Path, each.Rate) for each in limits)
+
+    named = [name for each in config.DeviceRequests if each.Driver == CDI_DRIVER for name in each.DeviceIDs]
+    return replace(
+        spec,
+        devices=(
+            *(_device(each) for each in config.Devices),
+            *(Device(name) for name in named),
+        ),
+        privileged=config.Privileged,
+        pid_mode=_namespace("PidMode (--pid)", config.PidMode),
+        ipc_mode=_namespace("IpcMode (--ipc)", config.IpcMode),
+        blkio_weight=config.BlkioWeight,
+        device_read_bps=rates(config.BlkioDeviceReadBps),
+        device_write_bps=rates(config.BlkioDeviceWriteBps),
+        device_read_iops=rates(config.BlkioDeviceReadIOps),
+        device_write_iops=rates(config.BlkioDeviceWriteIOps),
+    )
+
+
+def _device(wanted: DockerDevice) -> Device:
+    return device_of(wanted.PathOnHost, wanted.PathInContainer, wanted.CgroupPermissions)
+
+
+def _namespace(name: str, mode: str) -> str:
+    try:
+        return namespace_mode(mode)
+    except InvalidArgument as error:
+        raise InvalidArgument(f"{name} {error}") from None
+
+
+def _gpus(requests: Sequence[DockerDeviceRequest]) -> tuple[GenericResource, ...]:
+    """Return `--gpus NUMBER` as a reservation."""
+    asked = [each for each in requests if each.Driver != CDI_DRIVER]
+    if any(each.Count <= 0 or each.DeviceIDs for each in asked):
+        raise InvalidArgument(
+            "DeviceRequests (--gpus) can only be a number, which is reserved: use --gpus 1, or name devices, as in "
+            "--device nvidia.com/gpu=all"
+        )
+    return (GenericResource("gpu", count=sum(each.Count for each in asked)),) if asked else ()
 
 
 def _mounts(wanted: DockerContainerCreate, long_form: Sequence[Mount]) -> tuple[Mount, ...]:

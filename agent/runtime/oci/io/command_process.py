@@ -167,7 +167,7 @@ class CommandProcess:
             ]
             if not pids:
                 return
-            cgroups.move(self._tree, self._home, pids)
+            cgroups.move(self._tree, cgroups.for_processes(self._tree, self._home), pids)
 
     def let_go(self) -> None:
         """Forget the OCI runtime's process, which may go on."""

@@ -5,10 +5,11 @@ to a file. If conmon was killed, nobody knows the code; the exit says so, and do
 """
 
 import asyncio
+import logging
 import os
 
 from agent.runtime.oci.bundle import Bundle, ContainerRecord, RecordedPhase
-from agent.runtime.oci.cgroups import location, oom_kills
+from agent.runtime.oci.cgroups import exec_hierarchy, forbid_forks, kill, location, oom_kills
 from agent.runtime.oci.container_handle import ContainerHandle
 from agent.runtime.oci.host_info import HostInfo, process_start
 from agent.runtime.runtime import Exit
@@ -16,6 +17,8 @@ from covey.io.process import open_pidfd, wait_readable
 
 CONTAINER_EXIT_RECORD_MS = 5_000  # how long conmon may take to write the exit code of a process
 
+_log = logging.getLogger(__name__)
+_KILL_TRIES = 100
 _POLL_S = 0.002
 _POLL_S_MAX = 0.05
 
@@ -44,6 +47,8 @@ async def container_exit(bundle: Bundle, record: ContainerRecord, pidfd: int, ho
     finally:
         if pidfd >= 0:
             os.close(pidfd)
+    if record.shares_pids and same_boot:
+        await _kill_others(record, host)
     code = await _exit_code(bundle, record, same_boot)
     if code is None:
         return Exit(None, reason=_why_unknown(record, same_boot))
@@ -51,6 +56,21 @@ async def container_exit(bundle: Bundle, record: ContainerRecord, pidfd: int, ho
     oom_killed = code != 0 and (bundle.oom.exists() or oom_kills(host.trees, cgroup) > 0)
     reason = "killed by the kernel: the container reached its memory limit" if oom_killed else ""
     return Exit(code, oom_killed, reason)
+
+
+async def _kill_others(record: ContainerRecord, host: HostInfo) -> None:
+    """Kill the rest of a container whose first process has ended. Without a PID namespace, the kernel does not."""
+    cgroup = location(record.cgroup)
+    forbid_forks(exec_hierarchy(host.trees), cgroup)
+    for _ in range(_KILL_TRIES):
+        if not kill(host.trees, cgroup):
+            return
+        await asyncio.sleep(_POLL_S_MAX)
+    _log.warning(
+        "container %s has ended, but some of its processes cannot be killed yet (cgroup %s)",
+        record.id,
+        cgroup,
+    )
 
 
 async def outlives_conmon(handle: ContainerHandle) -> bool:
