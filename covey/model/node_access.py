@@ -42,7 +42,8 @@ def is_plain_path(text: str) -> bool:
 def needs_of(spec: ContainerSpec) -> tuple[str, ...]:
     """Return what a node must allow to run this container."""
     asked = ((PRIVILEGED, spec.privileged), (HOST_PID, spec.pid_mode), (HOST_IPC, spec.ipc_mode))
-    return (*(word for word, given in asked if given), *(device.source for device in spec.devices))
+    sources = dict.fromkeys(device.source for device in spec.devices)
+    return (*(word for word, given in asked if given), *sources)
 
 
 def not_allowed(needs: Iterable[str], allowed: Sequence[str]) -> list[str]:
