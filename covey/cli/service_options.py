@@ -6,7 +6,6 @@ Each sets the field of the spec that has its name as label (`covey.cli.spec.fiel
 
 import os
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -27,7 +26,6 @@ from covey.parse import (
     amounts,
     container,
     dependencies,
-    devices,
     environment,
     file_references,
     mounts,
@@ -39,6 +37,8 @@ from covey.parse import (
 )
 from covey.parse.labelled_options import AUTOSCALE, CANARY, DATA_WAIT, LINGER, PLACE, SCHEDULE
 
+from .device_options import REPEATED_DEVICE_OPTIONS, SINGLE_DEVICE_OPTIONS
+from .option_rows import RepeatedOption, SingleOption
 from .options import BoundedInt, EnumChoice, ParsedType
 from .spec.fields import bounds_of
 
@@ -53,33 +53,7 @@ PAIR = ParsedType("key=value", pairs.key_value)
 PORT = ParsedType("port", ports.publish)
 VARIABLE = ParsedType("variable", lambda text: environment.variable(text, os.environ) or ())
 FILE = ParsedType("file", file_references.file_reference)
-NAMESPACE = ParsedType("mode", devices.namespace_mode)
 FLAG = click.BOOL
-
-
-@dataclass(frozen=True, slots=True)
-class SingleOption:
-    """An option with one value, the same in create and update."""
-
-    flags: str
-    kind: click.ParamType[Any] | type
-    help: str
-
-
-@dataclass(frozen=True, slots=True)
-class RepeatedOption:
-    """An option that can be repeated: `--X` in create, `--X-add` and `--X-rm` in update.
-
-    If it is `short_in_update`, `--X` does the same as `--X-add` there.
-    """
-
-    flags: str
-    kind: click.ParamType[Any] | type
-    removal: click.ParamType[Any] | type
-    help: str
-    removes_by: str
-    removal_help: str
-    short_in_update: bool = False
 
 
 def _rollout(noun: str, to_roll_out: str, actions: EnumChoice) -> tuple[SingleOption, ...]:
@@ -117,28 +91,6 @@ def _rollout(noun: str, to_roll_out: str, actions: EnumChoice) -> tuple[SingleOp
             f"--{noun}-start-deadline",
             DURATION,
             f"How long a new task of the {noun} may take to start before it has failed; 0: no limit. [default: 5m]",
-        ),
-    )
-
-
-def _disk_limits(verb: str) -> tuple[RepeatedOption, ...]:
-    """Return the options that limit how much a task may read, or write."""
-    return (
-        RepeatedOption(
-            f"--device-{verb}-bps",
-            ParsedType("path:size", devices.bytes_rate),
-            str,
-            f"Limit the bytes per second that a task may {verb} on a disk of its node: /dev/sda:10m.",
-            "PATH",
-            f"Remove the limit on bytes to {verb} on a disk.",
-        ),
-        RepeatedOption(
-            f"--device-{verb}-iops",
-            ParsedType("path:number", devices.operations_rate),
-            str,
-            f"Limit how often per second a task may {verb} on a disk of its node: /dev/sda:1000.",
-            "PATH",
-            f"Remove the limit on how often to {verb} on a disk.",
         ),
     )
 
@@ -265,24 +217,7 @@ SINGLE_OPTIONS = (
         FLAG,
         "Keep processes in the container from gaining privileges, for example with setuid programs.",
     ),
-    SingleOption(
-        "--privileged",
-        FLAG,
-        "Give the container all capabilities and devices, without seccomp and AppArmor. Its node must allow it.",
-    ),
-    SingleOption(
-        "--pid",
-        NAMESPACE,
-        "With host, share the processes of the node, which must allow it. [default: private]",
-    ),
-    SingleOption(
-        "--ipc",
-        NAMESPACE,
-        "With host, share the IPC and /dev/shm of the node, which must allow it. [default: private]",
-    ),
-    SingleOption(
-        "--blkio-weight", COUNT, "Share of a task in the time of busy disks, 10 to 1000; 0: the default."
-    ),
+    *SINGLE_DEVICE_OPTIONS,
     SingleOption(
         "--oom-score-adj",
         BoundedInt(*bounds_of("oom_score_adj")),
@@ -413,16 +348,7 @@ REPEATED_OPTIONS = (
         "KIND",
         "Remove the reservation of a generic resource.",
     ),
-    RepeatedOption(
-        "--device",
-        ParsedType("device", devices.device),
-        ParsedType("device", devices.device),
-        "Pass in a device of the node, which must allow it: PATH[:TARGET][:rwm], or a CDI name such as nvidia.com/gpu=0.",
-        "DEVICE",
-        "Remove a device, given its path or its CDI name.",
-    ),
-    *_disk_limits("read"),
-    *_disk_limits("write"),
+    *REPEATED_DEVICE_OPTIONS,
     RepeatedOption(
         "-l --label", PAIR, str, "Set a service label: KEY=VALUE.", "KEY", "Remove a service label."
     ),

@@ -167,7 +167,7 @@ def test_what_cannot_run_leaves_nothing(dev: DevCluster, api: Path) -> None:
     for words, code, says in (
         (f"{dev.tools} nosuch", 127, "executable file not found"),
         (f"{dev.tools} /etc", 126, "permission denied"),
-        (f"--privileged --pid=host {dev.tools}", 125, "Privileged (--privileged) is not supported"),
+        (f"--privileged --pid=host {dev.tools}", 125, "m1 does not allow --privileged and --pid host"),
         (f"--network=nosuch {dev.tools}", 125, "there is no network 'nosuch'"),
         (f"-v /nosuch:/x {dev.tools}", 125, "/nosuch"),
         (f"--name=a.b {dev.tools}", 125, "not a valid name"),

@@ -130,6 +130,13 @@ SERVICE = st.builds(
     cap_add=WORDS,
     ulimits=st.dictionaries(st.just("nofile"), st.builds(s.ComposeUlimit, st.just(1), st.integers(1, 9))),
     shm_size=SIZE,
+    devices=WORDS,
+    privileged=st.booleans(),
+    pid=st.sampled_from(("", "host")),
+    blkio_config=st.builds(
+        s.ComposeBlkio,
+        device_read_bps=st.tuples(st.builds(s.ComposeDeviceRate, WORD, st.integers(0, 1 << 40))),
+    ),
     pull_policy=st.sampled_from(("", "always", "never")),
     oom_score_adj=st.integers(-1000, 1000),
 )

@@ -51,10 +51,17 @@ class ContainerBed:
         self.host = host
         self.cgroup = f"/{name}"
         self.layers: tuple[str, ...] = (unpack(busybox_layer(), directory / "layer"),)
+        self.cdi_dir = directory / "cdi"
         self.runtime = self.new_runtime()
 
     def new_runtime(self) -> OciRuntime:
-        return OciRuntime(self.directory / "state", self.directory / "run", self.cgroup, self.host)
+        return OciRuntime(
+            self.directory / "state",
+            self.directory / "run",
+            self.cgroup,
+            self.host,
+            cdi_dirs=[str(self.cdi_dir)],
+        )
 
     def container(self, name: str, *args: str, mounts: tuple[Mount, ...] = (), **settings: Any) -> Container:
         layers = settings.pop("layers", self.layers)

@@ -60,6 +60,30 @@ def test_the_host_network_needs_a_grant_which_the_stack_remembers(
     assert "so it is not remembered" in deploy("{a: {image: web}}", ALLOW, "shop")
 
 
+def test_devices_and_privileges_only_warn_until_each_is_granted(
+    fake_cluster: FakeCluster, tmp_path: Path
+) -> None:
+    def deploy(devices: str, *words: str, code: int = 0) -> str:
+        keys = f"privileged: true, pid: host, ipc: 'service:b', devices: [{devices}]"
+        return stack(
+            fake_cluster, tmp_path, f"{{a: {{image: web, {keys}}}}}", "deploy", "-d", *words, "x", code=code
+        )
+
+    def access() -> tuple[object, ...]:
+        container = listed(fake_cluster, "service", "ls")[0]["spec"]["task"]["container"]
+        devices = [tuple(each.values()) for each in container["devices"]]
+        return container["privileged"], container["pid_mode"], container["ipc_mode"], devices
+
+    warned = deploy("/dev/fuse, nonsense, [5]")
+    assert all(f"--allow {grant}," in warned for grant in ("devices", "privileged", "host-pid"))
+    assert access() == (False, "", "", [])
+    assert "'nonsense' is not a device" in deploy("nonsense", "--allow=devices", code=1)
+    deploy("{source: /dev/sdb, target: /dev/d, permissions: r}", "--allow=devices", "--allow=host-pid")
+    assert access() == (False, "host", "", [("/dev/sdb", "/dev/d", "r")])
+    deploy("/dev/fuse", "--allow=privileged", "--revoke=host-pid")
+    assert access() == (True, "", "", [("/dev/fuse", "", "")])
+
+
 def test_a_container_name_restarts_no_task(fake_cluster: FakeCluster, tmp_path: Path) -> None:
     stack(fake_cluster, tmp_path, "{a: {image: web}}", "deploy", "-d", "shop")
     said = stack(fake_cluster, tmp_path, "{a: {image: web, container_name: www}}", "deploy", "-d", "shop")

@@ -7,10 +7,11 @@ from agent.network.networks import Attachment, Sandbox
 from agent.runtime.runtime import Container
 from agent.tasks.container import build_container, image_reference
 from agent.tasks.container_files import NodeFacts, build_resolver, hosts_file, own_addresses
-from covey.errors import InvalidArgument
+from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.objects import Endpoint, Network, Revision, Task
 from covey.model.specs import (
     ContainerSpec,
+    Device,
     DnsConfig,
     GenericResource,
     Mount,
@@ -49,13 +50,14 @@ def made(
     image: ImageConfig = IMAGE,
     mode: ServiceMode = REPLICATED,
     generic: tuple[GenericResource, ...] = (),
+    node: NodeFacts = NODE,
 ) -> Container:
     slot = 0 if mode.kind.everywhere else 3
     task = Task(id="task1" + "x" * 20, service_id="web", slot=slot, node_id="n1", generic=generic)
     revision = Revision(id="r1", spec=ServiceSpec(name="web", task=TaskSpec(container=spec), mode=mode))
     resolver = build_resolver(SANDBOX, "/netns/task1", spec, NODE)
     return build_container(
-        task, revision, NODE, LocalImage("i", ("/l",), image), ("10.0.0.5",), "/netns/task1", resolver
+        task, revision, node, LocalImage("i", ("/l",), image), ("10.0.0.5",), "/netns/task1", resolver
     )
 
 
@@ -194,3 +196,29 @@ def test_what_is_pulled_is_pinned_to_its_digest() -> None:
     assert image_reference(ContainerSpec(image="web:1")) == "web:1"
     assert image_reference(ContainerSpec(image="web:1", image_digest=digest)) == f"web:1@{digest}"
     assert image_reference(ContainerSpec(image=f"web@{digest}", image_digest=digest)) == f"web@{digest}"
+
+
+@pytest.mark.parametrize(
+    ("spec", "word"),
+    [
+        (ContainerSpec(privileged=True), "privileged"),
+        (ContainerSpec(pid_mode="host"), "host-pid"),
+        (ContainerSpec(ipc_mode="host"), "host-ipc"),
+        (ContainerSpec(devices=(Device("/dev/fuse"),)), "/dev/fuse"),
+    ],
+)
+def test_the_node_refuses_what_it_does_not_allow_whatever_managers_say(
+    spec: ContainerSpec, word: str
+) -> None:
+    others = tuple({"privileged", "host-pid", "host-ipc", "/dev/fuse"} - {word})
+    with pytest.raises(FailedPrecondition, match=f'node host1 does not allow --.*; add "{word}" to allow'):
+        made(spec, node=replace(NODE, allowed=others))
+    assert made(spec, node=replace(NODE, allowed=(word,))).devices == spec.devices
+
+
+def test_a_reserved_resource_is_passed_in_if_the_node_offers_it_by_a_cdi_name() -> None:
+    named, plain = GenericResource("gpu", "a.com/gpu=0", 1), GenericResource("gpu", "UUID-1", 1)
+    node = replace(NODE, generic=(named, plain))
+    assert made(ContainerSpec(), generic=(named, plain), node=node).devices == (Device("a.com/gpu=0"),)
+    with pytest.raises(FailedPrecondition, match=r"does not offer gpu=a\.com/gpu=0"):
+        made(ContainerSpec(), generic=(named,))

@@ -96,9 +96,9 @@ def test_the_command_replaces_that_of_the_service(
     ("typed", "says"),
     [
         ("", "the image is missing"),
-        ("--privileged img", "--privileged: tasks cannot be privileged"),
-        ("--pid=host img", "--pid: each task has its own namespaces"),
-        ("--blkio-weight 1 img", "--blkio-weight"),
+        ("--gpus all img", "--gpus: use --generic-resource gpu=1"),
+        ("--pid=container:db img", "tasks share no namespace with each other; use host"),
+        ("--cpu-rt-period 1 img", "--cpu-rt-period"),
         ("--restart sometimes img", "'sometimes' is not a restart policy"),
         ("--network-alias x img", "add --network"),
         ("--entrypoint '' img", "add a command"),

@@ -40,6 +40,16 @@ services:
     security_opt: [no-new-privileges, apparmor=web, seccomp=profile.json]
     ulimits: {nproc: 5}
     pull_policy: always
+    devices: ["/dev/sdb:/dev/data:r"]
+    privileged: true
+    pid: host
+    ipc: host
+    blkio_config:
+      weight: 300
+      device_read_bps: &rates [{path: /dev/sda, rate: 100}]
+      device_write_bps: *rates
+      device_read_iops: *rates
+      device_write_iops: *rates
     x-data-wait: forever
     x-linger: 30s
     x-autoscale: {min: 2, max: 9, cpu: 1, memory: 1g, connections: 5, window: 1m, warmup: 1s}

@@ -16,6 +16,8 @@ from covey.model.specs import (
     Canary,
     ContainerSpec,
     Dependency,
+    Device,
+    DeviceRate,
     DnsConfig,
     EndpointSpec,
     FileReference,
@@ -429,6 +431,7 @@ def test_constraints_with_many_spaces_are_parsed_fast() -> None:
 
 # --- every field -----------------------------------------------------------------------------------
 
+DISK_LIMITS = ("read_bps", "write_bps", "read_iops", "write_iops")
 BAD: dict[str, object] = {
     "name": "a b",
     "labels": {"": "x"},
@@ -567,6 +570,15 @@ BAD: dict[str, object] = {
             "log.driver": "syslog",
             "log.options": {"max-size": "-1"},
             "shm_bytes": -1,
+            "devices[].source": "/dev/fuse/../sda",
+            "devices[].target": "fuse",
+            "devices[].permissions": "rx",
+            "privileged": None,
+            "pid_mode": "container:db",
+            "ipc_mode": "none",
+            "blkio_weight": 9,
+            **{f"device_{limit}[].path": "sda" for limit in DISK_LIMITS},
+            **{f"device_{limit}[].rate": 0 for limit in DISK_LIMITS},
             "seccomp_profile": "{",
             "apparmor_profile": "a b",
             "pull": None,
@@ -584,6 +596,8 @@ ELEMENTS: dict[str, msgspec.Struct] = {
     "depends_on[]": Dependency("db"),
     "endpoint.ports[]": PortConfig(target_port=80),
     "task.container.mounts[]": Mount(source="/srv", target="/d"),
+    "task.container.devices[]": Device("/dev/fuse"),
+    **{f"task.container.device_{limit}[]": DeviceRate("/dev/sda", 100) for limit in DISK_LIMITS},
     "task.container.ulimits[]": VALID.task.container.ulimits[0],
     "task.networks[]": VALID.task.networks[0],
     "task.placement.platforms[]": Platform("linux", "amd64"),

@@ -7,7 +7,7 @@ import pytest
 from covey.docker_json.parse import decode
 from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honoured, one_off_spec
 from covey.errors import InvalidArgument
-from covey.model.specs import NetworkAttachmentSpec, OneOff, ServiceSpec
+from covey.model.specs import Device, DeviceRate, GenericResource, NetworkAttachmentSpec, OneOff, ServiceSpec
 from covey.model.states import MountKind, Protocol, RestartCondition
 
 
@@ -35,8 +35,10 @@ def test_what_clients_always_send_asks_for_nothing() -> None:
 @pytest.mark.parametrize(
     ("fields", "says"),
     [
-        ({"hostconfig": {"privileged": True}}, r"privileged \(--privileged\)"),
-        ({"HostConfig": {"Newer": 1, "PidMode": "host"}}, "Newer is not .*; PidMode"),
+        ({"hostconfig": {"links": ["db"]}}, r"links \(--link\)"),
+        ({"HostConfig": {"PidMode": "container:db"}}, r"PidMode \(--pid\) 'container:db' cannot be used"),
+        ({"HostConfig": {"DeviceRequests": [{"Count": -1}]}}, "--gpus.* can only be a number"),
+        ({"HostConfig": {"Newer": 1, "UTSMode": "host"}}, "Newer is not .*; UTSMode"),
         ({"HostConfig": {"MaskedPaths": []}}, "systempaths"),
         ({"HostConfig": {"Memory": 5, "MemorySwap": -1}}, "MemorySwap"),
         ({"HostConfig": {"NetworkMode": "container:db"}}, "container:NAME"),
@@ -55,6 +57,25 @@ def test_what_clients_always_send_asks_for_nothing() -> None:
 def test_what_cannot_be_honoured_is_refused_by_name(fields: dict[str, object], says: str) -> None:
     with pytest.raises(InvalidArgument, match=says):
         spec_of((), **fields)
+
+
+def test_devices_and_privileges() -> None:
+    host = {
+        "Devices": [{"PathOnHost": "/dev/fuse", "PathInContainer": "/dev/fuse", "CgroupPermissions": "rwm"}],
+        "DeviceRequests": [
+            {"Driver": "cdi", "DeviceIDs": ["a.com/b=c"]},
+            {"Count": 2, "Capabilities": [["gpu"]]},
+        ],
+        "BlkioDeviceWriteIOps": [{"Path": "/dev/sda", "Rate": 50}],
+        "Privileged": True,
+        "PidMode": "host",
+        "IpcMode": "shareable",
+    }
+    task = spec_of(HostConfig=host).task
+    assert task.container.devices == (Device("/dev/fuse"), Device("a.com/b=c"))
+    assert task.container.device_write_iops == (DeviceRate("/dev/sda", 50),)
+    assert (task.container.privileged, task.container.pid_mode, task.container.ipc_mode) == (True, "host", "")
+    assert task.resources.reservations.generic == (GenericResource("gpu", count=2),)
 
 
 def test_settings() -> None:

@@ -58,6 +58,9 @@ def test_a_given_file_must_exist(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("flag", "value"),
     [
+        ("allow", ("everything",)),
+        ("allow", ("/dev/fuse/",)),
+        ("cdi_spec_dir", ("cdi",)),
         ("state_dir", "relative"),
         ("run_dir", "/a/../b"),
         ("run_dir", "/" + "x" * 100),

@@ -5,6 +5,8 @@ from msgspec.structs import replace
 
 from covey.model.objects import NodeNetworking, Task
 from covey.model.specs import (
+    ContainerSpec,
+    Device,
     GenericResource,
     NetworkAttachmentSpec,
     Placement,
@@ -242,3 +244,27 @@ def test_tasks_that_find_no_node_get_one_when_the_rule_is_removed(rule: str) -> 
     cluster.update(id, lambda _spec: spec_with(FRESH, ["replicas=3"]))
     cluster.run(1)
     assert len(cluster.running(id)) == 3
+
+
+def test_tasks_run_only_where_and_while_nodes_allow_their_access() -> None:
+    cluster = two_nodes()
+    cluster.describe("w1", feature_level=3, allowed=("host-pid",))
+    cluster.describe("w2", feature_level=3)
+    cluster.create(web(container=ContainerSpec(pid_mode="host", devices=(Device("/dev/fuse"),))))
+    cluster.create(web(name="plain"))
+    cluster.run(1)
+    (why,) = {task.status.err for task in cluster.tables.all(Task) if not task.node_id}
+    assert (
+        'w1 does not allow --device /dev/fuse; hint: add "/dev/fuse" to allow in the coveyd.toml of w1' in why
+    )
+    cluster.describe("w1", allowed=("host-pid", "devices"))
+    cluster.run(1)
+    assert cluster.spread("svc-web") == {"w1": 2}
+    cluster.describe("w2", allowed=("host-pid", "/dev/f*"))
+    cluster.describe("w1", allowed=("devices",))
+    cluster.run(1)
+    assert {task.status.err for task in stopped(cluster, "w1")} == {
+        "stopped: node w1 no longer allows --pid host"
+    }
+    assert cluster.spread("svc-web") == {"w2": 2}
+    assert cluster.spread("svc-plain") == {"w1": 1, "w2": 1}

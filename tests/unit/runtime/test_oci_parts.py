@@ -40,9 +40,9 @@ def test_which_limits_the_kernel_can_set(tmp_path: Path) -> None:
     """On cgroup v2 the controllers are listed, and cgroups below the root show whether the files are there."""
     tree = cgroups.CgroupHierarchy(str(tmp_path), v2=True)
     offered, slice = tmp_path / "cgroup.controllers", tmp_path / "system.slice"
-    offered.write_text("cpuset cpu io pids\n")
+    offered.write_text("cpuset cpu pids\n")
     assert cgroups.settable_limits((tree,)) == {"cpu", "pids"}
-    offered.write_text("cpuset cpu io memory pids\n")
+    offered.write_text("cpuset cpu memory pids\n")
     assert cgroups.settable_limits((tree,)) == {"cpu", "pids", "memory", "swap"}, "assumed: no cgroup tells"
     slice.mkdir()
     for file in ("memory.max", "cpu.weight"):
@@ -51,6 +51,12 @@ def test_which_limits_the_kernel_can_set(tmp_path: Path) -> None:
     for file in ("memory.swap.max", "cpu.max"):
         (slice / file).touch()
     assert cgroups.settable_limits((tree,)) == {"cpu", "pids", "memory", "swap"}
+    offered.write_text("io\n")
+    for file in ("io.stat", "io.max"):
+        (slice / file).touch()
+    assert cgroups.settable_limits((tree,)) == {"io"}
+    (slice / "io.weight").touch()
+    assert cgroups.settable_limits((tree,)) == {"io", "io weight"}
     v1 = cgroups.CgroupHierarchy(str(tmp_path / "v1"), v2=False, controllers=("memory",))
     (tmp_path / "v1").mkdir()
     assert cgroups.settable_limits((v1,)) == {"memory"}

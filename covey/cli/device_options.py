@@ -1,0 +1,70 @@
+"""The rows of `service_options` for devices, privileges and limits on disks."""
+
+import click
+
+from covey.parse import devices
+
+from .option_rows import RepeatedOption, SingleOption
+from .options import BoundedInt, ParsedType
+from .spec.fields import bounds_of
+
+_NAMESPACE = ParsedType("mode", devices.namespace_mode)
+
+
+def _disk_limits(verb: str) -> tuple[RepeatedOption, ...]:
+    """Return the options that limit how much a task may read, or write."""
+    return (
+        RepeatedOption(
+            f"--device-{verb}-bps",
+            ParsedType("path:size", devices.bytes_rate),
+            str,
+            f"Limit the bytes per second that a task may {verb} on a disk of its node: /dev/sda:10m.",
+            "PATH",
+            f"Remove the limit on bytes to {verb} on a disk.",
+        ),
+        RepeatedOption(
+            f"--device-{verb}-iops",
+            ParsedType("path:number", devices.operations_rate),
+            str,
+            f"Limit how often per second a task may {verb} on a disk of its node: /dev/sda:1000.",
+            "PATH",
+            f"Remove the limit on how often to {verb} on a disk.",
+        ),
+    )
+
+
+SINGLE_DEVICE_OPTIONS = (
+    SingleOption(
+        "--privileged",
+        click.BOOL,
+        "Give the container all capabilities and devices, without seccomp and AppArmor. Its node must allow it.",
+    ),
+    SingleOption(
+        "--pid",
+        _NAMESPACE,
+        "With host, share the processes of the node, which must allow it. [default: private]",
+    ),
+    SingleOption(
+        "--ipc",
+        _NAMESPACE,
+        "With host, share the IPC and /dev/shm of the node, which must allow it. [default: private]",
+    ),
+    SingleOption(
+        "--blkio-weight",
+        BoundedInt(0, bounds_of("blkio_weight")[1]),
+        "Share of a task in the time of busy disks, 10 to 1000; 0: the default.",
+    ),
+)
+
+REPEATED_DEVICE_OPTIONS = (
+    RepeatedOption(
+        "--device",
+        ParsedType("device", devices.device),
+        ParsedType("device", devices.device),
+        "Pass in a device of the node, which must allow it: PATH[:TARGET][:rwm], or a CDI name such as nvidia.com/gpu=0.",
+        "DEVICE",
+        "Remove a device, given its path or its CDI name.",
+    ),
+    *_disk_limits("read"),
+    *_disk_limits("write"),
+)
