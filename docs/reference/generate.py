@@ -276,6 +276,7 @@ _EXAMPLE_SETTINGS = (
     "cpus = 2",
     'memory = "4g"',
     'generic-resource = ["gpu=UUID-1", "gpu=UUID-2", "ssd=3"]',
+    'allow = ["/dev/fuse", "host-pid"]',
     'label = ["disk=ssd", "rack=r7"]',
     'gateway-subnet = "172.29.0.0/16"',
     'metrics-address = "127.0.0.1:9323"',

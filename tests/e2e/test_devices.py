@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.support.dev_cluster import DevCluster
-from tests.support.docker_command import shown
+from tests.support.docker_command import docker, shown
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(400), pytest.mark.campaign]
 
@@ -79,7 +79,7 @@ def test_a_reserved_gpu_is_passed_in_until_its_file_is_stale(dev: DevCluster) ->
         ]
         options = ("--privileged", "--ipc=host", "--device=example.com/gpu=0", "--device=/dev/fuse:/dev/f:r")
         shown(api, "run", "--name=job", *options, dev.tools, "ls", "/dev/f", "/dev/gpu0")
-        host = json.loads("".join(shown(api, "inspect", "job")))[0]["HostConfig"]
+        host = json.loads(docker(api, "container", "inspect", "job").stdout)[0]["HostConfig"]
         assert (host["Privileged"], host["IpcMode"], host["PidMode"]) == (True, "host", "")
         assert host["Devices"] == [
             {"PathOnHost": "/dev/fuse", "PathInContainer": "/dev/f", "CgroupPermissions": "r"}

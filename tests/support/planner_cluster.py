@@ -195,7 +195,7 @@ class PlannerCluster:
         node = self.tables.get(Node, id)
         assert node is not None
         description = node.description
-        for name in ("platform", "data_address", "networking", "feature_level", "boot_id", "conditions"):
+        for name in set(description.__struct_fields__) - {"resources"}:
             if name in changes:
                 description = replace(description, **{name: changes.pop(name)})
         if changes:

@@ -26,6 +26,8 @@ GPU = (Device("example.com/gpu=0"),)
 @pytest.fixture
 def disk(tmp_path: Path) -> Iterator[str]:
     """A loop device that begins with `data`."""
+    if not Path("/dev/loop-control").exists():
+        pytest.skip("this host has no loop devices")
     (tmp_path / "disk").write_bytes(b"data\n".ljust(1 << 20, b"\0"))
     argv = ["losetup", "--find", "--show", str(tmp_path / "disk")]
     path = subprocess.run(argv, capture_output=True, text=True, check=True).stdout.strip()
