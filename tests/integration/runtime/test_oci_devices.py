@@ -176,3 +176,15 @@ def test_limits_of_a_disk_reach_the_kernel(bed: ContainerBed, disk: str) -> None
     if bed.host.layout is CgroupLayout.V2:
         files, expected = ["io.max"], [f"{number} rbps=1000 wbps=1001 riops=1002 wiops=1003"]
     assert said(bed, f"cd /sys/fs/cgroup; cat {' '.join(files)}", blkio_weight=500, **limits) == expected
+
+
+@pytest.mark.campaign
+def test_a_limit_slows_a_reader_down(bed: ContainerBed, disk: str) -> None:
+    """1 MiB at 256 KiB/s takes 4 s. A busy machine only makes it longer."""
+    script = "cat /proc/uptime; dd if=/dev/d of=/dev/null bs=16k iflag=direct; cat /proc/uptime"
+    lines = said(
+        bed, script, devices=(Device(disk, "/dev/d", "r"),), device_read_bps=(DeviceRate(disk, 256 << 10),)
+    )
+    began, ended = (float(line.split()[0]) for line in lines)
+    print(f"{ended - began:.2f} s")
+    assert ended - began > 3
