@@ -188,7 +188,9 @@ async def _serve(config: NodeConfig) -> None:
             _open_parts(config, networking, tunnels) as (runtime, networks, prober),
             DnsFeed(config.dns_socket, rng) as names,
         ):
-            images = SkopeoImages(config.state / "images", config.run, config.registries)
+            images = SkopeoImages(
+                config.state / "images", config.run, config.registries, config.signature_policy
+            )
             await images.open()
             apply_membership = partial(send_membership, config.daemon_socket)
             connect = partial(_connect, config)
@@ -334,6 +336,7 @@ def _node_facts(config: NodeConfig) -> NodeFacts:
         address=own,
         allowed=config.allowed,
         generic=config.generic_resources,
+        log=config.container_log,
     )
     return facts.with_resolv_conf(text)
 

@@ -35,6 +35,7 @@ from agent.images.cluster_blobs import ClusterBlobs
 from agent.images.image_collector import CollectorSettings, ImageCollector
 from agent.images.images import Images
 from agent.local_server import LocalServer
+from agent.logs.forwarding.forwarder import LogForwarder
 from agent.logs.log_publisher import LogPublisher
 from agent.metrics.agent_metrics import agent_families, read_agent
 from agent.network.networks import Networks
@@ -138,6 +139,7 @@ class Agent:
         post = self._inbox.put_nowait
         fetcher = FileFetcher(parts.connect, session, session.rng)
         self._cluster_blobs = _cluster_blobs(parts, fetcher, tasks.node)
+        self._forwarder = LogForwarder(parts.runtime.log_path, tasks.has_ended)
         self._action_runner = ActionRunner(
             parts.runtime,
             parts.images,
@@ -148,25 +150,16 @@ class Agent:
             fetcher.fetch_login,
             post,
             self._cluster_blobs.pull if self._cluster_blobs else parts.images.ensure,
+            self._forwarder,
         )
         self._streams = ManagerStreams(parts.connect, self._spawn, post)
         self._logs = LogPublisher(
             parts.connect, self._spawn, parts.runtime.log_path, tasks.has_ended, tasks.node.node_id
         )
         self._calls = CallAnswerer(parts.connect, self._spawn, parts.local.calls)
-        self.auditor = Auditor(
-            parts.runtime,
-            parts.images,
-            parts.networks,
-            parts.names,
-            lambda: known_tasks(tasks.records.values(), tasks.assignments.revisions),
-            parts.proxy,
-        )
-        self.collector = ImageCollector(
-            parts.images,
-            parts.collection,
-            lambda: known_tasks(tasks.records.values(), tasks.assignments.revisions).images,
-        )
+        known = lambda: known_tasks(tasks.records.values(), tasks.assignments.revisions)  # noqa: E731
+        self.auditor = Auditor(parts.runtime, parts.images, parts.networks, parts.names, known, parts.proxy)
+        self.collector = ImageCollector(parts.images, parts.collection, lambda: known().images)
         parts.images.make_room = self._make_room
         self._events = NodeEvents()
         self._observer = ContainerObserver(tasks, self._events)
@@ -193,7 +186,7 @@ class Agent:
             disks = () if self._parts.disks is None else (self._parts.disks,)
             proxy = () if self._parts.proxy is None else (self._parts.proxy,)
             clock = KnownConditions(self.session.clock.conditions)
-            sources = (clock, *disks, *proxy, *self._parts.condition_sources)
+            sources = (clock, *disks, *proxy, *self._parts.condition_sources, self._forwarder)
             for source in sources:
                 self._spawn(source.run(self._is_connected), type(source).__name__)
             self._spawn(report_conditions(sources, self._inbox.put_nowait), "conditions")
@@ -247,6 +240,7 @@ class Agent:
         connected = self._is_connected()
         records, revisions = self.tasks.records.values(), self.tasks.assignments.revisions
         facts = read_agent(connected, records, revisions, self._action_runner.stats)
+        facts = msgspec.structs.replace(facts, logs=self._forwarder.stats())
         return partial(agent_families, facts, self._parts.proxy)
 
     def _is_connected(self) -> bool:
@@ -254,6 +248,7 @@ class Agent:
 
     async def _take_over(self) -> None:
         observed = tuple(await self._parts.runtime.list())
+        self._forwarder.take_over(await self._parts.runtime.describe([each.id for each in observed]))
         self._advance_time()
         effects = self.tasks.step(
             task_events.StateRestored(self._stored.assigned, self._stored.task_states, observed)

@@ -367,6 +367,12 @@ seccomp_profile_chars_max = 64 * 1024  # Docker's own has 12,000
 volume_mount_timeout_s = 30.0  # how long a file server may take to answer
 volume_unmount_timeout_s = 10.0  # the agent waits no longer; the kernel goes on
 container_log_overrun = 4  # how many times its size limit a log may reach while no agent rotates it
+log_message_bytes_max = 16 * 1024  # log drivers send a longer line in parts, as Docker's do
+log_tag_chars_max = 1024  # a longer tag is cut
+log_collector_timeout_s = 60.0  # a connection to a log collector that makes no progress is made anew
+log_collector_down_s = 10.0  # a log collector that takes nothing for this long is a condition of the node
+log_removed_keep_s = 60.0  # how long the rest of a removed task's log is still offered to its collector
+log_shutdown_wait_s = 3.0  # the same when a host stops, or leaves its cluster
 image_pull_stall_s = (
     300.0  # how long a registry may send nothing during a pull; a pull that advances has no limit
 )

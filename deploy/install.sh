@@ -43,10 +43,12 @@ dev=(
     iptables=iptables-legacy mount=mount         # for the tests with a host's firewall, and with a full disk
     chromium=chromium                            # the browser for the tests of the dashboard
     pebble=pebble                                # an ACME CA for the tests of certificates
+    rsyslog=rsyslogd "rsyslog-openssl=/usr/lib/*/rsyslog/lmnsd_ossl.so"  # collector for the tests of log drivers
+    gnupg=gpg                                    # signs images in tests
     strace=strace                                # records disk writes for the power-loss test
     "postgresql=/usr/lib/postgresql/*/bin/initdb"  # contents of the image for the tests with a database
 )
-daemons=(haproxy docker-registry etcd-server prometheus postgresql)
+daemons=(rsyslog haproxy docker-registry etcd-server prometheus postgresql)
 declare -A units=([etcd-server]=etcd) # where the unit's name is not the package's
 
 fail() {

@@ -61,7 +61,7 @@ async def _serve(config: NodeConfig, stop: asyncio.Event) -> None:
     host = Host(config.daemon_socket)
     follower = Follower(host)
     running = list[asyncio.Task[object]]([asyncio.create_task(stop.wait())])
-    facts = HostFacts(_describe(config), platform.release(), system_name())
+    facts = HostFacts(_describe(config), platform.release(), system_name(), config.container_log.driver)
     server = DockerServer(host, follower, facts, Registries(config.registries))
     try:
         if config.docker_socket:

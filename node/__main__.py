@@ -143,6 +143,10 @@ def _config_name(process: str) -> str:
     help="PEM file with the certificate authority of a registry, REGISTRY=FILE; repeatable.",
 )
 @click.option(
+    "--signature-policy",
+    help="File that says which images must be signed, and by whom [/etc/containers/policy.json].",
+)
+@click.option(
     "--image-gc-high-threshold",
     type=int,
     help="Disk use in percent above which unused images are removed; 100 for never [85].",
@@ -164,6 +168,11 @@ def _config_name(process: str) -> str:
     help="Log level: debug, info, warning or error; and for parts, as in info,manager.raft=debug [info].",
 )
 @click.option("--log-format", help="Format of the log: text or json [text].")
+@click.option(
+    "--log-driver",
+    help="Log driver for containers whose service names none: journald, syslog, fluentd or gelf [json-file].",
+)
+@click.option("--log-opt", multiple=True, help="Option of that log driver, KEY=VALUE; repeatable.")
 @click.option(
     "--otlp-endpoint",
     help="URL of an OpenTelemetry collector for the steps of tasks, such as http://192.0.2.7:4318/v1/traces [none].",

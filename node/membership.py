@@ -178,6 +178,8 @@ def host_config(settings: DaemonSettings) -> NodeConfig:
         otlp_endpoint=settings.otlp_endpoint,
         metrics_certificate=settings.metrics_certificate,
         registry_mirrors=settings.registry_mirror,
+        signature_policy=settings.signature_policy,
+        container_log=settings.container_log,
         registry_ca=settings.registry_ca,
         image_disk_high_percent=settings.image_gc_high_threshold,
         image_disk_low_percent=settings.image_gc_low_threshold,

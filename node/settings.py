@@ -17,9 +17,10 @@ from covey.errors import InvalidArgument
 from covey.io import logs, text_files
 from covey.model import generic, node_access
 from covey.model.address import is_server_name, parse_listen_address
+from covey.model.log_drivers import check_log
 from covey.model.node_config import CDI_SPEC_DIRS
 from covey.model.registries import REGISTRY, parse_ca_files, parse_mirrors
-from covey.model.specs import GenericResource
+from covey.model.specs import GenericResource, LogConfig
 from covey.parse import amounts
 
 DEFAULT_FILE = Path("/etc/covey/coveyd.toml")
@@ -48,6 +49,8 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
     use, in percent, until it is at the low one, or at the maximum age. With a key in `unlock_key_file`, a locked manager
     unlocks itself. `allow` is the access to this host that tasks may have (`covey.model.node_access`), and
     `cdi_spec_dir` where CDI files are; later directories win.
+    `log_driver` and `log_opt` are for containers whose services name no other driver.
+    `signature_policy` is used in place of /etc/containers/policy.json.
     With `no_routes`, this node runs no proxy for routes, and gets none of their keys.
     """
 
@@ -80,12 +83,30 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
     unlock_key_file: str = ""
     allow: tuple[str, ...] = ()
     cdi_spec_dir: tuple[str, ...] = CDI_SPEC_DIRS
+    signature_policy: str = ""
+    log_driver: str = ""
+    log_opt: tuple[str, ...] = ()
     no_routes: bool = False
 
     @property
     def image_ages_ns(self) -> tuple[int, int]:
         """The ages from which unused images can be removed, and are always removed; 0 means never for the second."""
         return _age("min", self.image_gc_min_age), _age("max", self.image_gc_max_age)
+
+    @property
+    def container_log(self) -> LogConfig:
+        """The default for the logs of containers. Raises `InvalidArgument`."""
+        if wrong := [each for each in self.log_opt if "=" not in each]:
+            raise InvalidArgument(f"--log-opt {wrong[0]!r} is not KEY=VALUE, such as max-size=10m")
+        if self.log_driver == "none":  # managers could not say why a task has no output
+            raise InvalidArgument(
+                "--log-driver none is only for services; to keep less, use --log-opt max-size"
+            )
+        log = LogConfig(
+            self.log_driver, {key: value for key, _, value in (each.partition("=") for each in self.log_opt)}
+        )
+        check_log(log)
+        return log
 
     @property
     def nano_cpus(self) -> int:
@@ -208,6 +229,7 @@ def _check_paths(settings: DaemonSettings) -> None:
         ("cgroup-parent", settings.cgroup_parent),
         ("docker-socket", settings.docker_socket or "/"),
         ("metrics-certificate", settings.metrics_certificate or "/"),
+        ("signature-policy", settings.signature_policy or "/"),
         ("unlock-key-file", settings.unlock_key_file or "/"),
         *(("cdi-spec-dir", each) for each in settings.cdi_spec_dir),
     ):
@@ -242,6 +264,8 @@ def _check_images(settings: DaemonSettings) -> None:
     for registry, file in parse_ca_files(settings.registry_ca):
         if not Path(file).is_file():
             raise InvalidArgument(f"--registry-ca {registry}={file}: there is no such file")
+    if settings.signature_policy and not Path(settings.signature_policy).is_file():
+        raise InvalidArgument(f"--signature-policy {settings.signature_policy}: there is no such file")
     low, high = settings.image_gc_low_threshold, settings.image_gc_high_threshold
     if not 0 <= low < high <= 100:
         raise InvalidArgument(
@@ -256,6 +280,7 @@ def _check_images(settings: DaemonSettings) -> None:
 
 
 def _check_logs(settings: DaemonSettings) -> None:
+    _ = settings.container_log  # it raises an error with the reason
     if settings.log_format not in logs.FORMATS:
         raise InvalidArgument(f"--log-format {settings.log_format!r} is not one of {', '.join(logs.FORMATS)}")
     try:

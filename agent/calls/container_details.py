@@ -10,6 +10,7 @@ from agent.runtime.runtime import HOST_NETNS, ContainerFacts, ContainerState, Mo
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.task_record import TaskRecord
 from covey.errors import InvalidArgument, Unavailable
+from covey.model.log_origin import LogOrigin
 from covey.model.objects import Revision
 from covey.model.specs import HealthCheck, Mount
 from covey.model.states import HealthState, MountKind
@@ -40,7 +41,7 @@ class ContainerDescriber:
         self, container: ObservedContainer, record: TaskRecord, facts: ContainerFacts
     ) -> ContainerDetails:
         """Describe a container."""
-        revision = self._revision(record)
+        revision = self._revision(record, facts.log_origin)
         user = revision.spec.task.container.user
         details = ContainerDetails(
             id=container.id,
@@ -73,13 +74,15 @@ class ContainerDescriber:
         self._add_networks(details, record)
         return details
 
-    def _revision(self, record: TaskRecord) -> Revision:
+    def _revision(self, record: TaskRecord, origin: LogOrigin | None = None) -> Revision:
         """Return what the container was made from, or an empty revision if the managers have removed that."""
         assigned, task = self.tasks.assignments, record.task
         revision = assigned.revisions.get(task.revision_id, Revision(id=task.revision_id))
         with suppress(Unavailable, InvalidArgument):  # then it is shown with its templates
             revision = assigned.expanded_revision(task)
         container = replace(revision.spec.task.container, registry_auth=None)
+        if origin is not None:  # with the node's default
+            container = replace(container, log=origin.log)
         return replace(
             revision, spec=replace(revision.spec, task=replace(revision.spec.task, container=container))
         )

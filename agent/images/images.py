@@ -109,8 +109,8 @@ class Images(Protocol):
         manifest. `auth` can be a function that finds the credentials. It is called only if the image must be pulled.
 
         Raises `NotFound` (no such image or tag), `PermissionDenied` (the registry wants other credentials),
-        `InvalidArgument` (malformed reference, wrong architecture), or `Unavailable` (an error of the registry or the
-        disk).
+        `InvalidArgument` (malformed reference, wrong architecture), `FailedPrecondition` (the host's signature policy
+        refuses it), or `Unavailable` (an error of the registry or the disk).
         """
         ...
 

@@ -11,7 +11,9 @@ new lines until the tasks have ended.
 * `log_files.py`: reads a log's history and new lines, across rotations.
 * `log_reader.py`: the logs of some containers, as one reader gets them.
 * `log_publisher.py`: the streams to managers.
+* `forwarding/`: the log drivers that send the same files to collectors.
 
-No line is lost or sent twice at a rotation. Logs are read only if somebody asked for them. Memory is limited however
+No line is lost or sent twice at a rotation. Logs are read only if somebody asked for them, or a driver sends them.
+Memory is limited however
 long a log or its lines are. A slow manager slows down the reading, never the container.
 """

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from msgspec import Struct, field
 
+from agent.logs.forwarding.forwarder import ForwardingStats, forwarding_families
 from agent.proxy.proxy import Proxy
 from agent.proxy.traffic import route_families
 from agent.runtime.oci.cgroups import hierarchies
@@ -46,6 +47,7 @@ class AgentFacts(Struct, frozen=True):
     health: Mapping[HealthState, int] = {}
     running: Sequence[RunningTask] = ()
     actions: ActionStats = field(default_factory=ActionStats)
+    logs: ForwardingStats = field(default_factory=ForwardingStats)
 
 
 def read_agent(
@@ -84,6 +86,7 @@ def agent_families(facts: AgentFacts, proxy: Proxy | None = None) -> Iterator[Me
     yield from _usage_families(facts.running)
     yield from _action_families(facts.actions)
     yield from route_families(_read_traffic(proxy))
+    yield from forwarding_families(facts.logs)
     for name, (file, meaning) in _CONNTRACK.items():
         yield gauge(name, meaning, {(): int(file.read_text())} if file.exists() else {})
 

@@ -12,6 +12,7 @@ from msgspec import Struct
 from agent.audit.audit_result import AuditResult
 from covey.errors import InvalidArgument
 from covey.model.log_limits import LogLimits
+from covey.model.log_origin import LogOrigin
 from covey.model.specs import ContainerSpec, Device, Mount, Resources
 
 from .capabilities import DEFAULT_CAPABILITIES
@@ -53,6 +54,7 @@ class Container(Struct, frozen=True, kw_only=True):
     - `mounts`: an anonymous volume (kind volume, no source) is removed with the container.
     - `files`: secrets and configs. They are gone once the container has ended.
     - `labels`, `image_id`, `exposed_ports`, and `entrypoint`, which is how `args` begin: only for `Runtime.describe`.
+    - `log_origin`: set if its log is sent to a collector; saved for the next agent (`ContainerFacts.log_origin`).
     """
 
     id: str
@@ -73,6 +75,7 @@ class Container(Struct, frozen=True, kw_only=True):
     labels: dict[str, str] = {}
     stop_signal: str = ""
     log: LogLimits = LogLimits()
+    log_origin: LogOrigin | None = None
     files: tuple[ContainerFile, ...] = ()
     image_id: str = ""
     exposed_ports: tuple[str, ...] = ()
@@ -145,6 +148,7 @@ class ContainerFacts(Struct, frozen=True):
     entrypoint: tuple[str, ...] = ()
     written_bytes: int = 0
     total_bytes: int = 0
+    log_origin: LogOrigin | None = None
 
 
 class ExecResult(Struct, frozen=True, gc=False):

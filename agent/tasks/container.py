@@ -7,6 +7,8 @@ without `=` removes it.
 
 from collections.abc import Iterable, Iterator
 
+from msgspec.structs import replace
+
 from agent.dns.feed import Resolver
 from agent.dns.resolv_conf import resolv_conf
 from agent.images.images import ImageConfig, LocalImage
@@ -14,12 +16,15 @@ from agent.runtime.capabilities import ALL_CAPABILITIES, resolve_capabilities
 from agent.runtime.runtime import HOST_NETNS, Container
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model import generic, node_access, predefined
+from covey.model.log_drivers import with_node_default
 from covey.model.log_limits import log_limits
-from covey.model.names import task_name
+from covey.model.log_origin import LogOrigin, described
+from covey.model.names import container_id, container_name, task_name
 from covey.model.objects import Revision, Task
 from covey.model.signals import signal_number
-from covey.model.specs import ContainerSpec, Device, Mount
+from covey.model.specs import FORWARDING_DRIVERS, ContainerSpec, Device, LogConfig, Mount
 from covey.model.states import MountKind
+from covey.model.swarm_labels import swarm_labels
 
 from .container_files import NodeFacts, hostname_of, hosts_file, static_resolv_conf
 
@@ -52,7 +57,8 @@ def build_container(
     _check_allowed(spec, node)
     shared = uses_host_network(revision)
     hostname = hostname_of(task.id, spec, node if shared else None)
-    return Container(
+    log = with_node_default(spec.log, node.log)
+    container = Container(
         id=task.id,
         spec=spec,
         layers=image.layers,
@@ -72,11 +78,30 @@ def build_container(
         hosts=hosts_file(hostname, (node.address,) if shared else own_addresses, spec.hosts, node),
         labels={**image.config.labels, **spec.labels},
         stop_signal=_stop_signal(spec, image.config),
-        log=log_limits(spec.log),
+        log=log_limits(log),
         image_id=image.id,
         exposed_ports=image.config.exposed_ports,
         entrypoint=spec.command or image.config.entrypoint,
     )
+    return replace(container, log_origin=_log_origin(container, log, task, revision, node))
+
+
+def _log_origin(
+    container: Container, log: LogConfig, task: Task, revision: Revision, node: NodeFacts
+) -> LogOrigin | None:
+    if log.driver not in FORWARDING_DRIVERS:
+        return None
+    origin = LogOrigin(
+        log=log,
+        container_id=container_id(revision.spec, task),
+        container_name=container_name(revision.spec, task),
+        image_id=container.image_id,
+        image_name=container.spec.image,
+        command=container.args,
+        host=node.name,
+    )
+    labels = {**container.labels, **swarm_labels(revision.spec, task)}
+    return described(origin, labels, container.env)
 
 
 def _check_allowed(spec: ContainerSpec, node: NodeFacts) -> None:

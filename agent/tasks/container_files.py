@@ -13,7 +13,7 @@ from agent.network.firewall import Family, family_of
 from agent.network.networks import Sandbox
 from covey.errors import InvalidArgument
 from covey.model.address import HOST_GATEWAY
-from covey.model.specs import ContainerSpec, DnsConfig, GenericResource
+from covey.model.specs import ContainerSpec, DnsConfig, GenericResource, LogConfig
 
 _LOCAL = "127.0.0.1\tlocalhost\n"
 _LOCAL_IPV6 = """\
@@ -30,6 +30,7 @@ class NodeFacts(Struct, frozen=True):
     """What containers need to know of their node: its id and name, resolver settings, and whether it has IPv6.
 
     `address` is where others reach it. `allowed` and `generic` are what its own settings allow and offer to tasks.
+    `log` is its default for their logs.
     """
 
     node_id: str = ""
@@ -41,6 +42,7 @@ class NodeFacts(Struct, frozen=True):
     address: str = ""
     allowed: tuple[str, ...] = ()
     generic: tuple[GenericResource, ...] = ()
+    log: LogConfig = LogConfig()
 
     def with_resolv_conf(self, text: str) -> "NodeFacts":
         """The same facts with the resolver settings in the text of a resolv.conf."""

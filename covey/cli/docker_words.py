@@ -50,7 +50,7 @@ INSTEAD = {
     "checkpoint": "Covey makes no checkpoints; keep the data in a volume, which covey volume backup saves",
     "manifest": "use skopeo inspect --raw docker://IMAGE to see one, and buildah manifest to make one",
     "plugin": "Covey runs no plugins of Docker; covey volume create --opt mounts NFS and other file systems",
-    "trust": "Covey checks no signatures; name an image by its digest, as IMAGE@sha256:DIGEST, to run exactly that one",
+    "trust": "sign images with skopeo or cosign, and demand signatures in /etc/containers/policy.json of the nodes",
     "search": "use the registry's web site, such as hub.docker.com, and skopeo list-tags docker://IMAGE for the tags",
     "history": _HISTORY,
     "image history": _HISTORY,

@@ -226,7 +226,8 @@ SINGLE_OPTIONS = (
     SingleOption(
         "--log-driver",
         str,
-        "How nodes store the output of the container: json-file, local or none. [default: json-file]",
+        "Where the output of the container goes: json-file, local, none, journald, syslog, fluentd or gelf. "
+        "[default: that of the node, else json-file]",
     ),
     SingleOption("--limit-cpu", CPUS, "Maximum number of CPUs a task may use, such as 0.5."),
     SingleOption("--limit-memory", SIZE, "Maximum amount of memory a task may use, such as 256m."),
@@ -424,7 +425,7 @@ SHARED_OPTIONS = (
         "--log-opt",
         type=PAIR,
         multiple=True,
-        help="Set how much of each task's output is kept: max-size=10m for each file, and max-file=3.",
+        help="Set an option of the log driver, such as max-size=10m, max-file=3 or syslog-address=tcp://HOST:514.",
     ),
     click.option(
         "--no-resolve-image",

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from covey.model import network_options
 from covey.model.expansion import check_container
-from covey.model.log_limits import log_limits
+from covey.model.log_drivers import check_log
 from covey.model.names import is_alias, name_fault
 from covey.model.routes import route_key
 from covey.model.specs import LogConfig, NetworkSpec, PortConfig, ServiceSpec
@@ -53,7 +53,7 @@ def _usable_logging(logging: ComposeLogging, path: Path, problems: Problems) -> 
         kept = {key: value for key, value in logging.options.items() if key in _LOG_OPTIONS}
         logging = replace(logging, options=kept)
     with problems.collect(problems.place_of(path), path):
-        log_limits(LogConfig(logging.driver, logging.options))
+        check_log(LogConfig(logging.driver, logging.options))
     return logging
 
 

@@ -158,6 +158,7 @@ def info(
     now_ns: int = 0,
     kernel: str = "",
     system: str = "",
+    log_driver: str = "",
 ) -> DockerInfo:
     """Translate a node of a cluster of that many `nodes`. `tasks` are its own; the rest is about its host.
 
@@ -177,7 +178,7 @@ def info(
             Volume=_plugins("Volume"), Network=_plugins("Network"), Log=_plugins("Log")
         ),
         SystemTime=date(now_ns),
-        LoggingDriver="json-file",
+        LoggingDriver=log_driver or "json-file",
         KernelVersion=kernel,
         OperatingSystem=system,
         OSType=about.platform.os,

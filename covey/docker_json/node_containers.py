@@ -398,7 +398,9 @@ def _host_config(container: NodeContainer) -> DockerHostConfig:
         port_name(each): (DockerPortBinding(each.published_address, str(each.published_port)),)
         for each in node_ports(container)
     }
+    log = container.revision.spec.task.container.log
     return DockerHostConfig(
+        LogConfig=DockerLogConfig(log.driver or "json-file", log.options) if log else DockerLogConfig(),
         NetworkMode=_network_mode(container),
         PortBindings=published,
         RestartPolicy=_restarts(container.revision.spec),

@@ -3,7 +3,7 @@
 from msgspec import field
 
 from covey.client.views import ManagerStatus
-from covey.model import network_options, predefined
+from covey.model import log_limits, network_options, predefined
 from covey.model.objects import Cluster, Node
 from covey.model.states import NodeRole
 
@@ -22,7 +22,7 @@ class DockerPlugin(DockerPart, frozen=True):
 
 
 PLUGINS = (
-    *(DockerPlugin("Log", name) for name in ("json-file", "local", "none")),
+    *(DockerPlugin("Log", name) for name in sorted(log_limits.DRIVERS)),
     *(
         DockerPlugin("Network", name)
         for name in sorted({*network_options.DRIVERS, predefined.BRIDGE, "host", "null"})

@@ -392,6 +392,13 @@ def is_disk_full(done: ProcessResult) -> bool:
     return done.code != 0 and re.search(_DISK_FULL.pattern, done.stderr_tail.lower()) is not None
 
 
+def policy_refusal(done: ProcessResult) -> str:
+    """Return why the signature policy has refused an image; empty if it has not, or signatures could not be fetched."""
+    why = _message(done.reason).partition("Source image rejected: ")[2] if done.code else ""
+    passing = (_SILENT, _SERVER_ERROR, _RATE_LIMIT)
+    return "" if any(re.search(each.pattern, why.lower()) for each in passing) else why.rstrip(".")
+
+
 def skopeo_error(reference: Reference, done: ProcessResult) -> CoveyError:
     """Turn a failure of skopeo into one of Covey's errors, with the name of the image, the cause and the remedy."""
     last = _message(done.reason)

@@ -7,10 +7,13 @@ from covey import limits
 from covey.errors import InvalidArgument
 
 from .quantity import size_bytes, size_text
-from .specs import LogConfig
+from .specs import FORWARDING_DRIVERS, LogConfig
 
-DRIVERS = ("json-file", "local", "none")
-"""Nodes store logs in the same way with the first two, which are Docker's names."""
+DRIVERS = ("json-file", "local", "none", *FORWARDING_DRIVERS)
+"""Nodes store logs in the same way with all but `none`. The names are Docker's."""
+
+LIMIT_OPTIONS = ("max-size", "max-file", "cache-max-size", "cache-max-file")
+"""For drivers that send to a collector, Docker has the last two."""
 
 
 class LogLimits(Struct, frozen=True, gc=False):
@@ -27,17 +30,22 @@ def log_limits(log: LogConfig | None) -> LogLimits:
     driver = log.driver or DRIVERS[0]
     if driver not in DRIVERS:
         raise InvalidArgument(
-            f"log-driver: {driver!r} is not supported; use json-file, and let a log collector read the nodes' files "
-            "STATE/containers/*/log, which have the format of CRI"
+            f"log-driver: {driver!r} is not supported; use one of {', '.join(DRIVERS)}, or let a log collector read "
+            "the nodes' files STATE/containers/*/log, which have the format of CRI"
         )
     found = LogLimits(files=0) if driver == "none" else LogLimits()
     for option, value in log.options.items():
-        if driver == "none" or option not in ("max-size", "max-file"):
+        if driver in FORWARDING_DRIVERS:
+            option = option.removeprefix("cache-")
+        elif driver == "none" or option not in ("max-size", "max-file"):
             known = "no options" if driver == "none" else "only max-size and max-file"
-            raise InvalidArgument(f"log-opt: {option!r} is not supported: {driver} has {known}; leave it out")
+            other = "" if log.driver else ", or name the driver that has it"
+            raise InvalidArgument(
+                f"log-opt: {option!r} is not supported: {driver} has {known}; leave it out{other}"
+            )
         if option == "max-size":
             found = replace(found, max_bytes=_max_size(value))
-        else:
+        elif option == "max-file":
             found = replace(found, files=_max_file(value))
     return found
 

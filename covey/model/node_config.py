@@ -8,7 +8,7 @@ from covey import limits
 from covey.errors import Corrupt
 from covey.model.address import is_loopback, join_host_port
 from covey.model.registries import RegistrySettings, parse_ca_files, parse_mirrors
-from covey.model.specs import GenericResource
+from covey.model.specs import GenericResource, LogConfig
 from covey.model.states import NodeRole
 
 CDI_SPEC_DIRS = ("/etc/cdi", "/var/run/cdi")
@@ -61,6 +61,8 @@ class NodeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     no_routes: bool = False
     allowed: tuple[str, ...] = ()
     cdi_spec_dirs: tuple[str, ...] = CDI_SPEC_DIRS
+    signature_policy: str = ""
+    container_log: LogConfig = LogConfig()
 
     @property
     def control_address(self) -> str:

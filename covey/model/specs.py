@@ -231,10 +231,14 @@ def file_target(noun: str, reference: FileReference) -> str:
     return target if target.startswith("/") else directory + target
 
 
-class LogConfig(Spec, frozen=True):
-    """How the output of the container is stored on its node. An empty `driver` means `json-file`."""
+FORWARDING_DRIVERS = ("journald", "syslog", "fluentd", "gelf")
+"""The log drivers that also send the output to a collector (`covey.model.log_drivers`)."""
 
-    driver: str = ""
+
+class LogConfig(Spec, frozen=True):
+    """How the output of the container is stored, and where it is sent. An empty `driver` means that of its node."""
+
+    driver: Annotated[str, Option(members_since=tuple((each, 3) for each in FORWARDING_DRIVERS))] = ""
     options: Annotated[dict[str, str], Option(label="log-opt")] = {}
 
 

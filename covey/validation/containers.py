@@ -8,7 +8,7 @@ from covey import limits
 from covey.model import expansion, reference
 from covey.model.address import HOST_GATEWAY
 from covey.model.capability import CAPABILITIES
-from covey.model.log_limits import log_limits
+from covey.model.log_drivers import check_log
 from covey.model.seccomp import parse_profile
 from covey.model.signals import signal_number
 from covey.model.specs import ContainerSpec, HealthCheck, Mount, RegistryAuth, ServiceSpec, file_target
@@ -70,7 +70,7 @@ def check_container(spec: ServiceSpec) -> None:
     _check_isolation(container)
     check_devices(container)
     if container.log is not None:
-        log_limits(container.log)
+        check_log(container.log)
 
 
 def check_references(container: ContainerSpec) -> None:

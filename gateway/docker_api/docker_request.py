@@ -32,11 +32,12 @@ def previous_revision(service: Service, current: Revision, kept: Mapping[str, Re
 
 
 class HostFacts(Struct, frozen=True):
-    """This host, the version of its kernel, and the name of its operating system."""
+    """This host, the version of its kernel, the name of its operating system, and its default log driver."""
 
     about: NodeDescription = NodeDescription()
     kernel: str = ""
     system: str = ""
+    log_driver: str = ""
 
 
 class DockerRequest(Struct, frozen=True):

@@ -71,7 +71,14 @@ async def info(host: Host, facts: HostFacts, now_ns: int, problem: str) -> docke
     found = await _ask(host)
     node = Node(id=found.node_id, description=facts.about)
     about = docker_json.info(
-        node, Cluster(), 0, ClusterStatus(), now_ns=now_ns, kernel=facts.kernel, system=facts.system
+        node,
+        Cluster(),
+        0,
+        ClusterStatus(),
+        now_ns=now_ns,
+        kernel=facts.kernel,
+        system=facts.system,
+        log_driver=facts.log_driver,
     )
     return replace(about, Swarm=docker_json.swarm_info_of_host(found, problem))
 

@@ -39,6 +39,7 @@ def _info(request: DockerRequest, _: str) -> object:
         [task for task in tables.task.values() if task.node_id == node.id],
         now_ns=request.now_ns,
         kernel=request.host.kernel,
+        log_driver=request.host.log_driver,
         system=request.host.system,
     )
 

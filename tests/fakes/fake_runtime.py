@@ -372,6 +372,7 @@ class FakeRuntime:
                 image_id=spec.image_id,
                 exposed_ports=spec.exposed_ports,
                 entrypoint=spec.entrypoint,
+                log_origin=spec.log_origin,
                 written_bytes=1 if sizes else 0,
                 total_bytes=2 if sizes else 0,
             )

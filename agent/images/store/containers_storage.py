@@ -45,16 +45,16 @@ class StoreCommands(Struct, frozen=True, gc=False):
         source: Reference | Path,
         reference: Reference,
         *,
-        policy: str,
+        checks: Sequence[str],
         downloads: str,
         options: Sequence[str],
     ) -> list[str]:
         """The command line that copies an image from a registry or a folder into this store, as `reference.pull_name`.
 
-        `options` are skopeo's for the registry: a secret never appears in a command line. It keeps layers in the
-        directory `downloads` until they are unpacked.
+        `checks` are skopeo's options for signatures, and `options` those for the registry: a secret never appears in a
+        command line. It keeps layers in the directory `downloads` until they are unpacked.
         """
-        argv = [skopeo, "--tmpdir", downloads, *(("--policy", policy) if policy else ())]
+        argv = [skopeo, "--tmpdir", downloads, *checks]
         argv += ["copy", "--quiet", "--retry-times", "1", *options]
         place = f"containers-storage:[overlay@{self.root}+{self.run}:{_OPTION}]{reference.pull_name}"
         return [*argv, f"dir:{source}" if isinstance(source, Path) else f"docker://{source.pull_name}", place]

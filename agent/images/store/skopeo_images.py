@@ -6,7 +6,7 @@ import asyncio
 import logging
 import os
 import shutil
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from collections.abc import Set as AbstractSet
 from functools import partial
 from pathlib import Path
@@ -17,7 +17,14 @@ from covey import limits
 from covey.errors import CoveyError, InvalidArgument, NotFound, Unavailable
 from covey.io.architecture import architecture
 from covey.io.process import ProcessResult, ProcessTimeout, require_program, run
-from covey.io.registry import is_disk_full, skopeo, skopeo_error, skopeo_options, timeout_error
+from covey.io.registry import (
+    is_disk_full,
+    policy_refusal,
+    skopeo,
+    skopeo_error,
+    skopeo_options,
+    timeout_error,
+)
 from covey.io.reserved_room import keep_ballast
 from covey.model.reference import Reference, parse
 from covey.model.registries import DEFAULTS, RegistrySettings
@@ -34,22 +41,24 @@ from .containers_storage import (
     lowerdirs,
     unpacked_digests,
 )
+from .host_policy import PolicyDemand, find_policy, read_demand
 from .pull_progress import PullProgress
 
 _log = logging.getLogger(__name__)
-_SYSTEM_POLICY = Path("/etc/containers/policy.json")
 _NOTHING = (b"", b"[]", b"null")
-_OPEN_POLICY = b'{"default":[{"type":"insecureAcceptAnything"}]}\n'
 
 
 class SkopeoImages:
     """Implements `Images`.
 
     Images are in `root`; `run_dir` has what ends with a reboot. `registries` says how this host reaches registries.
-    `make_room` is called when there is no space for an image, and returns whether there is more now.
+    `make_room` is called when there is no space for an image, and returns whether there is more now. `policy` is the file
+    that says which images must be signed; empty for the usual one.
     """
 
-    def __init__(self, root: Path, run_dir: Path, registries: RegistrySettings = DEFAULTS) -> None:
+    def __init__(
+        self, root: Path, run_dir: Path, registries: RegistrySettings = DEFAULTS, policy: str = ""
+    ) -> None:
         self._root = root
         # On the disk that is measured and collected, unlike skopeo's /var/tmp.
         self._downloads = root / "pulls"
@@ -58,11 +67,12 @@ class SkopeoImages:
         self._store = StoreCommands(str(self._root), str(self._run))
         self._architecture = architecture()
         self._registries = registries
-        self._known: dict[str, LocalImage] = {}
-        self._pulling: dict[str, asyncio.Task[LocalImage]] = {}
+        self._known: dict[str, tuple[str, LocalImage]] = {}  # with the mark of the demand that it has met
+        self._pulling: dict[str, asyncio.Task[LocalImage]] = {}  # each is named by that mark
         self._pull_slots = asyncio.Semaphore(limits.image_pulls_at_once)
         self._removal = asyncio.Lock()
-        self._policy: str | None = None
+        self._policy = policy
+        self._is_prepared = False
         self.make_room: MakeRoom | None = None
         self.pulls = 0  # how many images were pulled from a registry
 
@@ -79,37 +89,46 @@ class SkopeoImages:
 
     async def ensure(self, reference: str, auth: RegistryAuth | FindLogin | None = None) -> LocalImage:
         """See `Images.ensure`. While an image is being pulled, further callers wait for the same pull."""
-        parsed = parse(reference)
+        demand = await self._demand(reference)
 
         async def get() -> LocalImage:
             login = await auth() if callable(auth) else auth
-            return await self._get_anew(parsed, lambda: self._pull(parsed, login))
+            return await self._get_anew(demand, lambda: self._pull(demand, login))
 
-        return await self._ensure(parsed, get)
+        return await self._ensure(demand, get)
 
     async def ensure_from(self, reference: str, fetch: FetchImage) -> LocalImage:
         """See `Images.ensure_from`."""
-        parsed = parse(reference)
-        return await self._ensure(parsed, lambda: self._get_anew(parsed, lambda: self._import(parsed, fetch)))
+        demand = await self._demand(reference)
+        if demand.mark:
+            raise demand.refusal(
+                "it was loaded or built into the cluster, so it has no signature; push and sign it, and remove the "
+                "cluster's with `covey image rm`"
+            )
+        return await self._ensure(demand, lambda: self._get_anew(demand, lambda: self._import(demand, fetch)))
 
-    async def _ensure(self, reference: Reference, get: Callable[[], Awaitable[LocalImage]]) -> LocalImage:
-        known = self._known.get(reference.pull_name)
-        if known is not None and await asyncio.to_thread(_has_all_layers, known):
+    async def _demand(self, reference: str) -> PolicyDemand:
+        return await asyncio.to_thread(read_demand, self._policy, parse(reference))
+
+    async def _ensure(self, demand: PolicyDemand, get: Callable[[], Awaitable[LocalImage]]) -> LocalImage:
+        mark, known = self._known.get(demand.reference.pull_name, ("", None))
+        if known is not None and mark == demand.mark and await asyncio.to_thread(_has_all_layers, known):
             return known
-        return await self._shared(reference, lambda: self._find_or_get(reference, get))
+        return await self._shared(demand, lambda: self._find_or_get(demand, get))
 
     async def pull(self, reference: str, auth: RegistryAuth | None = None) -> LocalImage:
         """See `Images.pull`."""
-        parsed = parse(reference)
-        return await self._shared(parsed, lambda: self._get_anew(parsed, lambda: self._pull(parsed, auth)))
+        demand = await self._demand(reference)
+        return await self._shared(demand, lambda: self._get_anew(demand, lambda: self._pull(demand, auth)))
 
     async def _shared(
-        self, reference: Reference, work: Callable[[], Coroutine[None, None, LocalImage]]
+        self, demand: PolicyDemand, work: Callable[[], Coroutine[None, None, LocalImage]]
     ) -> LocalImage:
-        name = reference.pull_name
-        pull = self._pulling.get(name)
+        name = demand.reference.pull_name
+        while (pull := self._pulling.get(name)) is not None and pull.get_name() != demand.mark:
+            await asyncio.wait([pull])  # what it gets has met another demand
         if pull is None:
-            pull = asyncio.create_task(work())
+            pull = asyncio.create_task(work(), name=demand.mark)
             self._pulling[name] = pull
             pull.add_done_callback(lambda done: self._pull_ended(name, done))
         # Shielded: if one caller is cancelled, the others still get the image.
@@ -118,7 +137,7 @@ class SkopeoImages:
     def _pull_ended(self, name: str, pull: "asyncio.Task[LocalImage]") -> None:
         self._pulling.pop(name, None)
         if not pull.cancelled() and pull.exception() is None:
-            self._known[name] = pull.result()
+            self._known[name] = (pull.get_name(), pull.result())
 
     async def list(self) -> StoreContents:
         """See `Images.list`."""
@@ -140,7 +159,7 @@ class SkopeoImages:
         gone = (
             {name}
             if name
-            else {*image.names, *(n for n, known in self._known.items() if known.id == image.id)}
+            else {*image.names, *(n for n, (_, known) in self._known.items() if known.id == image.id)}
         )
         if gone & self._pulling.keys():
             return False
@@ -168,10 +187,17 @@ class SkopeoImages:
                 await self._storage("delete-layer", layer_id(layer))
 
     async def _find_or_get(
-        self, reference: Reference, get: Callable[[], Awaitable[LocalImage]]
+        self, demand: PolicyDemand, get: Callable[[], Awaitable[LocalImage]]
     ) -> LocalImage:
         await self._wait_for_removals()
-        found = await self._find(reference)
+        found = await self._find(reference := demand.reference)
+        if found is not None and demand.mark and demand.mark not in found.data:
+            try:
+                return await get()  # only the manifest and the signatures travel
+            except CoveyError as error:
+                raise type(error)(
+                    f"{error}; the node's own copy does not count, as it was not checked by the present policy"
+                ) from error
         if found is not None:
             local = await self._local(reference, found)
             if await asyncio.to_thread(_has_all_layers, local):
@@ -182,20 +208,23 @@ class SkopeoImages:
 
     async def _wait_for_removals(self) -> None:
         """Wait until the removal of an image has ended. Another one does not touch what is being pulled."""
-        if self._policy is None:
-            self._policy = await asyncio.to_thread(self._prepare)
+        if not self._is_prepared:
+            await asyncio.to_thread(self._prepare)
+            self._is_prepared = True
         async with self._removal:
             pass
 
-    async def _get_anew(self, reference: Reference, copy: Callable[[], Awaitable[None]]) -> LocalImage:
+    async def _get_anew(self, demand: PolicyDemand, copy: Callable[[], Awaitable[None]]) -> LocalImage:
         await self._wait_for_removals()
         async with self._pull_slots:
             await copy()
-        found = await self._find(reference)
+        found = await self._find(reference := demand.reference)
         if found is None:
             raise Unavailable(
                 f"image {reference} was pulled, but is not in the image store {self._root}; try again"
             )
+        if demand.mark:
+            await self._storage("set-image-data", "--file", os.devnull, found.id, demand.mark)
         return await self._local(reference, found)
 
     async def _find(self, reference: Reference) -> StoredImage | None:
@@ -204,12 +233,13 @@ class SkopeoImages:
             return None
         return next(iter(images(self._checked(done).stdout)), None)
 
-    async def _pull(self, reference: Reference, auth: RegistryAuth | None) -> None:
+    async def _pull(self, demand: PolicyDemand, auth: RegistryAuth | None) -> None:
         """Copy an image from a mirror of its registry, or else from the registry itself."""
+        reference = demand.reference
         for mirror in self._registries.mirrors_of(reference):
             try:
                 done = await self._with_room(
-                    reference, partial(self._copy, mirror, reference, None, limits.image_mirror_stall_s)
+                    reference, partial(self._copy, mirror, demand, None, limits.image_mirror_stall_s)
                 )
                 if done.code == 0 or is_disk_full(done):
                     break
@@ -218,17 +248,24 @@ class SkopeoImages:
                 _log.info("the mirror %s of %s does not help: %s", mirror.registry, reference.registry, error)
         else:
             done = await self._with_room(
-                reference, partial(self._copy, reference, reference, auth, limits.image_pull_stall_s)
+                reference, partial(self._copy, reference, demand, auth, limits.image_pull_stall_s)
             )
         if is_disk_full(done):
             await self._remove_leftovers({reference.pull_name})
+        if said := policy_refusal(done):
+            raise demand.refusal(f"{said}; sign it with a key that the policy names")
         if done.code != 0:
             raise skopeo_error(reference, done)
         self.pulls += 1
 
-    async def _import(self, reference: Reference, fetch: FetchImage) -> None:
+    async def _import(self, demand: PolicyDemand, fetch: FetchImage) -> None:
         """Copy an image from the folder that `fetch` fills."""
-        done = await self._with_room(reference, partial(self._copy_fetched, reference, fetch))
+        reference = demand.reference
+        done = await self._with_room(reference, partial(self._copy_fetched, demand, fetch))
+        if policy_refusal(done):
+            raise demand.refusal(
+                "it was loaded or built into the cluster, and the transport `dir` is not allowed; push it to a registry"
+            )
         if is_disk_full(done):
             await self._remove_leftovers({reference.pull_name})
             raise skopeo_error(reference, done)
@@ -239,7 +276,7 @@ class SkopeoImages:
             )
         await self._storage("set-image-data", "--file", os.devnull, reference.pull_name, FROM_CLUSTER)
 
-    async def _copy_fetched(self, reference: Reference, fetch: FetchImage) -> ProcessResult:
+    async def _copy_fetched(self, demand: PolicyDemand, fetch: FetchImage) -> ProcessResult:
         """Fetch what this host lacks of an image, and run skopeo, which reads no layer that the store has."""
         unpacked = unpacked_digests((await self._storage("layers", "--json")).stdout)
         try:
@@ -247,9 +284,7 @@ class SkopeoImages:
             folder = Path(mkdtemp(dir=self._downloads))
             try:
                 await fetch(folder, unpacked)
-                argv = self._store.pull(
-                    skopeo(), folder, reference, policy=self._policy or "", downloads=str(folder), options=()
-                )
+                argv = self._command(folder, demand, folder, ())
                 return await run(
                     argv, timeout_s=limits.image_pull_stall_s, advances=PullProgress(folder).advances
                 )
@@ -268,7 +303,7 @@ class SkopeoImages:
         return done
 
     async def _copy(
-        self, source: Reference, reference: Reference, auth: RegistryAuth | None, stall_s: float
+        self, source: Reference, demand: PolicyDemand, auth: RegistryAuth | None, stall_s: float
     ) -> ProcessResult:
         """Run skopeo. Raises `Unavailable` if it makes no progress for `stall_s`."""
         try:
@@ -278,14 +313,10 @@ class SkopeoImages:
             return ProcessResult(1, b"", str(error).encode())
         try:
             with skopeo_options(source.registry, self._registries, auth, "src-") as (options, fds):
-                argv = self._store.pull(
-                    skopeo(),
-                    source,
-                    reference,
-                    policy=self._policy or "",
-                    downloads=str(downloads),
-                    options=options,
-                )
+                try:
+                    argv = self._command(source, demand, downloads, options)
+                except OSError as error:
+                    return ProcessResult(1, b"", str(error).encode())
                 return await run(
                     argv, timeout_s=stall_s, pass_fds=fds, advances=PullProgress(downloads).advances
                 )
@@ -293,6 +324,21 @@ class SkopeoImages:
             raise timeout_error(source, error, stall_s) from error
         finally:
             await _remove_downloads(downloads)
+
+    def _command(
+        self, source: Reference | Path, demand: PolicyDemand, downloads: Path, options: Sequence[str]
+    ) -> Sequence[str]:
+        """Write the policy for one copy among its downloads, and return skopeo's command line. Raises OSError."""
+        policy = downloads / "policy.json"
+        policy.write_bytes(demand.policy(None if isinstance(source, Path) else source))
+        checks = (
+            "--policy",
+            str(policy),
+            *(("--registries.d", demand.registries_dir) if demand.registries_dir else ()),
+        )
+        return self._store.pull(
+            skopeo(), source, demand.reference, checks=checks, downloads=str(downloads), options=options
+        )
 
     async def _local(self, reference: Reference, image: StoredImage) -> LocalImage:
         config = await self._storage("get-image-data", image.id, image.config_name)
@@ -319,18 +365,14 @@ class SkopeoImages:
             )
         return self._checked(done)
 
-    def _prepare(self) -> str:
-        """Make the directories. Returns the signature policy for skopeo; empty for the host's own."""
+    def _prepare(self) -> None:
+        """Make the directories."""
+        if find_policy(self._policy) is None:
+            _log.warning("/etc/containers/policy.json is missing: signatures of images are not checked")
         try:
             for folder in (self._root, self._run):
                 folder.mkdir(parents=True, exist_ok=True, mode=0o700)
             keep_ballast(self._ballast, limits.image_store_reserved_bytes)
-            if _SYSTEM_POLICY.exists():
-                return ""
-            _log.warning("%s is missing: signatures of images are not checked", _SYSTEM_POLICY)
-            policy = self._run / "policy.json"
-            policy.write_bytes(_OPEN_POLICY)
-            return str(policy)
         except OSError as error:
             raise Unavailable(f"the image store {self._root} cannot be created: {error}") from error
 

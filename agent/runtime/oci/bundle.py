@@ -7,6 +7,8 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
+from covey.model.log_origin import LogOrigin
+
 _PAGE_BYTES = 4096
 
 
@@ -52,6 +54,7 @@ class ContainerNotes(Struct, frozen=True):
     exposed_ports: tuple[str, ...] = ()
     entrypoint: tuple[str, ...] = ()
     layers: tuple[str, ...] = ()
+    log_origin: LogOrigin | None = None
 
 
 class Bundle(Struct, frozen=True, gc=False):

@@ -270,6 +270,7 @@ def _notes(container: Container) -> ContainerNotes:
         container.exposed_ports,
         container.entrypoint,
         container.layers,
+        container.log_origin,
     )
 
 

@@ -10,6 +10,7 @@ from typing import Protocol
 from agent.dns.names import Names
 from agent.health.health_checks import Probe, ProbeFinished
 from agent.images.images import Images, LocalImage
+from agent.logs.forwarding.forwarder import LogForwarder
 from agent.metrics.action_stats import ActionStats
 from agent.network.networks import Networks, Sandbox
 from agent.runtime.runtime import HOST_NETNS, ExecResult, Exit, Runtime
@@ -94,6 +95,7 @@ class ActionRunner:
     fetch_login: FetchLogin
     post: Callable[[ActionFinished | ContainerExited | MonitorEnded | ProbeFinished | UpdateApplied], None]
     pull_from_cluster: Callable[[str], Awaitable[LocalImage]]
+    forwarder: LogForwarder
     _failures: RepeatFilter = field(default_factory=RepeatFilter)
     stats: ActionStats = field(default_factory=ActionStats)
 
@@ -149,8 +151,11 @@ class ActionRunner:
                 return AttachedNetwork(netns, self.networks.gateway_addresses(task_id))
             case FetchFiles(task_id, files):
                 return await self.fetch_files(task_id, files)
-            case CreateContainer():
-                return await self._create(action)
+            case CreateContainer(task_id, container):
+                await self.forwarder.check(container.log_origin)
+                pid = await self._create(action)
+                self.forwarder.add(task_id, container.log_origin)
+                return pid
             case StartContainer(task_id):
                 return await self.runtime.start(task_id)
             case ClosePorts(task_id):
@@ -163,6 +168,7 @@ class ActionRunner:
                 self.names.drop_resolver(task_id)
                 await self.networks.detach(task_id)
             case RemoveContainer(task_id):
+                self.forwarder.before_removal(task_id)
                 await self.runtime.remove(task_id)
         return None
 
@@ -286,6 +292,7 @@ class ActionRunner:
 
     async def remove_orphan(self, container_id: str) -> None:
         """Remove a container that belongs to no task. If that fails, the agent tries again at its next start."""
+        self.forwarder.before_removal(container_id)
         try:
             await self.runtime.remove(container_id)
         except (CoveyError, OSError) as error:

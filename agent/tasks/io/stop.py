@@ -6,6 +6,7 @@ import time
 
 from msgspec.structs import replace
 
+from agent.logs.forwarding.forwarder import LogForwarder
 from agent.network.networks import Networks
 from agent.runtime.runtime import ContainerState, ObservedContainer, Runtime
 from agent.tasks.io.database import Database
@@ -32,14 +33,19 @@ async def stop_everything(runtime: Runtime, networks: Networks, database: Databa
 
     async def stop(container: ObservedContainer) -> None:
         await _stop(runtime, container, grace_periods.get(container.id, grace_period_ms(None)))
+        forwarder.before_removal(container.id)
+        await runtime.remove(container.id)
         saved = stored.task_states.get(container.id)
         if saved is not None and container.state is ContainerState.RUNNING:
             database.put("local", container.id, replace(saved, status=_stopped(saved.status)))
 
     containers = await runtime.list()
+    forwarder = LogForwarder(runtime.log_path, lambda _: False)
+    forwarder.take_over(await runtime.describe([each.id for each in containers]))
     log.info("stopping %d containers", len(containers))
     stopping = [stop(each) for each in containers]
     failures = [e for e in await asyncio.gather(*stopping, return_exceptions=True) if e is not None]
+    await forwarder.close(limits.log_shutdown_wait_s)
     await networks.reconcile((), (), ())
     for failure in failures:
         log.error("%s", failure)
@@ -60,7 +66,6 @@ async def _stop(runtime: Runtime, container: ObservedContainer, grace: int) -> N
             except CoveyError as error:  # `remove` kills it, too
                 log.warning("container %s: could not send the stop signal: %s", container.id, error)
                 break
-    await runtime.remove(container.id)
 
 
 def _stopped(status: TaskStatus) -> TaskStatus:

@@ -120,8 +120,7 @@ def _with_log(spec: ServiceSpec, given: GivenOptions) -> ServiceSpec:
     if "log_driver" in given:
         log = LogConfig(given["log_driver"])
     log = replace(log, options={**log.options, **dict(given.get("log_opt", ()))})
-    is_default = not log.options and log.driver in ("", "json-file", "local")
-    return _put(spec, "task.container.log", None if is_default else log)
+    return _put(spec, "task.container.log", None if log == LogConfig() else log)
 
 
 def _merged(option: str, present: dict[str, str], given: GivenOptions) -> dict[str, str]:

@@ -102,5 +102,8 @@ def _not_offered(wanted: DockerSwarmSpec) -> Iterator[tuple[object, str]]:
     yield not 0 <= ca.ForceRotate < 2**63, f"ForceRotate {ca.ForceRotate} is out of range; count up from 1"
     for name, value in asdict(wanted.Raft).items():
         yield not 0 <= (value or 0) < 2**63, f"{name} {value} is out of range; use 0 or more"
-    yield wanted.TaskDefaults.LogDriver, "Covey has no default log driver; use --log-driver for each service"
+    yield (
+        wanted.TaskDefaults.LogDriver,
+        "a cluster has no log driver; set log-driver in coveyd.toml, or use --log-driver for each service",
+    )
     yield wanted.Name not in ("", "default"), f"the name of a cluster is always default, not {wanted.Name!r}"

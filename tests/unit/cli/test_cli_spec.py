@@ -260,13 +260,13 @@ def test_health_checks_are_disabled_and_enabled() -> None:
 
 
 def test_log_options_add_up_until_there_is_another_driver() -> None:
-    spec = create_spec({"name": "web", "log_driver": "json-file"})
-    assert spec.task.container.log is None, "what nodes do anyway"
+    spec = create_spec({"name": "web"})
     sized = update_spec(spec, {"log_opt": (("max-size", "5m"),)})
     both = update_spec(sized, {"log_opt": (("max-file", "2"),)})
     assert both.task.container.log == LogConfig(options={"max-size": "5m", "max-file": "2"})
     assert update_spec(both, {"log_driver": "none"}).task.container.log == LogConfig("none")
-    assert update_spec(both, {"log_driver": "local"}).task.container.log is None
+    assert update_spec(both, {"log_driver": "local"}).task.container.log == LogConfig("local")
+    assert update_spec(both, {"log_driver": ""}).task.container.log is None, "the default of each node"
 
 
 def test_generic_resources_are_reserved_by_kind() -> None:

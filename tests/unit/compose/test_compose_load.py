@@ -82,7 +82,7 @@ volumes: {data: {driver: local}}
     assert loaded.stack.services["web"].logging == ComposeLogging("json-file", {"max-size": "1m"})
     assert loaded.stack.networks["a"].driver == ""
     assert [each.key for each in loaded.warnings] == ["services.web.logging.options.tag", "networks.a.driver"]
-    said = problems(text.replace("json-file", "gelf").replace("bridge", "x").replace("local", "x"))
+    said = problems(text.replace("json-file", "splunk").replace("bridge", "x").replace("local", "x"))
     assert [each.split(": ")[1] for each in said] == [
         "services.web.logging",
         "networks.a.driver",

@@ -567,7 +567,7 @@ BAD: dict[str, object] = {
                 }.items()
             },
             "tty": None,
-            "log.driver": "syslog",
+            "log.driver": "splunk",
             "log.options": {"max-size": "-1"},
             "shm_bytes": -1,
             "devices[].source": "/dev/fuse/../sda",

@@ -59,7 +59,7 @@ def test_the_command_line_of_a_pull() -> None:
         "skopeo",
         parse(f"h:1/web:2@{digest}"),
         parse(f"h:1/web:2@{digest}"),
-        policy="/p",
+        checks=["--policy", "/p"],
         downloads="/d",
         options=["--src-authfile=/proc/self/fd/9"],
     )

@@ -15,6 +15,7 @@ from covey.model.specs import LogConfig
         (LogConfig("", {"max-size": "50m"}), LogLimits(50 << 20, 3)),
         (LogConfig("json-file", {"max-size": "200K", "max-file": "1"}), LogLimits(200 << 10, 1)),
         (LogConfig("none"), LogLimits(files=0)),
+        (LogConfig("syslog", {"cache-max-size": "1m", "max-file": "5", "tag": "x"}), LogLimits(1 << 20, 5)),
     ],
 )
 def test_log_limits(log: LogConfig | None, meant: LogLimits) -> None:
@@ -24,7 +25,10 @@ def test_log_limits(log: LogConfig | None, meant: LogLimits) -> None:
 @pytest.mark.parametrize(
     ("log", "says"),
     [
-        (LogConfig("syslog"), "'syslog' is not supported; use json-file, and let a log collector read"),
+        (
+            LogConfig("splunk"),
+            "'splunk' is not supported; use one of json-file, .*, or let a log collector read",
+        ),
         (LogConfig("none", {"max-size": "1m"}), "'max-size' is not supported: none has no options"),
         (LogConfig("local", {"tag": "x"}), "'tag' is not supported: local has only max-size and max-file"),
         (LogConfig("", {"max-size": "-1"}), "log-opt max-size: '-1' is not a size"),

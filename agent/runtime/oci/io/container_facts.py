@@ -81,6 +81,7 @@ def _read(bundle: Bundle, *, sizes: bool) -> ContainerFacts | None:
         image_id=notes.image_id,
         exposed_ports=notes.exposed_ports,
         entrypoint=notes.entrypoint,
+        log_origin=notes.log_origin,
         written_bytes=written,
         total_bytes=written + sum(map(_layer_size, notes.layers)) if sizes else 0,
     )

@@ -1,0 +1,96 @@
+"""A host's policy on signatures holds for what it pulls, what it has already, what mirrors have, and what was loaded."""
+
+import asyncio
+from collections.abc import Container, Iterator
+from pathlib import Path
+
+import pytest
+
+from agent.images.store.skopeo_images import SkopeoImages
+from covey.errors import FailedPrecondition, Unavailable
+from covey.model.registries import DEFAULTS, RegistrySettings
+from devcluster.images.oci_layout import Image, text
+from tests.support.registry import registry
+from tests.support.signing import Signer, signer
+
+pytestmark = pytest.mark.root
+UNSIGNED = (
+    "refused by this node's signature policy: A signature was required, but no signature exists; sign it"
+)
+
+
+@pytest.fixture
+def keys() -> Iterator[Signer]:
+    with signer() as made:
+        yield made
+
+
+def image(name: str) -> Image:
+    return Image(layers=((text("name", name),),), config={"Cmd": [name]})
+
+
+def store(folder: Path, keys: Signer, settings: RegistrySettings = DEFAULTS) -> SkopeoImages:
+    return SkopeoImages(folder / "images", folder / "run", settings, str(keys.policy))
+
+
+def runs(images: SkopeoImages, reference: str) -> str:
+    return asyncio.run(images.ensure(reference)).config.cmd[0]
+
+
+def test_only_signed_images_run_even_if_the_node_has_others(tmp_path: Path, keys: Signer) -> None:
+    images = store(tmp_path, keys)
+    with registry(tmp_path / "registry") as server:
+        signed, unsigned = f"{server.address}/team/web:1", f"{server.address}/team/other:1"
+        digest = server.push(image("same"), "team/other:1")
+        keys.copy(unsigned, signed)
+        assert runs(images, unsigned) == "same"
+        keys.demand({f"{server.address}/team": keys.signed_by})
+        assert runs(images, f"{signed}@{digest}") == "same"
+        with pytest.raises(FailedPrecondition, match=f"{UNSIGNED}.*the node's own copy does not count"):
+            runs(images, unsigned)
+    assert runs(store(tmp_path, keys), f"{signed}@{digest}") == "same", "the next agent needs no registry"
+
+
+@pytest.mark.campaign
+def test_a_signature_counts_for_its_name_and_while_its_key_is_trusted(tmp_path: Path, keys: Signer) -> None:
+    images = store(tmp_path, keys)
+    keys.demand({}, keys.signed_by)
+    with registry(tmp_path / "registry") as server:
+        signed = f"{server.address}/web:1"
+        digest = server.push(image("web"), "web:1")
+        keys.copy(signed, signed)
+        keys.copy(signed, f"{server.address}/renamed:1", sign=False)
+        assert runs(images, signed) == runs(images, f"{signed}@{digest}") == "web"
+        with pytest.raises(FailedPrecondition, match=r"Signature for identity .*/web:1.* is not accepted"):
+            runs(images, f"{server.address}/renamed@{digest}")
+        keys.new_key("second")
+        with pytest.raises(FailedPrecondition, match="refused by this node's signature policy"):
+            runs(images, signed)
+    with pytest.raises(Unavailable, match=r"does not answer.*own copy does not count"):
+        runs(images, signed)
+
+
+@pytest.mark.campaign
+def test_a_mirror_needs_the_signature_for_the_registrys_name(tmp_path: Path, keys: Signer) -> None:
+    with registry(tmp_path / "mirror") as mirror:
+        with registry(tmp_path / "origin") as origin:
+            images = store(
+                tmp_path, keys, RegistrySettings(mirrors=((origin.address, f"{mirror.address}/m"),))
+            )
+            keys.demand({origin.address: keys.signed_by})
+            for name in ("web", "db"):
+                origin.push(image(name), f"{name}:1")
+                keys.copy(f"{origin.address}/{name}:1", f"{origin.address}/{name}:1")
+            mirror.push(image("unsigned"), "m/web:1")
+            keys.copy(f"{origin.address}/db:1", f"{mirror.address}/m/db:1", sign=False)
+            assert runs(images, f"{origin.address}/web:1") == "web"
+        assert runs(images, f"{origin.address}/db:1") == "db"
+
+
+def test_a_loaded_image_is_refused_under_a_name_that_needs_a_signature(tmp_path: Path, keys: Signer) -> None:
+    async def fetch(_folder: Path, _unpacked: Container[str]) -> None:
+        pytest.fail("nothing is fetched")
+
+    keys.demand({"registry.example.com": keys.signed_by})
+    with pytest.raises(FailedPrecondition, match="loaded or built into the cluster, so it has no signature"):
+        asyncio.run(store(tmp_path, keys).ensure_from(f"registry.example.com/web@sha256:{'0' * 64}", fetch))
