@@ -464,7 +464,7 @@ dashboard_status_interval_s = (
     2.0  # how often the manager is asked for the quorum, and whether it still answers
 )
 dashboard_rest_s = 0.2  # an open page is made again at most this often
-dashboard_explain_s = 2.0  # how long the page of a service waits for its explanation
+dashboard_explain_s = 2.0  # how long a page waits for an explanation; then it comes without
 dashboard_usage_s = 300  # how far plots reach back
 dashboard_log_lines = 2_000  # that a page keeps
 dashboard_log_search_lines = (

@@ -60,8 +60,8 @@ def test_a_rollout_is_watched_to_its_end_and_rolled_back_by_button(dev: DevClust
     expect(page.locator("#rollback")).to_have_count(0)
     dev.covey("service", "update", "--detach", "--image", f"{dev.web}:2", "web")
     expect(page.locator("h1")).to_contain_text("Updating")
-    expect(page.locator("#standing .legend .revision")).to_have_text(["Revision 2", "Revision 1"])
-    expect(page.locator("#standing .legend")).to_contain_text("update completed")
+    expect(page.locator("#standing .caption .revision")).to_have_text(["Revision 2", "Revision 1"])
+    expect(page.locator("#standing .caption")).to_contain_text("update completed")
     expect(page.locator("#current .revision")).to_have_text(["2"] * 3)
     expect(page.locator("#past summary small")).to_have_text("3")
 
@@ -75,7 +75,7 @@ def test_a_rollout_is_watched_to_its_end_and_rolled_back_by_button(dev: DevClust
     page.locator("#rollback").click()
     assert detail(dev, "web").revision.number == 2
     confirm(dev, page, "covey service rollback web")
-    expect(page.locator("#standing .legend")).to_contain_text("rollback completed")
+    expect(page.locator("#standing .caption")).to_contain_text("rollback completed")
     assert detail(dev, "web").revision.spec.task.container.image == f"{dev.web}:1"
 
     tab(page, "History")
@@ -133,7 +133,7 @@ def test_scale_and_restart_are_refused_after_another_change(dev: DevCluster, pag
     before = {task.id for task in dev.running("web")}
     page.locator("#restart").click()
     confirm(dev, page, "covey service restart web")
-    expect(page.locator("#standing .legend")).to_contain_text("update completed")
+    expect(page.locator("#standing .caption")).to_contain_text("update completed")
     assert not before & {task.id for task in dev.running("web")}
 
 
@@ -272,3 +272,33 @@ def test_a_viewer_reads_logs_and_usage_and_gets_no_action(dev: DevCluster, tmp_p
         assert "only reads" in get("/scale", "-d", form, "-H", f"Origin: {reading.origin}")
     assert detail(dev, "web").desired == 1
     dev.covey("cluster", "client-certificate", "--revoke", "v")
+
+
+def test_logs_and_usage_go_on_after_the_manager_was_killed(dev: DevCluster, page: "Page") -> None:
+    script = "trap 'exit 0' TERM; i=0; while sleep 0.2; do echo $((i += 1)); done"
+    dev.create("count", dev.tools, "sh", "-c", script)
+    page.goto("services/count/usage")
+    expect(page.locator(".plot path[d*=L]")).to_have_count(2)
+    tab(page, "Logs")
+    expect(lines(page).first).to_have_text("1")
+    nodes.pause(dev.paths, "m1", "manager")
+    expect(page.locator("#log-state")).to_contain_text("No more lines for now")
+    dev.kill("m1", "manager")
+    expect(page.locator("#log-state")).to_contain_text("Following")
+    expect(lines(page).nth(lines(page).count() + 10)).to_be_attached()
+    numbers = lines(page).all_inner_texts()
+    assert numbers == [str(number + 1) for number in range(len(numbers))]
+    tab(page, "Usage")
+    expect(page.locator(".plot path").first).to_have_attribute("d", re.compile("L.*M.*L"))
+
+
+def test_the_log_of_a_task_waits_until_it_runs(dev: DevCluster, page: "Page") -> None:
+    waits = ("--name", "late", "--constraint", "node.labels.ready==yes")
+    dev.covey("service", "create", "--detach", *waits, dev.tools, "sh", "-c", f"echo at last; {STAY}")
+    page.goto("services/late")
+    expect(page.locator("#why")).to_contain_text("constraint rules out 3")
+    page.locator("#current").get_by_role("link", name="late.1").click()
+    tab(page, "Logs")
+    expect(page.locator("#log-state")).to_contain_text("does not run yet")
+    dev.covey("node", "update", "--label-add", "ready=yes", "w1")
+    expect(lines(page)).to_have_text(["at last"])

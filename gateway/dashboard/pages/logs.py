@@ -7,9 +7,11 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
 from covey import limits
+from covey.client.cluster import ClusterClient
 from covey.client.views import LogOptions
-from covey.errors import InvalidArgument, NotFound
+from covey.errors import InvalidArgument, NotFound, Unavailable
 from covey.model.names import node_name
+from covey.model.states import TaskState
 from covey.wording.tasks import service_names, task_name
 from covey.wording.text import date, short
 
@@ -40,12 +42,8 @@ def logs(visit: Visit) -> Html:
 async def lines(visit: Visit) -> AsyncGenerator[tuple[str, object], None]:
     """Yield `begin`, and then batches of `lines` and `warnings`. A slow browser misses lines, and delays nobody."""
     view, task_id, run = visited_service(visit), visit.match.get("task", ""), visit.number("run", 0)
-    search, stream = visit.query.get("q", "").strip(), _stream_of(visit)
-    tasks = 1 if task_id else len(view.current) + len(view.past)
-    wanted = limits.dashboard_log_search_lines if search or run else limits.dashboard_log_lines
-    tail = max(wanted // max(tasks, 1), _TAIL_MIN)
-    options = LogOptions(True, tail, no_stdout=stream == "stderr", no_stderr=stream == "stdout")
-    client, buffer, warnings = visit.client(), LineBuffer(search), list[str]()
+    client, options = visit.client(), _options(visit, view)
+    buffer, warnings = LineBuffer(visit.query.get("q", "")), list[str]()
 
     async def read() -> None:
         async with aclosing(
@@ -57,12 +55,18 @@ async def lines(visit: Visit) -> AsyncGenerator[tuple[str, object], None]:
                 elif not run or ((task := view.tables.task.get(record.task_id)) and task.run == run):
                     buffer.add(record)
 
+    if _has_yet_to_run(view, task_id):
+        yield "begin", "The task does not run yet."
+    while _has_yet_to_run(view, task_id):
+        await asyncio.sleep(_BATCH_S)
+        _check_connection(visit, client)
     reading = asyncio.create_task(read())
     try:
-        yield "begin", f"From the last {tail:,} lines{'' if task_id else ' of each task'} on."
+        yield "begin", f"Goes back up to {options.tail:,} lines{'' if task_id else ' in each task'}."
         ended = False
         while not ended:
             ended = bool((await asyncio.wait([reading], timeout=_BATCH_S))[0])
+            _check_connection(visit, client)
             if warnings:
                 told, warnings[:] = list(warnings), []
                 yield "warnings", told
@@ -72,6 +76,26 @@ async def lines(visit: Visit) -> AsyncGenerator[tuple[str, object], None]:
     finally:
         reading.cancel()
         await asyncio.wait([reading])
+
+
+def _has_yet_to_run(view: ServiceView, task_id: str) -> bool:
+    """Managers would answer that such a task has no log, and not wait for one."""
+    task = view.tables.task.get(task_id)
+    return task is not None and task.status.state < TaskState.RUNNING
+
+
+def _check_connection(visit: Visit, client: ClusterClient) -> None:
+    if visit.client() is not client:
+        raise Unavailable("the dashboard has connected to its manager again")
+
+
+def _options(visit: Visit, view: ServiceView) -> LogOptions:
+    """Divide the lines that are read among the tasks. Where most are left out, more are read."""
+    tasks = 1 if "task" in visit.match else len(view.current) + len(view.past)
+    chooses = visit.query.get("q", "").strip() or visit.number("run", 0)
+    wanted = limits.dashboard_log_search_lines if chooses else limits.dashboard_log_lines
+    tail, stream = max(wanted // max(tasks, 1), _TAIL_MIN), _stream_of(visit)
+    return LogOptions(True, tail, no_stdout=stream == "stderr", no_stderr=stream == "stdout")
 
 
 def _stream_of(visit: Visit) -> str:

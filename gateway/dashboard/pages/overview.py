@@ -6,11 +6,10 @@ import asyncio
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from heapq import nlargest
-from typing import NamedTuple, cast
+from typing import NamedTuple
 
 from covey import limits
 from covey.client.views import Explanation
-from covey.errors import CoveyError
 from covey.model.names import node_name
 from covey.model.objects import AuditSummary, Revision
 from covey.model.states import NodeState
@@ -20,11 +19,10 @@ from covey.wording.nodes import manager_word
 from covey.wording.text import first_few
 
 from ..page import Html, Visit, url
+from .explanations import explain
 from .node_loads import node_loads, total_load
 from .states import TONES, ShownService, Tone, detail_of, shown_services, task_tone, tasks_of
 
-_EXPLAIN_S = 2.0  # then the page comes without the explanation
-_EXPLANATION_AGE_NS = 5_000_000_000  # it also depends on nodes and other services
 _CHANGES = 6
 
 
@@ -120,26 +118,7 @@ def _last_changes(visit: Visit) -> list[tuple[Revision, str]]:
 
 async def _explanations(visit: Visit, services: Sequence[ShownService]) -> dict[str, Explanation | str]:
     """Return for each service what `covey service why` says, or why that is not known."""
-
-    async def explain(id: str) -> Explanation | str:
-        service, tasks = visit.tables.service.get(id), tasks_of(visit.tables, id)
-        state = service, len(tasks), max((task.meta.version for task in tasks), default=0)
-        known_state, at_ns, known = visit.memory.get(id, (None, 0, None))
-        if known_state == state and visit.now_ns - at_ns < _EXPLANATION_AGE_NS:
-            return cast(Explanation, known)
-        if not visit.status.has_quorum:
-            return "the managers have no quorum"
-        try:
-            async with asyncio.timeout(_EXPLAIN_S):
-                found = await visit.client().explain(id)
-        except TimeoutError:
-            return f"the manager has not answered within {_EXPLAIN_S:g} s"
-        except CoveyError as error:
-            return str(error)
-        visit.memory[id] = state, visit.now_ns, found
-        return found
-
     ids = [each.detail.service.id for each in services]
     for gone in visit.memory.keys() - ids:
         del visit.memory[gone]
-    return dict(zip(ids, await asyncio.gather(*map(explain, ids)), strict=True))
+    return dict(zip(ids, await asyncio.gather(*(explain(visit, id) for id in ids)), strict=True))

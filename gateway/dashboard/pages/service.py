@@ -2,21 +2,21 @@
 
 # shell: asks a manager for explanations
 
-import asyncio
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 
-from covey import limits
-from covey.client.explanations import explain_fully
 from covey.client.views import Explanation
-from covey.errors import NotFound, Unavailable
 from covey.model.autoscaling import scaling_text
 from covey.model.difference import flat
+from covey.model.names import place_name
+from covey.model.objects import Task
+from covey.model.specs import ServiceMode, ServiceSpec
 from covey.model.states import TaskState
 from covey.wording import history, runs, why
 from covey.wording.tasks import ports_of, replicas
 
 from ..page import Html, Visit
+from .explanations import explain
 from .service_view import ServiceView, visited_service, visited_task
 
 _PAST_ROWS = 20
@@ -24,7 +24,7 @@ _PAST_ROWS = 20
 
 async def service(visit: Visit) -> Html:
     """Show the explanation of a service, its tasks and its settings."""
-    explanation, unexplained = await _explain(visit, visited_service(visit).detail.service.id)
+    explanation = await explain(visit, visited_service(visit).detail.service.id)
     view = visited_service(visit)
     spec = view.detail.revision.spec
     paged = visit.paged(sorted(view.current, key=lambda task: task.status.state is TaskState.RUNNING))
@@ -33,8 +33,7 @@ async def service(visit: Visit) -> Html:
         "service/tasks.html",
         view=view,
         explanation=explanation,
-        unexplained=unexplained,
-        nodes=list(why.node_lines(explanation)) if explanation.nodes and _waits(view) else [],
+        nodes=_node_lines(explanation, view.current),
         failures=view.shown(view.failures[:1]),
         replicas=replicas(view.detail),
         shares=list(_shares(view)),
@@ -44,12 +43,20 @@ async def service(visit: Visit) -> Html:
         runs=runs.runs_rows(view.detail, spec.schedule) if spec.schedule else [],
         kept_runs={str(task.run) for task in (*view.current, *view.past)},
         ports=ports_of(view.detail),
-        settings={name: value for name, value in flat(spec, network_names(visit)).items() if value},
+        settings=_settings(spec, network_names(visit)),
     )
 
 
-def _waits(view: ServiceView) -> bool:
-    return any(task.status.state is TaskState.PENDING and task.status.err for task in view.current)
+def _node_lines(explanation: Explanation | str, tasks: Iterable[Task]) -> list[str]:
+    """Say what rules out nodes, if one of these tasks finds none."""
+    waits = any(task.status.state is TaskState.PENDING and task.status.err for task in tasks)
+    return list(why.node_lines(explanation)) if waits and not isinstance(explanation, str) else []
+
+
+def _settings(spec: ServiceSpec, networks: Mapping[str, str]) -> dict[str, str]:
+    """Return the settings that are not the default."""
+    default = flat(ServiceSpec(mode=ServiceMode(kind=spec.mode.kind)))
+    return {name: value for name, value in flat(spec, networks).items() if value != default.get(name, "")}
 
 
 def _shares(view: ServiceView) -> Iterator[tuple[int, int, float, float]]:
@@ -66,32 +73,21 @@ def _shares(view: ServiceView) -> Iterator[tuple[int, int, float, float]]:
 
 async def task(visit: Visit) -> Html:
     """Show one task with its explanation."""
-    explanation, unexplained = await _explain(visit, visited_task(visit).id)
+    explanation = await explain(visit, visited_task(visit).service_id, visit.match["task"])
     view, found = visited_service(visit), visited_task(visit)
     endpoints = visit.tables.endpoints_of.get(found.id, {}).values()
-    names = network_names(visit)
+    names, kind = network_names(visit), view.detail.revision.spec.mode.kind
     return Html(
         "service/task.html",
         view=view,
         task=view.visited_row(visit),
         explanation=explanation,
-        unexplained=unexplained,
-        nodes=list(why.node_lines(explanation)) if explanation.nodes and not found.node_id else [],
+        nodes=_node_lines(explanation, [found]),
+        failures=view.shown(
+            [each for each in view.failures if place_name(kind, each) == place_name(kind, found)][:1]
+        ),
         addresses=sorted((names.get(each.network_id, each.network_id), each.addresses) for each in endpoints),
     )
-
-
-async def _explain(visit: Visit, id: str) -> tuple[Explanation, str]:
-    """Return an explanation, or why there is none: the rest of the page needs no manager."""
-    if not visit.status.has_quorum:
-        return Explanation(), "the managers have no quorum"
-    try:
-        async with asyncio.timeout(limits.dashboard_explain_s):
-            return await explain_fully(visit.client(), id), ""
-    except TimeoutError:
-        return Explanation(), f"the manager has not answered within {limits.dashboard_explain_s:g} s"
-    except (Unavailable, NotFound) as error:
-        return Explanation(), str(error)
 
 
 def service_history(visit: Visit) -> Html:

@@ -29,7 +29,8 @@
   }
 
   function row(line) {
-    const time = element("time", "", line.at.slice(11, 23));
+    const isOfToday = line.at.startsWith(new Date().toISOString().slice(0, 10));
+    const time = element("time", "", line.at.slice(isOfToday ? 11 : 0, 23).replace("T", " "));
     time.title = line.at;
     const task = element("a", `c${line.colour}`, line.task);
     task.href = line.link;
