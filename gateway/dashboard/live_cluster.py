@@ -69,8 +69,11 @@ class LiveCluster:
                 group.create_task(self._receive(client))
                 group.create_task(self._ask_status(client))
         except* CoveyError as errors:
-            self._lose(errors.exceptions[0])  # at once: closing the connection may take a while
-            raise errors.exceptions[0] from None
+            first = errors.exceptions[0]
+        else:
+            return
+        self._lose(first)  # at once: closing the connection may take a while
+        raise first  # not in `except*`, where Python before 3.11.4 would put it into a group again
 
     async def _receive(self, client: ClusterClient) -> None:
         """Begin with all objects each time: the host may be in another cluster by now."""
