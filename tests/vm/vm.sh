@@ -69,6 +69,7 @@ install_clone() { # With the programs that Covey and `covey dev` need, and the t
     files | tar -C "$root$inside" --no-same-owner -x
     ln -s /bin/false "$root/usr/local/bin/chromium" # counts as installed: no test here needs a browser
     in_root "$inside/deploy/install.sh" --dev
+    in_root apt-get satisfy -qy --no-install-recommends "$("$checkout/deploy/install.sh" --control | sed -n 's/^Depends: //p')"
     lend_network # again: the package ca-certificates has written its own list
     in_root env -u PIP_FIND_LINKS "$inside/deploy/setup.sh" --python
     in_root update-ca-certificates
