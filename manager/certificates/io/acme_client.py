@@ -212,7 +212,10 @@ def _authorize(ca: _CaSession, url: str, may_begin: bool) -> CallFailed | None:
             continue
         if authorization.status == messages.STATUS_INVALID and challenge.error is not None:
             code, detail = _code(challenge.error), _detail(challenge.error)
-            code = problems.WRONG_ANSWER if code == "unauthorized" else code
+            if code == "unauthorized":
+                code = problems.WRONG_ANSWER
+            elif "could not resolve" in detail:  # pebble counts it as a failed connection
+                code = "dns"
             return CallFailed(code, detail, True, address=_dialled(fields, detail))
         if may_begin and authorization.status == challenge.status == messages.STATUS_PENDING:
             ca.post(challenge.uri, challenge.chall.response(ca.key))

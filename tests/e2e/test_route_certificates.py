@@ -1,0 +1,271 @@
+"""Certificates of routes on three managers, with pebble as the CA and curl as the client.
+
+The CA and its name server run in the namespace `outside`. Names resolve only to what a test has entered there.
+"""
+
+import json
+import re
+import signal
+import stat
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import load_pem_private_key
+
+from covey.client.route_certificates import RouteCertificates
+from covey.model.route_certificates import CertificateStatus
+from covey.model.states import CertificateIssuer
+from devcluster import namespaces, nodes
+from devcluster.paths import OUTSIDE, address_of
+from tests.support import load_image
+from tests.support.host_certificates import example_root, host_certificate
+from tests.support.managers import MANAGERS, SeveralManagers, several_managers
+from tests.support.pebble import Pebble, run_pebble, running
+from tests.support.route_clients import RouteClient, posting
+
+pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(400)]
+
+HERE = address_of(OUTSIDE)
+KEY_PEM = re.compile(rb"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]*PRIVATE KEY-----", re.DOTALL)
+
+
+@pytest.fixture(scope="module")
+def three() -> Iterator[SeveralManagers]:
+    with several_managers("crt", workers=0) as made:
+        yield made
+
+
+@pytest.fixture
+def dev(three: SeveralManagers) -> Iterator[SeveralManagers]:
+    yield three
+    three.reset()
+    three.covey("route", "acme", "disable")
+
+
+@dataclass
+class Ca:
+    """The CA that the cluster uses. `root` is that of what it issues."""
+
+    dev: SeveralManagers
+    pebble: Pebble
+    name_server: subprocess.Popen[bytes]
+    root: Path
+
+    def point(self, host: str, address: str) -> None:
+        for action in ("clear-a", "add-a"):
+            record = json.dumps({"host": host, "addresses": [address]})
+            done = fetch(self.dev, "-d", record, "-w", "%{http_code}", f"http://127.0.0.1:8055/{action}")
+            assert done == "200"
+
+
+def fetch(dev: SeveralManagers, *arguments: str) -> str:
+    return dev.exec(OUTSIDE, "curl", "-q", "-sf", "--noproxy", "*", "--max-time", "10", *arguments)
+
+
+@pytest.fixture
+def start_ca(dev: SeveralManagers, tmp_path: Path) -> Iterator[Callable[[int], Ca]]:
+    """Starts a CA whose certificates last so many seconds, and has the cluster use it."""
+    prefix, stack = namespaces.command(dev.paths.netns(OUTSIDE), ()), ExitStack()
+
+    def start(lifetime_s: int) -> Ca:
+        off = [f"-{each}=" for each in ("defaultIPv4", "defaultIPv6", "https01", "tlsalpn01")]
+        on = ["-dns01=127.0.0.1:8053", "-management=127.0.0.1:8055", f"-http01={HERE}:80"]
+        names = stack.enter_context(
+            running([*prefix, "pebble-challtestsrv", *off, *on], tmp_path / "names.log")
+        )
+        config = {"certificateValidityPeriod": lifetime_s, "managementListenAddress": f"{HERE}:9401"}
+        pebble = stack.enter_context(
+            run_pebble(tmp_path, f"{HERE}:9400", "127.0.0.1:8053", prefix=prefix, variables={}, **config)
+        )
+        root = dev.until(
+            "its root", lambda: fetch(dev, "--cacert", str(pebble.ca_file), f"https://{HERE}:9401/roots/0")
+        )
+        (tmp_path / "issuer.pem").write_text(root)
+        enable = ("route", "acme", "enable", "--directory", pebble.directory)
+        assert "does not trust the CA's server" in dev.refused(*enable, "--agree-tos")
+        assert "then add --agree-tos" in dev.refused(*enable, "--ca-file", str(pebble.ca_file))
+        assert "ACME is off" in dev.covey("route", "acme", "show")
+        dev.covey(
+            *enable,
+            "--ca-file",
+            str(pebble.ca_file),
+            "--agree-tos",
+            "--email",
+            "ops@shop.test",
+            node=dev.followers()[0],
+        )
+        assert pebble.directory in dev.covey("route", "acme", "show")
+        return Ca(dev, pebble, names, tmp_path / "issuer.pem")
+
+    with stack:
+        yield start
+
+
+def create(dev: SeveralManagers, *hosts: str, image: str = "") -> None:
+    dev.create("web", "--replicas", "3", *(f"--route={host}=80" for host in hosts), f"{image or dev.web}:1")
+
+
+def status(dev: SeveralManagers, host: str) -> CertificateStatus:
+    return dev.call(lambda client: RouteCertificates(client.channel).statuses()).get(
+        host, CertificateStatus()
+    )
+
+
+def served(dev: SeveralManagers, node: str, host: str, root: Path) -> x509.Certificate | None:
+    """The certificate with which a node answers curl, if that trusts it and gets the service's page."""
+    where = f"{host}:443:{address_of(node)}"
+    text = fetch(dev, "--cacert", str(root), "--resolve", where, "-w", "%{certs}", f"https://{host}/")
+    return x509.load_pem_x509_certificate(text.encode()) if "task=" in text else None
+
+
+def until_all_serve(dev: SeveralManagers, host: str, root: Path, but: object = None) -> x509.Certificate:
+    def the_same() -> x509.Certificate | None:
+        first, *others = (served(dev, node, host, root) for node in MANAGERS)
+        return first if first != but and all(each == first for each in others) else None
+
+    found = dev.until(f"all nodes to serve {host} with one certificate", the_same)
+    assert found is not None
+    return found
+
+
+def keys_on_disks(dev: SeveralManagers) -> tuple[list[object], bytearray]:
+    """The public keys of all private keys in the nodes' files and logs, and the content of those files."""
+    paths = [path for node in MANAGERS for path in (*dev.paths.home(node).rglob("*"), dev.paths.log(node))]
+    content = bytearray()
+    for path in paths:
+        with suppress(FileNotFoundError):
+            if stat.S_ISREG((found := path.lstat()).st_mode) and found.st_size:  # namespaces are empty files
+                content += path.read_bytes()
+    return [
+        load_pem_private_key(bytes(each), None).public_key() for each in KEY_PEM.findall(content)
+    ], content
+
+
+def test_each_host_gets_one_order_whichever_node_is_asked(
+    dev: SeveralManagers, start_ca: Callable[[int], Ca]
+) -> None:
+    ca, hosts = start_ca(86_400), {f"{node}.shop.test": node for node in MANAGERS}
+    for host, node in hosts.items():
+        ca.point(host, address_of(node))
+    create(dev, *hosts)
+    certificates = [until_all_serve(dev, host, ca.root) for host in hosts]
+    assert dev.covey("route", "ls").count("ACME, until") == 3
+    dev.sweep()
+    create(dev, *hosts)
+    assert [until_all_serve(dev, host, ca.root) for host in hosts] == certificates
+    assert (ca.pebble.orders, ca.pebble.issued) == (3, 3)
+    assert ca.pebble.log.read_text().count("Pulled a task") == 3
+    keys, _ = keys_on_disks(dev)
+    assert keys, "the search finds the keys of the nodes"
+    assert not [each for each in certificates if each.public_key() in keys]
+
+
+def test_the_next_leader_finishes_the_order(dev: SeveralManagers, start_ca: Callable[[int], Ca]) -> None:
+    ca, leader, host = start_ca(86_400), dev.leader(), "killed.shop.test"
+    ca.point(host, address_of(dev.followers()[0]))
+    create(dev, "http://plain.test")
+    ca.name_server.send_signal(signal.SIGSTOP)  # so the validation cannot end
+    dev.covey("service", "update", "-d", "--route-add", f"{host}=80", "web")
+    dev.until("the validation to begin", lambda: "Pulled a task" in ca.pebble.log.read_text())
+    dev.kill(leader, "manager", signal.SIGSTOP)
+    ca.name_server.send_signal(signal.SIGCONT)
+    nodes.power_loss(dev.paths, leader)
+    assert ca.pebble.issued == 0
+    dev.until("the certificate", lambda: status(dev, host).issuer is CertificateIssuer.ACME)
+    dev.power_on()
+    until_all_serve(dev, host, ca.root)
+    assert (ca.pebble.orders, ca.pebble.issued) == (1, 1)
+
+
+def test_a_renewal_under_load_loses_no_request(dev: SeveralManagers, start_ca: Callable[[int], Ca]) -> None:
+    ca, host = start_ca(60), "short.shop.test"
+    ca.point(host, address_of("m2"))
+    create(dev, host, image=load_image.push(dev.paths))
+    first = until_all_serve(dev, host, ca.root)
+    clients = [RouteClient(dev.paths.netns(OUTSIDE), address_of(node), ca.root) for node in MANAGERS]
+    with posting(clients, f"https://{host}") as posts:
+        until_all_serve(dev, host, ca.root, but=first)
+        assert time.time() < first.not_valid_after_utc.timestamp()
+        dev.until("the end of the first", lambda: time.time() > first.not_valid_after_utc.timestamp() + 2)
+        dev.until("10,000 POSTs", lambda: len(posts.answered) >= 10_000, 180)
+    print(f"{len(posts.answered)} + {posts.by_http2} POSTs, {ca.pebble.issued} certificates")
+    assert not posts.lost
+    assert posts.by_http2
+
+
+def test_failures_name_their_cause_and_wait_across_an_election(
+    dev: SeveralManagers, start_ca: Callable[[int], Ca], tmp_path: Path
+) -> None:
+    ca = start_ca(86_400)
+    causes = {
+        "elsewhere.test": "the name points elsewhere: another server answered the CA",
+        "closed.test": f"port 80 of node m3 ({address_of('m3')}) is closed to the CA",
+        "unknown.test": "the CA finds no address for the name",
+    }
+    ca.point("elsewhere.test", HERE)
+    ca.point("closed.test", address_of("m3"))
+    rule = "chain input { type filter hook input priority 0; tcp dport 80 reject with tcp reset; }"
+    (tmp_path / "firewall").write_text(f"table inet closed {{\n{rule}\n}}\n")
+    dev.exec("m3", "nft", "-f", str(tmp_path / "firewall"))
+    try:
+        create(dev, *causes)
+        dev.until("all orders to fail", lambda: all(status(dev, host).problem for host in causes))
+    finally:
+        dev.exec("m3", "nft", "delete", "table", "inet", "closed")
+    listed, why = dev.covey("route", "ls"), dev.covey("service", "why", "web")
+    print(listed, why, sep="\n")
+    assert not [each for each in causes.values() if each not in listed or each not in " ".join(why.split())]
+    (tmp_path / "root.pem").write_text(dev.covey("route", "ca"))
+    until_all_serve(dev, "closed.test", tmp_path / "root.pem")
+
+    due_ns = min(status(dev, host).retry_at_ns for host in causes)
+    dev.kill_manager(dev.leader())
+    dev.until_managers_answer()
+    dev.until("a change to be accepted", dev.writes)
+    dev.covey("route", "renew", "closed.test")
+    until_all_serve(dev, "closed.test", ca.root)
+    assert ca.pebble.orders == 4 or time.time_ns() > due_ns
+    assert status(dev, "closed.test").problem is None
+
+
+def test_own_certificates_follow_their_secret(dev: SeveralManagers, tmp_path: Path) -> None:
+    file, root, cluster_root = tmp_path / "tls.pem", tmp_path / "root.pem", tmp_path / "cluster.pem"
+    root.write_text(example_root()[0])
+    cluster_root.write_text(dev.covey("route", "ca"))
+    assert cluster_root.read_text() != dev.covey("cluster", "ca")
+    create(dev, "a.own.test", "b.own.test", "other.test")
+    until_all_serve(dev, "a.own.test", cluster_root)
+
+    file.write_text("".join(host_certificate("*.own.test")), newline="\r\n")
+    dev.covey("secret", "create", "--label", "covey.route-certificate", "tls", str(file))
+    first = until_all_serve(dev, "a.own.test", root)
+    assert until_all_serve(dev, "b.own.test", root) == first
+    certificate, key = host_certificate("*.own.test")
+    for data, message in (
+        (certificate + host_certificate("*.own.test")[1], "does not match its certificate"),
+        ("".join(host_certificate("*.own.test", days=(-9, -1))), "expired on"),
+        ("garbage", "no certificate in PEM"),
+    ):
+        file.write_text(data)
+        assert message in dev.refused("secret", "update", "tls", str(file))
+    assert until_all_serve(dev, "a.own.test", root) == first
+    file.write_text(certificate + key)
+    dev.covey("secret", "update", "tls", str(file))
+    second = until_all_serve(dev, "a.own.test", root, but=first)
+    until_all_serve(dev, "other.test", cluster_root)
+    assert not fetch(
+        dev, "-k", "--resolve", f"c.own.test:443:{address_of('m1')}", "-w", "%{certs}", "https://c.own.test/"
+    )
+
+    keys, content = keys_on_disks(dev)
+    assert second.public_key() not in keys
+    assert key.splitlines()[1].encode() not in content
+    assert b"a.own.test" in content, "the search reads what the agents have stored"
+    dev.covey("secret", "rm", "tls")
+    until_all_serve(dev, "a.own.test", cluster_root)
