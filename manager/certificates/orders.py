@@ -98,7 +98,8 @@ class Orders:
         }
         busy = self._running | self._poll_at_ns.keys()
         due = (_due_call(each, account, now_ns) for each in view.all(RouteCertificate) if each.id not in busy)
-        calls = sorted(filter(None, due), key=lambda call: isinstance(call, AskForHint))
+        calls: list[CaCall] = [call for call in due if call is not None]
+        calls.sort(key=lambda call: isinstance(call, AskForHint))
         calls = calls[: CALLS_AT_ONCE - len(self._running)]
         self._running.update(call.host for call in calls)
         return calls
@@ -124,7 +125,9 @@ def _due_call(certificate: RouteCertificate, account: AcmeAccount, now_ns: int) 
     if (order := certificate.order) is not None:
         if _waits(certificate, now_ns):
             return None
-        return (AdvanceOrder if order.url else PlaceOrder)(certificate.id, account, order)
+        if order.url:
+            return AdvanceOrder(certificate.id, account, order)
+        return PlaceOrder(certificate.id, account, order)
     if (
         certificate.unused
         or wants_order(certificate, account, now_ns)

@@ -40,6 +40,7 @@ class CertificatePlanner:
             if changes == CHANGES_PER_PLAN:
                 return
             before = stored.get(host)
+            after: RouteCertificate | None
             if host in hosts:
                 after = self._for_route(before or RouteCertificate(host, unused=True), authority, now_ns)
             else:

@@ -19,6 +19,7 @@ from covey.model.objects import (
     Network,
     Node,
     Revision,
+    RouteCertificate,
     Service,
     StoredFile,
     Task,
@@ -36,6 +37,7 @@ from covey.model.states import (
     UpdateOrder,
 )
 from manager.allocator.endpoints import endpoint_state, network_ids
+from manager.certificates.authority import find_account
 from manager.orchestrator.eviction import over_capacity
 from manager.orchestrator.slots import SlotKey, is_live, slot_key
 from manager.scheduler.demand import demand_of, occupies_node
@@ -58,6 +60,7 @@ def validate(view: View, *, at_rest: bool = True) -> list[str]:
         _nodes,
         _volumes,
         _images,
+        _route_certificates,
     )
     checks = (*always, _endpoints, _stopped, _capacity) if at_rest else always
     return [wrong for check in checks for wrong in check(view)]
@@ -320,3 +323,12 @@ def _images(view: View) -> Iterator[str]:
     for name, times in Counter(name for image in view.all(ClusterImage) for name in image.names).items():
         if times > 1:
             yield f"{times} images are called {name}"
+
+
+def _route_certificates(view: View) -> Iterator[str]:
+    """Every host has something to serve, and there is no order without an account."""
+    for each in view.all(RouteCertificate):
+        if not (each.served.chain_pem and each.served.key_pem):
+            yield f"host {each.id} has no certificate or no key"
+        if each.order is not None and find_account(view) is None:
+            yield f"a certificate for {each.id} is being ordered, but ACME is off"

@@ -100,7 +100,7 @@ def start_ca(dev: SeveralManagers, tmp_path: Path) -> Iterator[Callable[[int], C
             "ops@shop.test",
             node=dev.followers()[0],
         )
-        assert pebble.directory in dev.covey("route", "acme", "show")
+        assert dev.rows("route", "acme", "show")[0]["directory"] == pebble.directory
         return Ca(dev, pebble, names, tmp_path / "issuer.pem")
 
     with stack:

@@ -162,4 +162,4 @@ def show(host: Host, form: str | ListTemplate) -> None:
         f"Agreed:    {text.ago(settings.agreed_at_ns, time.time_ns())} by {settings.agreed_by}",
     )
     off = "ACME is off; `covey route acme enable` turns it on."
-    echo(formatted(form, shown, lambda: "\n".join(lines) if found else off))
+    echo(formatted(form, [shown], lambda: "\n".join(lines) if found else off))

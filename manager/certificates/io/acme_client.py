@@ -14,10 +14,13 @@ from contextlib import ExitStack, suppress
 from email.utils import parsedate_to_datetime
 from typing import Any, TypeVar
 
-import josepy
 import requests
 from acme import challenges, client, crypto_util, errors, messages
 from cryptography import x509
+from josepy.b64 import b64encode
+from josepy.interfaces import JSONDeSerializable
+from josepy.jwa import ES256
+from josepy.jwk import JWKEC
 
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io.syscalls import memfd_create
@@ -54,9 +57,9 @@ class _CaSession:
     """One account's requests to its CA. `retry_at_ns` is what the last answer has asked for, or 0."""
 
     def __init__(self, account: AcmeAccount, verify: Any) -> None:
-        self.key = josepy.JWKEC.load(account.key_pem.encode())
+        self.key = JWKEC.load(account.key_pem.encode())
         self.retry_at_ns = 0
-        self.net = client.ClientNetwork(self.key, None, josepy.ES256, verify, "covey", REQUEST_TIMEOUT_S)
+        self.net = client.ClientNetwork(self.key, None, ES256, verify, "covey", REQUEST_TIMEOUT_S)
         self.net.session.hooks["response"].append(self._note_retry_after)
         if account.url:
             self.net.account = messages.RegistrationResource(uri=account.url, body=messages.Registration())
@@ -66,7 +69,7 @@ class _CaSession:
         """Read the directory."""
         self.client = client.ClientV2(client.ClientV2.get_directory(self._directory_url, self.net), self.net)
 
-    def post(self, url: str, body: josepy.JSONDeSerializable | None = None) -> requests.Response:
+    def post(self, url: str, body: JSONDeSerializable | None = None) -> requests.Response:
         """Send a signed request. Without a body, it reads."""
         for _ in range(NONCE_ATTEMPTS - 1):
             try:
@@ -124,7 +127,7 @@ def register(wanted: AcmeRegistration, key_pem: str) -> AcmeAccount | CallFailed
         if answer.status_code == requests.codes.ok:  # it has existed, and is unchanged
             ca.net.account = messages.RegistrationResource(uri=account_url, body=messages.Registration())
             ca.post(account_url, messages.UpdateRegistration(contact=contact))
-        thumbprint = josepy.b64encode(ca.key.thumbprint()).decode()
+        thumbprint = b64encode(ca.key.thumbprint()).decode()
         agreed = AcmeSettings(wanted.directory_url, wanted.ca_pem, wanted.email, terms)
         return AcmeAccount(agreed, account_url, key_pem, thumbprint)
 

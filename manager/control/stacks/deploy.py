@@ -138,7 +138,8 @@ class _StackWriter:
         try:
             yield write()
         except Refused as error:
-            self._refusals.append(type(error)(f"{what}: {error}"))
+            is_named = str(error).startswith(f"{what} has ")
+            self._refusals.append(error if is_named else type(error)(f"{what}: {error}"))
 
     def _raise_refusals(self) -> None:
         if len(self._refusals) == 1:
