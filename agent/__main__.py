@@ -21,6 +21,7 @@ from random import SystemRandom
 
 import covey.wire  # noqa: F401  before grpc is imported by anything: it sets what TLS versions grpc takes
 from agent.agent import Agent, Parts
+from agent.device_watcher import DeviceWatcher
 from agent.disk_watcher import DiskWatcher
 from agent.dns.feed_client import DnsFeed
 from agent.host_changes import AddressWatch, read_capacity, read_resources
@@ -208,7 +209,7 @@ async def _serve(config: NodeConfig) -> None:
                 partial(describe_host, config.run),
                 _collector_settings(config),
                 disks=DiskWatcher(config.state, config.run, lambda: database.error),
-                condition_sources=(AddressWatch(config), prober),
+                condition_sources=(AddressWatch(config), DeviceWatcher(config), prober),
                 read_resources=partial(read_resources, config),
                 note_clone=partial(_note_clone, config.run / CLONE_FILE),
                 blobs=BlobStore(config.state / "blobs"),

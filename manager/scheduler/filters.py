@@ -12,7 +12,7 @@ import numpy as np
 
 from covey.feature_level import needed_by_agents, newest
 from covey.model import node_access
-from covey.model.conditions import excluding
+from covey.model.conditions import DEVICE_UNUSABLE, excluding
 from covey.model.constraint import Constraint
 from covey.model.names import listed
 from covey.model.network_options import LAN_DRIVERS, encrypted, parent
@@ -139,6 +139,38 @@ class ConditionFilter:
         assert condition is not None, "the node was ruled out by this filter"
         others = "; `covey system audit` has the others" if nodes[1:] else ""
         return Reason(f"{nodes[0].name}: {condition.cause}{others}", condition.remedy)
+
+
+class UsableDeviceFilter:
+    """The node can pass in the devices that it offers by CDI names, if the task reserves their kind."""
+
+    name = "device"
+
+    def __init__(self) -> None:
+        self._kinds: tuple[str, ...] = ()
+
+    def prepare(self, group: TaskGroup) -> Hashable:
+        """It applies to tasks that reserve generic resources."""
+        self._kinds = tuple(kind for kind, _ in group.demand.generic)
+        return self._kinds
+
+    def capacity(self, info: NodeInfo) -> int:
+        """All or nothing."""
+        if self._reason(info) is None:
+            return UNLIMITED
+        offered = info.node.description.resources.generic
+        passed_in = any(each.kind in self._kinds and node_access.is_cdi_name(each.value) for each in offered)
+        return 0 if passed_in else UNLIMITED
+
+    def explain(self, nodes: Sequence[NodeInfo]) -> Reason:
+        """Give cause and remedy of the first node, in its own words."""
+        reason = self._reason(nodes[0])
+        assert reason is not None, "the node was ruled out by this filter"
+        return reason
+
+    def _reason(self, info: NodeInfo) -> Reason | None:
+        found = (each for each in info.node.description.conditions if each.kind == DEVICE_UNUSABLE)
+        return next((Reason(f"{info.name}: {each.cause}", each.remedy) for each in found), None)
 
 
 class ResourceFilter:
@@ -499,6 +531,7 @@ FILTERS: tuple[type[Filter], ...] = (
     ParentInterfaceFilter,
     ReadyFilter,
     ConditionFilter,
+    UsableDeviceFilter,
     ResourceFilter,
     GenericResourceFilter,
     HostPortFilter,

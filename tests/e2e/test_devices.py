@@ -86,8 +86,14 @@ def test_a_reserved_gpu_is_passed_in_until_its_file_is_stale(dev: DevCluster) ->
         ]
         assert host["DeviceRequests"][0]["DeviceIDs"] == ["example.com/gpu=0"]
 
-        dev.create("train", "--device", "example.com/gpu=0", dev.tools)
+        dev.create("train", "--generic-resource", "gpu=1", dev.tools)
         (old,) = dev.running("train")
         file.write_text(file.read_text().replace("/dev/fuse", "/dev/nosuch"))
-        assert f"CDI file {file} is out of date" in dev.refused("service", "update", "--force", "train")
+        stale = f"CDI file {file} is out of date"
+        assert stale in dev.refused("run", "--rm", "--device", "example.com/gpu=0", dev.tools, "true")
+        dev.until("the condition", lambda: stale in dev.covey("service", "why", "train"))
+        dev.covey("service", "update", "-d", "--force", "train")
+        dev.until("the new task to wait", lambda: any(stale in task.error for task in dev.tasks("train")))
         assert [task.id for task in dev.running("train")] == [old.id]
+        file.write_text(file.read_text().replace("/dev/nosuch", "/dev/fuse"))
+        dev.until("the update", lambda: {task.id for task in dev.running("train")} - {old.id})

@@ -43,19 +43,26 @@ def find_devices(container: Container, user: ContainerUser, cdi_dirs: Sequence[s
     return found
 
 
+def check_cdi_devices(names: Sequence[str], cdi_dirs: Sequence[str]) -> None:
+    """Raise what `find_devices` would for a container with these."""
+    for file, edits in find_edits(names, cdi_dirs):
+        _add_edits(DeviceEdits(), file, edits, ContainerUser(0, 0))
+
+
 def _nodes_of(device: Device) -> list[DeviceNode]:
     source, target, access = device.source, device.target or device.source, device.permissions or "rwm"
-    if not os.path.exists(source):
+    status = _status(source)
+    if status is None:
         raise InvalidArgument(
             f"device {source} does not exist on this node; attach it or load its driver, {_ELSEWHERE}"
         )
-    if os.path.isdir(source):
+    if stat.S_ISDIR(status.st_mode):
         if nodes := list(_nodes_below(os.path.realpath(source), target, access)):
             return nodes
         raise InvalidArgument(
             f"directory {source} has no devices on this node; name the devices, {_ELSEWHERE}"
         )
-    if node := _node(os.stat(source), target, access):
+    if node := _node(status, target, access):
         return [node]
     raise InvalidArgument(f"{source} is not a device on this node; use a bind mount for other files")
 
@@ -73,6 +80,14 @@ def _nodes_below(directory: str, target: str, access: str) -> Iterator[DeviceNod
                     yield from _nodes_below(source, inside, access)
                 elif node := _node(status, inside, access):
                     yield node
+
+
+def _status(path: str) -> os.stat_result | None:
+    """What a path leads to; None if it leads to nothing."""
+    try:
+        return os.stat(path)
+    except (OSError, ValueError):
+        return None
 
 
 def _node(status: os.stat_result, target: str, access: str) -> DeviceNode | None:
@@ -109,8 +124,8 @@ def _cdi_node(file: Path, wanted: CdiNode, user: ContainerUser) -> DeviceNode:
     """Return a device of a CDI file. Unless that names an owner, a user other than root owns it."""
     source = wanted.host_path or wanted.path
     access = "" if wanted.permissions == "none" else wanted.permissions or "rwm"
-    if os.path.exists(source):
-        node = _node(os.stat(source), wanted.path, access)
+    if status := _status(source):
+        node = _node(status, wanted.path, access)
         if node is None:
             raise _stale(file, f"{source} is not a device")
         if wanted.major and (wanted.major, wanted.minor) != (node.major, node.minor):
@@ -166,7 +181,7 @@ def block_io(spec: ContainerSpec, host: HostInfo) -> dict[str, object]:
 
 def _disk(path: str) -> dict[str, int]:
     """Return the numbers of a disk. The kernel limits only whole ones."""
-    node = _node(os.stat(path), path, "") if os.path.exists(path) else None
+    node = _node(status, path, "") if (status := _status(path)) else None
     if node is None or node.type != "b":
         raise InvalidArgument(
             f"{path} is not a disk of this node; limit one that `lsblk` lists, {_ELSEWHERE}"
