@@ -11,6 +11,7 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.views import ClusterStatus
 from covey.errors import CoveyError, Unavailable
+from covey.wire.metadata import stale_reads
 
 from ..read_model import ReadModel, StateTables
 
@@ -76,9 +77,12 @@ class LiveCluster:
         raise first  # not in `except*`, where Python before 3.11.4 would put it into a group again
 
     async def _receive(self, client: ClusterClient) -> None:
-        """Begin with all objects each time: the host may be in another cluster by now."""
-        model = ReadModel()
-        async with aclosing(client.watch_changes(objects=True)) as changes:
+        """Begin with all objects each time: the host may be in another cluster by now.
+
+        The read may be stale, so that the dashboard also starts without a quorum. Pages then say so.
+        """
+        model, stale = ReadModel(), ClusterClient(client.channel.with_metadata(stale_reads()))
+        async with aclosing(stale.watch_changes(objects=True)) as changes:
             async for change in changes:
                 model.apply(change)
                 if change.complete:

@@ -91,6 +91,8 @@ def main(folder: Path | None) -> None:
         expect(page.locator("#rollout")).to_contain_text("r2 × 4")  # noqa: RUF001
         if folder:
             take_all(page, list(all_paths(dev))[:-1], folder, "busy")
+        else:
+            take(page, "services/api/timeline", IMAGES / "dashboard-timeline.png", whole=False)
         break_services(dev)
         page.goto("")
         expect(page.locator("#problems")).to_contain_text("mailer: failing")
