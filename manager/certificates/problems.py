@@ -86,7 +86,8 @@ def of_failure(view: View, failure: CallFailed) -> CertificateProblem:
         _no_connection(view, failure.address) if failure.code == "connection" else _KNOWN.get(failure.code)
     )
     detail = re.sub(r"[^!-~]+", " ", failure.detail).strip()[:DETAIL_CHARS_MAX]
-    return CertificateProblem(*known or _OTHER, detail)
+    kind, cause, remedy = known or _OTHER
+    return CertificateProblem(kind, cause, remedy, detail)
 
 
 def _no_connection(view: View, address: str) -> tuple[str, str, str]:

@@ -210,7 +210,8 @@ def _authorize(ca: _CaSession, url: str, may_begin: bool) -> CallFailed | None:
     """Ask the CA to validate by HTTP, unless it has been asked. Nodes need not be told: they answer any token."""
     answer = ca.post(url).json()
     authorization = messages.Authorization.from_json(answer)
-    for challenge, fields in zip(authorization.challenges, answer["challenges"], strict=True):
+    for fields in answer["challenges"]:  # the package drops `validationRecord`
+        challenge = messages.ChallengeBody.from_json(fields)
         if not isinstance(challenge.chall, challenges.HTTP01):
             continue
         if authorization.status == messages.STATUS_INVALID and challenge.error is not None:
