@@ -179,7 +179,7 @@ class LogEncoder:
                 (msgspec.msgpack.Ext(0, struct.pack(">II", seconds, ns)) if precise else seconds, record)
             )
         receipt = self._new_id().hex() if is_set(origin.log, "fluentd-request-ack") else ""
-        option = {"size": len(events), **({"chunk": receipt} if receipt else {})}
+        option = {"chunk": receipt} if receipt else {}
         return Messages([msgspec.msgpack.encode((origin.tag, events, option))], receipt.encode())
 
     def _gelf(self, entries: Sequence[Entry]) -> Messages:

@@ -61,7 +61,7 @@ def test_a_long_line_is_sent_in_numbered_parts_of_whole_characters() -> None:
     (message,) = encoded("fluentd", options, text.encode(), b"\xff", log="forged", team="shop").pieces
     tag, events, option = msgspec.msgpack.decode(message)
     *parts, other = [record for _, record in events]
-    assert (tag, option, events[0][0].data) == ("t", {"size": 4}, bytes.fromhex("6553f100075bcd15"))
+    assert (tag, option, events[0][0].data) == ("t", {}, bytes.fromhex("6553f100075bcd15"))
     assert "".join(each["log"] for each in parts) == text
     assert [(each["partial_ordinal"], each["partial_last"]) for each in parts] == [
         ("1", "false"),
