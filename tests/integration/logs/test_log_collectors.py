@@ -1,6 +1,7 @@
 """Logs reach Debian's rsyslog, and collectors that are down, slow or hang up lose nothing uncounted."""
 
 import asyncio
+import socket
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,8 +11,13 @@ import pytest
 
 from agent.logs.forwarding import connection
 from agent.logs.forwarding.forwarder import ForwardingStats, LogForwarder
+from agent.runtime.runtime import Container
+from agent.tasks.io.database import Database
+from agent.tasks.io.stop import stop_everything
 from covey import limits
 from covey.errors import InvalidArgument
+from tests.fakes.fake_networks import FakeNetworks
+from tests.fakes.fake_runtime import FakeRuntime
 from tests.support.container_log import ContainerLog
 from tests.support.forwarded_log import TASK, forwarding, origin
 from tests.support.pki import Authority
@@ -98,6 +104,24 @@ def test_lines_wait_for_a_collector_that_is_down(tmp_path: Path, rsyslog: Rsyslo
     assert rsyslog.texts("t") == ["before", "meanwhile"]
 
 
+def test_a_host_that_stops_sends_what_is_left(
+    tmp_path: Path, rsyslog: Rsyslog, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def case() -> None:
+        runtime, database = FakeRuntime(logs=tmp_path), Database(tmp_path / "tasks.db", "c1")
+        sent = origin("syslog", {"syslog-address": f"unix://{rsyslog.socket}", "tag": "t"})
+        await runtime.create(Container(id=TASK, layers=(), args=("sleep",), log_origin=sent))
+        (tmp_path / TASK).mkdir()
+        ContainerLog(tmp_path / TASK).write("last words", full=False)
+        await stop_everything(runtime, FakeNetworks(), database)
+        await database.close()
+        await until(lambda: rsyslog.texts("t") == ["last words"])
+
+    monkeypatch.setattr(limits, "log_shutdown_wait_s", 60)
+    rsyslog.start()
+    asyncio.run(case())
+
+
 def test_a_collector_with_another_certificate_gets_nothing(tmp_path: Path, rsyslog: Rsyslog) -> None:
     async def case() -> None:
         ContainerLog(tmp_path).write("private")
@@ -125,6 +149,7 @@ def test_every_line_is_sent_or_counted_when_a_collector_does_not_read(
         async with await asyncio.start_server(
             lambda _, writer: writers.append(writer), "127.0.0.1"
         ) as server:
+            server.sockets[0].setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)  # so that no file fits
             options = {"gelf-address": f"tcp://127.0.0.1:{server.sockets[0].getsockname()[1]}"}
             async with forwarding(tmp_path, "gelf", options) as forwarder:
                 for second in (1, 2, 3):  # as with max-file=1
