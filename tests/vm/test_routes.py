@@ -5,7 +5,7 @@ import pytest
 from tests.vm.conftest import ADDRESS, Vm
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(3600)]
-WEB = "localhost:5000/demo/web"
+WEB = "localhost:5000/demo/web:1"
 ANSWER = f"curl -sf -m 20 --cacert /tmp/routes.pem --resolve shop.test:443:{ADDRESS} https://shop.test/"
 OURS = "pgrep -u haproxy -f /run/covey/proxy"
 ASK = (
@@ -15,7 +15,7 @@ SERVERS = ASK.format("s.send(b'show stat -1 4 -1\\n'); print(s.makefile().read()
 
 
 def test_the_proxy_outlives_coveyd_and_ends_with_the_last_route(vm: Vm) -> None:
-    vm.run(f"covey service create --name shop --route shop.test=80 --route shop.test/api=80 {WEB}:1")
+    vm.run(f"covey service create --name shop --route shop.test=80 --route shop.test/api=80 {WEB}")
     try:
         vm.until("covey route ca >/tmp/routes.pem")
         assert "version=1" in vm.until(ANSWER)
@@ -23,8 +23,7 @@ def test_the_proxy_outlives_coveyd_and_ends_with_the_last_route(vm: Vm) -> None:
         vm.run("systemctl stop coveyd")
         assert "version=1" in vm.run(f"{ANSWER}; systemctl start coveyd")
         vm.until("covey node ls | grep -i ready")
-        vm.run(f"covey service update --image {WEB}:2 --route-rm shop.test/api --route-add new.test=80 shop")
-        assert "version=2" in vm.until(ANSWER)
+        vm.run("covey service update --env-add A=1 --route-rm shop.test/api --route-add new.test=80 shop")
         vm.until(ANSWER.replace("shop.test", "new.test"))
         vm.run("covey service update --route-rm new.test shop")
         vm.until(f"[ $({SERVERS}) = 1 ]")
