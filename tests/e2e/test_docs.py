@@ -15,6 +15,7 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 SLOW = (
     "use-secrets-and-configs.md",
     "publish-a-port.md",
+    "serve-https.md",
     "find-out-why-a-start-is-slow.md",
     "drain-a-node.md",
     "deploy-stacks.md",

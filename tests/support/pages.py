@@ -80,6 +80,8 @@ EXPECTED = {
         r"hello_web answers at http://localhost:3000\n",
         r"Hello from hello_web\.1\S*\. This is visit 1\.",
         r"Good morning from hello_web\.1\S*\. This is visit 2\.",
+        r"hello_web answers at https://hello\.localhost\n",
+        r"Good morning from hello_web\.1\S*\. This is visit 3\.",
     ),
     "first-cluster.md": (
         r"web answers at http://localhost:\d+",
@@ -89,6 +91,12 @@ EXPECTED = {
     ),
     "lock-managers.md": (r"Problem: this manager is locked", r"m1 +Ready", r"Autolock: off"),
     "try-on-one-machine.md": (r"version=1 task=web\.",),
+    "serve-https.md": (
+        r"version=1 task=shop\.",
+        r"location: https://shop\.localhost/",
+        r"(version=2 task=api\..*\n){2}",
+        r"https://shop\.localhost/cgi-bin +api +80 +1/1",
+    ),
     "publish-a-port.md": (
         r"version=1 task=web\.",
         r"\*:30000->80/tcp|\*:3[0-2]\d{3}->80/tcp",
