@@ -24,6 +24,7 @@ services:
         covey.autoscale: max=3,memory=1k,warmup=0s
         covey.update-canary: "1"
         covey.place: near=db
+        covey.route: http://web.test
   job:
     image: {web}:1
     deploy:
@@ -59,6 +60,8 @@ def test_docker_stack_deploy_carries_them_and_docker_service_update_keeps_them(
     docker("service", "rollback", "--detach", "s_web")
     dev.until("the canary to go", lambda: {task.id for task in dev.running("s_web")} == old)
     assert web()["Spec"]["Mode"] == {"Replicated": {"Replicas": 3}}
+
+    assert dev.covey("route", "ls", "--format", "{{.URL}} {{.Healthy}}").strip() == "http://web.test 3/3"
 
     assert not dev.tasks("s_job")
     docker("service", "update", "--detach", "--force", "s_job")

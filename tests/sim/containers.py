@@ -106,7 +106,9 @@ class ContainerChecker:
         record = agent.tasks.records.get(id)
         container = self.running[id]
         spec = container.revision.spec
-        drains = spec.endpoint.drain_ns and (spec.task.networks or spec.endpoint.ports)
+        drains = spec.endpoint.drain_ns and (
+            spec.task.networks or spec.endpoint.ports or spec.endpoint.routes
+        )
         if record is None or record.goal is not Goal.STOP or not drains:
             return
         unhealthy = record.health is HealthState.UNHEALTHY  # it has been draining since it became unhealthy

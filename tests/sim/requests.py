@@ -32,7 +32,7 @@ from covey.model.states import (
     ServiceModeKind,
     UpdateOrder,
 )
-from covey.parse.labelled_options import PLACE
+from covey.parse.labelled_options import PLACE, ROUTE
 from manager.control import services
 from manager.store.draft import Draft
 from manager.store.transaction import Commit
@@ -165,7 +165,7 @@ def _create(client: "Client", kind: ServiceModeKind) -> None:
     world.services_created += 1
     spec = service_spec(rng, world.new_name("service"), kind)
     if world.profile == "automatic":
-        spec = _with_rules(world, spec)
+        spec = _with_route(world, _with_rules(world, spec))
         spec = with_schedule(world, with_canary(world, with_autoscale(world, spec)))
 
     def change(draft: Draft, expected: list[Expectation]) -> None:
@@ -187,6 +187,12 @@ def _with_rules(world: "World", spec: ServiceSpec) -> ServiceSpec:
         (None, PlacementRules(pack=True), PlacementRules(near=other), PlacementRules(away=other))
     )
     return spec if spec.mode.kind.everywhere else PLACE.put(spec, rules)
+
+
+def _with_route(world: "World", spec: ServiceSpec) -> ServiceSpec:
+    """Give half of the services a route. There are few hosts, so some are refused."""
+    host = Random(f"{world.seed} {spec.name} is routed").choice(("", "", "", "a.test", "b.test", "c.test"))
+    return ROUTE.put(spec, ROUTE.parse(host))
 
 
 def _dependencies(world: "World", draft: Draft, spec: ServiceSpec) -> tuple[Dependency, ...]:
