@@ -1,0 +1,79 @@
+"""The routes, with their tasks and certificates, and what the nodes' proxies have served."""
+
+# shell: asks the manager for certificates, and the nodes for their counters
+
+from collections import Counter
+from typing import NamedTuple
+
+from covey.client.route_certificates import RouteCertificates
+from covey.client.route_traffic import read_route_traffic
+from covey.client.routes import RouteDetail, route_details
+from covey.model.canaries import preview_name
+from covey.model.names import node_name
+from covey.model.objects import Service
+from covey.model.routes import route_settings
+from covey.model.states import EndpointState
+from covey.wording.routes import unserved_texts
+
+from ...read_model import StateTables
+from ..page import Html, Visit
+from .states import Standing, detail_of, tasks_of
+from .traffic_meter import RouteLoad, TrafficMeter
+
+
+class ShownRoute(NamedTuple):
+    """A row of the page."""
+
+    route: RouteDetail
+    standing: Standing
+    load: RouteLoad
+
+
+async def http_routes(visit: Visit) -> Html:
+    """List the routes. Rates need two readings, so they come with the first refresh."""
+    tables = visit.tables
+    routed = [each for each in tables.service.values() if tables.revision[each.revision_id].spec.endpoint.routes]
+    services, healthy = [detail_of(tables, each) for each in routed], _healthy(tables, routed)
+    settings, nodes = route_settings(tables.cluster.values()), list(tables.node.values())
+    meter: TrafficMeter = visit.memory.setdefault("meter", TrafficMeter())
+    certificates = await RouteCertificates(visit.client().channel).statuses() if routed else {}
+    if routed and meter.is_due(visit.now_ns):
+        meter.add(await read_route_traffic(visit.client().channel, nodes), visit.now_ns)
+    rows = [
+        ShownRoute(each, _standing(each, load := meter.load(each.host + each.path), visit.now_ns), load)
+        for each in route_details(services, settings, healthy, certificates)
+        if visit.wants(each.url, each.service)
+    ]
+    return Html(
+        "http_routes.html",
+        paged=visit.paged(rows),
+        unserved=unserved_texts(nodes) if routed else [],
+        silent=[node_name(each.node) for each in meter.readings.values() if each.error],
+    )
+
+
+def _healthy(tables: StateTables, services: list[Service]) -> Counter[str]:
+    """Count the tasks that get requests, by service id."""
+    ingress = {id for id, network in tables.network.items() if network.spec.ingress}
+    return Counter(
+        service.id
+        for service in services
+        for task in tasks_of(tables, service.id)
+        for endpoint in tables.endpoints_of.get(task.id, {}).values()
+        if endpoint.network_id in ingress
+        and endpoint.state is EndpointState.ACTIVE
+        and not preview_name(tables.revision[task.revision_id].spec, task)
+    )
+
+
+def _standing(route: RouteDetail, load: RouteLoad, now_ns: int) -> Standing:
+    certificate = route.certificate
+    if not route.healthy:
+        return Standing("bad" if route.desired else "idle", "No tasks")
+    if certificate is not None and certificate.expires_at_ns <= now_ns:
+        return Standing("bad", "Expired")
+    if load.is_failing:
+        return Standing("warn", "Errors")
+    if certificate is not None and certificate.problem is not None:
+        return Standing("warn", "Certificate")
+    return Standing("ok", "Serving")
