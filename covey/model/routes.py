@@ -4,11 +4,16 @@ A *route* sends the HTTP requests for a host name and path prefix to a service's
 them on the ingress network.
 """
 
+from collections import defaultdict
 from collections.abc import Iterable
 
-from .objects import Cluster
+from covey import limits
+
+from .conditions import why_no_routes
+from .names import listed, node_name
+from .objects import Cluster, Node
 from .specs import EndpointSpec, HttpRoute, RouteSettings
-from .states import PublishMode
+from .states import NodeState, PublishMode
 
 _USUAL_PORTS = {"http": 80, "https": 443}
 
@@ -37,3 +42,13 @@ def route_url(route: HttpRoute, settings: RouteSettings) -> str:
     """Return the address at which clients reach a route."""
     scheme, port = ("http", settings.http_port) if route.plain_http else ("https", settings.https_port)
     return f"{scheme}://{route.host}{'' if port == _USUAL_PORTS[scheme] else f':{port}'}{route.path}"
+
+
+def unserved_texts(nodes: Iterable[Node]) -> list[str]:
+    """Return a sentence for each of the first few reasons for which ready nodes serve no routes."""
+    names = defaultdict[str, list[str]](list)
+    for node in nodes:
+        if node.status.state is NodeState.READY and (why := why_no_routes(node)):
+            names[why].append(node_name(node))
+    texts = sorted(f"routes do not answer on {listed(sorted(each))}: {why}" for why, each in names.items())
+    return texts[: limits.conditions_shown_max]

@@ -1,7 +1,7 @@
 """What `--plan` and `covey service why` say of a service's routes."""
 
-from covey.model.objects import Cluster
-from covey.model.routes import route_settings, route_url
+from covey.model.objects import Cluster, Node
+from covey.model.routes import route_settings, route_url, unserved_texts
 from covey.model.specs import ServiceSpec
 from covey.model.states import ServiceModeKind, UpdateOrder
 from covey.model.volumes import writes_files
@@ -9,7 +9,7 @@ from manager.store.view import View
 
 
 def route_notes(view: View, spec: ServiceSpec) -> list[str]:
-    """Say where the routes of a service lead, and if updates interrupt them."""
+    """Say where the routes of a service lead, which nodes do not serve them, and if updates interrupt them."""
     settings = route_settings(view.all(Cluster))
     notes = [
         f"requests for {route_url(route, settings)} go to port {route.target_port} of its tasks"
@@ -19,4 +19,4 @@ def route_notes(view: View, spec: ServiceSpec) -> list[str]:
     if notes and is_single and spec.update.order is UpdateOrder.STOP_FIRST:
         remedy = "" if writes_files(spec) else "; use --update-order start-first, or more replicas"
         notes.append(f"its routes answer 503 while its only task is replaced{remedy}")
-    return notes
+    return [*notes, *unserved_texts(view.all(Node))] if notes else []

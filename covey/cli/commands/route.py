@@ -9,9 +9,10 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.routes import RouteDetail, list_routes
 from covey.gotemplate import Fields
+from covey.model.routes import unserved_texts
 from covey.wording import text
 
-from ..app import run
+from ..app import print_notes, run
 from ..docker_compat import DockerCompatGroup
 from ..options import Filters, example, filters, matches_filters, output_format
 from ..show.jsonable import json_array
@@ -45,13 +46,15 @@ for _command in (acme, ca, renew):
 def list_(host: Host, filters: Filters, form: str | ListTemplate) -> None:
     """List routes, with the tasks that get their requests and their certificates."""
 
-    async def work() -> list[RouteDetail]:
+    async def work() -> tuple[list[RouteDetail], list[str]]:
         async with connect(host) as cluster:
-            return await list_routes(cluster)
+            routes = await list_routes(cluster)
+            return routes, unserved_texts(await cluster.nodes()) if routes else []
 
+    found, unserved = run(work)
     shown = [
         each
-        for each in run(work)
+        for each in found
         if matches_filters(filters, {"host": each.host.startswith, "service": each.service.startswith})
     ]
     if isinstance(form, ListTemplate):
@@ -62,6 +65,7 @@ def list_(host: Host, filters: Filters, form: str | ListTemplate) -> None:
     else:
         rows = ([fields[name] for name in _HEADERS] for fields in map(_fields, shown))
         echo(text.table(tuple(_HEADERS.values()), rows))
+        print_notes(unserved)
 
 
 def _fields(each: RouteDetail) -> dict[str, str]:

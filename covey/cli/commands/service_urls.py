@@ -10,8 +10,8 @@ from covey.client.host import Host
 from covey.client.localhost import LocalhostForwards, localhost_forwards
 from covey.errors import FailedPrecondition, Unavailable
 from covey.feature_level import ROUTES
-from covey.model.objects import Cluster
-from covey.model.routes import route_settings, route_url
+from covey.model.objects import Cluster, Node
+from covey.model.routes import route_settings, route_url, unserved_texts
 from covey.model.specs import RouteSettings, ServiceSpec
 from covey.model.states import Protocol
 
@@ -32,11 +32,11 @@ def print_routes(host: Host, specs: Iterable[ServiceSpec], *, err: bool = False)
     if not routes:
         return
 
-    async def read() -> Cluster:
+    async def read() -> tuple[Cluster, list[Node]]:
         async with connect(host) as manager:
-            return await manager.cluster()
+            return await manager.cluster(), await manager.nodes()
 
-    cluster = run(read)
+    cluster, nodes = run(read)
     if cluster.feature_level < ROUTES.level:  # a manager that knows routes would have refused them
         raise FailedPrecondition(
             f"this manager's release has no routes, so {routes[0][0]} got none; upgrade all managers first"
@@ -44,6 +44,8 @@ def print_routes(host: Host, specs: Iterable[ServiceSpec], *, err: bool = False)
     settings = _on_this_machine(host, route_settings([cluster]))
     for name, route in routes:
         echo(f"{name} answers at {route_url(route, settings)}", err=err)
+    willing = [node for node in nodes if node.description.networking.serves_routes]
+    print_warnings(unserved_texts(willing or nodes))
 
 
 def _on_this_machine(host: Host, settings: RouteSettings) -> RouteSettings:

@@ -11,9 +11,8 @@ from covey.client.routes import RouteDetail, route_details
 from covey.model.canaries import preview_name
 from covey.model.names import node_name
 from covey.model.objects import Service
-from covey.model.routes import route_settings
+from covey.model.routes import route_settings, unserved_texts
 from covey.model.states import EndpointState
-from covey.wording.routes import unserved_texts
 
 from ...read_model import StateTables
 from ..page import Html, Visit
@@ -32,7 +31,9 @@ class ShownRoute(NamedTuple):
 async def http_routes(visit: Visit) -> Html:
     """List the routes. Rates need two readings, so they come with the first refresh."""
     tables = visit.tables
-    routed = [each for each in tables.service.values() if tables.revision[each.revision_id].spec.endpoint.routes]
+    routed = [
+        each for each in tables.service.values() if tables.revision[each.revision_id].spec.endpoint.routes
+    ]
     services, healthy = [detail_of(tables, each) for each in routed], _healthy(tables, routed)
     settings, nodes = route_settings(tables.cluster.values()), list(tables.node.values())
     meter: TrafficMeter = visit.memory.setdefault("meter", TrafficMeter())

@@ -4,6 +4,7 @@ from ..page import PageRoute, StreamRoute
 from . import (
     actions,
     cluster_map,
+    http_routes,
     logs,
     networks,
     nodes,
@@ -23,6 +24,7 @@ ROUTES: tuple[PageRoute | StreamRoute, ...] = (
     PageRoute("stacks", services.stacks),
     PageRoute("stacks/{name}", services.stack),
     PageRoute("services", services.services),
+    PageRoute("routes", http_routes.http_routes, rest_s=1.0),
     PageRoute("schedules", schedules.schedules),
     PageRoute("nodes", nodes.nodes),
     PageRoute("nodes/{id}", nodes.node),

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, ResourceExhausted
-from covey.model.objects import Cluster, ClusterVersion, Network, Service
+from covey.model.objects import Cluster, ClusterVersion, Network, NodeNetworking, Service
 from covey.model.specs import (
     Canary,
     ClusterSpec,
@@ -51,7 +51,11 @@ def port(number: int, **more: Any) -> PortConfig:
 def cluster() -> PlannerCluster:
     made = PlannerCluster(ingress=True)
     for number in (1, 2):
-        made.describe(made.node(f"n{number}").id, data_address=f"192.0.2.{number}")
+        made.describe(
+            made.node(f"n{number}").id,
+            data_address=f"192.0.2.{number}",
+            networking=NodeNetworking(serves_routes=True),
+        )
     made.run()
     return made
 
@@ -225,3 +229,6 @@ def test_people_are_told_where_routes_lead_and_when_updates_interrupt_them(clust
     assert route_notes(cluster.tables, spec("web", "shop.test/api=81")) == [where]
     single = spec("web", "shop.test", mode=ServiceMode())
     assert "--update-order start-first" in route_notes(cluster.tables, single)[-1]
+    cluster.describe("n2", networking=NodeNetworking())
+    assert route_notes(cluster.tables, single)[-1].startswith("routes do not answer on n2: ")
+    assert route_notes(cluster.tables, spec("web")) == []
