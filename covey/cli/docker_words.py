@@ -43,6 +43,8 @@ INSTEAD = {
     "swarm": "use covey init, join, leave, join-token and cluster",
     "network connect": "use covey service update --network-add NETWORK SERVICE",
     "network disconnect": "use covey service update --network-rm NETWORK SERVICE",
+    **dict.fromkeys(("route add", "route create"), "use covey service update --route-add HOST=PORT SERVICE"),
+    "route rm": "use covey service update --route-rm HOST SERVICE",
     "volume update": "a volume keeps its options; copy its files to a new one with covey volume backup and restore",
     "builder": "covey build uses buildah or Docker on this machine, and has no builder of its own",
     "builder prune": "the build cache belongs to the builder; use buildah rmi --prune, or docker builder prune",

@@ -8,8 +8,9 @@ from covey.model.addressing import is_ipv6
 from covey.model.canaries import canaries_text
 from covey.model.jobs import extent
 from covey.model.missing_data import awaited_data, counted_state, waiting_summary
-from covey.model.names import place_name
+from covey.model.names import listed, place_name
 from covey.model.objects import Revision, Task
+from covey.model.routes import route_key
 from covey.model.schedules import last_run, run_text
 from covey.model.specs import PortConfig
 from covey.model.states import HealthState, PublishMode, ServiceModeKind, TaskState, UpdateState
@@ -201,6 +202,12 @@ def own_ports(
 def ports_of(detail: ServiceDetail) -> str:
     """Return the published ports of a service, with their allocated numbers if there are any."""
     return ports_text(detail.service.ports or detail.revision.spec.endpoint.ports)
+
+
+def ports_and_routes(detail: ServiceDetail) -> str:
+    """Return the published ports of a service, and its first routes: `*:22->22/tcp, shop.example.com->80`."""
+    routes = [f"{route_key(each)}->{each.target_port}" for each in detail.revision.spec.endpoint.routes]
+    return ", ".join(filter(None, (ports_of(detail), listed(routes, 3))))
 
 
 def is_global(detail: ServiceDetail) -> bool:

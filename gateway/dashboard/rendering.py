@@ -60,7 +60,7 @@ _ENVIRONMENT.filters.update(
     memory_size=sizes.memory_size,
     mode_word=tasks.mode_word,
     node_name=node_name,
-    ports_of=tasks.ports_of,
+    ports_and_routes=tasks.ports_and_routes,
     replicas=tasks.replicas,
     short=text.short,
     without_digest=lambda image: image.partition("@")[0],

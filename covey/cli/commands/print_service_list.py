@@ -50,7 +50,7 @@ def _row(item: ServiceDetail) -> tuple[str, ...]:
         show.mode_word(item),
         show.replicas(item),
         item.revision.spec.task.container.image,
-        show.ports_of(item),
+        show.ports_and_routes(item),
     )
 
 

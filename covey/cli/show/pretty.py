@@ -8,7 +8,8 @@ import msgspec
 from covey.model import generic
 from covey.model.difference import describe_file
 from covey.model.quantity import size_text, wait_text
-from covey.model.specs import FileReference, GenericResource
+from covey.model.routes import route_text
+from covey.model.specs import FileReference, GenericResource, HttpRoute
 from covey.wording.text import date
 
 from .jsonable import jsonable
@@ -47,6 +48,8 @@ def _set_fields(value: msgspec.Struct) -> Iterator[tuple[str, Any]]:
 def _inline(entry: Any) -> str:
     if isinstance(entry, GenericResource):
         return generic.describe((entry,))
+    if isinstance(entry, HttpRoute):
+        return route_text(entry)
     if isinstance(entry, FileReference):
         return " ".join(describe_file(entry))
     if isinstance(entry, msgspec.Struct):

@@ -13,7 +13,7 @@ from covey.model.objects import Task
 from covey.model.specs import ServiceMode, ServiceSpec
 from covey.model.states import TaskState
 from covey.wording import history, runs, why
-from covey.wording.tasks import ports_of, replicas
+from covey.wording.tasks import ports_and_routes, replicas
 
 from ..page import Html, Visit
 from .explanations import explain
@@ -42,7 +42,7 @@ async def service(visit: Visit) -> Html:
         past=view.shown(view.past[:_PAST_ROWS], past=True),
         runs=runs.runs_rows(view.detail, spec.schedule) if spec.schedule else [],
         kept_runs={str(task.run) for task in (*view.current, *view.past)},
-        ports=ports_of(view.detail),
+        ports=ports_and_routes(view.detail),
         settings=_settings(spec, network_names(visit)),
     )
 
