@@ -6,6 +6,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -22,9 +23,11 @@ _PACKAGES = ("covey", "manager", "agent", "gateway", "node")  # compiled once, a
 _settings = nodes.settings
 
 
-def _first_settings(paths: ClusterPaths, node: str) -> dict[str, object]:
-    """Leave out the settings that the first release does not know."""
-    new = ("docker-socket", "replace-docker-socket", "metrics-address")
+def _known_settings(commit: str, paths: ClusterPaths, node: str) -> dict[str, object]:
+    """Leave out the settings that a release does not know."""
+    new = ["allow", "cdi-spec-dir"]
+    if commit == FIRST:
+        new += ["docker-socket", "replace-docker-socket", "metrics-address"]
     return {name: value for name, value in _settings(paths, node).items() if name not in new}
 
 
@@ -85,8 +88,7 @@ class Release:
         with pytest.MonkeyPatch.context() as patch:
             for name, value in self.variables.items():
                 patch.setenv(name, value)
-            if self.commit == FIRST:
-                patch.setattr(nodes, "settings", _first_settings)
+            patch.setattr(nodes, "settings", partial(_known_settings, self.commit))
             yield
 
     def runs(self, pid: int) -> bool:
