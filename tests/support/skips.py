@@ -15,6 +15,7 @@ Report = TypeVar("Report", pytest.TestReport, pytest.CollectReport)
 ALLOWED = {  # the reason that a test gives, as a regular expression: what is not tested then
     r"the released commit (\w+ )?is not in this clone": "upgrades from a release, whose code comes from git's history",
     r"this host has no AppArmor": "that containers run under Covey's AppArmor profile",
+    r"this host does not have cgroup v2 alone": "commands in a privileged container that manages its cgroups",
     r"this host has no loop devices": "that containers get disks, and limits for them",
     r"this kernel has no WireGuard": "devices of the kernel's WireGuard; the other tests of tunnels use wireguard-go",
     r"this machine writes no core files": "that daemons write no core files, which would contain secrets",

@@ -60,7 +60,7 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
         raise InvalidArgument("No exec command specified")
     if wanted.Privileged:
         raise InvalidArgument(
-            "commands cannot be privileged; give the service what they need, with docker service update --cap-add"
+            "commands have the privileges of their container; give the service --cap-add or --privileged"
         )
     command = Exec(
         argv=wanted.Cmd,

@@ -14,6 +14,7 @@ import pytest
 from agent.runtime.capabilities import ALL_CAPABILITIES
 from agent.runtime.oci import cgroups
 from agent.runtime.oci.cgroups import CgroupLayout
+from agent.runtime.runtime import Command
 from covey.model.specs import Device, DeviceRate
 from tests.integration.runtime.test_oci_inside_container import refused, said
 from tests.support.container_bed import ContainerBed
@@ -124,6 +125,37 @@ def test_a_privileged_container_has_all_that_we_have(bed: ContainerBed, disk: st
     bounding = next(line for line in Path("/proc/self/status").read_text().splitlines() if "CapBnd" in line)
     expected = [bounding.replace("Bnd", "Eff"), "Seccomp:\t0", "data", "sysfs /sys sysfs rw"]
     assert said(bed, script, privileged=True, capabilities=ALL_CAPABILITIES) == expected
+
+
+def test_a_privileged_container_is_unconfined(bed: ContainerBed) -> None:
+    if not Path("/sys/kernel/security/apparmor/profiles").exists():
+        pytest.skip("this host has no AppArmor")
+    assert said(bed, "cat /proc/self/attr/current") == ["covey-default (enforce)"]
+    assert said(bed, "cat /proc/self/attr/current", privileged=True) == ["unconfined"]
+
+
+def test_commands_run_in_a_container_that_passes_controllers_on(bed: ContainerBed) -> None:
+    """As systemd and Docker do. Its own cgroup can have no processes then."""
+    if bed.host.layout is not CgroupLayout.V2:
+        pytest.skip("this host does not have cgroup v2 alone")
+    script = "cd /sys/fs/cgroup; mkdir init; echo 0 >init/cgroup.procs; echo +pids >cgroup.subtree_control; exec sleep 1h"
+    control = Path(f"{bed.host.trees[0].mount}{bed.cgroup}/a/cgroup.subtree_control")
+
+    async def main() -> None:
+        await bed.runtime.open()
+        await bed.runtime.create(bed.container("a", "sh", "-c", script, privileged=True))
+        await bed.runtime.start("a")
+        await wait_until_async("the controller", lambda: "pids" in control.read_text())
+        assert (await bed.runtime.exec("a", ["true"], 60)).code == 0
+        command = Command(args=("sh", "-c", "sleep 600 >/dev/null 2>&1 &"), keeps_background=True)
+        async with bed.runtime.open_command("a", command) as session:
+            assert (await session.wait()).code == 0
+        assert bed.processes("a") == 2
+        await bed.runtime.remove("a")
+        await bed.runtime.close()
+
+    asyncio.run(main())
+    bed.wait_for_no_traces()
 
 
 def test_namespaces_are_shared_only_on_request(bed: ContainerBed) -> None:
