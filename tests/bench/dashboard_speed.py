@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 from msgspec.structs import replace
 
 from covey.model.objects import Node, NodeStatus, Revision, Service, Task, TaskStatus
-from covey.model.specs import ContainerSpec, ServiceMode, ServiceSpec, TaskSpec
+from covey.model.specs import ContainerSpec, Placement, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import NodeState, TaskState
 from manager.store.draft import Draft
 from tests.bench.costs import process_cpu_s, pss_mb
@@ -18,7 +18,7 @@ from tests.support.dashboard import open_browser, run_dashboard
 from tests.support.fake_cluster import FakeCluster
 from tests.support.leftovers import prefix
 
-PER_COMMIT = 100
+PER_COMMIT, PENDING = 100, 3
 PAGES = {"Overview": "", "Map": "map", "Nodes": "nodes", "Services": "services"}
 _BYTES = "performance.getEntries().reduce((sum, each) => sum + (each.encodedBodySize ?? 0), 0)"
 _WATCH = """([selector, text]) => { window.shown = new Promise((resolve) => new MutationObserver(() => {
@@ -49,6 +49,15 @@ def _add_services(first: int, nodes: int, replicas: int, draft: Draft) -> None:
             draft.put(replace(task, node_id=_id("n", number % nodes)))
 
 
+def _add_pending(draft: Draft) -> None:
+    """The overview asks the manager why each of these waits."""
+    for n in range(PENDING):
+        task = TaskSpec(ContainerSpec("nginx:1"), placement=Placement(constraints=("node.labels.gpu==yes",)))
+        spec = ServiceSpec(f"train-{n}", {}, task)
+        draft.put(Revision(_id("q", n), service_id=_id("p", n), number=1, spec=spec, restart_generation=1))
+        draft.put(Service(_id("p", n), name=spec.name, revision_id=_id("q", n)))
+
+
 def _mark_down(id: str, draft: Draft) -> None:
     draft.put(replace(draft.get(Node, id), status=NodeStatus(NodeState.DOWN)))
 
@@ -58,6 +67,7 @@ def measure(table: Benchmark, nodes: int, tasks_per_node: int) -> None:
         cluster.change(partial(_add_nodes, nodes))
         for first in range(0, nodes, PER_COMMIT):
             cluster.change(partial(_add_services, first, nodes, tasks_per_node))
+        cluster.change(_add_pending)
         began_s, victims = time.monotonic(), count()
         with run_dashboard(cluster.host) as dashboard:
             row, pid = "The command, until it prints its URL", dashboard.process.pid
@@ -68,14 +78,15 @@ def measure(table: Benchmark, nodes: int, tasks_per_node: int) -> None:
                     page.route("**/static/*", lambda route: route.continue_())  # which turns the cache off
                     for _ in range(REPEATS):
                         page.goto("about:blank")
-                        before_s = process_cpu_s(pid)
-                        dashboard.request(path)
+                        before_s, began_s = process_cpu_s(pid), time.monotonic()
+                        assert dashboard.request(path)[0] == 200
+                        table.add(row, "Time", "s", time.monotonic() - began_s)
                         table.add(row, "The dashboard's CPU time", "s", process_cpu_s(pid) - before_s)
                         page.goto(path)
                         loaded_ms = page.evaluate(
                             "performance.getEntriesByType('navigation')[0].loadEventStart"
                         )
-                        table.add(row, "Time", "s", loaded_ms / 1000)
+                        table.add(row, "Loaded in Chromium", "s", loaded_ms / 1000)
                         table.add(row, "Size", "kB", page.evaluate(_BYTES) / 1000)
                         if path != "services":
                             n = next(victims)

@@ -20,7 +20,7 @@ from tests.support.managers import several_managers
 
 ROOT = Path(__file__).parents[2]
 IMAGES = ROOT / "docs/images"
-LISTS = ("", "map", "stacks", "services", "schedules", "nodes", "networks", "volumes")
+LISTS = ("", "map", "stacks", "services", "schedules", "nodes", "networks", "routes", "volumes")
 DESK, PHONE = {"width": 1280, "height": 720}, {"width": 390, "height": 800}
 
 
@@ -92,7 +92,7 @@ def main(folder: Path | None) -> None:
         if folder:
             take_all(page, list(all_paths(dev))[:-1], folder, "busy")
         else:
-            take(page, "services/api/timeline", IMAGES / "dashboard-timeline.png", whole=False)
+            take(page, "services/web/timeline", IMAGES / "dashboard-timeline.png", whole=False)
         break_services(dev)
         page.goto("")
         expect(page.locator("#problems")).to_contain_text("mailer: failing")
