@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(600)]
 
-LISTS = ("", "map", "stacks", "services", "schedules", "nodes", "networks", "volumes")
+LISTS = ("", "map", "stacks", "services", "schedules", "nodes", "networks", "routes", "volumes")
 MARKUP = "'><img src=x id=planted>"
 
 # It takes ssh's arguments, and keeps all that the manager sends.
@@ -119,9 +119,9 @@ def test_an_open_page_outlives_the_leader_the_quorum_and_its_own_manager() -> No
                 assert "no quorum" in late.request("services")[1]
 
             nodes.power_loss(dev.paths, own)
-            expect(page, ".banner").to_contain_text("The cluster is lost")
+            expect(page, ".banner").to_contain_text("No connection to the cluster")
             status, text = dashboard.request("services")
-            assert (status, "first" in text, "The cluster is lost" in text) == (200, True, True)
+            assert (status, "first" in text, "No connection to the cluster" in text) == (200, True, True)
             assert dashboard.request("volumes")[0] == 503
 
             dev.power_on()
@@ -131,7 +131,7 @@ def test_an_open_page_outlives_the_leader_the_quorum_and_its_own_manager() -> No
             assert page.evaluate("window.same")
 
             dev.kill(own, "manager", signal.SIGSTOP)  # it hangs, and closes no connection
-            expect(page, ".banner").to_contain_text("The cluster is lost")
+            expect(page, ".banner").to_contain_text("No connection to the cluster")
             dev.kill(own, "manager", signal.SIGCONT)
             expect(page, ".banner").to_have_count(0)
 

@@ -68,7 +68,7 @@ def _alerts(visit: Visit) -> Iterator[Alert]:
         yield Alert("bad" if urgent else "warn", "Cluster", advice, url("nodes"))
     if down := [node for node in nodes if node.status.state is NodeState.DOWN]:
         names, reason = first_few(sorted(map(node_name, down))), down[0].status.message
-        remedy = "Check the host and its coveyd. `covey node rm NODE` removes a node that is gone for good."
+        remedy = "Check that coveyd runs there. `covey node rm NODE` removes a node that is gone for good."
         if len(down) == 1:
             text = f"{reason[:1].upper()}{reason[1:]}. {remedy}".removeprefix(". ")
             yield Alert("bad", f"Node {names} is down", text, url("nodes", down[0].id))
