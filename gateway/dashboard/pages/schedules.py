@@ -37,7 +37,7 @@ def schedules(visit: Visit) -> Html:
         if (schedule := detail.revision.spec.schedule) is not None and visit.wants(detail.service.name):
             state = detail.service.schedule or ScheduleState()
             coming, *rows = runs_rows(detail, schedule)
-            runs = [
+            runs: list[tuple[JobRun, Tone, Sequence[str]]] = [
                 (run, _RUN_TONES.get(run.state, "idle"), row)
                 for run, row in zip(reversed(state.runs), rows, strict=True)
             ]
