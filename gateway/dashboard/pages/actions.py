@@ -32,7 +32,7 @@ SERVICE_PATH = "services/{name}/{action:scale|restart|rollback|promote}"
 NODE_PATH = "nodes/{node}/{action:drain|activate}"
 
 
-class ServiceAction(NamedTuple):
+class OfferedAction(NamedTuple):
     """What a button does. `fields` are what the form passes on, and `words` what follows `covey service`."""
 
     title: str
@@ -43,7 +43,7 @@ class ServiceAction(NamedTuple):
     act: Callable[[], Awaitable[object]]
 
 
-def _service_action(visit: Visit, client: ClusterClient, detail: ServiceDetail) -> ServiceAction:
+def _service_action(visit: Visit, client: ClusterClient, detail: ServiceDetail) -> OfferedAction:
     service, spec = detail.service, detail.revision.spec
     name, id, version = service.name, service.id, service.meta.version
     match visit.match["action"]:
@@ -51,7 +51,7 @@ def _service_action(visit: Visit, client: ClusterClient, detail: ServiceDetail) 
             count = visit.number(
                 "replicas", extent(spec.mode)[0] if spec.mode.kind.job else spec.mode.replicas
             )
-            return ServiceAction(
+            return OfferedAction(
                 *(f"Scale {name}", f"Scale to {count}", f"scale {name}={count}", {"replicas": count}),
                 partial(actions.plan_scaling, client, detail, count),
                 partial(actions.scale_service, client, detail, count),
@@ -59,13 +59,13 @@ def _service_action(visit: Visit, client: ClusterClient, detail: ServiceDetail) 
         case "rollback":
             to = visit.number("to", 0)
             button, flag = (f"Roll back to revision {to}", f"--to {to} ") if to else ("Roll back", "")
-            return ServiceAction(
+            return OfferedAction(
                 *(f"Roll back {name}", button, f"rollback {flag}{name}", {"to": to}),
                 partial(client.plan_rollback, id, version, to),
                 partial(client.roll_back_service, id, version, to),
             )
         case "promote":
-            return ServiceAction(
+            return OfferedAction(
                 *(f"Promote the canaries of {name}", "Promote", f"promote {name}", {}),
                 partial(actions.plan_promotion, client, detail),
                 partial(actions.promote_service, client, detail),
@@ -74,7 +74,7 @@ def _service_action(visit: Visit, client: ClusterClient, detail: ServiceDetail) 
             title, button = (
                 (f"Run {name} now", "Run now") if spec.mode.kind.job else (f"Restart {name}", "Restart")
             )
-            return ServiceAction(
+            return OfferedAction(
                 *(title, button, f"restart {name}", {}),
                 partial(actions.plan_restart, client, detail),
                 partial(actions.restart_service, client, detail),

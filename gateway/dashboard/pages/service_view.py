@@ -19,7 +19,7 @@ from ..page import Visit
 from .states import Standing, current_failures, shown_service, task_tone, tasks_of
 
 
-class ShownTask(NamedTuple):
+class TaskRow(NamedTuple):
     """A task with what a row says of it. One that is `past` is history, and does not count any more."""
 
     task: Task
@@ -69,18 +69,18 @@ class ServiceView:
         """Whether there is a revision to go back to."""
         return goes_back_to(self.detail.revision, self.revisions) is not None
 
-    def visited_row(self, visit: Visit) -> ShownTask | None:
+    def visited_row(self, visit: Visit) -> TaskRow | None:
         """Return the task that the address names; None on the pages of the whole service."""
         if "task" not in visit.match:
             return None
         task = visited_task(visit)
         return self.shown([task], past=all(each.id != task.id for each in self.current))[0]
 
-    def shown(self, tasks: Iterable[Task], *, past: bool = False) -> list[ShownTask]:
+    def shown(self, tasks: Iterable[Task], *, past: bool = False) -> list[TaskRow]:
         """Return the rows of some of its tasks."""
         names = wording.service_names([self.detail])
         return [
-            ShownTask(
+            TaskRow(
                 task,
                 wording.task_name(task, names),
                 node_name(node) if (node := self.tables.node.get(task.node_id)) else "",
