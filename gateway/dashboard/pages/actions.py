@@ -7,7 +7,7 @@ for that version only: if the object has changed, nothing is done, and the new p
 # shell: asks a manager for plans, and for changes
 
 import shlex
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from typing import NamedTuple
 
@@ -86,12 +86,13 @@ async def plan_for_service(visit: Visit) -> Html:
     client = visit.client()
     detail = await client.get_service(visit.match["name"])
     service, action = detail.service, _service_action(visit, client, detail)
-    lines: Sequence[str] = ()
-    try:
-        plan, refusal = await action.plan(), ""
-        lines = list(task_lines(plan, service.name, detail.revision.spec.mode.kind))
-    except Refused as error:
-        plan, refusal = Plan(), str(error)
+    plan, refusal, lines = Plan(), "", list[str]()
+    if "replicas" in visit.query or "replicas" not in action.fields:  # else the number is asked for first
+        try:
+            plan = await action.plan()
+            lines = list(task_lines(plan, service.name, detail.revision.spec.mode.kind))
+        except Refused as error:
+            refusal = str(error)
     return Html(
         "service/action.html",
         title=action.title,

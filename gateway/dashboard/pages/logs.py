@@ -12,7 +12,6 @@ from covey.client.views import LogOptions
 from covey.errors import InvalidArgument, NotFound, Unavailable
 from covey.model.names import node_name
 from covey.model.states import TaskState
-from covey.wording.tasks import service_names, task_name
 from covey.wording.text import date, short
 
 from ..log_lines import LineBuffer, ShownLine
@@ -109,7 +108,7 @@ def _fields(view: ServiceView, line: ShownLine) -> dict[str, object]:
     task, node = view.tables.task.get(line.task_id), view.tables.node.get(line.node_id)
     return {
         "at": date(line.at_ns) or "",
-        "task": task_name(task, service_names([view.detail])) if task else short(line.task_id),
+        "task": view.task_name(task) if task else short(line.task_id),
         "where": f"{short(line.task_id)} on {node_name(node) if node else short(line.node_id)}",
         "link": url("tasks", line.task_id, "logs"),
         "colour": sum(line.node_id.encode()) % 6 if task is None or not task.slot else (task.slot - 1) % 6,

@@ -16,6 +16,7 @@ from covey.wording import tasks as wording
 
 from ...read_model import StateTables
 from ..page import Visit
+from .node_loads import shown_task
 from .states import Standing, current_failures, shown_service, task_tone, tasks_of
 
 
@@ -69,6 +70,10 @@ class ServiceView:
         """Whether there is a revision to go back to."""
         return goes_back_to(self.detail.revision, self.revisions) is not None
 
+    def task_name(self, task: Task) -> str:
+        """Name one of its tasks as all pages do."""
+        return shown_task(self.tables, task).name if task.revision_id in self.tables.revision else self.name
+
     def visited_row(self, visit: Visit) -> TaskRow | None:
         """Return the task that the address names; None on the pages of the whole service."""
         if "task" not in visit.match:
@@ -78,11 +83,10 @@ class ServiceView:
 
     def shown(self, tasks: Iterable[Task], *, past: bool = False) -> list[TaskRow]:
         """Return the rows of some of its tasks."""
-        names = wording.service_names([self.detail])
         return [
             TaskRow(
                 task,
-                wording.task_name(task, names),
+                self.task_name(task),
                 node_name(node) if (node := self.tables.node.get(task.node_id)) else "",
                 self.tables.revision.get(task.revision_id, Revision()),
                 "idle" if past else task_tone(task),
