@@ -146,6 +146,7 @@ def test_canaries_are_promoted(dev: DevCluster, page: "Page") -> None:
     expect(page.locator("h1")).to_contain_text("Canaries ready")
     expect(page.locator("#current .tag")).to_have_text(["canary"])
     page.locator("#promote").click()
+    expect(page.locator("#plan")).to_contain_text("replaced by its canary")
     confirm(dev, page, "covey service promote web")
     expect(page.locator("#current .revision")).to_have_text(["2"] * 2)
     expect(page.locator("#promote")).to_have_count(0)
@@ -302,3 +303,12 @@ def test_the_log_of_a_task_waits_until_it_runs(dev: DevCluster, page: "Page") ->
     expect(page.locator("#log-state")).to_contain_text("does not run yet")
     dev.covey("node", "update", "--label-add", "ready=yes", "w1")
     expect(lines(page)).to_have_text(["at last"])
+
+
+def test_a_task_that_was_replaced_on_a_lost_node_is_history(dev: DevCluster, page: "Page") -> None:
+    dev.create("web", "--replicas", "3", f"{dev.web}:1")
+    page.goto("services/web")
+    nodes.power_loss(dev.paths, "w2")
+    expect(page.locator("#past")).to_contain_text("Given up (its node is down)")
+    expect(page.locator("#current .badge")).to_have_text(["Running"] * 3)
+    expect(page.locator("#standing .caption")).to_contain_text("3 running")

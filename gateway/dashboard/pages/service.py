@@ -18,6 +18,7 @@ from covey.wording.tasks import ports_and_routes, replicas
 from ..page import Html, Visit
 from .explanations import explain
 from .service_view import ServiceView, visited_service, visited_task
+from .states import task_tone
 
 _PAST_ROWS = 20
 
@@ -61,7 +62,7 @@ def _settings(spec: ServiceSpec, networks: Mapping[str, str]) -> dict[str, str]:
 
 def _shares(view: ServiceView) -> Iterator[tuple[int, int, float, float]]:
     """Yield the number of each revision with running tasks, their count, and the place and width of its bar."""
-    running = (task for task in view.current if task.status.state is TaskState.RUNNING and not task.silence)
+    running = (task for task in view.current if task_tone(task) == "ok")
     numbers = {each.id: each.number for each in view.revisions}
     counts = Counter(numbers.get(task.revision_id, 0) for task in running)
     whole, left = max(counts.total(), view.detail.desired), 0.0

@@ -8,16 +8,16 @@ from covey.client.views import ServiceDetail
 from covey.errors import NotFound
 from covey.model.history import goes_back_to
 from covey.model.names import node_name
-from covey.model.objects import Revision, Task
+from covey.model.objects import Node, Revision, Task
 from covey.model.schedules import last_run
 from covey.model.stacks import stack_of
-from covey.model.states import TaskState
+from covey.model.states import NodeState, TaskState
 from covey.wording import tasks as wording
 
 from ...read_model import StateTables
 from ..page import Visit
 from .node_loads import shown_task
-from .states import Standing, current_failures, shown_service, task_tone, tasks_of
+from .states import Standing, by_name, current_failures, shown_service, task_tone, tasks_of
 
 
 class TaskRow(NamedTuple):
@@ -89,8 +89,8 @@ class ServiceView:
                 self.task_name(task),
                 node_name(node) if (node := self.tables.node.get(task.node_id)) else "",
                 self.tables.revision.get(task.revision_id, Revision()),
-                "idle" if past else task_tone(task),
-                wording.state_word(task),
+                "idle" if past else "ok" if task.status.state is TaskState.COMPLETE else task_tone(task),
+                _state_word(self.tables, task),
                 wording.task_reason(task),
                 past,
             )
@@ -125,12 +125,31 @@ def _view_of(tables: StateTables, service_id: str, now_ns: int) -> ServiceView:
     detail, standing, _ = shown_service(tables, tables.service[service_id], now_ns)
     failures = current_failures(tables, detail, now_ns)
     failed, current, past = {task.id for task in failures}, list[Task](), list[Task]()
-    for task in wording.newest_first(tasks_of(tables, service_id), wording.service_names([detail])):
-        counts = not task.status.state.terminal or task.id in failed or _is_result(tables, detail, task)
+    tasks = wording.newest_first(tasks_of(tables, service_id), wording.service_names([detail]))
+    if detail.revision.spec.mode.kind.everywhere:
+        tasks.sort(key=lambda task: by_name(node_name(tables.node.get(task.node_id, Node()))))
+    for task in tasks:
+        is_there = not (task.status.state.terminal or _is_given_up(tables, task))
+        counts = is_there or task.id in failed or _is_result(tables, detail, task)
         (current if counts else past).append(task)
     past.sort(key=lambda task: -task.status.at_ns)
     revisions = [each for each in tables.revision.values() if each.service_id == service_id]
     return ServiceView(tables, detail, standing, revisions, current, failures, past)
+
+
+def _is_given_up(tables: StateTables, task: Task) -> bool:
+    """Tell whether a task should stop, but its node is down, and so cannot report that."""
+    if task.desired_state.wants_up or task.status.state.terminal:
+        return False
+    node = tables.node.get(task.node_id)
+    return node is not None and node.status.state is NodeState.DOWN
+
+
+def _state_word(tables: StateTables, task: Task) -> str:
+    """Rows have no column for the desired state, so a task that should end does not count as running."""
+    if task.desired_state.wants_up or task.status.state.terminal:
+        return wording.state_word(task)
+    return "Given up (its node is down)" if _is_given_up(tables, task) else "Stopping"
 
 
 def _is_result(tables: StateTables, detail: ServiceDetail, task: Task) -> bool:

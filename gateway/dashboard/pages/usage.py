@@ -14,6 +14,7 @@ from ...read_model import StateTables
 from ..charts import PlotLine, TimeAxis, plot
 from ..page import Html, Visit
 from .service_view import visited_service
+from .states import tasks_of
 
 _COLOURS = 6
 _TASKS = 2 * _COLOURS  # on one page; the second half is dashed
@@ -70,6 +71,6 @@ def usage(visit: Visit) -> Html:
 
 
 def _running(tables: StateTables, service_id: str, task_id: str) -> Sequence[Task]:
-    tasks = tables.tasks_of.get(service_id, {}).values()
+    tasks = (task for task in tasks_of(tables, service_id) if task.desired_state.wants_up)
     running = (task for task in tasks if task.status.state is TaskState.RUNNING and task_id in ("", task.id))
     return sorted(running, key=lambda task: (task.canary, task.slot, task.node_id, task.id))

@@ -3,6 +3,7 @@
 
 (() => {
   const RETRY_MS = 2000;
+  const WARNINGS = 20; // they stay in sight when their lines have gone
   const panel = document.getElementById("log");
   const list = document.getElementById("log-lines");
   const state = document.getElementById("log-state");
@@ -41,6 +42,10 @@
     return element("div", line.stderr ? "stderr" : "", time, task, text);
   }
 
+  function warning(text) {
+    return element("div", "warning", element("span", "", `Warning at ${new Date().toISOString().slice(11, 19)}: ${text}`));
+  }
+
   function tell() {
     const count = list.querySelectorAll("time").length;
     const lines = `${dropped ? "the last " : ""}${count.toLocaleString("en")} ${sought ? "matching " : ""}line${count === 1 ? "" : "s"}`;
@@ -60,7 +65,11 @@
       outdated = false;
     }
     list.append(...waiting.splice(0));
-    for (; list.childElementCount > most; dropped = true) list.firstChild.remove();
+    for (const [kind, kept] of [["div:not(.warning)", most], [".warning", WARNINGS]]) {
+      const surplus = [...list.querySelectorAll(kind)].slice(0, -kept);
+      surplus.forEach((each) => each.remove());
+      dropped ||= kept === most && surplus.length > 0;
+    }
     if (atEnd) list.scrollTop = list.scrollHeight;
     tell();
   }
@@ -88,7 +97,7 @@
       tell();
     });
     on("lines", (lines) => add(lines.map(row)));
-    on("warnings", (texts) => add(texts.map((text) => element("div", "warning", element("span", "", `Warning: ${text}`)))));
+    on("warnings", (texts) => add(texts.map(warning)));
     on("end", (error) => {
       if (error) return fail(error);
       stop();

@@ -43,6 +43,7 @@ class PlanReport:
         self._had_node = {task.id for task in view.find(Task, BY_SERVICE, service.id) if task.node_id}
         self._refilled: set[SlotKey] = set()
         self._lingered: set[str] = set()
+        self._promoted: set[int] = set()  # the slots that canaries have moved into
         self._holders: dict[SlotKey, str] = {}
         for task in view.find(Task, BY_SERVICE, service.id):
             self._take(task)
@@ -66,6 +67,8 @@ class PlanReport:
             self._begun.setdefault(after.id)
             if after.lingers:
                 self._lingered.add(after.id)
+        if isinstance(before, Task) and before.canary and not after.canary:
+            self._promoted.add(after.slot)
         self._take(after)
 
     def steps(self, service: Service) -> list[PlanStep]:
@@ -104,6 +107,8 @@ class PlanReport:
             return "the service is stopped"
         if slot_key(self._kind, task) in self._refilled:
             return "replaced by another task"
+        if task.slot in self._promoted:
+            return "replaced by its canary"
         mode = _spec(self._view, service).mode
         if mode.kind.everywhere:
             return task.status.err or "it does not fit its node any more"
