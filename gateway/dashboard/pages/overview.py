@@ -24,6 +24,7 @@ from .node_loads import node_loads, total_load
 from .states import TONES, ShownService, Tone, detail_of, shown_services, task_tone, tasks_of
 
 _CHANGES = 6
+_PATIENCE_S = 0.15  # for explanations
 
 
 class Alert(NamedTuple):
@@ -117,8 +118,20 @@ def _last_changes(visit: Visit) -> list[tuple[Revision, str]]:
 
 
 async def _explanations(visit: Visit, services: Sequence[ShownService]) -> dict[str, Explanation | str]:
-    """Return for each service what `covey service why` says, or why that is not known."""
+    """Return the last explanation of each service that has one yet.
+
+    In a large cluster they take a while, and the page must not wait. Those that come late are there when it is made next.
+    """
     ids = [each.detail.service.id for each in services]
+    asked: dict[str, asyncio.Task[Explanation | str]] = visit.memory.get("asked", {})
+    known: dict[str, Explanation | str] = visit.memory.get("known", {})
+    known |= {id: task.result() for id, task in asked.items() if task.done()}
+    new = {id: asyncio.create_task(explain(visit, id)) for id in ids if id not in asked or asked[id].done()}
+    if new:
+        await asyncio.wait(new.values(), timeout=_PATIENCE_S)
+    asked = {id: new.get(id) or asked[id] for id in ids}
+    known |= {id: task.result() for id, task in asked.items() if task.done()}
     for gone in visit.memory.keys() - ids:
         del visit.memory[gone]
-    return dict(zip(ids, await asyncio.gather(*(explain(visit, id) for id in ids)), strict=True))
+    visit.memory.update(asked=asked, known={id: known[id] for id in ids if id in known})
+    return known

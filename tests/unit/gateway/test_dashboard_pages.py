@@ -1,23 +1,31 @@
 """What the dashboard calls wrong, and that its pages stay small and keep markup as text."""
 
 import asyncio
+import dataclasses
 import inspect
 from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
+from covey import limits
 from covey.client.cluster import ClusterClient
+from covey.client.host import Host
 from covey.client.views import ClusterStatus
 from covey.errors import InvalidArgument, Unavailable
 from covey.model import objects as o
 from covey.model import specs
 from covey.model.stacks import NAMESPACE_LABEL
 from covey.model.states import NodeState, RunState, ServiceModeKind, SilenceState, TaskState, UpdateState
+from covey.v1.control_pb2 import ExplainServiceResponse
+from gateway.dashboard.live_cluster import LiveCluster
 from gateway.dashboard.page import PageHandler, Visit, url
 from gateway.dashboard.pages import cluster_map, networks, nodes, overview, schedules, services
 from gateway.dashboard.pages.states import shown_service
 from gateway.dashboard.rendering import render
+from gateway.dashboard.usage_recorder import UsageRecorder
 from gateway.read_model import StateTables
 
 S, SECOND = TaskState, 10**9
@@ -98,12 +106,16 @@ def _lost() -> ClusterClient:
     raise Unavailable("no manager answers")
 
 
-def html(handler: PageHandler, tables: StateTables, match: dict[str, str] | None = None, **query: str) -> str:
-    status = ClusterStatus(has_quorum=True)
-    visit = Visit(
+def visit_of(tables: StateTables, match: dict[str, str] | None = None, **query: str) -> Visit:
+    status, usage = ClusterStatus(has_quorum=True), UsageRecorder(LiveCluster(Host(Path("/nonexistent"))))
+    return Visit(
         tables=tables, status=status, client=_lost, now_ns=NOW, read_only=False,
-        path=(), match=match or {}, query=query, form={},
+        path=(), match=match or {}, query=query, form={}, usage=usage,
     )  # fmt: skip
+
+
+def html(handler: PageHandler, tables: StateTables, match: dict[str, str] | None = None, **query: str) -> str:
+    visit = visit_of(tables, match, **query)
     made = handler(visit)
     page = asyncio.run(made) if inspect.iscoroutine(made) else made
     frame = {"visit": visit, "root": "/t/", "live": True, "lost": "", "has_quorum": True}
@@ -114,6 +126,34 @@ def test_without_a_manager_the_overview_still_has_the_failure_and_its_log() -> N
     page = html(overview.overview, tables_with([task(S.FAILED, err="exit code 7")]))
     assert all(each in page for each in ("exit code 7", 'href="tasks/t0/logs"', "no manager answers"))
     assert "Nothing is wrong" not in page
+
+
+class SlowChannel:
+    """A manager that explains once it may."""
+
+    def __init__(self) -> None:
+        self.may_answer, self.calls = asyncio.Event(), 0
+
+    async def call(self, *_: Any) -> ExplainServiceResponse:
+        self.calls += 1
+        await self.may_answer.wait()
+        return ExplainServiceResponse(summary="because")
+
+
+def test_the_overview_does_not_wait_for_a_slow_explanation(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "dashboard_explain_s", 600)
+
+    async def look_twice() -> None:
+        channel = SlowChannel()
+        visit = visit_of(tables_with([task(S.FAILED)]))
+        visit = dataclasses.replace(visit, client=lambda: ClusterClient(channel))
+        assert not (await overview.overview(visit)).values["explanations"]
+        channel.may_answer.set()
+        await asyncio.wait(visit.memory["asked"].values())
+        assert (await overview.overview(visit)).values["explanations"]["s"].summary == "because"
+        assert channel.calls == 1
+
+    asyncio.run(look_twice())
 
 
 def test_markup_stays_text() -> None:
