@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from covey.feature_level import ROUTES
-from tests.e2e.test_upgrade import _upgrade
+from tests.e2e.test_upgrade import _restart
 from tests.support.managers import MANAGERS, several_managers
 from tests.support.released import LATEST, Release
 
@@ -25,11 +25,11 @@ def test_routes_wait_for_all_managers_and_reach_tasks_on_older_nodes(tmp_path: P
 
         assert "has no routes, so early got none" in refusal("m1")
         dev.covey("service", "rm", "early")
-        _upgrade(dev, release, "m1")
+        _restart(dev, "m1")
         assert "upgrade" in refusal("m1")
         assert not dev.rows("service", "ls")
         for node in MANAGERS[1:]:
-            _upgrade(dev, release, node)
+            _restart(dev, node)
         dev.until(
             "the new level", lambda: dev.call(lambda cluster: cluster.cluster()).feature_level >= ROUTES.level
         )
