@@ -82,12 +82,9 @@ def test_an_upgrade_leaves_a_stopped_and_disabled_coveyd_so(vm: Vm) -> None:
     assert vm.run(PIDS) == pids
 
 
-@pytest.mark.parametrize("how", ["remove", "purge"])
-def test_a_removal_stops_the_containers_and_keeps_the_state(vm: Vm, how: str) -> None:
+def test_a_removal_stops_the_containers_and_keeps_the_state(vm: Vm) -> None:
     node = vm.run("covey node ls -q")
-    told = vm.run(f"{APT} {how} covey 2>&1")
-    assert ("Covey keeps /var/lib/covey" in told) == (how == "purge")
-    assert "warning" not in told
+    assert "warning" not in vm.run(f"{APT} remove covey 2>&1")
     assert vm.run(PIDS) == vm.run(PYTHONS) == ""
     vm.run("! test -e /usr/lib/covey && ! test -L /usr/bin/covey")
     vm.run(f"{APT} install {NEXT}")
@@ -97,8 +94,14 @@ def test_a_removal_stops_the_containers_and_keeps_the_state(vm: Vm, how: str) ->
     assert vm.run("covey exec kept cat /data/file") == "precious"
 
 
+def test_a_purge_keeps_the_state_too(vm: Vm) -> None:
+    assert "Covey keeps /var/lib/covey" in vm.run(f"{APT} purge covey")
+    assert vm.run("cat /var/lib/covey/volumes/kept/data/file") == "precious"
+    assert vm.run("find /etc/systemd /usr/lib/systemd -name coveyd.service") == ""
+
+
 def test_a_host_moves_from_a_clone_to_the_package(vm: Vm) -> None:
-    vm.run(f"{APT} purge covey && ln -s /opt/covey/.venv/bin/{{covey,coveyd}} /usr/local/bin/")
+    vm.run("ln -s /opt/covey/.venv/bin/{covey,coveyd} /usr/local/bin/")
     vm.run("covey system install && systemctl daemon-reload && systemctl enable -q --now coveyd")
     vm.until("covey service ls | grep 'kept .* 1/1'")
     assert "version=1" in vm.until(ANSWERS)
