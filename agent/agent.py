@@ -16,7 +16,7 @@ import msgspec
 import agent.session.events as session_events
 import agent.tasks.events as task_events
 from agent.audit.auditor import Auditor
-from agent.audit.known_tasks import container_processes, known_tasks
+from agent.audit.known_tasks import KnownTasks, container_processes, known_tasks
 from agent.calls.call_answerer import CallAnswerer
 from agent.calls.container_observer import ContainerObserver
 from agent.calls.node_events import NodeEvents
@@ -157,7 +157,7 @@ class Agent:
             parts.connect, self._spawn, parts.runtime.log_path, tasks.has_ended, tasks.node.node_id
         )
         self._calls = CallAnswerer(parts.connect, self._spawn, parts.local.calls)
-        known = lambda: known_tasks(tasks.records.values(), tasks.assignments.revisions)  # noqa: E731
+        known = self._known_tasks
         self.auditor = Auditor(parts.runtime, parts.images, parts.networks, parts.names, known, parts.proxy)
         self.collector = ImageCollector(parts.images, parts.collection, lambda: known().images)
         parts.images.make_room = self._make_room
@@ -242,6 +242,9 @@ class Agent:
         facts = read_agent(connected, records, revisions, self._action_runner.stats)
         facts = msgspec.structs.replace(facts, logs=self._forwarder.stats())
         return partial(agent_families, facts, self._parts.proxy)
+
+    def _known_tasks(self) -> KnownTasks:
+        return known_tasks(self.tasks.records.values(), self.tasks.assignments.revisions)
 
     def _is_connected(self) -> bool:
         return self.session.phase is SessionPhase.OPEN
