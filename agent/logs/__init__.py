@@ -14,6 +14,5 @@ new lines until the tasks have ended.
 * `forwarding/`: the log drivers that send the same files to collectors.
 
 No line is lost or sent twice at a rotation. Logs are read only if somebody asked for them, or a driver sends them.
-Memory is limited however
-long a log or its lines are. A slow manager slows down the reading, never the container.
+Memory is limited however long a log or its lines are. A slow manager slows down the reading, never the container.
 """
