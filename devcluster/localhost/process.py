@@ -1,5 +1,6 @@
 """Starts and stops the process that forwards a dev cluster's ports to localhost."""
 
+import socket
 import sys
 from pathlib import Path
 
@@ -19,13 +20,19 @@ def start_forwarding(paths: ClusterPaths) -> None:
         members.start(paths, LOCALHOST, program, Path("/proc/self/ns/net"))
     try:
         members.wait_until(
-            paths.localhost_socket.exists,
+            lambda: _listens(paths.localhost_socket),
             "the forwarding to localhost",
             _ready_timeout_s,
             lambda: members.is_running(paths, LOCALHOST),
         )
     except Unavailable as error:
         raise Unavailable(f"{error}\n{members.log_tail(paths, LOCALHOST)}") from error
+
+
+def _listens(path: Path) -> bool:
+    """The file of a socket is there a moment before it takes connections."""
+    with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as connection:
+        return connection.connect_ex(str(path)) == 0
 
 
 def stop_forwarding(paths: ClusterPaths) -> None:
