@@ -27,9 +27,7 @@ def test_the_proxy_outlives_coveyd_and_ends_with_the_last_route(vm: Vm) -> None:
         vm.until(ANSWER.replace("shop.test", "new.test"))
         vm.run("covey service update --route-rm new.test shop")
         vm.until(f"[ $({SERVERS}) = 1 ]")
-        assert "proxy" not in vm.run(
-            "covey system audit --local || true"
-        )  # other tests may have left something
+        assert "No problems" in vm.run("covey system audit --local")
         assert vm.run(OURS) == pid
         assert vm.run("covey node inspect vm | grep -c 'proxy-\\|certificate-refused' || true") == "0"
     finally:

@@ -171,7 +171,7 @@ class _Traces(Struct, frozen=True):
 def _read_traces(paths: ContainerPaths) -> _Traces:
     return _Traces(
         directories=_directories_in(paths.containers),
-        runtime_states=_directories_in(paths.runtime_root),
+        runtime_states=_directories_in(paths.runtime_root) - {".cache"},  # crun's compiled seccomp filters
         memory_files=_directories_in(paths.memory_files),
         mounts=_read_mounts(paths.containers),
         cgroups=_read_cgroups(paths),

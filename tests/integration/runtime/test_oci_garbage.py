@@ -43,6 +43,7 @@ def test_garbage_is_found_and_removed(bed: ContainerBed) -> None:
         await bed.start_agent()
         await bed.runtime.create(bed.container("lives", "sleep", "600"))
         await bed.runtime.start("lives")
+        (bed.directory / "run" / "runtime" / ".cache").mkdir(exist_ok=True)  # as crun does
         clean = await bed.runtime.audit(is_known)
         assert clean.findings == ()
         assert clean.compared > 0
