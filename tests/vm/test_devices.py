@@ -49,8 +49,8 @@ def test_a_device_and_its_limits_outlive_a_reload_of_systemd(vm: Vm, disk: str) 
 
 
 def test_what_other_kernels_skip_or_refuse(vm: Vm) -> None:
-    """AppArmor, containers that manage their cgroups, and ipvlan; and all else with crun."""
+    """AppArmor, containers that manage their cgroups, ipvlan, and macvlan over `eth0`; and all else with crun."""
     vm.run("modprobe ipvlan")
     files = "tests/integration/runtime/test_oci_devices.py tests/integration/network/test_network_macvlan.py"
-    said = vm.run(f".venv/bin/python -m pytest -q --timeout 900 {files} -k 'devices or ipvlan'")
+    said = vm.run(f".venv/bin/python -m pytest -q --timeout 900 {files} -k 'devices or ipvlan or gateway'")
     assert "skipped" not in said

@@ -9,6 +9,7 @@ import errno
 import logging
 import time
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from itertools import groupby
 from pathlib import Path
 
@@ -28,6 +29,7 @@ from .port_reservations import port_owner
 
 LINK_RETRY_MS = 20  # the kernel removes the links of a deleted namespace a moment later
 LINK_RETRIES_MAX = 50
+_UNNAMED = "covey_new"
 
 _log = logging.getLogger(__name__)
 _ALREADY_GONE = {
@@ -168,10 +170,7 @@ def _try_link(channels: NetnsChannels, name: str, link: Link, other: Link | None
             return failures
         return channels.rtnetlink(name).batch([_set_link(channels, name, link)])
     if link.macvlan is not None:
-        channels.forget_link(NODE, link.macvlan.parent)  # another interface may have its name by now
-        parent = channels.index(NODE, link.macvlan.parent)
-        with channels.opened(name) as descriptor:
-            failures = channels.rtnetlink(NODE).batch([rt.macvlan(link, parent, descriptor)])
+        failures = _try_lan_link(channels, name, link, link.macvlan.parent)
         return failures or channels.rtnetlink(name).batch([_set_link(channels, name, link)])
     assert other is not None
     assert link.peer is not None, f"{link.name} is a veth without another end"
@@ -179,6 +178,20 @@ def _try_link(channels: NetnsChannels, name: str, link: Link, other: Link | None
     with channels.opened(link.peer[0]) as descriptor:
         master = channels.index(name, link.master)
         return channels.rtnetlink(name).batch([rt.veth(link, other, descriptor, master)])
+
+
+def _try_lan_link(channels: NetnsChannels, name: str, link: Link, parent: str) -> list[NetlinkFailure]:
+    """Create a macvlan or ipvlan device under another name, and rename it.
+
+    Linux 6.12 looks for the name in the node's namespace, and refuses `eth0` if the node has such an interface.
+    """
+    channels.forget_link(NODE, parent)  # another interface may have its name by now
+    channels.forget_link(name, _UNNAMED)
+    channels.rtnetlink(name).batch([rt.remove_link(_UNNAMED)])  # of an attempt that was interrupted
+    with channels.opened(name) as descriptor:
+        request = rt.macvlan(replace(link, name=_UNNAMED), channels.index(NODE, parent), descriptor)
+        failures = channels.rtnetlink(NODE).batch([request])
+    return failures or channels.rtnetlink(name).batch([rt.rename(channels.index(name, _UNNAMED), link.name)])
 
 
 def _batch(channels: NetnsChannels, steps: Sequence[NetworkOperation]) -> None:

@@ -184,6 +184,11 @@ def set_link(link: Link, index: int, master: int | None) -> NetlinkMessage:
     return NetlinkMessage(RTM_NEWLINK, _DO, body)
 
 
+def rename(index: int, name: str) -> NetlinkMessage:
+    """Give a link that is down another name."""
+    return NetlinkMessage(RTM_NEWLINK, _DO, IFINFO.pack(0, 0, index, 0, 0) + text(IFLA_IFNAME, name))
+
+
 def set_port(index: int, port: BridgePort) -> NetlinkMessage:
     """Set the options of a bridge's port."""
     data = nested(

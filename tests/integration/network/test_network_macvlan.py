@@ -14,7 +14,7 @@ from tests.support.network_bed import NET, OUTSIDE, Bed, Host, run_in
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
-_IPVLAN = "ip link add a type veth peer name b && ip link add c link a type ipvlan"
+_IPVLAN = "ip link add name v0 type veth peer name v1 && ip link add link v0 name v2 type ipvlan"
 LAN = Network(
     id="l" * 25,
     spec=NetworkSpec(name="lan", driver="macvlan", options={"parent": "eth0"}),
