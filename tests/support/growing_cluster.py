@@ -157,6 +157,7 @@ class GrowingCluster:
 
     async def join(self, request: bootstrap_pb2.IssueNodeCertificateRequest) -> None:
         joined = await self.authority.issue_node_certificate(request, Caller(Role.ANYONE))
+        await self.settle()  # or it would depend on the clock whether one pass plans for both commits
         node = self.store.get(Node, joined.node_id)
         assert node is not None
         await self.write([ready(node, next(self._numbers))])

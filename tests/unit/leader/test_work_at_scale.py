@@ -78,6 +78,16 @@ STEPS: tuple[Callable[[GrowingCluster], Awaitable[None]], ...] = (
 )
 
 
+async def count_least(cluster: GrowingCluster, step: Callable[[GrowingCluster], Awaitable[None]]) -> int:
+    """The least of three counts: the first step fills caches, and the leader's timers may add to any."""
+    counts = list[int]()
+    for _ in range(3):
+        with counted_lines() as count:
+            await step(cluster)
+        counts.append(count.lines)
+    return min(counts)
+
+
 async def count_steps(nodes: int) -> dict[str, int]:
     async with growing_cluster() as cluster:
         await cluster.add_nodes(nodes)
@@ -91,13 +101,7 @@ async def count_steps(nodes: int) -> dict[str, int]:
             await cluster.create_service(replace(service_spec(n), mode=ServiceMode(replicas=2)), settle=False)
         await cluster.settle()
         await cluster.run_all()
-        lines: dict[str, int] = {}
-        for step in STEPS:
-            if step is create_published_service:
-                await step(cluster)  # the first one fills caches
-            with counted_lines() as count:
-                await step(cluster)
-            lines[step.__name__] = count.lines
+        lines = {step.__name__: await count_least(cluster, step) for step in STEPS}
         assert all(task.status.state >= TaskState.ASSIGNED for task in cluster.store.all(Task))
         return lines
 
