@@ -62,7 +62,7 @@ def test_a_rollout_is_watched_to_its_end_and_rolled_back_by_button(dev: DevClust
     expect(page.locator("h1")).to_contain_text("Updating")
     expect(page.locator("#standing .caption .revision")).to_have_text(["Revision 2", "Revision 1"])
     expect(page.locator("#standing .caption")).to_contain_text("update completed")
-    expect(page.locator("#current .revision")).to_have_text(["2"] * 3)
+    expect(page.locator("#current .revision")).to_have_text(["r2"] * 3)
     expect(page.locator("#past summary small")).to_have_text("3")
 
     tab(page, "Time line")
@@ -148,7 +148,7 @@ def test_canaries_are_promoted(dev: DevCluster, page: "Page") -> None:
     page.locator("#promote").click()
     expect(page.locator("#plan")).to_contain_text("replaced by its canary")
     confirm(dev, page, "covey service promote web")
-    expect(page.locator("#current .revision")).to_have_text(["2"] * 2)
+    expect(page.locator("#current .revision")).to_have_text(["r2"] * 2)
     expect(page.locator("#promote")).to_have_count(0)
 
 
