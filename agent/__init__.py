@@ -6,16 +6,20 @@ agent sends back the status of each task, and which tables are in force.
     manager -- session --> tasks --> images, network, runtime, dns
             <-- statuses, tables in force --
 
-* `session`: the connection to a manager.
-* `tasks`: decides the next step of each task. Start reading here.
-* `images`, `network`, `tunnels`, `runtime`: pull images, build networks, encrypt them, run containers.
-* `paths`, `disk_watcher.py`: probe the paths to other nodes, and the disks. `condition_reporter.py` tells the managers
-  what is wrong with the node.
-* `dns`: the DNS server of the containers, a process of its own.
-* `proxy`: the HAProxy that serves routes.
-* `health`, `health_ports`: health checks of containers; answers for load balancers outside the cluster.
-* `logs`: streams the containers' output to managers.
-* `audit`: compares what the node should have with what it has.
+The packages are layers, and each imports only those below it (`pyproject.toml` has the contract):
+
+    calls                       what people do on a node: exec, cp, stats, volumes, images
+    audit | metrics             compares what the node should have with what it has; counts what it does
+    tasks                       decides the next step of each task. Start reading here
+    logs | health               the containers' output, for managers and log drivers; their health checks
+    session                     the connection to a manager
+    dns | proxy                 the DNS server of the containers, a process of its own; the HAProxy that serves routes
+    tunnels | paths             encrypt networks; probe the paths to other nodes
+    network | runtime | images  build networks, run containers, pull images
+    health_ports                answers for load balancers outside the cluster
+
+`disk_watcher.py` and `device_watcher.py` probe the host, and `condition_reporter.py` tells the managers what is wrong
+with the node.
 
 `agent.py` has the event loop. It passes each event to the state machines, which decide, and performs the effects that
 they return. `statemachine.py` connects the state machines to each other. `__main__.py` puts the parts together: `python

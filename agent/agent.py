@@ -41,7 +41,6 @@ from agent.metrics.agent_metrics import agent_families, read_agent
 from agent.network.networks import Networks
 from agent.proxy.proxy import Proxy
 from agent.runtime.runtime import Runtime
-from agent.session.file_fetcher import FileFetcher
 from agent.session.manager_session import ManagerSession, SessionPhase
 from agent.session.manager_streams import ManagerStreams
 from agent.session.messages import AuditAnswer, AuditQuestion, NodeMembership
@@ -67,6 +66,8 @@ from covey.model.objects import ClusterVersion
 from covey.model.registries import DEFAULTS, RegistrySettings
 from covey.model.specs import Resources
 from covey.wire.channel import Channel
+
+from .tasks.io.file_fetcher import FileFetcher
 
 RESOLV_CONF_CHECK_S = 5.0  # how often a node looks whether its own name servers have changed
 NETWORK_REMARKS_S = 5.0  # how soon managers learn of network problems on a host

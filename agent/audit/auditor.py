@@ -9,6 +9,7 @@ from collections.abc import Callable, Coroutine
 from dataclasses import replace
 from random import Random
 
+from agent.audit_result import AuditResult, merge_results
 from agent.dns.names import Names
 from agent.images.collection import count_unused, used_images
 from agent.images.images import Images
@@ -22,7 +23,6 @@ from covey.io import call_errors
 from covey.model.audit import AuditReport
 
 from . import findings
-from .audit_result import AuditResult, merge_results
 from .known_tasks import KnownTasks, container_processes
 
 log = logging.getLogger(__name__)

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable, Sequence
 
+from agent.audit_result import AuditResult
 from agent.runtime.runtime import ObservedContainer
 from covey import limits
 from covey.model.audit import AuditReport, Finding, counts
 
-from .audit_result import AuditResult
 from .known_tasks import KnownTasks
 
 

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from hashlib import blake2b
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from covey.model.audit import Finding
 from covey.model.tables import NetworkTable
 

@@ -11,7 +11,7 @@ from random import Random
 from types import TracebackType
 from typing import TypeVar
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from covey import limits
 from covey.errors import FailedPrecondition, PeerFault, Unavailable
 from covey.io import call_errors

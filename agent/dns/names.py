@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Protocol
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from covey.model.tables import NetworkTable
 
 from .feed import Resolver

@@ -2,7 +2,6 @@
 
 * `container_usage`: reads processor time, memory, network and disk traffic of a container from the kernel, on hosts with
   cgroup v1 and v2.
-* `action_stats`: counts actions of tasks (pulls, starts, ...) and health checks.
 * `agent_metrics`: what is copied from the agent for one scrape, and the metrics made of it.
 
 What containers use is read when somebody asks, in another thread: the agent does not wait for the kernel.

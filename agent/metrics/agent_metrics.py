@@ -13,6 +13,7 @@ from agent.proxy.proxy import Proxy
 from agent.proxy.traffic import route_families
 from agent.runtime.oci.cgroups import hierarchies
 from agent.runtime.runtime import HOST_NETNS
+from agent.tasks.io.action_stats import ActionStats
 from agent.tasks.lifecycle import ActionKind, ContainerPhase
 from agent.tasks.task_record import TaskRecord
 from covey.errors import Unavailable
@@ -22,7 +23,6 @@ from covey.model.objects import Revision
 from covey.model.states import HealthState, TaskState
 from covey.v1.route_traffic_pb2 import RouteTraffic
 
-from .action_stats import ActionStats
 from .container_usage import UsageReader
 
 log = logging.getLogger(__name__)

@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import TypeVar
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from covey.errors import CoveyError
 from covey.io.clock import now_ms
 from covey.io.netns import PinnedProcess

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from covey.errors import CoveyError
 from covey.io.netns import PinnedProcess
 from covey.model.objects import Endpoint, Network

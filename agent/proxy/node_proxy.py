@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model import conditions

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from covey.model.objects import NodeCondition
 from covey.model.tables import NetworkTable
 from covey.v1.route_traffic_pb2 import RouteTraffic

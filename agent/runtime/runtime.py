@@ -9,7 +9,7 @@ from typing import NamedTuple, Protocol
 
 from msgspec import Struct
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from covey.errors import InvalidArgument
 from covey.model.log_limits import LogLimits
 from covey.model.log_origin import LogOrigin

@@ -15,7 +15,6 @@ The agent sends heartbeats, numbered reports of task statuses, which tables are 
 * `description.py`: what a node tells about itself.
 * `volume_reporter.py`: lists the node's volumes whenever they may have changed.
 * `manager_streams.py`: the gRPC streams. It translates messages and decides nothing.
-* `file_fetcher.py`: fetches the data of secrets and configs, from any manager.
 
 Rules:
 

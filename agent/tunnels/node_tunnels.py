@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TypeVar
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition
 from covey.io.clock import now_ms

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Protocol
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from covey.model.objects import ClusterVersion, TunnelKey
 from covey.model.tables import PeerRow
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from agent.dns.feed import Resolver
 from agent.dns.names import Names
 from covey.errors import FailedPrecondition, Unavailable

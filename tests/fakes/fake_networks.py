@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from agent.network.desired.facts import check_sandbox
 from agent.network.desired.task import uses_gateway
 from agent.network.networks import NO_PROCESSES, Networks, Sandbox

@@ -15,7 +15,7 @@ from signal import SIGKILL
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from agent.runtime.node_volumes import volume_names
 from agent.runtime.runtime import (
     Command,

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from agent.tunnels.tunnels import EncryptedNetwork, Tunnels
 from covey.errors import FailedPrecondition
 from covey.model.objects import TunnelKey

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager
 from pathlib import Path
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from agent.runtime.node_volumes import NodeVolumes
 from agent.runtime.runtime import (
     Command,

@@ -235,7 +235,7 @@ class Host:
         return None
 
     def _fetch(self, action: task_events.FetchFiles) -> tuple[FetchedFile, ...]:
-        """Ask the manager of the session, then the others, as `agent/session/file_fetcher.py` does."""
+        """Ask the manager of the session, then the others, as `agent/tasks/io/file_fetcher.py` does."""
         network, stream = self.world.network, self.world.agent(self.name).stream
         managers = sorted(
             self.rng.sample(list(self.world.managers.values()), len(self.world.managers)),

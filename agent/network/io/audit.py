@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from covey.io.netns import PinnedProcess
 from covey.model.audit import Finding
 

@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from covey.ids import LENGTH
 from covey.model.audit import Finding
 

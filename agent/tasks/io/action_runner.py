@@ -11,7 +11,6 @@ from agent.dns.names import Names
 from agent.health.health_checks import Probe, ProbeFinished
 from agent.images.images import Images, LocalImage
 from agent.logs.forwarding.forwarder import LogForwarder
-from agent.metrics.action_stats import ActionStats
 from agent.network.networks import Networks, Sandbox
 from agent.runtime.runtime import HOST_NETNS, ExecResult, Exit, Runtime
 from agent.tasks.events import (
@@ -50,6 +49,8 @@ from covey.errors import (
 from covey.io.logs import RepeatFilter
 from covey.model.specs import RegistryAuth
 from covey.model.states import PullPolicy
+
+from .action_stats import ActionStats
 
 log = logging.getLogger(__name__)
 

@@ -5,7 +5,7 @@ after it.
 import logging
 from collections.abc import Iterable, Mapping
 
-from agent.audit.audit_result import AuditResult, merge_results
+from agent.audit_result import AuditResult, merge_results
 from agent.network.desired.facts import is_encrypted
 from agent.network.networks import NO_PROCESSES, Networks, Sandbox
 from covey.errors import CoveyError

@@ -8,8 +8,8 @@ from random import Random
 import pytest
 
 import covey.wire  # noqa: F401  before grpc
-from agent.session.file_fetcher import FileFetcher
 from agent.session.manager_session import ManagerSession
+from agent.tasks.io.file_fetcher import FileFetcher
 from agent.tasks.task_files import FetchedFile, WantedFile
 from covey.errors import NotFound, PermissionDenied, Unavailable
 from covey.identity import NodeIdentity

@@ -12,7 +12,7 @@ from tempfile import TemporaryDirectory
 import pytest
 from msgspec.structs import replace
 
-from agent.audit.audit_result import AuditResult
+from agent.audit_result import AuditResult
 from agent.dns.codec import Records
 from agent.dns.dns_server import DnsServer
 from agent.dns.feed import FeedRequest, Resolver, ResolverNetwork, SetTable, encode_frame

@@ -8,9 +8,9 @@ import pytest
 from msgspec.structs import replace
 
 from agent.audit import findings
-from agent.audit.audit_result import AuditResult, merge_results
 from agent.audit.auditor import Auditor
 from agent.audit.known_tasks import KnownTasks, known_tasks
+from agent.audit_result import AuditResult, merge_results
 from agent.runtime.runtime import Container, ContainerState, ObservedContainer
 from agent.session.messages import AuditQuestion
 from agent.tasks.lifecycle import ActionKind, ContainerPhase, Goal

@@ -1,11 +1,10 @@
 """Fetches the data of secrets and configs, and logins at registries, from managers."""
 
-# shell: calls managers
-
 import asyncio
 from collections.abc import Callable, Sequence
 from random import Random
 
+from agent.session.manager_session import ManagerSession, SessionPhase
 from agent.tasks.task_files import FetchedFile, WantedFile
 from covey import limits
 from covey.errors import CoveyError, NotFound, PermissionDenied, Unavailable
@@ -15,8 +14,6 @@ from covey.v1.dispatcher_pb2 import FetchFileRequest, FetchRegistryLoginRequest
 from covey.wire.channel import Channel
 from covey.wire.codec import from_message
 from covey.wire.services import DispatcherService
-
-from .manager_session import ManagerSession, SessionPhase
 
 FILE_FETCHES_AT_ONCE = 8  # tasks of one node that get their secrets and configs at the same time
 
