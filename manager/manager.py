@@ -15,7 +15,7 @@ from covey import limits
 from covey.errors import Bug
 from covey.identity import NodeIdentity
 from covey.identity import node_identity as identity_store
-from covey.io import registry
+from covey.images import registry
 from covey.io.clock import now_ms
 from covey.metrics.family import MetricFamily
 from covey.metrics.page_server import serving_metrics

@@ -13,10 +13,10 @@ from functools import partial
 
 from agent.runtime.runtime import ContainerState, Runtime
 from covey import limits
+from covey.archives.faults import naming
+from covey.archives.packing import Packing, batches
+from covey.archives.unpacking import Unpacking, UnpackRules
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
-from covey.io.archives.faults import naming
-from covey.io.archives.packing import Packing, batches
-from covey.io.archives.unpacking import Unpacking, UnpackRules
 from covey.io.own_thread import OwnThread
 from covey.io.rooted_paths import open_below
 from covey.v1.archives_pb2 import ArchiveWritten, PathStatus, ReadArchive, WriteArchive

@@ -11,9 +11,9 @@ from http import HTTPStatus
 
 from covey import limits
 from covey.io import call_errors
-from covey.io.http_reply import http_reply
 
 from .active_tasks import TaskCounts
+from .http_reply import http_reply
 
 HEALTH_PORT_RETRY_S = 5.0  # while another program on the host uses the port
 

@@ -12,9 +12,9 @@ import msgspec
 
 from covey import limits
 from covey.errors import CoveyError, PermissionDenied
-from covey.io.image_archives.documents import Manifest
+from covey.images.archives.documents import Manifest
+from covey.images.registry import skopeo, skopeo_error, skopeo_options, timeout_error
 from covey.io.process import ProcessResult, ProcessTimeout, run
-from covey.io.registry import skopeo, skopeo_error, skopeo_options, timeout_error
 from covey.model.reference import Reference
 from covey.model.registries import RegistrySettings
 from covey.model.specs import RegistryAuth

@@ -20,55 +20,66 @@ T = TypeVar("T")
 OK, REFUSED, USAGE, UNREACHABLE, INTERRUPTED = 0, 1, 2, 3, 130
 
 _COMMANDS = {
-    "init": LazyCommand("membership", "Create a cluster, with this host as its first manager."),
-    "join": LazyCommand("membership", "Join this host to a cluster."),
-    "leave": LazyCommand("membership", "Remove this host from its cluster, and stop its tasks."),
+    "init": LazyCommand("host.membership", "Create a cluster, with this host as its first manager."),
+    "join": LazyCommand("host.membership", "Join this host to a cluster."),
+    "leave": LazyCommand("host.membership", "Remove this host from its cluster, and stop its tasks."),
     "info": LazyCommand(
-        "membership", "Show the state of this node and, on a manager, an overview of the cluster."
+        "host.membership", "Show the state of this node and, on a manager, an overview of the cluster."
     ),
-    "version": LazyCommand("membership", "Show the versions of this command and of coveyd."),
+    "version": LazyCommand("host.membership", "Show the versions of this command and of coveyd."),
     "join-token": LazyCommand(
-        "membership", "Show the token that lets a host join as a worker or as a manager."
+        "host.membership", "Show the token that lets a host join as a worker or as a manager."
     ),
-    "unlock": LazyCommand("autolock", "Unlock this manager after a restart."),
-    "unlock-key": LazyCommand("autolock", "Show the key that unlocks managers after a restart."),
+    "unlock": LazyCommand("host.autolock", "Unlock this manager after a restart."),
+    "unlock-key": LazyCommand("host.autolock", "Show the key that unlocks managers after a restart."),
     "cluster": LazyCommand(
-        "cluster", "Manage the cluster: status, settings, client certificates, backup and restore."
+        "cluster.group", "Manage the cluster: status, settings, client certificates, backup and restore."
     ),
-    "node": LazyCommand("node", "Manage the nodes of the cluster."),
-    "service": LazyCommand("service", "Manage services."),
+    "node": LazyCommand("node.group", "Manage the nodes of the cluster."),
+    "service": LazyCommand("service.group", "Manage services."),
     "network": LazyCommand("network", "Manage networks."),
     "route": LazyCommand(
-        "route", "Show routes, and manage their certificates. Services get routes by --route."
+        "route.group", "Show routes, and manage their certificates. Services get routes by --route."
     ),
     "secret": LazyCommand("secrets_and_configs", "Manage secrets, which services see as files."),
     "config": LazyCommand("secrets_and_configs", "Manage configs, which services see as files."),
-    "volume": LazyCommand("volume", "Manage volumes."),
-    "stack": LazyCommand("stack", "Manage stacks, which are made from stack files (Compose)."),
+    "volume": LazyCommand("volume.group", "Manage volumes."),
+    "stack": LazyCommand("stack.group", "Manage stacks, which are made from stack files (Compose)."),
     "inspect": LazyCommand("inspect_anything", "Show the details of objects of any kind as JSON."),
-    "run": LazyCommand("run", "Run a command once, in a new container on some node."),
-    "ps": LazyCommand("one_offs", "List the one-off tasks that run."),
-    "logs": LazyCommand("one_off_logs", "Show the logs of a one-off task, a service or a single task."),
-    "stop": LazyCommand("one_offs", "Stop one-off tasks, and wait until they have ended."),
-    "start": LazyCommand("one_offs", "Run one-off tasks again that have ended."),
-    "rm": LazyCommand("one_offs", "Remove one-off tasks, with their containers and logs."),
-    "container": LazyCommand("one_offs", "Manage one-off tasks by Docker's long names for the commands."),
-    "compose": LazyCommand("compose", "Run the Compose project of this folder as a stack."),
-    "exec": LazyCommand("containers", "Run a command in the container of a task."),
-    "attach": LazyCommand("containers", "Show what a container writes from now on."),
-    "top": LazyCommand("containers", "List the processes in a container."),
-    "cp": LazyCommand("copy_files", "Copy files from a task to this machine, or the other way round."),
+    "run": LazyCommand("container.run", "Run a command once, in a new container on some node."),
+    "ps": LazyCommand("container.one_offs", "List the one-off tasks that run."),
+    "logs": LazyCommand(
+        "container.one_off_logs", "Show the logs of a one-off task, a service or a single task."
+    ),
+    "stop": LazyCommand("container.one_offs", "Stop one-off tasks, and wait until they have ended."),
+    "start": LazyCommand("container.one_offs", "Run one-off tasks again that have ended."),
+    "rm": LazyCommand("container.one_offs", "Remove one-off tasks, with their containers and logs."),
+    "container": LazyCommand(
+        "container.one_offs", "Manage one-off tasks by Docker's long names for the commands."
+    ),
+    "compose": LazyCommand("compose.group", "Run the Compose project of this folder as a stack."),
+    "exec": LazyCommand("container.sessions", "Run a command in the container of a task."),
+    "attach": LazyCommand("container.sessions", "Show what a container writes from now on."),
+    "top": LazyCommand("container.sessions", "List the processes in a container."),
+    "cp": LazyCommand(
+        "container.copy_files", "Copy files from a task to this machine, or the other way round."
+    ),
     "stats": LazyCommand(
-        "stats", "Show what running tasks use: of services, of single tasks, or of the whole cluster."
+        "container.stats",
+        "Show what running tasks use: of services, of single tasks, or of the whole cluster.",
     ),
     "port-forward": LazyCommand(
-        "port_forward", "Forward ports of this machine to a task, until the command is interrupted."
+        "container.port_forward", "Forward ports of this machine to a task, until the command is interrupted."
     ),
-    "image": LazyCommand("image", "Manage images: those that the cluster keeps, and those on the nodes."),
-    "build": LazyCommand("build", "Build an image from a Dockerfile, and load it into the cluster."),
-    "login": LazyCommand("registry_logins", "Log the whole cluster in at a registry."),
-    "logout": LazyCommand("registry_logins", "Remove the cluster's login at a registry."),
-    "system": LazyCommand("system", "Check the cluster for problems, free disk space, and set up hosts."),
+    "image": LazyCommand(
+        "image.group", "Manage images: those that the cluster keeps, and those on the nodes."
+    ),
+    "build": LazyCommand("image.build", "Build an image from a Dockerfile, and load it into the cluster."),
+    "login": LazyCommand("image.registry_logins", "Log the whole cluster in at a registry."),
+    "logout": LazyCommand("image.registry_logins", "Remove the cluster's login at a registry."),
+    "system": LazyCommand(
+        "system.group", "Check the cluster for problems, free disk space, and set up hosts."
+    ),
     "events": LazyCommand("events", "Print what happens in the cluster, as it happens."),
 }
 

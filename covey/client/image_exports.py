@@ -7,7 +7,7 @@ from contextlib import aclosing
 from msgspec.structs import replace
 
 from covey.errors import Corrupt, InvalidArgument, NotFound, Unavailable
-from covey.io.image_archives.writing import archive_parts
+from covey.images.archives.writing import archive_parts
 from covey.model.cluster_images import ClusterImage, ImageBlob, ListedImage, find_image, image_name
 from covey.model.reference import DOCKER_HUB, parse
 from covey.model.specs import RegistryAuth

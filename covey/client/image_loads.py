@@ -9,9 +9,9 @@ from functools import partial
 
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, ResourceExhausted, Unavailable
-from covey.io.image_archives.contents import Extent
-from covey.io.image_archives.reading import ArchivedImage, NamedImages, read_images
-from covey.io.image_archives.spool import ArchiveSource, open_contents
+from covey.images.archives.contents import Extent
+from covey.images.archives.reading import ArchivedImage, NamedImages, read_images
+from covey.images.archives.spool import ArchiveSource, open_contents
 from covey.io.own_thread import run_to_end
 from covey.model.cluster_images import image_name
 from covey.model.constraint import architecture

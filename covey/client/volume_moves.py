@@ -9,9 +9,9 @@ from contextlib import contextmanager
 from typing import NamedTuple, TypeVar
 
 from covey import limits
+from covey.archives.entry import ArchivedKind, ArchiveEntry
+from covey.archives.tar_headers import END, header
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
-from covey.io.archives.entry import ArchivedKind, ArchiveEntry
-from covey.io.archives.tar_headers import END, header
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
 from covey.model.volume_moves import PlannedMove

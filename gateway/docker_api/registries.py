@@ -16,7 +16,7 @@ from covey.client.manager_connection import open_manager
 from covey.docker_json.parse import decode
 from covey.docker_json.parse.registry import DockerAuth, registry_auth
 from covey.errors import InvalidArgument, NotFound, Unavailable
-from covey.io import registry
+from covey.images import registry
 from covey.model import reference
 from covey.model.cluster_images import ClusterImage, image_name, is_pinned_name
 from covey.model.registries import RegistrySettings

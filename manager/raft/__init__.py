@@ -18,7 +18,7 @@ The core. It decides everything, and each idea has a file:
 * `membership`: members are changed one at a time. `transfer`: leadership transfer.
 * `reads`: linearizable reads without a log entry.
 * `member_state` is what a member knows in every role, `log` the entries, `outbox` the messages to send. `entry`,
-  `messages` and `ready` are the data types. Tests and the simulation call `invariants` after every step.
+  `messages` and `ready` are the data types. The simulation checks invariants after every step.
 
 Messages are not made one by one as something happens. They are made when they are taken, so that whatever came
 meanwhile shares one message per member. And no work is done per entry that can be done per batch.

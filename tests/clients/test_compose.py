@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 import pytest
 
-from covey.cli.commands.compose import compose
+from covey.cli.commands.compose.group import compose
 from covey.cli.compose_words import COMPOSE_FLAGS, COMPOSE_INSTEAD
 from tests.support.compose_cases import CASES, DOTENV, DOTENV_SHELL, REFUSED_DOTENV, Case, app, specs_of_text
 from tests.support.compose_projects import PROJECTS

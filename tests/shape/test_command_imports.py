@@ -18,7 +18,7 @@ _FOR_OTHER_COMMANDS = {
     "covey.docker_json",
     "covey.identity",
     "covey.io.logs",
-    "covey.io.registry",
+    "covey.images.registry",
     "cryptography",
     "devcluster.commands",
     "prometheus_client",

@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from covey import errors, limits
 from manager.raft.core import Raft
 from manager.raft.entry import EntryKind, RaftEntry, RaftMembership
-from manager.raft.invariants import check, check_log
 from manager.raft.messages import AnyMessage, InstallSnapshot
 from manager.raft.ready import RaftRole, Ready
 from manager.store import entry as entries
@@ -25,6 +24,7 @@ from manager.store.transaction import Commit, Transaction
 from tests.fakes.fake_disk import MemoryDisk
 from tests.sim.clock import EPOCH_MS
 from tests.sim.leader import SimulatedLeader
+from tests.sim.raft_invariants import check, check_log
 
 if TYPE_CHECKING:
     from tests.sim.world import World

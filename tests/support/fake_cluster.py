@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, Unauthenticated, Unavailable
 from covey.feature_level import FEATURE_LEVEL
-from covey.io.registry import ResolvedImage
+from covey.images.registry import ResolvedImage
 from covey.model.objects import (
     Cluster,
     ClusterVersion,

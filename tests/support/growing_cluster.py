@@ -15,8 +15,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from covey.identity import create_request, new_key
+from covey.images.registry import ResolvedImage
 from covey.io.clock import now_ms
-from covey.io.registry import ResolvedImage
 from covey.model.objects import Node, NodeDescription, NodeStatus, Object, Task, TaskStatus
 from covey.model.specs import (
     ClusterSpec,

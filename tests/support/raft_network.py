@@ -24,9 +24,9 @@ from manager.raft.entry import (
     RaftMembership,
     SnapshotMark,
 )
-from manager.raft.invariants import check, check_log
 from manager.raft.messages import AnyMessage, AppendEntries, InstallSnapshot, decode, encode
 from manager.raft.ready import RaftRole, ReadAnswer, Ready, SoftState
+from tests.sim.raft_invariants import check, check_log
 
 EMPTY = SnapshotMark()
 

@@ -15,9 +15,7 @@ from tempfile import mkdtemp
 from agent.images.images import FetchImage, FindLogin, LocalImage, MakeRoom, PresentImage, StoreContents
 from covey import limits
 from covey.errors import CoveyError, InvalidArgument, NotFound, Unavailable
-from covey.io.architecture import architecture
-from covey.io.process import ProcessResult, ProcessTimeout, require_program, run
-from covey.io.registry import (
+from covey.images.registry import (
     is_disk_full,
     policy_refusal,
     skopeo,
@@ -25,6 +23,8 @@ from covey.io.registry import (
     skopeo_options,
     timeout_error,
 )
+from covey.io.architecture import architecture
+from covey.io.process import ProcessResult, ProcessTimeout, require_program, run
 from covey.io.reserved_room import keep_ballast
 from covey.model.reference import Reference, parse
 from covey.model.registries import DEFAULTS, RegistrySettings

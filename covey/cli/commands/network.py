@@ -257,7 +257,7 @@ def inspect(
         async with connect(host) as cluster:
             found = [await cluster.get_network(name) for name in networks]
             if isinstance(form, Template):
-                from .print_inspected import print_networks
+                from ..print_inspected import print_networks
 
                 await print_networks(cluster, form, found)
                 return

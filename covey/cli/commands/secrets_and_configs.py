@@ -47,7 +47,7 @@ from ..show.jsonable import json_array, jsonable
 from ..show.service_convergence import ConvergeGoal
 from ..show.templates import ListTemplate
 from ..spec.apply_options import changed_labels
-from .wait_for import WaitTarget, run_and_wait
+from ..wait_for import WaitTarget, run_and_wait
 
 PAIR = ParsedType("key=value", key_value)
 
@@ -183,7 +183,7 @@ def _inspect(kind: FileKind, noun: str) -> click.Command:
             if isinstance(form, Template):
                 from covey import docker_json
 
-                from .print_inspected import print_inspected
+                from ..print_inspected import print_inspected
 
                 secrets = kind is FileKind.SECRET
                 print_inspected(

@@ -8,7 +8,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from covey.io.registry import PlatformsByDigest, ResolvedImage
+from covey.images.registry import PlatformsByDigest, ResolvedImage
 from covey.model.reference import Reference
 from covey.model.specs import RegistryAuth
 

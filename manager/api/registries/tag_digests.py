@@ -18,7 +18,7 @@ from urllib.parse import urlencode, urlsplit
 import aiohttp
 import msgspec
 
-from covey.io.registry import is_insecure, proxy_for
+from covey.images.registry import is_insecure, proxy_for
 from covey.model.reference import DOCKER_HUB, Reference
 from covey.model.registries import RegistrySettings
 from covey.model.specs import OAUTH_USER, RegistryAuth

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import Refused, Unavailable
 from covey.feature_level import needed_by_managers
-from covey.io.registry import ResolvedImage
+from covey.images.registry import ResolvedImage
 from covey.model import reference
 from covey.model.address import port_of
 from covey.model.cluster_images import is_pinned_name

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, Refused
 from covey.feature_level import COMPOSE, FILES, needed_by_managers
-from covey.io.registry import ResolvedImage
+from covey.images.registry import ResolvedImage
 from covey.model import reference
 from covey.model.specs import NetworkSpec, ServiceSpec, StoredFileSpec
 from covey.model.stacks import IMAGE_LABEL, NewFile, StackMaker, marked_service, with_maker

@@ -12,8 +12,8 @@ from agent.images.collection import count_unused, used_images
 from agent.images.images import StoreContents
 from agent.images.store.skopeo_images import SkopeoImages
 from covey.errors import InvalidArgument, NotFound, PermissionDenied, Unavailable
+from covey.images.registry import resolve
 from covey.io.architecture import architecture
-from covey.io.registry import resolve
 from covey.model.reference import parse
 from covey.model.specs import Platform, RegistryAuth
 from devcluster.images.oci_layout import Image, directory, text

@@ -10,7 +10,7 @@ from agent.images.store.skopeo_images import SkopeoImages
 from covey.errors import Unavailable
 from covey.identity import create_request, new_key
 from covey.identity.remote_certificates import sign_server
-from covey.io.registry import resolve
+from covey.images.registry import resolve
 from covey.model.reference import parse
 from covey.model.registries import RegistrySettings
 from devcluster.images.oci_layout import Image, text

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from covey.errors import CoveyError, NotFound, PermissionDenied, Unauthenticated, Unavailable
-from covey.io.registry import check_login, resolve
+from covey.images.registry import check_login, resolve
 from covey.model.reference import parse
 from covey.model.registries import RegistrySettings
 from covey.model.specs import OAUTH_USER, RegistryAuth

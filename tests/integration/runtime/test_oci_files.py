@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from agent.runtime.runtime import ContainerFile
-from covey.io.archives.packing import Packing
+from covey.archives.packing import Packing
 from covey.io.rooted_paths import open_below
 from covey.model.specs import Mount
 from covey.model.states import MountKind

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
+from covey.archives.packing import Packing, batches
+from covey.archives.unpacking import Unpacking, UnpackRules
 from covey.errors import CoveyError
-from covey.io.archives.packing import Packing, batches
-from covey.io.archives.unpacking import Unpacking, UnpackRules
 from tests.support import odd_tree
 
 ALL = UnpackRules(keep_owners=os.geteuid() == 0, privileged=True)

@@ -19,10 +19,10 @@ import pytest
 
 from agent.runtime.oci.io import volume_files
 from covey import limits
+from covey.archives import tar_headers
+from covey.archives.digest import ArchiveDigest
+from covey.archives.packing import ARCHIVE_READ_BYTES
 from covey.errors import CoveyError, InvalidArgument
-from covey.io.archives import tar_headers
-from covey.io.archives.digest import ArchiveDigest
-from covey.io.archives.packing import ARCHIVE_READ_BYTES
 from tests.support import odd_tree
 from tests.support.odd_tree import describe_volume
 

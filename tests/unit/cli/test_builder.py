@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from covey.cli.buildah_cache import with_bound_files_in_key
-from covey.cli.buildah_registries import SETTINGS_VARIABLE, registry_settings
-from covey.cli.builder import Build, find_builder
+from covey.cli.commands.image.buildah_cache import with_bound_files_in_key
+from covey.cli.commands.image.buildah_registries import SETTINGS_VARIABLE, registry_settings
+from covey.cli.commands.image.builder import Build, find_builder
 from covey.errors import FailedPrecondition, InvalidArgument
 
 ENGINE, GATEWAY, SILENT = "echo Docker Engine", "echo Covey", "exit 1"

@@ -5,7 +5,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.commands.service_create_update import LEFT_TO_US, create, update
+from covey.cli.commands.service.create_update import LEFT_TO_US, create, update
 from covey.cli.spec.apply_options import (
     create_spec,
     missing_removals,

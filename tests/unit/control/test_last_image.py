@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.io.registry import ResolvedImage
+from covey.images.registry import ResolvedImage
 from covey.model.objects import Node, NodeStatus, Revision, Task, TaskStatus
 from covey.model.reference import parse
 from covey.model.specs import ContainerSpec, Placement, Platform, ServiceSpec, TaskSpec

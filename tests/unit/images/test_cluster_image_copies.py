@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound
-from covey.io.registry import ResolvedImage
+from covey.images.registry import ResolvedImage
 from covey.model.objects import (
     Cluster,
     ClusterImage,

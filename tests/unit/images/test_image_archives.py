@@ -16,10 +16,10 @@ import pytest
 
 from covey import limits
 from covey.errors import InvalidArgument, ResourceExhausted
-from covey.io.image_archives.contents import Extent
-from covey.io.image_archives.reading import NamedImages, read_images
-from covey.io.image_archives.spool import open_contents
-from covey.io.image_archives.writing import archive_parts
+from covey.images.archives.contents import Extent
+from covey.images.archives.reading import NamedImages, read_images
+from covey.images.archives.spool import open_contents
+from covey.images.archives.writing import archive_parts
 from tests.support import image_archives as made
 from tests.support.image_archives import Files, SampleImage, digest, new_docker, oci, old_docker, tar
 

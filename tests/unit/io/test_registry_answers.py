@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from covey.errors import InvalidArgument, NotFound, PermissionDenied, Unavailable
+from covey.images.registry import authfile, is_insecure, skopeo_error, timeout_error
 from covey.io.process import ProcessResult, ProcessTimeout, run
-from covey.io.registry import authfile, is_insecure, skopeo_error, timeout_error
 from covey.model.reference import parse
 from covey.model.specs import RegistryAuth
 

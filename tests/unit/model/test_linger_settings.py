@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.commands.service_create_update import update
+from covey.cli.commands.service.create_update import update
 from covey.cli.options import given_options
 from covey.cli.spec.apply_options import update_spec
 from covey.compose import convert

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from covey.cli.commands.service_create_update import update
+from covey.cli.commands.service.create_update import update
 from covey.cli.options import given_options
 from covey.cli.spec.apply_options import missing_removals, update_spec
 from covey.compose import convert

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from covey.errors import Unavailable
-from covey.io.registry import PlatformsByDigest, ResolvedImage
+from covey.images.registry import PlatformsByDigest, ResolvedImage
 from covey.model.reference import Reference, parse
 from covey.model.specs import Platform, RegistryAuth
 from manager.api.registries.image_lookups import ImageLookups

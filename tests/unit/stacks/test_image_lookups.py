@@ -2,7 +2,7 @@
 
 import asyncio
 
-from covey.io.registry import ResolvedImage
+from covey.images.registry import ResolvedImage
 from covey.model.reference import Reference
 from covey.model.specs import RegistryAuth
 from manager.control.services.spec_checker import SpecChecker

@@ -1,7 +1,7 @@
 """Reads and writes the files of a volume, in a process of its own: `python -I -S -X utf8 volume_files.py WORK PATH...`.
 
 A file server that does not answer blocks system calls for ever. A thread could not be killed then, nor left behind. This
-imports only the standard library and `covey.io.archives`, and so starts fast. If something fails, it exits with 1 and
+imports only the standard library and `covey.archives`, and so starts fast. If something fails, it exits with 1 and
 says why on stderr. What it says there before it exits with 0 is a warning.
 
 * `pack DIRECTORY` writes a tar archive to stdout. The same files give the same bytes, if they have the same holes.
@@ -27,12 +27,12 @@ from typing import BinaryIO, TextIO
 if __name__ == "__main__":  # with -I and -S, Python finds only the standard library
     sys.path.append(os.path.normpath(f"{__file__}/../../../../.."))
 
+from covey.archives import attributes
+from covey.archives.digest import ArchiveDigest
+from covey.archives.entry import shown
+from covey.archives.packing import Packing
+from covey.archives.unpacking import Unpacking, UnpackRules
 from covey.errors import CoveyError
-from covey.io.archives import attributes
-from covey.io.archives.digest import ArchiveDigest
-from covey.io.archives.entry import shown
-from covey.io.archives.packing import Packing
-from covey.io.archives.unpacking import Unpacking, UnpackRules
 
 STAGE = ".covey-restore"
 """The stage in a volume that is mounted, since nothing beside it is on the same file system."""

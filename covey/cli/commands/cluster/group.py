@@ -1,0 +1,247 @@
+"""`covey cluster`: the group, the status of the managers, and the settings."""
+
+import time
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import click
+from click import echo
+from msgspec.structs import replace
+
+from covey import limits
+from covey.cli.app import OK, REFUSED, run
+from covey.cli.cluster_options import settings_in_fields, settings_options
+from covey.cli.lazy_group import LazyCommand, LazyGroup
+from covey.cli.options import BoundedInt, ParsedType, example, given_options, output_format_of_one
+from covey.cli.show.jsonable import formatted
+from covey.cli.show.templates import ListTemplate
+from covey.client.cluster import connect
+from covey.client.host import Host
+from covey.client.retry import retry_on_conflict
+from covey.client.views import ClusterStatus, ManagerStatus, Reachability
+from covey.errors import FailedPrecondition
+from covey.model.objects import AuditSummary
+from covey.model.quantity import duration_text, wait_text
+from covey.model.routes import route_settings
+from covey.model.specs import ClusterSpec, DataWait, RouteSettings
+from covey.parse.amounts import duration_ns
+from covey.parse.data_wait import cluster_wait
+from covey.parse.routes import trusted_proxies
+from covey.wording import text
+from covey.wording.nodes import manager_word
+
+from ..host.autolock import hand_over_key
+
+_PORT = BoundedInt(1, 65535)
+_ROUTE_SETTINGS = RouteSettings.__struct_fields__
+_NEWER_SETTINGS = {
+    "data_wait": "--data-wait",
+    "rebalance_after_ns": "--rebalance-after",
+    "autolock": "--autolock",
+    "routes": "routes",
+}
+
+_LAZY = {
+    "backup": LazyCommand("cluster.backup", "Back up the whole cluster to FILE."),
+    "restore": LazyCommand("cluster.backup", "Restore a cluster from the backup FILE."),
+    "set-store": LazyCommand(
+        "cluster.store", "Change the endpoints and credentials of the etcd that has the cluster state."
+    ),
+    "rebalance": LazyCommand(
+        "cluster.rebalance", "Move tasks to better nodes, such as one that has come back."
+    ),
+    "ca": LazyCommand("cluster.ca", "Show the root certificate of the cluster, or rotate it."),
+    "client-certificate": LazyCommand(
+        "cluster.client_certificate",
+        "Create a certificate with which a person operates the cluster from another machine.",
+    ),
+}
+
+
+@click.group(cls=LazyGroup, lazy=_LAZY)
+def cluster() -> None:
+    """Manage the cluster: status, settings, client certificates, backup and restore."""
+
+
+@cluster.command(epilog=example("covey cluster status", "covey cluster status --format json"))
+@output_format_of_one
+@click.pass_obj
+def status(host: Host, form: str | ListTemplate) -> int:
+    """Show the managers, and whether they respond.
+
+    If some do not, this says what to do about it. It works without a quorum: every manager reports what it
+    knows. The exit code is 1 if there is no quorum.
+    """
+
+    async def work() -> ClusterStatus:
+        async with connect(host) as manager:
+            return await manager.status()
+
+    status = run(work)
+    echo(formatted(form, [status], lambda: _status_text(status)))
+    return OK if status.has_quorum else REFUSED
+
+
+@cluster.command(
+    epilog=example(
+        "covey cluster update --task-history-limit 2", "covey cluster update --dispatcher-heartbeat 5s"
+    )
+)
+@settings_options
+@click.option(
+    "--data-wait",
+    type=ParsedType("duration", cluster_wait),
+    help="How long tasks wait for the nodes that have their volumes, unless their service says otherwise: a duration, "
+    f"forever, or auto (forever with one replica, else {duration_text(limits.data_wait_ns)}).",
+)
+@click.option(
+    "--rebalance-after",
+    "rebalance_after_ns",
+    type=ParsedType("duration", duration_ns),
+    help="Move tasks to a node once it has been well for this long, as `covey cluster rebalance` does; 0: never.",
+)
+@click.option("--route-http-port", type=_PORT, help="Port on which nodes serve routes by HTTP. [default: 80]")
+@click.option(
+    "--route-https-port", type=_PORT, help="Port on which nodes serve routes by HTTPS. [default: 443]"
+)
+@click.option(
+    "--route-trusted-proxies",
+    type=ParsedType("subnets", trusted_proxies),
+    help="Addresses or subnets of the load balancers in front of routes, with commas between them, or none. Their "
+    "X-Forwarded-For and X-Forwarded-Proto are believed.",
+)
+@click.pass_obj
+def update(host: Host, /, **options: Any) -> None:
+    """Change the settings of the cluster. Without options, show them."""
+    chosen = settings_in_fields(given_options(options))
+    of_routes = {name: value for name in _ROUTE_SETTINGS if (value := options[f"route_{name}"]) is not None}
+    chosen = {name: value for name, value in chosen.items() if not name.startswith("route_")}
+
+    async def work() -> ClusterSpec:
+        async with connect(host) as manager:
+
+            async def act() -> ClusterSpec:
+                found = await manager.cluster()
+                if of_routes:
+                    chosen["routes"] = replace(route_settings([found]), **of_routes)
+                spec = replace(found.spec, **chosen)
+                if not spec.autolock and not found.spec.autolock:
+                    spec = replace(spec, autolock=None)  # older managers do not know it
+                if chosen:
+                    await manager.update_cluster(found.meta.version, spec)
+                    _check_known(chosen, (await manager.cluster()).spec)
+                if spec.autolock is False:
+                    await manager.wait_autolock_applied()
+                return spec
+
+            return await retry_on_conflict(act)
+
+    spec = run(work)
+    _print_settings(spec)
+
+    async def show_key() -> None:
+        async with connect(host) as manager:
+            await hand_over_key(manager)
+
+    if chosen.get("autolock"):
+        echo()
+        run(show_key)
+
+
+def _check_known(chosen: Mapping[str, Any], stored: ClusterSpec) -> None:
+    """Fail if the manager has ignored a setting, because its release does not have it."""
+    for field, what in _NEWER_SETTINGS.items():
+        if chosen.get(field) and not getattr(stored, field):
+            raise FailedPrecondition(f"this manager's release has no {what}; upgrade all managers first")
+
+
+@cluster.command("accept-loss", epilog=example("covey cluster accept-loss"))
+@click.pass_obj
+def accept_loss(host: Host) -> None:
+    """Go on without changes that the managers have lost.
+
+    After a start from an old disk or a restored etcd, nodes that have seen newer changes keep their tasks and follow no
+    manager. With this command they follow the state that is left, and stop the tasks that it does not have.
+    """
+
+    async def work() -> tuple[str, ...]:
+        async with connect(host) as manager:
+            return await manager.accept_loss()
+
+    echo(
+        f"The loss is accepted. These nodes follow the managers again within seconds: {', '.join(run(work))}"
+    )
+
+
+def _print_settings(spec: ClusterSpec) -> None:
+    history = spec.task_history_per_slot
+    echo(f"Task history limit: {'all' if history < 0 else history}")
+    echo(f"Dispatcher heartbeat: {duration_text(spec.heartbeat_period_ms * 1_000_000)}")
+    echo(f"Node certificates: valid for {duration_text(spec.node_certificate_ns)}")
+    echo(f"Encryption keys: replaced every {duration_text(spec.tunnel_rotation_ns)}")
+    echo(f"Data wait: {_data_wait_text(spec.data_wait)}")
+    echo(f"Autolock: {'on' if spec.autolock else 'off'}")
+    after_ns = spec.rebalance_after_ns
+    echo(f"Rebalancing: {f'once a node has been well for {duration_text(after_ns)}' if after_ns else 'off'}")
+    routes = spec.routes or RouteSettings()
+    trusted = ", ".join(routes.trusted_proxies) or "none"
+    echo(
+        f"Routes: HTTP on port {routes.http_port}, HTTPS on port {routes.https_port}; trusted proxies: {trusted}"
+    )
+
+
+def _data_wait_text(wait: DataWait | None) -> str:
+    if wait is None:
+        return "not set (tasks fail over to empty volumes; see `covey cluster status`)"
+    if wait.single_ns == wait.others_ns:
+        return wait_text(wait.single_ns)
+    both = f"{wait_text(wait.single_ns)} with one replica, else {wait_text(wait.others_ns)}"
+    return f"auto ({both})" if wait == DataWait() else both
+
+
+def _status_text(status: ClusterStatus) -> str:
+    voters = [manager for manager in status.managers if manager.voter]
+    answering = [manager for manager in voters if manager.reachability is Reachability.REACHABLE]
+    leader = next((manager for manager in status.managers if manager.leader), None)
+    own = next((manager for manager in status.managers if manager.node_id == status.answered_by), None)
+    lines = [
+        f"Quorum: {'yes' if status.has_quorum else 'no'} ({len(answering)} of {len(voters)} managers respond)",
+        f"Leader: {f'{leader.hostname} ({leader.address})' if leader else 'none'}",
+        f"Store: {status.store}, term {status.term}, epoch {status.epoch}",
+        f"Reported by: {own.hostname if own else status.answered_by}, at entry {status.applied_index}"
+        + _silence(status, leader),
+        *_audit(status.audit),
+        "",
+        text.table(
+            ("ID", "HOSTNAME", "ADDRESS", "MANAGER STATUS", "BEHIND"),
+            [
+                (each.node_id, each.hostname, each.address, manager_word(each), _behind(each))
+                for each in status.managers
+            ],
+        ),
+    ]
+    if status.advice:
+        lines += ["", *(f"- {sentence}" for sentence in status.advice)]
+    if status.notes:
+        lines += ["", *(f"Note: {sentence}" for sentence in status.notes)]
+    return "\n".join(lines)
+
+
+def _audit(last: AuditSummary) -> Iterator[str]:
+    if last.at_ns:
+        problems = ", ".join(f"{each.number} {each.kind}" for each in last.counts)
+        found = f"problems: {problems} (see `covey system audit`)" if problems else "no problems"
+        when = text.ago(last.at_ns, time.time_ns())
+        yield f"Last audit of the managers: {found}, {last.compared} items checked, {when}"
+
+
+def _silence(status: ClusterStatus, leader: ManagerStatus | None) -> str:
+    if leader is not None:
+        return ""
+    if status.leader_silent_ms < 0:
+        return ", which has not seen a leader since it started"
+    return f", which last heard from a leader {text.age(status.leader_silent_ms / 1000)} ago"
+
+
+def _behind(manager: ManagerStatus) -> str:
+    return "" if manager.behind_entries < 0 else str(manager.behind_entries)

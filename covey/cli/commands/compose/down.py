@@ -1,0 +1,126 @@
+"""`covey compose down`."""
+
+from collections.abc import Collection, Sequence
+
+import click
+from click import echo
+
+from covey.cli.app import SomeFailedError, print_notes, run
+from covey.cli.chosen_nodes import choose_nodes
+from covey.cli.options import example
+from covey.cli.terminal import is_terminal
+from covey.client.cluster import connect
+from covey.client.host import Host
+from covey.client.volumes import NodeVolume
+from covey.errors import FailedPrecondition
+from covey.model.names import listed, node_name
+from covey.model.stacks import StackMaker, maker_of, stack_of
+from covey.wording import text
+
+from ..service import group as service
+from ..stack.makers import take_over_option
+from ..stack.remove import remove_stack
+from ..volume.group import remove_copies
+from .project import ComposeProject
+
+
+@click.command(epilog=example("covey compose down", "covey compose down -v --yes"))
+@click.option(
+    "-v", "--volumes", is_flag=True, help="Also remove its volumes with their files, but no external ones."
+)
+@click.option("-y", "--yes", is_flag=True, help="Do not ask before volumes are removed.")
+@click.option("--remove-orphans", is_flag=True, hidden=True, expose_value=False)  # they always go
+@take_over_option
+@click.argument("keys", nargs=-1, metavar="[SERVICE]...")
+@click.pass_context
+def down(ctx: click.Context, volumes: bool, yes: bool, take_over: bool, keys: Sequence[str]) -> None:
+    """Remove the services, networks, secrets and configs of the project.
+
+    Volumes stay on their nodes, with their data, and the next `up` finds them. With SERVICE, only that is removed.
+    """
+    if keys and volumes:
+        raise click.UsageError("-v is for the whole project; remove single volumes with `covey volume rm`")
+    project = ComposeProject.of(ctx)
+    if keys:
+        names = [each.service.name for each in project.to_change(keys, take_over=take_over)]
+        ctx.invoke(service.rm, services=tuple(names))
+        return
+
+    async def check() -> None:
+        async with connect(project.host) as cluster:
+            await project.check_maker(cluster, take_over=take_over)
+
+    async def remove() -> bool:
+        await check()
+        async with connect(project.host) as cluster:
+            return await remove_stack(cluster, project.name, wait=True)
+
+    doomed = list[NodeVolume]()
+    if volumes:
+        run(check)
+        external = _external_volumes(project)
+        doomed = run(lambda: _volumes_of(project.host, project.name, external, take_over=take_over))
+        _confirm(doomed, asks=not yes)
+    if not run(remove) and not doomed:
+        print_notes([f"there is nothing to remove: no stack is called {project.name!r}"])
+    if doomed:
+        run(lambda: _remove_volumes(project.host, doomed))
+
+
+def _external_volumes(project: ComposeProject) -> set[str]:
+    """Return the volumes that the files call external. The project may have made one before they said so."""
+    if not project.project.files:
+        return set()
+    return {each.name for each in project.load().stack.volumes.values() if each.external}
+
+
+async def _volumes_of(
+    host: Host, stack: str, external: Collection[str], *, take_over: bool
+) -> list[NodeVolume]:
+    """Find the volumes that the project has made. Refuses if a node that may have one does not answer."""
+    async with choose_nodes(host, ()) as chosen:
+        copies = await chosen.copies()
+    found = [each for each in copies.volumes if each.name not in external]
+    own = [each for each in found if stack_of(each.labels) == stack]
+    names = {each.name for each in own}
+    for each in found:
+        if each.unreachable and (each.name in names or each.name.startswith(f"{stack}_")):
+            raise FailedPrecondition(
+                f"volume {each.name} is on node {each.node}, which does not answer; bring it back or remove it, or "
+                "leave out -v. Nothing was changed"
+            )
+    print_notes(f"the volumes of {node_name(node)} stay: {error}" for node, error in copies.answers.problems)
+    foreign = [each for each in own if maker_of(each.labels) is StackMaker.STACK and not take_over]
+    if foreign:
+        kept = listed([f"{each.name} on {each.node}" for each in foreign])
+        print_notes([f"what `covey compose` has not made stays, unless you add --take-over: {kept}"])
+    return [each for each in own if each not in foreign]
+
+
+def _confirm(volumes: Sequence[NodeVolume], *, asks: bool) -> None:
+    """List the volumes, and ask. Without a yes, the command ends before anything is removed."""
+    if not volumes:
+        return
+    echo(text.table(("VOLUME", "NODE"), [(each.name, each.node) for each in volumes]), err=True)
+    try:
+        if not asks or click.confirm("Remove the project, and these volumes with their files?", err=True):
+            return
+    except click.Abort:
+        if is_terminal(0):
+            raise
+        echo(err=True)
+    raise FailedPrecondition(
+        "nothing was removed; leave out -v to keep the volumes, or add --yes not to be asked"
+    )
+
+
+async def _remove_volumes(host: Host, volumes: Sequence[NodeVolume]) -> None:
+    failed = False
+    async with choose_nodes(host, ()) as chosen:
+        for name in dict.fromkeys(each.name for each in volumes):
+            copies = [each for each in volumes if each.name == name]
+            failed |= not await remove_copies(
+                chosen, name, copies, force=True, asks=False, said="Removing volume "
+            )
+    if failed:
+        raise SomeFailedError

@@ -1,0 +1,150 @@
+"""`covey compose run`."""
+
+import sys
+from contextlib import redirect_stdout
+from random import SystemRandom
+from typing import Any
+
+import click
+from msgspec.structs import replace
+
+from covey.cli import app
+from covey.cli.docker_compat import OneOffCommand
+from covey.cli.options import example, given_options
+from covey.cli.run_task import run_one_off
+from covey.cli.service_options import flattened, some_options
+from covey.cli.service_urls import print_urls
+from covey.cli.spec.apply_options import create_spec
+from covey.cli.terminal import is_terminal
+from covey.client.cluster import connect
+from covey.client.host import Host
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
+from covey.model.names import listed
+from covey.model.one_offs import NOT_RUN, generated_name, like, on_node
+from covey.model.specs import ServiceSpec
+from covey.model.stacks import StackMaker, marked_service
+from covey.model.states import MountKind
+
+from ..container.run import volume_option
+from ..stack.builds import Builds
+from ..stack.grants import GrantChanges, allow_option
+from ..stack.makers import take_over_option
+from ..stack.wait import wait_for_stack
+from .project import ComposeProject
+from .up import bring_up, prepared, read_project, resolution, with_only
+
+_OF_SERVICES = (
+    *("--env", "--publish", "--entrypoint", "--user", "--workdir"),
+    "--container-label= -l --label",
+)
+
+
+@click.command(
+    cls=OneOffCommand,
+    context_settings={"allow_interspersed_args": False},
+    epilog=example(
+        "covey compose run --rm web ./manage.py migrate", "covey compose run --rm -e DEBUG=1 web sh"
+    ),
+)
+@click.argument("key", metavar="SERVICE")
+@click.argument("words", nargs=-1, type=click.UNPROCESSED, metavar="[COMMAND] [ARG]...")
+@click.option("-d", "--detach", is_flag=True, help="Start the command, print the task's id, and return.")
+@click.option("--rm", is_flag=True, help="Remove it when it ends; without -d, also if this command dies.")
+@click.option("--name", help="Its name, for other commands and in DNS. [default: made from the service's]")
+@click.option(
+    "-T", "--no-tty", "--no-TTY", is_flag=True, help="Give the command no terminal, even if this is one."
+)
+@click.option("-i", "--interactive/--no-interactive", default=True, help="Pass stdin on to the command.")
+@click.option("-t", "--tty", is_flag=True, hidden=True, expose_value=False)
+@click.option("--build", is_flag=True, help="Build the images first.")
+@click.option("--no-deps", is_flag=True, help="Do not start the services that it depends on.")
+@click.option(
+    "-P", "--service-ports", is_flag=True, help="Publish the ports of the service, which must not run."
+)
+@volume_option
+@some_options(_OF_SERVICES)
+@allow_option
+@take_over_option
+@click.pass_context
+def run(ctx: click.Context, /, key: str, no_tty: bool, interactive: bool, **options: Any) -> int:
+    """Run a command once, in a new container of a service as the files have it.
+
+    It gets none of the service's requests. The exit codes are those of `covey run`.
+    """
+    try:
+        project = ComposeProject.of(ctx)
+        with redirect_stdout(sys.stderr):  # stdout is the command's alone
+            spec = _with_dependencies_up(project, key, options)
+        spec = app.run(lambda: _with_its_data(project.host, spec))
+    except CoveyError as error:
+        app.print_error(error)
+        return NOT_RUN
+    detach = options["detach"]
+    code = run_one_off(
+        project.host,
+        spec,
+        detach=detach,
+        interactive=interactive and not detach,
+        tty=interactive and not (no_tty or detach) and is_terminal(0) and is_terminal(1),
+        auto_remove=options["rm"],
+        resolve_image=not spec.task.container.image_digest,
+    )
+    if code == 0 and detach and spec.endpoint.ports:
+        print_urls(project.host, [spec.name], err=True)
+    return code
+
+
+def _with_dependencies_up(project: ComposeProject, key: str, options: dict[str, Any]) -> ServiceSpec:
+    """Deploy all that a service needs, but not itself. Returns the spec of its one-off task."""
+    grants = GrantChanges(options["allow"], (), False)
+    read = read_project(project, [key], grants, take_over=options["take_over"])
+    read = with_only(read, [key] if options["no_deps"] else read.loaded.stack.with_dependencies([key]))
+    name = f"{read.name}_{key}"
+    app.as_usage_error(
+        lambda: _spec(next(each for each in read.specs.services if each.name == name), options)
+    )
+    specs = prepared(project, read, Builds.ALL if options["build"] else Builds.MISSING)
+    others = replace(specs, services=tuple(each for each in specs.services if each.name != name))
+    steps = bring_up(project, read, others, resolution(read, "policy"), quiet=True)
+    if not wait_for_stack(project.host, read.name, steps, quiet=True):
+        raise FailedPrecondition(f"what {key} depends on does not run; --no-deps runs the command without it")
+    return _spec(next(each for each in specs.services if each.name == name), options)
+
+
+def _spec(service: ServiceSpec, options: dict[str, Any]) -> ServiceSpec:
+    base = like(marked_service(service, StackMaker.COMPOSE), mounts=True)
+    if options["service_ports"]:
+        base = replace(base, endpoint=replace(service.endpoint, routes=()))
+    chosen = flattened(given_options(options)) | {"mount": options["volume"]}
+    chosen.pop("allow", None)  # it is about the files
+    chosen.setdefault("name", generated_name(f"{service.name}-run", SystemRandom()))
+    words, entrypoint = options["words"], options["entrypoint"]
+    if entrypoint == ():  # none, not even the image's
+        if not words:
+            raise InvalidArgument("--entrypoint '' leaves nothing to run; add a command")
+        chosen |= {"entrypoint": words, "args": ()}
+    elif words or entrypoint:
+        chosen["args"] = words
+    return create_spec(chosen, base)
+
+
+async def _with_its_data(host: Host, spec: ServiceSpec) -> ServiceSpec:
+    """Send a task to the node that has its volumes. On another one, it would get empty ones."""
+    mounts = spec.task.container.mounts
+    names = [each.source for each in mounts if each.kind is MountKind.VOLUME and each.source]
+    if not names:
+        return spec
+    async with connect(host) as cluster:
+        copies = [each for name in names for each in await cluster.list_volume_locations(name)]
+    current = [each for each in copies if (each.used or each.claims) and not (each.shared or each.superseded)]
+    claimed = {each.name for each in current if each.claims}
+    current = [each for each in current if each.claims or each.name not in claimed]
+    with_data = {each.name for each in current}
+    if not with_data:
+        return spec
+    nodes = [{each.node_id for each in current if each.name == name} for name in with_data]
+    if not (common := nodes[0].intersection(*nodes)):
+        raise FailedPrecondition(
+            f"no node has the data of all of {listed(sorted(with_data))}; bring them together with `covey volume move`"
+        )
+    return on_node(spec, min(common))

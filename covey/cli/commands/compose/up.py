@@ -1,0 +1,311 @@
+"""`covey compose up`."""
+
+import asyncio
+import dataclasses
+import time
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+
+import click
+from click import echo
+from msgspec.structs import replace
+
+from covey.cli.app import INTERRUPTED, SomeFailedError, as_usage_error, run
+from covey.cli.options import example
+from covey.cli.service_urls import print_routes, print_urls
+from covey.cli.show.stacks import done_lines, left_over, summary_text
+from covey.cli.spec.apply_options import parse_scale_argument
+from covey.cli.wait_for import stop_target, wait_for
+from covey.client.cluster import ClusterClient, connect
+from covey.client.localhost import is_dev_cluster
+from covey.client.retry import retry_on_conflict
+from covey.client.views import LogOptions, ResolveImages, ServiceDetail, StackAction, StackStep
+from covey.errors import FailedPrecondition, InvalidArgument, NotFound
+from covey.feature_level import COMPOSE
+from covey.model.objects import Task
+from covey.model.replicas import scale_spec
+from covey.model.specs import files_of
+from covey.model.stacks import StackMaker, StackSpecs
+
+from ..stack.builds import Builds
+from ..stack.deploy import (
+    ReadStack,
+    converted_stack,
+    orphans,
+    prepare_stack,
+    print_messages,
+    print_plan,
+    send_stack,
+)
+from ..stack.grants import GrantChanges, grant_options
+from ..stack.logs import StackLogs
+from ..stack.makers import take_over_option
+from ..stack.relative_binds import make_relative_binds
+from ..stack.wait import stack_outcome, wait_for_stack
+from .project import ComposeProject
+
+ENDED_POLL_S = 1.0  # while the logs are followed
+
+
+@click.command(
+    epilog=example("covey compose up", "covey compose up -d --build", "covey compose up -d --scale web=3 web")
+)
+@click.option(
+    "-d", "--detach", "--wait", is_flag=True, help="Return when the services run, and leave them running."
+)
+@click.option(
+    "--build/--no-build", default=None, help="Build all images, or none. Default: those that are missing."
+)
+@click.option(
+    "--scale", "scales", multiple=True, metavar="SERVICE=REPLICAS", help="Override the number of replicas."
+)
+@click.option(
+    "--pull",
+    type=click.Choice(["always", "missing", "policy", "never"]),
+    default="policy",
+    help="always: look for newer images of the same tags. never: ask no registry for digests.",
+)
+@click.option("--force-recreate", is_flag=True, help="Replace the tasks even if nothing has changed.")
+@click.option("--no-deps", is_flag=True, help="Leave out the services that the named ones depend on.")
+@click.option("--remove-orphans", is_flag=True, help="Remove services that the files no longer have.")
+@click.option("--dry-run", is_flag=True, help="Show what would change, without changing anything.")
+@click.option("--timestamps", is_flag=True, help="Print the time of each line of the logs.")
+@click.option("--no-log-prefix", "raw", is_flag=True, help="Print the logs without the names of their tasks.")
+@click.option("-y", "--yes", is_flag=True, hidden=True, expose_value=False)  # nothing is asked
+@grant_options
+@take_over_option
+@click.argument("keys", nargs=-1, metavar="[SERVICE]...")
+@click.pass_context
+def up(
+    ctx: click.Context,
+    /,
+    detach: bool,
+    build: bool | None,
+    scales: Sequence[str],
+    pull: str,
+    force_recreate: bool,
+    no_deps: bool,
+    remove_orphans: bool,
+    dry_run: bool,
+    allow: Sequence[str],
+    revoke: Sequence[str],
+    take_over: bool,
+    keys: Sequence[str],
+    **looks: bool,
+) -> None:
+    """Create, update and start the services of the project.
+
+    Without -d it then shows their logs until all have ended. Ctrl-C stops them; `down` removes them.
+    """
+    replicas = as_usage_error(lambda: dict(map(parse_scale_argument, scales)))
+    project = ComposeProject.of(ctx)
+    read = read_project(project, keys, GrantChanges(allow, revoke, remove_orphans), take_over=take_over)
+    read = _scaled(
+        with_only(read, keys if no_deps and keys else read.loaded.stack.with_dependencies(keys)), replicas
+    )
+    builds = {None: Builds.MISSING, True: Builds.ALL, False: Builds.NONE}[build]
+    resolve = resolution(read, pull)
+    if dry_run:
+        print_plan(project.host, read, builds, resolve, prune=remove_orphans and not read.loaded.left_out)
+        return
+    began_ns = time.time_ns()
+    steps = bring_up(
+        project,
+        read,
+        prepared(project, read, builds),
+        resolve,
+        removes=remove_orphans,
+        recreates=force_recreate,
+    )
+    if detach:
+        if not wait_for_stack(project.host, read.name, steps, quiet=False):
+            raise SomeFailedError
+        print_urls(project.host, [step.name for step in steps])
+    print_routes(project.host, read.specs.services)
+    if not detach:
+        _attach(project, steps, began_ns, looks)
+
+
+def read_project(
+    project: ComposeProject, keys: Sequence[str], grants: GrantChanges, *, take_over: bool
+) -> ReadStack:
+    """Read the files of a project. Refuses at once, before anything is built, a stack that is not its own."""
+    loaded = project.load(keys)
+
+    async def check() -> None:
+        async with connect(project.host) as cluster:
+            if (await cluster.cluster()).feature_level < COMPOSE.level:  # they would record no maker
+                raise FailedPrecondition(
+                    f"{COMPOSE.name} works once all managers are upgraded; until then, use `covey stack deploy`"
+                )
+            await project.check_maker(cluster, take_over=take_over)
+
+    run(check)
+    read = converted_stack(project.host, loaded, loaded.stack.name, grants)
+    return dataclasses.replace(
+        read, specs=replace(read.specs, maker=StackMaker.COMPOSE, takes_over=take_over)
+    )
+
+
+def with_only(read: ReadStack, keys: Collection[str]) -> ReadStack:
+    """Return a project of which only these services are deployed, with the networks and files that they use."""
+    names = {f"{read.name}_{key}" for key in keys}
+    services = tuple(each for each in read.specs.services if each.name in names)
+    networks = {network.target for each in services for network in each.task.networks}
+    files = {reference.file for each in services for reference in files_of(each)}
+    specs = replace(
+        read.specs,
+        services=services,
+        networks=tuple(each for each in read.specs.networks if each.name in networks),
+        files=tuple(each for each in read.specs.files if each.spec.name in files),
+        external_networks=tuple(each for each in read.specs.external_networks if each in networks),
+    )
+    stack = read.loaded.stack
+    others = (key for key in stack.services if key not in keys)
+    stack = replace(stack, services={key: stack.services[key] for key in keys})
+    return ReadStack(
+        read.name, replace(read.loaded, stack=stack, left_out=(*read.loaded.left_out, *others)), specs
+    )
+
+
+def _scaled(read: ReadStack, replicas: Mapping[str, int]) -> ReadStack:
+    if not read.specs.services:
+        remedy = "choose a profile with --profile" if read.loaded.left_out else "write one into them"
+        raise InvalidArgument(f"the files have no service to start; {remedy}")
+    services = {each.name: each for each in read.specs.services}
+    for key, count in replicas.items():
+        if (name := f"{read.name}_{key}") not in services:
+            raise InvalidArgument(
+                f"--scale {key}={count}: {key!r} is none of the services that this command starts"
+            )
+        services[name] = scale_spec(services[name], count)
+    return dataclasses.replace(read, specs=replace(read.specs, services=tuple(services.values())))
+
+
+def resolution(read: ReadStack, pull: str) -> ResolveImages:
+    """Say when registries are asked. As in Compose, a tag keeps its image unless a flag or the files want a newer one."""
+    wanted = pull == "policy" and any(
+        each.pull_policy == "always" for each in read.loaded.stack.services.values()
+    )
+    if pull == "always" or wanted:
+        return ResolveImages.ALWAYS
+    return ResolveImages.NEVER if pull == "never" else ResolveImages.CHANGED
+
+
+def prepared(project: ComposeProject, read: ReadStack, builds: Builds) -> StackSpecs:
+    """Make the folders and images that the services need. Returns the specs to send."""
+    if is_dev_cluster(project.host):
+        make_relative_binds(read.name, read.loaded, read.specs)
+    return prepare_stack(project.host, read, builds, quiet=False)
+
+
+def bring_up(
+    project: ComposeProject,
+    read: ReadStack,
+    specs: StackSpecs,
+    resolve: ResolveImages,
+    *,
+    removes: bool = False,
+    recreates: bool = False,
+    quiet: bool = False,
+) -> list[StackStep]:
+    """Deploy specs, and start what is stopped or has ended. Returns the steps of these services, to wait for them."""
+    prunes = removes and not read.loaded.left_out  # managers would also remove what is only left out
+    done = send_stack(project.host, read.name, specs, resolve, prune=prunes)
+    print_messages(done, read, prunes=removes)
+    if not quiet or any(step.action is not StackAction.KEEP for step in done.steps):
+        echo("\n".join(done_lines(read.name, done)), err=True)
+    others = left_over(done, specs)
+
+    async def work() -> list[StackStep]:
+        async with connect(project.host) as cluster:
+            for orphan in orphans(done, read) if removes and not prunes else ():
+                await cluster.remove_service(orphan.id)
+                echo(f"Removed service {orphan.name}", err=True)
+            own = (step for step in done.steps if step.kind == "service" and step not in others)
+            return [await retry_on_conflict(partial(_started, cluster, step, recreates)) for step in own]
+
+    return run(work)
+
+
+async def _started(cluster: ClusterClient, step: StackStep, recreates: bool) -> StackStep:
+    """Start a service that is stopped, or whose tasks have all ended for good, as Compose starts its containers."""
+    if step.action is StackAction.CREATE:
+        return step
+    detail = await cluster.get_service(step.id)
+    service, spec = detail.service, detail.revision.spec
+    if service.stopped:
+        await cluster.start_service(service.id)
+        echo(f"Started service {step.name}", err=True)
+        return step
+    if step.replaces_tasks or service.hold:
+        return step
+    tasks = await cluster.tasks(service_id=service.id)
+    if not recreates and (
+        spec.mode.kind.job or not (detail.desired and tasks and _have_ended(detail, tasks))
+    ):
+        return step
+    await cluster.update_service(service.id, service.meta.version, spec, force=True)
+    echo(f"Restarted service {step.name}", err=True)
+    return replace(step, replaces_tasks=True, revision_before=detail.revision.number)
+
+
+def _have_ended(detail: ServiceDetail, tasks: Sequence[Task]) -> bool:
+    """Return whether no task of a service runs, and none will."""
+    if detail.revision.spec.schedule is not None and not detail.service.stopped:
+        return False
+    if detail.revision.spec.mode.kind.job:
+        return all(task.status.state.terminal for task in tasks)
+    return all(task.status.state.terminal and not task.desired_state.wants_up for task in tasks)
+
+
+async def _wait_ended(cluster: ClusterClient, service_id: str) -> None:
+    """Wait until a service has ended or is removed. Single requests outlast an election, and a watch would not."""
+    with suppress(NotFound):
+        while True:
+            if _have_ended(await cluster.get_service(service_id), await cluster.tasks(service_id=service_id)):
+                return
+            await asyncio.sleep(ENDED_POLL_S)
+
+
+def _attach(
+    project: ComposeProject, steps: Sequence[StackStep], began_ns: int, looks: Mapping[str, bool]
+) -> None:
+    """Show the logs until all tasks have ended. Ctrl-C stops the services, and another one ends the waiting for that."""
+    # Nodes have their own clocks, so nothing is left out where nothing is old.
+    wanted = {
+        each.id: LogOptions(since_ns=0 if each.action is StackAction.CREATE else began_ns) for each in steps
+    }
+
+    async def own(cluster: ClusterClient) -> list[ServiceDetail]:
+        return [each for each in await cluster.services() if each.service.id in wanted]
+
+    async def until_ended(cluster: ClusterClient) -> bool:
+        services, missing = await stack_outcome(cluster, steps, quiet=True)
+        echo(summary_text(project.name, services, missing), err=True)
+        print_urls(project.host, [step.name for step in steps])
+        for service_id in wanted:
+            await _wait_ended(cluster, service_id)
+        return not missing
+
+    async def follow() -> bool:
+        async with connect(project.host) as cluster:
+            logs = StackLogs(cluster, project.name, await own(cluster), **looks)
+            return await logs.follow_during(wanted, until_ended(cluster))
+
+    async def stop() -> list[ServiceDetail]:
+        async with connect(project.host) as cluster:
+            services = await own(cluster)
+            for each in services:
+                await cluster.stop_service(each.service.id)
+            return services
+
+    with suppress(KeyboardInterrupt):
+        if not run(follow):
+            raise SomeFailedError
+        return
+    echo("\nStopping the services; press Ctrl-C again not to wait for that.", err=True)
+    wait_for(project.host, [stop_target(each) for each in run(stop)], quiet=True)
+    echo("Stopped. `covey compose up` starts them again, and `covey compose down` removes them.", err=True)
+    raise click.exceptions.Exit(INTERRUPTED)

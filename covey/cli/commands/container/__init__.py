@@ -1,0 +1,5 @@
+"""The top-level commands for single containers, on whichever node they are.
+
+* `run` and `one_offs`: start, list, stop and remove one-off tasks.
+* `sessions` (`exec`, `attach`, `top`), `copy_files`, `stats` and `port_forward`: reach into any task.
+"""

@@ -1,0 +1,216 @@
+"""`covey ps`, `stop`, `start`, `rm` and `container prune`: the one-off tasks that `covey run` has made."""
+
+import time
+
+import click
+
+from covey.cli.app import for_each, print_notes, run
+from covey.cli.docker_compat import DockerCompatGroup
+from covey.cli.options import (
+    BoundedInt,
+    Filters,
+    example,
+    filters,
+    has_label,
+    matches_filters,
+    no_trunc,
+    output_format,
+    quiet_ids,
+)
+from covey.cli.run_task import TaskRun, check_terminal, with_exit_code
+from covey.cli.show.one_offs import one_offs_text
+from covey.cli.show.templates import ListTemplate
+from covey.client.cluster import connect
+from covey.client.host import Host
+from covey.client.one_offs import IsService, OneOffs, OneOffTask
+from covey.errors import FailedPrecondition
+from covey.model.names import node_name
+from covey.model.one_offs import OneOffState
+
+_ACTIVE = (OneOffState.RUNNING, OneOffState.RESTARTING)
+_NAMES = click.argument("names", nargs=-1, required=True, metavar="NAME...")
+
+
+async def _find(runs: OneOffs, name: str, verb: str) -> OneOffTask:
+    try:
+        return await runs.get(name)
+    except IsService as error:
+        raise IsService(f"{error}; use `covey service {verb} {name}`") from None
+
+
+@click.command(epilog=example("covey ps", "covey ps -a --filter status=exited"))
+@click.option("-a", "--all", "everything", is_flag=True, help="List those that have ended, too.")
+@filters("id name label status", status=OneOffState)
+@output_format
+@quiet_ids
+@no_trunc
+@click.pass_obj
+def ps(
+    host: Host, everything: bool, filters: Filters, form: str | ListTemplate, quiet: bool, no_trunc: bool
+) -> None:
+    """List the one-off tasks that run.
+
+    `covey service ps SERVICE` and `covey node ps NODE` list the tasks of services.
+    """
+    everything = everything or any(key == "status" for key, _ in filters)
+
+    async def work() -> None:
+        async with connect(host) as cluster:
+            found = [each for each in await OneOffs(cluster).list() if everything or each.state in _ACTIVE]
+            found = [each for each in found if _wanted(each, filters)]
+            if quiet and not isinstance(form, ListTemplate):
+                click.echo("".join(f"{each.id}\n" for each in found), nl=False)
+                return
+            nodes = {node.id: node_name(node) for node in await cluster.nodes()}
+            click.echo(one_offs_text(found, nodes, form, time.time_ns(), whole=no_trunc), nl=False)
+            if form == "table" and not (found or filters):
+                print_notes(
+                    ["this lists what `covey run` has started; for services, use `covey service ps SERVICE`"]
+                )
+
+    run(work)
+
+
+def _wanted(item: OneOffTask, filters: Filters) -> bool:
+    return matches_filters(
+        filters,
+        {
+            "id": item.id.startswith,
+            "name": lambda text: text in item.name,
+            "label": has_label(item.spec.task.container.labels),
+            "status": lambda text: text == item.state,
+        },
+    )
+
+
+@click.command(epilog=example("covey stop demo", "covey stop -t 0 demo"))
+@_NAMES
+@click.option(
+    "-t",
+    "--timeout",
+    "--time",
+    "seconds",
+    type=BoundedInt(0, 86_400),
+    help="Kill it after so many seconds, if that is before its --stop-timeout is over.",
+)
+@click.pass_obj
+def stop(host: Host, names: tuple[str, ...], seconds: int | None) -> None:
+    """Stop one-off tasks, and wait until they have ended."""
+
+    async def work() -> None:
+        async with connect(host) as cluster:
+            runs = OneOffs(cluster)
+
+            async def act(name: str) -> str:
+                await runs.stop(
+                    (await _find(runs, name, "stop")).id, None if seconds is None else seconds * 1000
+                )
+                return name
+
+            await for_each(names, act)
+
+    run(work)
+
+
+@click.command(epilog=example("covey start demo", "covey start -a report"))
+@_NAMES
+@click.option("-a", "--attach", is_flag=True, help="Show its output, and exit with its exit code.")
+@click.option("-i", "--interactive", is_flag=True, help="Attach, and pass stdin on, if it was run with -i.")
+@click.pass_obj
+def start(host: Host, names: tuple[str, ...], attach: bool, interactive: bool) -> int:
+    """Run one-off tasks again that have ended.
+
+    Each gets a new container, perhaps on another node. Of its files, only those in named volumes are still there.
+    """
+    if attach or interactive:
+        first, *others = names
+        if others:
+            raise click.UsageError("only one task can be attached; name one, or leave out -a and -i")
+        return with_exit_code(lambda: _start_attached(host, first, interactive))
+
+    async def work() -> None:
+        async with connect(host) as cluster:
+            runs = OneOffs(cluster)
+
+            async def act(name: str) -> str:
+                found = await _find(runs, name, "start")
+                if found.state not in _ACTIVE:
+                    await (await _prepared(runs, found)).detached()
+                return name
+
+            await for_each(names, act)
+
+    run(work)
+    return 0
+
+
+async def _start_attached(host: Host, name: str, interactive: bool) -> int:
+    async with connect(host) as cluster:
+        runs = OneOffs(cluster)
+        found = await _find(runs, name, "start")
+        if found.state in _ACTIVE:
+            raise FailedPrecondition(
+                f"{name} is {found.state}; use `covey logs -f {name}` or `covey exec -it {name} sh`"
+            )
+        stdin = interactive and found.spec.task.container.open_stdin
+        check_terminal(found.spec, stdin=stdin)
+        return await (await _prepared(runs, found)).attached(stdin=stdin)
+
+
+async def _prepared(runs: OneOffs, found: OneOffTask) -> TaskRun:
+    return TaskRun(runs, found.spec, found.id, await runs.prepare_again(found.id))
+
+
+@click.command(epilog=example("covey rm report", "covey rm -f demo"))
+@_NAMES
+@click.option("-f", "--force", is_flag=True, help="Kill it if it runs.")
+@click.option("-v", "--volumes", is_flag=True, hidden=True, expose_value=False)  # anonymous ones always go
+@click.pass_obj
+def rm(host: Host, names: tuple[str, ...], force: bool) -> None:
+    """Remove one-off tasks, with their containers and logs."""
+
+    async def work() -> None:
+        async with connect(host) as cluster:
+            runs = OneOffs(cluster)
+
+            async def act(name: str) -> str:
+                await runs.remove((await _find(runs, name, "rm")).id, force=force)
+                return name
+
+            await for_each(names, act)
+
+    run(work)
+
+
+@click.group(cls=DockerCompatGroup)
+def container() -> None:
+    """Manage one-off tasks by Docker's long names for the commands.
+
+    `covey container run`, `ls`, `logs`, `exec`, `stop`, `start` and `rm` are `covey run`, `ps` and so on.
+    """
+
+
+@container.command(epilog=example("covey container prune -f"))
+@click.option("-f", "--force", is_flag=True, help="Do not ask for confirmation.")
+@click.pass_obj
+def prune(host: Host, force: bool) -> None:
+    """Remove all one-off tasks that have ended."""
+    if not (force or click.confirm("Remove all one-off tasks that have ended, with their logs?", err=True)):
+        return
+
+    async def work() -> None:
+        async with connect(host) as cluster:
+            runs = OneOffs(cluster)
+            ended = {
+                each.name: each.id
+                for each in await runs.list()
+                if each.state is OneOffState.EXITED and not each.detail.service.leased
+            }
+
+            async def act(name: str) -> str:
+                await runs.remove(ended[name])
+                return name
+
+            await for_each(ended, act)
+
+    run(work)

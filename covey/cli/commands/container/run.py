@@ -1,0 +1,173 @@
+"""`covey run`."""
+
+import os
+from random import SystemRandom
+from typing import Any
+
+import click
+from msgspec.structs import replace
+
+from covey.cli import app
+from covey.cli.docker_compat import OneOffCommand, misplaced_option
+from covey.cli.find_registry_login import registry_login_option
+from covey.cli.options import ParsedType, example, given_options
+from covey.cli.run_task import run_one_off
+from covey.cli.service_options import (
+    COUNT,
+    env_file_option,
+    flattened,
+    shared_options,
+    some_options,
+    variables_of,
+)
+from covey.cli.service_urls import print_urls
+from covey.cli.spec.apply_options import create_spec
+from covey.client.cluster import connect
+from covey.client.host import Host
+from covey.client.views import ServiceDetail
+from covey.errors import CoveyError, InvalidArgument
+from covey.model.names import default_name
+from covey.model.one_offs import NOT_RUN, generated_name, like
+from covey.model.specs import ServiceSpec
+from covey.parse import container, mounts
+
+_OF_SERVICES = (
+    *("--env", "--publish", "--network --net", "--secret", "--config", "--mount", "--constraint"),
+    *("--entrypoint", "--user", "--workdir", "--hostname -h", "--container-label= -l --label"),
+    *("--limit-memory -m --memory", "--limit-cpu --cpus", "--limit-pids --pids-limit", "--shm-size"),
+    *("--reserve-memory", "--reserve-cpu", "--generic-resource", "--oom-score-adj", "--ulimit", "--sysctl"),
+    *("--group --group-add", "--host= --add-host", "--dns", "--dns-search", "--dns-option"),
+    *("--init", "--read-only", "--no-new-privileges", "--pull", "--log-driver", "--stop-signal"),
+    *("--health-cmd", "--health-interval", "--health-timeout", "--health-retries", "--health-start-period"),
+    *("--health-start-interval", "--no-healthcheck"),
+    *("--device", "--privileged", "--pid", "--ipc", "--blkio-weight"),
+    *("--device-read-bps", "--device-write-bps", "--device-read-iops", "--device-write-iops"),
+)
+
+volume_option = click.option(
+    "-v",
+    "--volume",
+    type=ParsedType("volume", lambda text: mounts.volume(text, os.path.abspath)),
+    multiple=True,
+    help="Mount a volume or a directory of the node: data:/data, or /srv/www:/www:ro.",
+)
+
+
+@click.command(
+    cls=OneOffCommand,
+    context_settings={"allow_interspersed_args": False},
+    epilog=example(
+        "covey run --rm -it alpine:3 sh",
+        "covey run --rm --like shop_web ./manage.py migrate",
+        "covey run --rm -i --network shop_default postgres:17 psql -h db -U shop < fix.sql",
+        "covey run -d --name demo -p 8080:80 nginx:1.27",
+    ),
+)
+@click.argument("words", nargs=-1, type=click.UNPROCESSED, metavar="IMAGE [COMMAND] [ARG]...")
+@click.option("-i", "--interactive", is_flag=True, help="Pass stdin on to the command.")
+@click.option("-t", "--tty", is_flag=True, help="Give the command a terminal.")
+@click.option("-d", "--detach", is_flag=True, help="Start the command, print the task's id, and return.")
+@click.option("--rm", is_flag=True, help="Remove it when it ends; without -d, also if this command dies.")
+@click.option("--name", help="Its name, for other commands and in DNS. [default: made from the image name]")
+@click.option(
+    "--like",
+    metavar="SERVICE",
+    help="Take the image, environment, secrets, configs, networks and constraints of a service, but not its volumes, "
+    "ports or traffic. Leave out IMAGE then.",
+)
+@click.option(
+    "--restart",
+    type=ParsedType("policy", container.restart_policy),
+    help="When to start it again: no, on-failure[:ATTEMPTS], always or unless-stopped. [default: no]",
+)
+@volume_option
+@click.option(
+    "--tmpfs",
+    type=ParsedType("path", mounts.tmpfs),
+    multiple=True,
+    help="Mount a directory in memory: /run:size=64m.",
+)
+@click.option("--network-alias", multiple=True, metavar="NAME", help="Another name for it on its networks.")
+@click.option(
+    "--stop-timeout", type=COUNT, help="Seconds that it may take to stop before it is killed. [default: 10]"
+)
+@env_file_option
+@some_options(_OF_SERVICES)
+@shared_options
+@click.pass_obj
+def run(host: Host, /, **options: Any) -> int:
+    """Run a command once, in a new container on some node.
+
+    It starts at most once, unless --restart says otherwise. Exits with the command's exit code; 125: it was not
+    started, or not followed to its end; 126: it cannot be run; 127: there is no such command.
+    """
+    try:
+        model = app.run(lambda: _service(host, options["like"])) if options["like"] is not None else None
+        spec = app.as_usage_error(lambda: spec_of(options, model))
+    except CoveyError as error:
+        app.print_error(error)
+        return NOT_RUN
+    code = run_one_off(
+        host,
+        spec,
+        detach=options["detach"],
+        interactive=options["interactive"],
+        tty=options["tty"],
+        auto_remove=options["rm"],
+        restart=options["restart"],
+        resolve_image=model is None and not options["no_resolve_image"],
+        like_service_id=model.service.id if model else "",
+        quiet=options["quiet"],
+    )
+    if code == 0 and options["detach"] and spec.endpoint.ports and not options["quiet"]:
+        print_urls(host, [spec.name], err=True)  # stdout has only the id
+    return code
+
+
+async def _service(host: Host, name: str) -> ServiceDetail:
+    async with connect(host) as cluster:
+        return await cluster.get_service(name)
+
+
+def spec_of(options: dict[str, Any], model: ServiceDetail | None) -> ServiceSpec:
+    """Return the spec of the container, as if it were for a service."""
+    chosen = flattened(given_options(options))
+    chosen.update(_command(options, model))
+    if (flag := misplaced_option(run, chosen.get("args", ()))) is not None:
+        app.print_warnings([f"{flag} is passed to the container; put options of covey before the image"])
+    base = like(model.revision.spec) if model else ServiceSpec()
+    chosen.setdefault(
+        "name",
+        generated_name(
+            f"{model.service.name}-run" if model else default_name(chosen["image"]), SystemRandom()
+        ),
+    )
+    chosen["env"] = variables_of(chosen)
+    chosen["mount"] = (*options["mount"], *options["volume"], *options["tmpfs"])
+    targets = [each.target for each in chosen["mount"]]
+    if twice := next((each for each in targets if targets.count(each) > 1), None):
+        raise InvalidArgument(f"{twice} is mounted twice; give each mount its own target")
+    if options["stop_timeout"] is not None:
+        chosen["stop_grace_period"] = options["stop_timeout"] * 1_000_000_000
+    if options["with_registry_auth"]:
+        chosen.update(registry_login_option(chosen.get("image", base.task.container.image)))
+    del chosen["with_registry_auth"]
+    spec = create_spec(chosen, base)
+    if (aliases := options["network_alias"]) and not spec.task.networks:
+        raise InvalidArgument(f"--network-alias {aliases[0]}: it is on no network; add --network")
+    networks = tuple(replace(each, aliases=(*each.aliases, *aliases)) for each in spec.task.networks)
+    return replace(spec, task=replace(spec.task, networks=networks))
+
+
+def _command(options: dict[str, Any], model: ServiceDetail | None) -> dict[str, Any]:
+    """Return the options for the image, the entrypoint and the arguments."""
+    words, entrypoint, found = options["words"], options["entrypoint"], dict[str, Any]()
+    if model is None:
+        if not words:
+            raise InvalidArgument("the image is missing; name one, or a service with --like")
+        found["image"], words = container.image(words[0]), words[1:]
+    if entrypoint == ():  # no entrypoint, not even the image's
+        if not words:
+            raise InvalidArgument("--entrypoint '' leaves nothing to run; add a command")
+        return found | {"entrypoint": words, "args": ()}
+    return found | ({"args": words} if words or entrypoint else {})

@@ -1,0 +1,175 @@
+"""`covey build`, and the way of a built image into the cluster, which stacks take too."""
+
+import os
+from collections.abc import Sequence
+from typing import Any
+
+import click
+from click import echo
+
+from covey.cli.app import as_usage_error, print_notes, run
+from covey.cli.options import ParsedType, example
+from covey.cli.service_urls import forwards_or_warning
+from covey.cli.show.image_progress import printing_progress
+from covey.client.cluster_images import ClusterImages
+from covey.client.host import Host
+from covey.client.image_loads import load_images
+from covey.client.manager_connection import open_manager
+from covey.model.cluster_images import ListedImage
+from covey.model.quantity import size_bytes
+from covey.parse import build_options
+from covey.wording.sizes import data_size
+
+from .builder import Build, Builder, find_builder, work_folder
+
+
+@click.command(
+    epilog=example(
+        "covey build -t web:2 .",
+        "covey build -t web:2 -f docker/Dockerfile --target app --build-arg VERSION=2 .",
+        "covey build -t web:2 --secret id=token,env=TOKEN - <context.tar",
+    )
+)
+@click.argument("context", metavar="PATH|URL|-")
+@click.option(
+    "-t",
+    "--tag",
+    "names",
+    multiple=True,
+    type=ParsedType("name", build_options.tag),
+    help="Name of the image in the cluster; repeatable.",
+)
+@click.option(
+    "-f",
+    "--file",
+    "dockerfile",
+    default="",
+    metavar="FILE",
+    help="The Dockerfile, or - for standard input. [default: PATH/Dockerfile]",
+)
+@click.option(
+    "--build-arg",
+    multiple=True,
+    metavar="NAME[=VALUE]",
+    help="Set an ARG; without a value, to that of the variable. Repeatable.",
+)
+@click.option("--target", metavar="STAGE", help="Build only up to this stage.")
+@click.option("--no-cache", is_flag=True, help="Run every step again.")
+@click.option("--pull", is_flag=True, help="Pull the base images even if the builder has them.")
+@click.option(
+    "--platform",
+    type=ParsedType("platform", build_options.platform),
+    help="Build for another platform, such as linux/arm64.",
+)
+@click.option("--label", multiple=True, metavar="KEY=VALUE", help="Set a label of the image; repeatable.")
+@click.option(
+    "--secret",
+    multiple=True,
+    metavar="id=ID,src=FILE|env=NAME",
+    help="A secret for RUN --mount=type=secret; repeatable.",
+)
+@click.option(
+    "--ssh",
+    multiple=True,
+    metavar="default|ID=PATH",
+    help="An agent or a key for RUN --mount=type=ssh; repeatable.",
+)
+@click.option("--network", metavar="default|host|none", help="The network of RUN steps.")
+@click.option(
+    "--add-host",
+    multiple=True,
+    metavar="NAME:ADDRESS",
+    help="Add a line to /etc/hosts of RUN steps; repeatable.",
+)
+@click.option(
+    "--build-context",
+    multiple=True,
+    metavar="NAME=PATH",
+    help="One more context, for COPY --from=NAME; repeatable.",
+)
+@click.option(
+    "--shm-size",
+    type=ParsedType("size", lambda text: str(size_bytes(text))),
+    help="Size of /dev/shm in RUN steps.",
+)
+@click.option(
+    "--iidfile",
+    type=click.Path(dir_okay=False, writable=True),
+    help="Write the id of the image to this file.",
+)
+@click.option(
+    "-q",
+    "--quiet",
+    is_flag=True,
+    help="Print only the id of the image, and the builder's output if it fails.",
+)
+@click.pass_obj
+def build(
+    host: Host,
+    /,
+    context: str,
+    names: tuple[str, ...],
+    dockerfile: str,
+    pull: bool,
+    iidfile: str | None,
+    quiet: bool,
+    **flags: Any,
+) -> None:
+    """Build an image from a Dockerfile, and load it into the cluster.
+
+    It is built on this machine, by buildah or else by Docker; COVEY_BUILDER=docker prefers Docker. No registry is needed.
+    """
+    wanted = Build(context, tuple(dict.fromkeys(names)), dockerfile, pull=pull, flags=flags)
+    as_usage_error(wanted.find_dockerfile)
+    builder = find_builder(os.environ)
+    cluster_images(host)  # a cluster that does not answer shows before a long build
+    built_id = builder.build(
+        wanted, names[0] if names else "the image", forwards_or_warning(host), quiet=quiet
+    )
+    image_id, _ = load_built(host, builder, built_id, wanted.names, quiet=quiet)
+    if iidfile:
+        try:
+            with open(iidfile, "w") as file:
+                file.write(image_id)
+        except OSError as error:
+            raise click.FileError(iidfile, error.strerror) from error
+    if quiet:
+        echo(image_id)
+    elif not names:
+        short = image_id.removeprefix("sha256:")[:12]
+        print_notes([f"the image has no name; to run it, give it one: covey image tag {short} NAME"])
+
+
+def cluster_images(host: Host) -> tuple[ListedImage, ...]:
+    """Return the images that the cluster keeps."""
+
+    async def work() -> tuple[ListedImage, ...]:
+        async with open_manager(host) as channel:
+            return await ClusterImages(channel).list()
+
+    return run(work)
+
+
+def load_built(
+    host: Host, builder: Builder, built_id: str, names: Sequence[str], *, quiet: bool
+) -> tuple[str, str]:
+    """Bring an image from the builder's store into the cluster, under these names. Returns its id and its digest."""
+    usable = (each.image for each in cluster_images(host) if not each.problem)
+    if there := next((image for image in usable if image.config.digest == built_id), None):
+        image_id, digest, sent = built_id, there.id, "the cluster has it already"
+        run(lambda: _tag(host, digest, [name for name in names if name not in there.names]))
+    else:
+        with work_folder() as folder, printing_progress(quiet=quiet) as progress:
+            builder.save(built_id, folder / "image.tar")
+            (loaded,) = run(lambda: load_images(host, folder / "image.tar", names=names, progress=progress))
+        image_id, digest = f"sha256:{loaded.id}", loaded.digest
+        sent = f"sent {data_size(loaded.sent_bytes)} of {data_size(loaded.size_bytes)}"
+    if not quiet:
+        echo(f"Built image {', '.join(names) or image_id}: {sent}")
+    return image_id, digest
+
+
+async def _tag(host: Host, digest: str, names: Sequence[str]) -> None:
+    async with open_manager(host) as channel:
+        for name in names:
+            await ClusterImages(channel).tag(digest, name)

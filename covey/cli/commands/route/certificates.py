@@ -1,0 +1,165 @@
+"""`covey route ca`, `renew` and `acme`: where the certificates of routes come from."""
+
+import time
+from pathlib import Path
+
+import click
+from click import echo
+
+from covey.cli.app import as_usage_error, run
+from covey.cli.docker_compat import DockerCompatGroup
+from covey.cli.options import example, output_format_of_one
+from covey.cli.show.jsonable import formatted
+from covey.cli.show.templates import ListTemplate
+from covey.client.cluster import connect
+from covey.client.host import Host
+from covey.client.route_certificates import RouteCertificates
+from covey.model.objects import AcmeSettings
+from covey.model.route_certificates import AcmeRegistration
+from covey.parse import routes
+from covey.wording import text
+
+from ..cluster.ca import read_pem
+
+_FILE = click.Path(dir_okay=False, path_type=Path)
+
+
+@click.command("ca", epilog=example("covey route ca > root.pem"))
+@click.pass_obj
+def ca(host: Host) -> None:
+    """Show the root certificate that signs for routes without ACME.
+
+    Clients that trust it accept those routes: curl --cacert root.pem. It is not the root of the nodes.
+    """
+
+    async def work() -> None:
+        async with connect(host) as manager:
+            echo(await RouteCertificates(manager.channel).root(), nl=False)
+
+    run(work)
+
+
+@click.command("renew", epilog=example("covey route renew shop.example.com"))
+@click.argument("name", metavar="HOST")
+@click.pass_obj
+def renew(host: Host, name: str) -> None:
+    """Get a new key and certificate for a host now.
+
+    Certificates are renewed without this. Use it after you have mended the cause of a failed order, or if a key has
+    leaked. Each use counts against the CA's rate limits.
+    """
+    name = as_usage_error(lambda: routes.route(name).host)
+
+    async def work() -> None:
+        async with connect(host) as manager:
+            await RouteCertificates(manager.channel).renew(name)
+        echo(f"{name} gets a new certificate; `covey route ls` shows the result.")
+
+    run(work)
+
+
+@click.group("acme", cls=DockerCompatGroup)
+def acme() -> None:
+    """Get the certificates of routes from an ACME CA, such as Let's Encrypt."""
+
+
+@acme.command(
+    "enable",
+    epilog=example(
+        "covey route acme enable --directory https://ca.example.com/directory --email ops@example.com --agree-tos"
+    ),
+)
+@click.option(
+    "--directory",
+    required=True,
+    metavar="URL",
+    help="The CA's directory. That of Let's Encrypt is https://acme-v02.api.letsencrypt.org/directory.",
+)
+@click.option(
+    "--agree-tos", is_flag=True, help="Agree to the CA's terms. Without it, their address is shown."
+)
+@click.option("--email", default="", help="Address at which the CA can reach you.")
+@click.option(
+    "--ca-file", type=_FILE, help="PEM file with the root of the CA's server. [default: the leader's roots]"
+)
+@click.option("--eab-key-id", default="", help="Key id of an external account binding.")
+@click.option("--eab-key-file", type=_FILE, help="File with the key of --eab-key-id, in base64url.")
+@click.pass_obj
+def enable(
+    host: Host,
+    *,
+    directory: str,
+    agree_tos: bool,
+    email: str,
+    ca_file: Path | None,
+    eab_key_id: str,
+    eab_key_file: Path | None,
+) -> None:
+    """Register at a CA, and order the certificates of all routes there.
+
+    Each host must point at the cluster, whose port 80 the CA must reach. Hosts with a certificate from a secret keep
+    it. Run it again to change the settings; with another directory, all certificates are ordered anew.
+    """
+
+    async def work() -> None:
+        ca_pem = read_pem("--ca-file", ca_file)
+        eab_key = read_pem("--eab-key-file", eab_key_file, "the key as the CA shows it").strip()
+        wanted = AcmeRegistration(
+            directory.strip(), ca_pem, email.strip(), agree_tos, eab_key_id.strip(), eab_key
+        )
+        async with connect(host) as manager:
+            settings = await RouteCertificates(manager.channel).enable_acme(wanted)
+        echo(
+            f"ACME is on. You have agreed to the CA's terms{settings.terms_url and f' at {settings.terms_url}'}."
+        )
+        echo("Certificates are ordered in the background; `covey route ls` shows them.")
+
+    run(work)
+
+
+@acme.command("disable", epilog=example("covey route acme disable"))
+@click.pass_obj
+def disable(host: Host) -> None:
+    """Stop ordering certificates, and forget the account.
+
+    The CA's certificates serve until they end. Then the cluster's root for routes signs.
+    """
+
+    async def work() -> None:
+        async with connect(host) as manager:
+            await RouteCertificates(manager.channel).disable_acme()
+        echo("ACME is off. Certificates from the CA serve until they end.")
+
+    run(work)
+
+
+@acme.command("show", epilog=example("covey route acme show"))
+@output_format_of_one
+@click.pass_obj
+def show(host: Host, form: str | ListTemplate) -> None:
+    """Show the CA, the account, and who has agreed to the terms."""
+
+    async def work() -> tuple[AcmeSettings, str] | None:
+        async with connect(host) as manager:
+            return await RouteCertificates(manager.channel).acme()
+
+    found = run(work)
+    settings, account = found or (AcmeSettings(), "")
+    shown = {
+        "enabled": found is not None,
+        "directory": settings.directory_url,
+        "account": account,
+        "email": settings.email,
+        "terms": settings.terms_url,
+        "agreed_by": settings.agreed_by,
+        "agreed_at": text.date(settings.agreed_at_ns),
+    }
+    lines = (
+        f"Directory: {settings.directory_url}",
+        f"Account:   {account}",
+        f"E-mail:    {settings.email or 'none'}",
+        f"Terms:     {settings.terms_url or 'not named by the CA'}",
+        f"Agreed:    {text.ago(settings.agreed_at_ns, time.time_ns())} by {settings.agreed_by}",
+    )
+    off = "ACME is off; `covey route acme enable` turns it on."
+    echo(formatted(form, [shown], lambda: "\n".join(lines) if found else off))

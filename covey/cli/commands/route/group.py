@@ -1,0 +1,80 @@
+"""`covey route`: the host names that the nodes serve by HTTP and HTTPS."""
+
+import time
+
+import click
+from click import echo
+
+from covey.cli.app import print_notes, run
+from covey.cli.docker_compat import DockerCompatGroup
+from covey.cli.options import Filters, example, filters, matches_filters, output_format
+from covey.cli.show.jsonable import json_array
+from covey.cli.show.templates import ListTemplate
+from covey.client.cluster import connect
+from covey.client.host import Host
+from covey.client.routes import RouteDetail, list_routes
+from covey.gotemplate import Fields
+from covey.model.routes import unserved_texts
+from covey.wording import text
+
+from .certificates import acme, ca, renew
+
+_HEADERS = {
+    "URL": "URL",
+    "Service": "SERVICE",
+    "Port": "PORT",
+    "Healthy": "HEALTHY",
+    "Certificate": "CERTIFICATE",
+}
+
+
+@click.group(cls=DockerCompatGroup)
+def route() -> None:
+    """Show routes, and manage their certificates. Services get routes by --route."""
+
+
+for _command in (acme, ca, renew):
+    route.add_command(_command)
+
+
+@route.command(
+    "ls", epilog=example("covey route ls", "covey route ls --filter service=web --format '{{.Host}}'")
+)
+@filters("host service")
+@output_format
+@click.pass_obj
+def list_(host: Host, filters: Filters, form: str | ListTemplate) -> None:
+    """List routes, with the tasks that get their requests and their certificates."""
+
+    async def work() -> tuple[list[RouteDetail], list[str]]:
+        async with connect(host) as cluster:
+            routes = await list_routes(cluster)
+            return routes, unserved_texts(await cluster.nodes()) if routes else []
+
+    found, unserved = run(work)
+    shown = [
+        each
+        for each in found
+        if matches_filters(filters, {"host": each.host.startswith, "service": each.service.startswith})
+    ]
+    if isinstance(form, ListTemplate):
+        headers = {**_HEADERS, "Host": "HOST", "Path": "PATH"}
+        echo(form.render((Fields(_fields(each)) for each in shown), headers), nl=False)
+    elif form == "json":
+        echo(json_array(shown))
+    else:
+        rows = ([fields[name] for name in _HEADERS] for fields in map(_fields, shown))
+        echo(text.table(tuple(_HEADERS.values()), rows))
+        print_notes(unserved)
+
+
+def _fields(each: RouteDetail) -> dict[str, str]:
+    return {
+        "URL": each.url,
+        "Host": each.host,
+        "Path": each.path,
+        "Service": each.service,
+        "Port": str(each.target_port),
+        "Healthy": f"{each.healthy}/{each.desired}",
+        "Certificate": each.certificate_text(time.time_ns()),
+    }

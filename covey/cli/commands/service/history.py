@@ -1,0 +1,119 @@
+"""`covey service history`, `rollback` and `why`."""
+
+import time
+
+import click
+from click import echo
+
+from covey.cli.app import run
+from covey.cli.options import BoundedInt, detach, example, output_format_of_one, stale
+from covey.cli.plan_option import plan_option, print_plan
+from covey.cli.show.jsonable import formatted
+from covey.cli.show.service_convergence import ConvergeGoal
+from covey.cli.show.templates import ListTemplate
+from covey.cli.wait_for import WaitTarget, wait_for
+from covey.client.cluster import connect
+from covey.client.explanations import explain_fully
+from covey.client.host import Host
+from covey.client.retry import retry_on_conflict
+from covey.wording.history import entries, history_json, history_table
+from covey.wording.why import why_text
+
+
+@click.command(epilog=example("covey service history web", "covey service history --format json web"))
+@click.argument("service", metavar="SERVICE")
+@output_format_of_one
+@stale
+@click.pass_obj
+def history(host: Host, service: str, form: str | ListTemplate) -> None:
+    """List the revisions of a service, newest first.
+
+    Each one says when the service was changed, by whom, and what. `covey service rollback --to REVISION`
+    restores a revision.
+    """
+
+    async def work() -> None:
+        async with connect(host) as cluster:
+            detail = await cluster.get_service(service)
+            revisions = await cluster.revisions(detail.service.id)
+            networks = {network.id: network.spec.name for network in await cluster.networks()}
+        found = entries(detail, revisions, networks)
+        echo(formatted(form, list(history_json(found)), lambda: history_table(found, time.time_ns())))
+
+    run(work)
+
+
+@click.command(epilog=example("covey service rollback web", "covey service rollback --to 3 --plan web"))
+@click.argument("service", metavar="SERVICE")
+@click.option(
+    "--to",
+    "number",
+    type=BoundedInt(1, 10**9),
+    default=None,
+    metavar="REVISION",
+    help="Number of the revision to go back to, as shown by `service history`. [default: the previous one]",
+)
+@plan_option
+@click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
+@detach
+@click.pass_obj
+def rollback(host: Host, service: str, number: int | None, planned: bool, quiet: bool, detach: bool) -> None:
+    """Roll a service back to an earlier revision.
+
+    The number of replicas does not change. Tasks are replaced a few at a time, as the --rollback-... options
+    of the service say.
+    """
+    roll_back(host, service, number or 0, planned=planned, quiet=quiet, detach=detach)
+
+
+def roll_back(host: Host, service: str, number: int, *, planned: bool, quiet: bool, detach: bool) -> None:
+    """Roll a service back and wait for it, or print the plan."""
+
+    async def plan() -> None:
+        async with connect(host) as cluster:
+
+            async def ask() -> None:
+                detail = await cluster.get_service(service)
+                version = detail.service.meta.version
+                answer = await cluster.plan_rollback(detail.service.id, version, number)
+                print_plan(answer, detail.revision.spec)
+
+            await retry_on_conflict(ask)
+
+    async def work() -> WaitTarget:
+        async with connect(host) as cluster:
+
+            async def act() -> WaitTarget:
+                detail = await cluster.get_service(service)
+                version = detail.service.meta.version
+                restored = await cluster.roll_back_service(detail.service.id, version, number)
+                echo(f"{detail.service.name} rolls back to revision {restored}")
+                return WaitTarget(detail.service.id, detail.service.name, ConvergeGoal.ROLLBACK)
+
+            return await retry_on_conflict(act)
+
+    if planned:
+        run(plan)
+        return
+    waited = run(work)
+    if not detach:
+        wait_for(host, [waited], quiet)
+
+
+@click.command(epilog=example("covey service why web", "covey service why 4bf0k3j1q2c7"))
+@click.argument("target", metavar="SERVICE|TASK")
+@output_format_of_one
+@stale
+@click.pass_obj
+def why(host: Host, target: str, form: str | ListTemplate) -> None:
+    """Explain the state of a service or task.
+
+    This says what it is waiting for, and what to do about it.
+    """
+
+    async def work() -> None:
+        async with connect(host) as cluster:
+            answer = await explain_fully(cluster, target, stale=host.stale is not None)
+        echo(formatted(form, [answer], lambda: why_text(answer)))
+
+    run(work)

@@ -1,0 +1,122 @@
+"""`covey service stop`, `start` and `restart`."""
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+
+import click
+
+from covey.cli.app import for_each, print_notes
+from covey.cli.options import detach, example
+from covey.cli.plan_option import plan_option, print_plan
+from covey.cli.show.service_convergence import ConvergeGoal
+from covey.cli.wait_for import WaitTarget, run_and_wait, stop_target
+from covey.client.actions import plan_restart, restart_service
+from covey.client.cluster import ClusterClient, connect
+from covey.client.host import Host
+from covey.client.retry import retry_on_conflict
+from covey.errors import InvalidArgument
+from covey.model.missing_data import earlier_data_text
+
+ServiceAction = Callable[[ClusterClient, str], Awaitable[WaitTarget | None]]
+"""Returns what to wait for; None if it has only printed a plan."""
+
+_services = click.argument("services", nargs=-1, required=True, metavar="SERVICE...")
+_quiet = click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
+
+
+@click.command(epilog=example("covey service stop web", "covey service stop -d web worker"))
+@_services
+@_quiet
+@detach
+@click.pass_obj
+def stop(host: Host, services: tuple[str, ...], quiet: bool, detach: bool) -> None:
+    """Stop all tasks of one or more services. Their settings, addresses, ports and history are kept."""
+
+    async def act(cluster: ClusterClient, name: str) -> WaitTarget:
+        detail = await cluster.get_service(name)
+        await cluster.stop_service(detail.service.id)
+        return stop_target(detail)
+
+    _act_on(host, services, act, quiet=quiet, detach=detach)
+
+
+@click.command(
+    epilog=example(
+        "covey service start web", "covey service start --empty db", "covey service start --empty db.2"
+    )
+)
+@_services
+@click.option(
+    "--empty",
+    is_flag=True,
+    help="Start the tasks that wait for the node of their volume on another node, without their data. SERVICE.SLOT "
+    "chooses one task. The data stays on its node.",
+)
+@_quiet
+@detach
+@click.pass_obj
+def start(host: Host, services: tuple[str, ...], empty: bool, quiet: bool, detach: bool) -> None:
+    """Start one or more stopped services."""
+
+    async def act(cluster: ClusterClient, name: str) -> WaitTarget:
+        service = (await cluster.get_service(name)).service
+        await cluster.start_service(service.id)
+        return WaitTarget(service.id, service.name)
+
+    _act_on(
+        host, services, partial(_start_empty, detach=detach) if empty else act, quiet=quiet, detach=detach
+    )
+
+
+async def _start_empty(cluster: ClusterClient, target: str, *, detach: bool) -> WaitTarget:
+    name, dot, slot = target.partition(".")
+    if dot and not (slot.isascii() and slot.isdecimal() and len(slot) < 19):
+        raise InvalidArgument(f"{target!r} is neither a service nor SERVICE.SLOT, such as db or db.2")
+    service = (await cluster.get_service(name)).service
+    released = await cluster.start_service_empty(service.id, int(slot) if dot else None)
+    if detach:  # else the wait says so, once the tasks have their nodes
+        print_notes(
+            f"{service.name}.{task.slot} no longer waits for volume {missing.volume}: "
+            + earlier_data_text(missing.volume, missing.node_name)
+            for task in released
+            if (missing := task.missing_data) is not None
+        )
+    return WaitTarget(service.id, service.name)
+
+
+@click.command(epilog=example("covey service restart web"))
+@_services
+@plan_option
+@_quiet
+@detach
+@click.pass_obj
+def restart(host: Host, services: tuple[str, ...], planned: bool, quiet: bool, detach: bool) -> None:
+    """Restart one or more services. Their tasks are replaced a few at a time; a job runs now."""
+
+    async def act(cluster: ClusterClient, name: str) -> WaitTarget | None:
+        detail = await cluster.get_service(name)
+        if planned:
+            print_plan(await plan_restart(cluster, detail), detail.revision.spec)
+            return None
+        await restart_service(cluster, detail)
+        return WaitTarget(detail.service.id, detail.service.name, ConvergeGoal.UPDATE)
+
+    _act_on(host, services, act, quiet=quiet, detach=detach)
+
+
+def _act_on(host: Host, services: tuple[str, ...], act: ServiceAction, *, quiet: bool, detach: bool) -> None:
+    """Run the action for each service, then wait for those where it was accepted."""
+    waited: list[WaitTarget] = []
+
+    async def work() -> None:
+        async with connect(host) as cluster:
+
+            async def one(name: str) -> str | None:
+                if (target := await retry_on_conflict(lambda: act(cluster, name))) is None:
+                    return None
+                waited.append(target)
+                return name
+
+            await for_each(services, one)
+
+    run_and_wait(host, work, waited, quiet=quiet, detach=detach)

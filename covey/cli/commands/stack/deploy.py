@@ -1,0 +1,326 @@
+"""`covey stack deploy` and `covey stack diff`."""
+
+import dataclasses
+import os
+from collections.abc import Collection, Iterator, Sequence
+
+import click
+from click import echo
+from msgspec.structs import replace
+
+from covey.cli.app import SomeFailedError, print_notes, print_warnings, run
+from covey.cli.cluster_warnings import warn_of_cluster
+from covey.cli.find_registry_login import find_registry_login
+from covey.cli.options import EnumChoice, detach, example
+from covey.cli.plan_option import plan_option
+from covey.cli.service_urls import print_routes, print_urls
+from covey.cli.show.stacks import done_lines, left_over, stack_plan_text, without_values
+from covey.client.cluster import connect
+from covey.client.host import Host
+from covey.client.localhost import is_dev_cluster
+from covey.client.views import ResolveImages, ServiceDetail, StackAction, StackDeployment, StackStep
+from covey.compose import LoadedStack, convert, load_stack, read_file
+from covey.model.names import name_fault
+from covey.model.specs import ServiceSpec
+from covey.model.stacks import StackMaker, StackSpecs, stack_of
+
+from .builds import Builds, with_built_images, with_planned_images
+from .external_parts import check_external, warn_of_external_volumes
+from .files import compose_files, warnings_before_errors
+from .grants import GrantChanges, find_grants, grant_options
+from .makers import check_maker, take_over_option
+from .relative_binds import check_relative_binds
+from .remove import wait_for_networks
+from .restore import restore_stack
+from .wait import wait_for_stack
+
+_name = click.argument("name", metavar="[STACK]", required=False)
+_prune = click.option("--prune", is_flag=True, help="Remove services that the files no longer have.")
+_resolve_image = click.option(
+    "--resolve-image",
+    type=EnumChoice(ResolveImages),
+    default="always",
+    show_default=True,
+    help="When to look up the digests of images: at every deployment, only for changed images, or never.",
+)
+_with_registry_auth = click.option(
+    "--with-registry-auth", is_flag=True, help="Send your registry logins to the nodes, for private images."
+)
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class ReadStack:
+    """A stack as its files have it, and as specs."""
+
+    name: str
+    loaded: LoadedStack
+    specs: StackSpecs
+
+
+@click.command(
+    epilog=example(
+        "covey stack deploy -c stack.yml shop",
+        "covey stack deploy -c compose.yaml --build shop",
+        "covey stack deploy -c base.yml -c production.yml --prune shop",
+        "covey stack deploy -c stack.yml --allow host-network home",
+        "covey stack deploy --plan -c stack.yml shop",
+    )
+)
+@_name
+@compose_files
+@click.option(
+    "--build", is_flag=True, help="Build the images of the services that have `build`, and load them first."
+)
+@_prune
+@grant_options
+@take_over_option
+@_resolve_image
+@_with_registry_auth
+@plan_option
+@detach
+@click.option(
+    "--rollback-on-failure",
+    "restores",
+    is_flag=True,
+    help="Put the stack back as it was if it does not run. Services are then removed (--prune) only after it runs.",
+)
+@click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
+@click.pass_obj
+def deploy(
+    host: Host,
+    name: str | None,
+    files: Sequence[str],
+    build: bool,
+    prune: bool,
+    allow: Sequence[str],
+    revoke: Sequence[str],
+    take_over: bool,
+    resolve_image: ResolveImages,
+    with_registry_auth: bool,
+    planned: bool,
+    detach: bool,
+    restores: bool,
+    quiet: bool,
+) -> None:
+    """Create or update a stack from its files.
+
+    Only what differs is changed, all of it or nothing. STACK is not needed if the files have a `name`.
+    """
+    if detach and restores:
+        raise click.UsageError(
+            "--detach and --rollback-on-failure cannot be combined: a failure shows only later"
+        )
+    read = read_stack(host, files, name, GrantChanges(allow, revoke, prune), takes_over=take_over)
+    if with_registry_auth:
+        services = read.loaded.stack.services.items()
+        built = {f"{read.name}_{key}" for key, each in services if each.build and (build or not each.image)}
+        read = dataclasses.replace(read, specs=_with_logins(read.specs, built))
+    builds = Builds.ALL if build else Builds.NEEDED
+    if planned:
+        print_plan(host, read, builds, resolve_image, prune=prune)
+        return
+    deploy_stack(
+        host,
+        read,
+        builds=builds,
+        resolve_image=resolve_image,
+        prune=prune,
+        detach=detach,
+        restores=restores,
+        quiet=quiet,
+    )
+
+
+def deploy_stack(
+    host: Host,
+    read: ReadStack,
+    *,
+    builds: Builds = Builds.NEEDED,
+    resolve_image: ResolveImages = ResolveImages.ALWAYS,
+    prune: bool = False,
+    detach: bool = False,
+    restores: bool = False,
+    quiet: bool = False,
+) -> None:
+    """Build and load what `builds` says, deploy the stack, wait for it, and print what runs where."""
+    name, specs = read.name, prepare_stack(host, read, builds, quiet=quiet)
+    prunes_later = prune and restores
+    done = send_stack(
+        host, name, specs, resolve_image, prune=prune and not prunes_later, frees_ports=prunes_later
+    )
+    print_messages(done, read, prunes=prune)
+    if not quiet:
+        echo("\n".join(done_lines(name, done)))
+    others = left_over(done, specs)
+    own = [step for step in done.steps if step not in others]
+    if not detach and not wait_for_stack(host, name, own, quiet=quiet):
+        if restores:
+            restore_stack(host, done.steps)
+        raise SomeFailedError
+    if prunes_later and others:
+        pruned = send_stack(host, name, specs, ResolveImages.NEVER, prune=True)
+        if not quiet:
+            echo("\n".join(done_lines(name, pruned)))
+    if not quiet:
+        print_urls(host, {spec.name for spec in specs.services})
+        print_routes(host, specs.services)
+
+
+def prepare_stack(host: Host, read: ReadStack, builds: Builds, *, quiet: bool) -> StackSpecs:
+    """Check what the stack needs of nodes, and then build what `builds` says. Returns the specs to send."""
+
+    async def check() -> None:
+        if any(each.build for each in read.loaded.stack.services.values()) and not read.specs.takes_over:
+            async with connect(host) as cluster:  # a build would move the names of the other's images
+                await check_maker(cluster, read.name, read.specs.maker)
+        await check_relative_binds(host, read.name, read.loaded, read.specs)
+        await warn_of_external_volumes(host, read.specs)
+
+    run(check)
+    return with_built_images(host, read.name, read.loaded, read.specs, builds, quiet=quiet)
+
+
+def send_stack(
+    host: Host,
+    name: str,
+    specs: StackSpecs,
+    resolve: ResolveImages,
+    *,
+    prune: bool,
+    frees_ports: bool = False,
+) -> StackDeployment:
+    """Have the managers deploy the specs. Returns what they did."""
+
+    async def work() -> StackDeployment:
+        async with connect(host) as cluster:
+            await warn_of_cluster(cluster)
+            # A stack of this name may just have been removed. Its networks stay until its last tasks have ended.
+            await wait_for_networks(cluster, {network.name for network in specs.networks})
+            await check_external(cluster, specs)
+            leaving = _without_moved_ports(name, specs, await cluster.services()) if frees_ports else ()
+            wanted = replace(specs, services=(*specs.services, *leaving))
+            return await cluster.deploy_stack(name, wanted, resolve, prune=prune)
+
+    return run(work)
+
+
+def _without_moved_ports(
+    name: str, specs: StackSpecs, present: Sequence[ServiceDetail]
+) -> Iterator[ServiceSpec]:
+    """Yield the services that will be pruned later, if they must give up ports now, as they are without these."""
+    members = {spec.name for spec in specs.services}
+    asked = [port for spec in specs.services for port in spec.endpoint.ports if port.published_port]
+    for spec in (each.revision.spec for each in present):
+        if stack_of(spec.labels) == name and spec.name not in members:
+            ports = spec.endpoint.ports
+            kept = tuple(
+                port for port in ports if not any(own.meets(each) for own in port.opened() for each in asked)
+            )
+            if kept != ports:
+                yield replace(spec, endpoint=replace(spec.endpoint, ports=kept))
+
+
+def print_plan(host: Host, read: ReadStack, builds: Builds, resolve: ResolveImages, *, prune: bool) -> None:
+    """Print what a deploy would build and change."""
+    name, hidden = read.name, [value for _, value in read.loaded.corrected]
+    specs = with_planned_images(host, name, read.loaded, read.specs, builds)
+
+    async def work() -> StackDeployment:
+        async with connect(host) as cluster:
+            await check_external(cluster, specs)
+            if not (specs.maker is StackMaker.COMPOSE and is_dev_cluster(host)):  # there `up` makes them
+                await check_relative_binds(host, name, read.loaded, specs)
+            await warn_of_external_volumes(host, specs)
+            plan = await cluster.deploy_stack(name, specs, resolve, prune=prune, plan=True)
+            kept = {step.id for step in plan.steps if step.action is StackAction.KEEP}  # they have no plan
+            unchanged = (each for each in await cluster.services() if each.service.id in kept)
+            print_warnings(note for each in unchanged for note in (*each.awaited_data, *each.left_data))
+            return plan
+
+    plan = run(work)
+    print_messages(plan, read, prunes=prune)
+    echo(stack_plan_text(name, without_values(plan, hidden), specs))
+
+
+@click.command(epilog=example("covey stack diff -c stack.yml shop"))
+@_name
+@compose_files
+@_prune
+@grant_options
+@take_over_option
+@_resolve_image
+@click.pass_obj
+def diff(
+    host: Host,
+    name: str | None,
+    files: Sequence[str],
+    prune: bool,
+    allow: Sequence[str],
+    revoke: Sequence[str],
+    take_over: bool,
+    resolve_image: ResolveImages,
+) -> None:
+    """Show what deploying stack files would change, and on which nodes, without changing anything."""
+    read = read_stack(host, files, name, GrantChanges(allow, revoke, prune), takes_over=take_over)
+    print_plan(host, read, Builds.NEEDED, resolve_image, prune=prune)
+
+
+def read_stack(
+    host: Host, files: Sequence[str], name: str | None, grants: GrantChanges, *, takes_over: bool = False
+) -> ReadStack:
+    """Read stack files, and print their warnings."""
+    with warnings_before_errors():
+        loaded = load_stack(files, os.environ, read_file, os.getcwd(), name or "")
+    read = converted_stack(host, loaded, name or loaded.stack.name, grants)
+    return dataclasses.replace(read, specs=replace(read.specs, takes_over=takes_over))
+
+
+def converted_stack(host: Host, loaded: LoadedStack, name: str, grants: GrantChanges) -> ReadStack:
+    """Turn a loaded stack into specs, and print its warnings."""
+    if not name:
+        raise click.UsageError(
+            "the stack has no name; write one after the options, or `name: shop` into the file"
+        )
+    if fault := name_fault(name):
+        raise click.UsageError(f"the stack name {name!r} {fault}")
+    with warnings_before_errors():
+        specs = convert(loaded, name, read_file, find_grants(host, name, loaded.stack, grants))
+    print_warnings(map(str, loaded.warnings))
+    if loaded.from_dotenv:
+        print_notes([f"from the file .env, which Docker does not read: {', '.join(loaded.from_dotenv)}"])
+    if names := ", ".join(dict(loaded.corrected)):
+        print_warnings(
+            [
+                f"earlier releases of Covey read other values for {names}; they are now read as Compose reads them. "
+                "If a database was set up with such a password, it still has the old one"
+            ]
+        )
+    return ReadStack(name, loaded, specs)
+
+
+def _with_logins(specs: StackSpecs, built: Collection[str]) -> StackSpecs:
+    """Add the logins for the registries of the images, except for those of the services that are `built`."""
+    images = sorted({spec.task.container.image for spec in specs.services if spec.name not in built})
+    logins = {image: find_registry_login(image) for image in images}
+    print_warnings(dict.fromkeys(warning for login, warning in logins.values() if login is None))
+    services = []
+    for spec in specs.services:
+        login, _ = logins.get(spec.task.container.image, (None, ""))
+        container = replace(spec.task.container, registry_auth=login)
+        services.append(replace(spec, task=replace(spec.task, container=container)))
+    return replace(specs, services=tuple(services))
+
+
+def orphans(deployment: StackDeployment, read: ReadStack) -> list[StackStep]:
+    """Return the steps of the services that the files no longer have. For Compose, those of other profiles are none."""
+    is_compose = read.specs.maker is StackMaker.COMPOSE
+    left_out = {f"{read.name}_{key}" for key in read.loaded.left_out if is_compose}
+    return [step for step in left_over(deployment, read.specs) if step.name not in left_out]
+
+
+def print_messages(deployment: StackDeployment, read: ReadStack, *, prunes: bool) -> None:
+    """Print the warnings of a deployment, and name the services that it leaves behind."""
+    print_warnings(deployment.warnings)
+    flag = "--remove-orphans" if read.specs.maker is StackMaker.COMPOSE else "--prune"
+    if not prunes and (names := ", ".join(step.name for step in orphans(deployment, read))):
+        print_notes([f"the files no longer have {names}; {flag} removes what they do not have"])

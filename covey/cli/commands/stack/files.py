@@ -1,0 +1,53 @@
+"""`covey stack config`, and the option for stack files, which several commands have."""
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import click
+from click import echo
+
+from covey import limits
+from covey.cli.app import print_notes, print_warnings
+from covey.cli.options import example
+from covey.compose import StackError, check_convertible, load_stack, read_file, write_stack
+from covey.model.names import listed
+
+compose_files = click.option(
+    "-c",
+    "--compose-file",
+    "files",
+    multiple=True,
+    required=True,
+    metavar="FILE",
+    help="Stack file, or - for standard input. Later files are laid over earlier ones.",
+)
+
+
+@contextmanager
+def warnings_before_errors() -> Iterator[None]:
+    """Print the warnings of stack files that are refused. They often name the cause."""
+    try:
+        yield
+    except StackError as error:
+        print_warnings(map(str, error.warnings[: limits.stack_problems_shown_max]))
+        raise
+
+
+@click.command(
+    epilog=example("covey stack config -c stack.yml", "covey stack config -c base.yml -c production.yml")
+)
+@compose_files
+def config(files: tuple[str, ...]) -> None:
+    """Print stack files as one, with everything filled in that they take from elsewhere.
+
+    Nothing is sent to the cluster.
+    """
+    with warnings_before_errors():
+        loaded = load_stack(files, os.environ, read_file, os.getcwd())
+        check_convertible(loaded)
+    print_warnings(map(str, loaded.warnings))
+    if paths := loaded.relative_binds:
+        remedy = "a deploy does not copy them; for single files, use configs"
+        print_notes([f"relative bind mounts must exist on the nodes, as {listed(paths, 20)}: {remedy}"])
+    echo(write_stack(loaded.stack), nl=False)

@@ -1,0 +1,78 @@
+"""Puts a stack back as it was before a deployment, for `stack deploy --rollback-on-failure`."""
+
+from collections.abc import Sequence
+from functools import partial
+
+from click import echo
+
+from covey import limits
+from covey.cli.app import run
+from covey.cli.converge import converge
+from covey.cli.show.progress_display import choose_display
+from covey.cli.show.service_convergence import ConvergeGoal
+from covey.client.cluster import ClusterClient, connect
+from covey.client.host import Host
+from covey.client.retry import retry_on_conflict
+from covey.client.views import StackAction, StackStep
+from covey.errors import ResourceExhausted
+
+
+def restore_stack(host: Host, steps: Sequence[StackStep]) -> None:
+    """Roll back the services that a deployment has updated, remove what it has created, and wait for both.
+
+    A secret or config keeps its new version, which nothing uses then.
+    """
+    created = [step for step in reversed(steps) if step.action is StackAction.CREATE]
+    updated = [
+        step for step in reversed(steps) if step.kind == "service" and step.action is StackAction.UPDATE
+    ]
+
+    async def work() -> None:
+        async with connect(host) as cluster:
+            # New services go first, as they may have the ports of others. The rest goes when nothing uses it.
+            await _remove(cluster, [step for step in created if step.kind == "service"])
+            await _roll_back_all(cluster, updated)
+            await _remove(cluster, [step for step in created if step.kind != "service"])
+            for step in updated:
+                goal, display = ConvergeGoal.ROLLBACK, choose_display(quiet=True)
+                await converge(cluster, step.id, goal, display, limits.converge_timeout_s)
+
+    run(work)
+
+
+async def _remove(cluster: ClusterClient, steps: Sequence[StackStep]) -> None:
+    for step in steps:
+        await _REMOVALS[step.kind](cluster, step.id)
+        echo(f"Removed {step.kind} {step.name} again")
+
+
+async def _roll_back_all(cluster: ClusterClient, steps: Sequence[StackStep]) -> None:
+    """Roll back services one by one, and then together those whose ports another one still had."""
+    blocked = list[StackStep]()
+    for step in steps:
+        try:
+            await retry_on_conflict(partial(_roll_back, cluster, [step]))
+        except ResourceExhausted:
+            blocked.append(step)
+    await retry_on_conflict(partial(_roll_back, cluster, blocked))
+
+
+async def _roll_back(cluster: ClusterClient, steps: Sequence[StackStep]) -> None:
+    """Restore the revisions from before, unless a service's own failure action has done so."""
+    wanted = list[tuple[str, int, int]]()
+    for step in steps:
+        detail = await cluster.get_service(step.id)
+        if step.revision_before not in (detail.revision.number, detail.revision.restores):
+            wanted.append((step.id, detail.service.meta.version, step.revision_before))
+    if wanted:
+        await cluster.roll_back_together(wanted)
+    for step in steps:
+        echo(f"Rolled back service {step.name} to revision {step.revision_before}")
+
+
+_REMOVALS = {
+    "service": ClusterClient.remove_service,
+    "secret": ClusterClient.remove_file,
+    "config": ClusterClient.remove_file,
+    "network": ClusterClient.remove_network,
+}

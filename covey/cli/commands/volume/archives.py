@@ -1,0 +1,161 @@
+"""`covey volume backup` and `covey volume restore`."""
+
+import asyncio
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import click
+from click import echo
+
+from covey import limits
+from covey.cli.app import print_notes, print_warnings, run
+from covey.cli.chosen_nodes import ChosenNodes, checked, choose_nodes
+from covey.cli.options import example
+from covey.cli.output_file import output_file
+from covey.client.cluster import ClusterClient
+from covey.client.host import Host
+from covey.client.node_calls import call_node
+from covey.client.volumes import NodeVolume
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound
+from covey.io.file_pieces import read_pieces
+from covey.model.names import listed, node_name
+from covey.model.objects import Node
+from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.volumes_pb2 import BackUpVolume, RestoreVolume
+from covey.wording.volume_copies import VolumeCopies
+from covey.wording.volumes import where
+
+from .after_restore import restore_notes
+
+on_node = click.option(
+    "--node", default="", metavar="NODE", help="The node. [default: that of the copy which tasks use]"
+)
+
+
+@click.command(
+    epilog=example(
+        "covey volume backup data -o data.tar",
+        "covey volume backup --node w1 data | gzip > data.tar.gz",
+    )
+)
+@click.argument("name", metavar="VOLUME")
+@click.option(
+    "-o", "--output", type=click.Path(path_type=Path), help="File for the archive. [default: standard output]"
+)
+@on_node
+@click.pass_obj
+def backup(host: Host, name: str, output: Path | None, node: str) -> None:
+    """Write the files of a volume to a tar archive.
+
+    An existing file is replaced, but only once the archive is complete. Tasks can use the volume meanwhile; for an
+    archive of one moment, stop them, or use what their program has for backups.
+    """
+    if output is None and sys.stdout.isatty():
+        raise click.UsageError("standard output is a terminal; use -o FILE, or a pipe")
+
+    async def work() -> None:
+        async with choose_nodes(host, [node] if node else []) as chosen:
+            _, found = await _find(chosen, name)
+            if found is None:
+                raise NotFound(f"there is no volume {name}; `covey volume ls` lists those that there are")
+            if found.used_by:
+                print_notes([f"{listed(found.used_by)} may change files during the backup"])
+            request = NodeCallRequest(node_id=found.node_id, back_up_volume=BackUpVolume(name=name))
+            async with call_node(chosen.channel, request) as call:
+                with output_file(output) as file:
+                    async for response in call.responses:
+                        await asyncio.to_thread(file.write, response.data)
+
+    run(work)
+
+
+@click.command(
+    epilog=example(
+        "covey volume restore data data.tar",
+        "covey volume backup --node w1 data | covey volume restore --node w2 data",
+    )
+)
+@click.argument("name", metavar="VOLUME")
+@click.argument("file", required=False, type=click.Path(path_type=Path))
+@click.option(
+    "-f", "--force", is_flag=True, help="Also while tasks use the volume. They see its files change at once."
+)
+@on_node
+@click.pass_obj
+def restore(host: Host, name: str, file: Path | None, force: bool, node: str) -> None:
+    """Replace all files of a volume by those of a tar archive: FILE, or standard input.
+
+    The volume is created if it does not exist. Until the archive has come whole, its files stay as they are. One that is
+    cut or damaged is refused. It may be compressed with gzip, bzip2 or xz.
+    """
+    if file is None and sys.stdin.isatty():
+        raise click.UsageError("standard input is a terminal; name a file, or use a pipe")
+
+    async def work() -> None:
+        with _read(file) as fd:
+            async with choose_nodes(host, [node] if node else []) as chosen:
+                copies, found = await _find(chosen, name)
+                target = _restore_target(chosen, name, found)
+                wanted = RestoreVolume(name=name, force=force)
+                request = NodeCallRequest(node_id=target.id, restore_volume=wanted)
+                async with call_node(chosen.channel, request) as call:
+                    restored = (await call.upload(read_pieces(fd, limits.node_call_data_bytes))).volumes
+                echo(name)
+                print_warnings(restored.warnings)
+                await _tell_outcome(chosen, copies, name, target)
+        users = [user.task_name for volume in restored.volumes for user in volume.users if not user.ended]
+        if force and users:  # without it, they came after the restore
+            print_notes(
+                [f"{listed(users)} may still know the old files; `covey service restart` replaces tasks"]
+            )
+
+    run(work)
+
+
+@contextmanager
+def _read(path: Path | None) -> Iterator[int]:
+    if path is None:
+        yield sys.stdin.fileno()
+        return
+    try:
+        with path.open("rb") as file:
+            yield file.fileno()
+    except OSError as error:
+        raise InvalidArgument(f"cannot read {path}: {error.strerror or error}") from error
+
+
+async def _find(chosen: ChosenNodes, name: str) -> tuple[VolumeCopies, NodeVolume | None]:
+    """Find the copies of a volume, and the one that counts. Raises an error if that is not clear."""
+    copies = await chosen.copies(name)
+    found, all_copies = copies.current(name), copies.named(name)
+    checked(copies.answers)
+    known = {each.node_id for each in all_copies}
+    print_warnings(
+        f"it is not known whether {node_name(node)} has it, too: {error}"
+        for node, error in copies.answers.problems
+        if node.id not in known
+    )
+    if found is not None and len(all_copies) > 1:
+        print_notes([f"{len(all_copies)} nodes have a volume {name}; this is the one on {where(found)}"])
+    return copies, found
+
+
+def _restore_target(chosen: ChosenNodes, name: str, found: NodeVolume | None) -> Node:
+    if found is None:
+        if len(chosen.nodes) > 1:
+            raise NotFound(f"no node has a volume {name}; say with --node where to create it")
+        return chosen.nodes[0]
+    if found.moving_to:
+        raise FailedPrecondition(
+            f"volume {name} is being moved to node {found.moving_to}; restore it afterwards"
+        )
+    return next(node for node in chosen.nodes if node.id == found.node_id)
+
+
+async def _tell_outcome(chosen: ChosenNodes, before: VolumeCopies, name: str, node: Node) -> None:
+    try:
+        print_notes(await restore_notes(ClusterClient(chosen.channel), before, name, node))
+    except CoveyError as error:
+        print_warnings([f"the volume is restored, but it is not known whether tasks use it: {error}"])

@@ -1,0 +1,337 @@
+"""`covey volume`: the volumes of all nodes."""
+
+import time
+from collections.abc import Callable, Collection, Sequence
+from typing import Any, TypeVar
+from uuid import uuid4
+
+import click
+from click import echo
+
+from covey import limits
+from covey.cli.app import SomeFailedError, print_error, print_notes, print_warnings, run
+from covey.cli.ask_nodes import of_nodes
+from covey.cli.chosen_nodes import ChosenNodes, checked, choose_nodes
+from covey.cli.lazy_group import LazyCommand, LazyGroup
+from covey.cli.options import (
+    Filters,
+    ParsedType,
+    example,
+    filters,
+    has_label,
+    inspect_options,
+    matches_filters,
+    no_trunc,
+    output_format,
+)
+from covey.cli.show.jsonable import json_array
+from covey.cli.show.pretty import pretty
+from covey.cli.show.templates import ListTemplate
+from covey.client.cluster import ClusterClient
+from covey.client.host import Host
+from covey.client.volumes import NodeAnswers, NodeVolume
+from covey.errors import FailedPrecondition, NotFound
+from covey.gotemplate import Template
+from covey.model.names import listed, node_name
+from covey.model.volumes import ANONYMOUS_LABEL, options_fault
+from covey.parse.pairs import key_value
+from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.volumes_pb2 import CreateVolume, RemoveVolumes
+from covey.wording import text
+from covey.wording import volumes as show
+from covey.wording.sizes import data_size
+
+F = TypeVar("F", bound=Callable[..., Any])
+PAIR = ParsedType("key=value", key_value)
+
+
+_LAZY = {
+    "backup": LazyCommand("volume.archives", "Write the files of a volume to a tar archive."),
+    "move": LazyCommand("volume.moves", "Move volumes to another node, with the tasks that use them."),
+    "use": LazyCommand(
+        "volume.moves", "Send tasks to the copy of their volume on another node. Nothing is copied."
+    ),
+    "restore": LazyCommand(
+        "volume.archives",
+        "Replace all files of a volume by those of a tar archive: FILE, or standard input.",
+    ),
+}
+
+
+@click.group(cls=LazyGroup, lazy=_LAZY)
+def volume() -> None:
+    """Manage volumes. Each node has its own; the commands work on all nodes, or on those given with --node."""
+
+
+def _warn(found: NodeAnswers) -> None:
+    """Warn of the nodes that did not answer. If none did, fail."""
+    print_warnings(
+        f"the volumes of {node_name(node)} could not be read: {error}"
+        for node, error in checked(found).problems
+    )
+
+
+def _fail_if(found: NodeAnswers) -> None:
+    """Print what some nodes have refused, and fail."""
+    for node, error in found.problems:
+        print_error(f"{node_name(node)}: {error}")
+    if found.problems:
+        raise SomeFailedError
+
+
+@volume.command(
+    epilog=example(
+        "covey volume create data",
+        "covey volume create --node w1 --label tier=db data",
+        "covey volume create -o type=nfs -o device=:/export/wiki -o o=addr=10.1.0.9,nfsvers=4 wiki",
+    )
+)
+@click.argument("name", required=False, default="")
+@click.option(
+    "-d", "--driver", default="local", show_default=True, help="Volume driver; local is the only one."
+)
+@click.option("--label", "labels", type=PAIR, multiple=True, metavar="KEY=VALUE", help="Set a volume label.")
+@click.option(
+    "-o",
+    "--opt",
+    "options",
+    type=PAIR,
+    multiple=True,
+    metavar="KEY=VALUE",
+    help="Set a driver option: type, device and o, as for mount(8).",
+)
+@of_nodes
+@click.pass_obj
+def create(
+    host: Host,
+    name: str,
+    driver: str,
+    labels: Sequence[tuple[str, str]],
+    options: Sequence[tuple[str, str]],
+    nodes: Sequence[str],
+) -> None:
+    """Create a volume on every node, so that tasks find it wherever they run. Without a name, it gets a random one."""
+    if fault := options_fault(dict(options)):
+        raise click.UsageError(f"--opt: {fault[0]!r} {fault[1]}")
+    anonymous = {} if name else {ANONYMOUS_LABEL: ""}
+    name = name or uuid4().hex * 2
+    wanted = CreateVolume(
+        name=name, driver=driver, labels={**dict(labels), **anonymous}, options=dict(options)
+    )
+
+    async def work() -> None:
+        async with choose_nodes(host, nodes) as chosen:
+            done = await chosen.ask(NodeCallRequest(create_volume=wanted))
+        echo(name)
+        _fail_if(done)
+
+    run(work)
+
+
+@volume.command(epilog=example("covey volume ls", "covey volume ls --node w1 --size --filter dangling=true"))
+@filters("name driver label dangling", dangling=("true", "false"))
+@output_format
+@click.option("-q", "--quiet", is_flag=True, help="Print only the names, one per line.")
+@click.option("-s", "--size", "sizes", is_flag=True, help="Also measure the volumes, which takes a while.")
+@no_trunc
+@of_nodes
+@click.pass_obj
+def ls(
+    host: Host,
+    filters: Filters,
+    form: str | ListTemplate,
+    quiet: bool,
+    sizes: bool,
+    no_trunc: bool,
+    nodes: Sequence[str],
+) -> None:
+    """List the volumes, and the tasks that use them.
+
+    STATUS says which slots return to a copy, and that a copy is old or being moved. The table and JSON also have the
+    volumes that the managers remember of nodes that are down.
+    """
+
+    async def work() -> None:
+        async with choose_nodes(host, nodes) as chosen:
+            found = await chosen.copies(sizes=sizes)
+        shown = [each for each in found.volumes if _wanted(each, filters)]
+        if quiet or isinstance(form, ListTemplate):  # programs would take those of silent nodes for usable
+            shown = [each for each in shown if not each.unreachable]
+        if not shown:
+            checked(found.answers)
+        if isinstance(form, ListTemplate):
+            echo(form.render(map(show.fields, shown), show.TEMPLATE_HEADERS), nl=False)
+        elif quiet:
+            echo("".join(f"{name}\n" for name in dict.fromkeys(each.name for each in shown)), nl=False)
+        elif form == "json":
+            echo(json_array(list(shown)))
+        else:
+            echo(show.table(shown, time.time_ns(), sizes=sizes, whole=no_trunc))
+        _warn(found.answers)
+
+    run(work)
+
+
+def _wanted(item: NodeVolume, filters: Filters) -> bool:
+    if item.unreachable and any(key != "name" for key, _ in filters):
+        return False  # only its name is known
+    return matches_filters(
+        filters,
+        {
+            "name": lambda name: name in item.name,
+            "driver": lambda driver: driver == item.driver,
+            "label": has_label(item.labels),
+            "dangling": lambda status: (status == "true") is item.dangling,
+        },
+    )
+
+
+@volume.command(epilog=example("covey volume inspect data", "covey volume inspect --node w1 --pretty data"))
+@click.argument("names", nargs=-1, required=True, metavar="VOLUME...")
+@inspect_options
+@of_nodes
+@click.pass_obj
+def inspect(
+    host: Host, names: Sequence[str], readable: bool, form: str | Template, nodes: Sequence[str]
+) -> None:
+    """Show the details of one or more volumes, on each node that has them."""
+
+    async def work() -> None:
+        found = list[NodeVolume]()
+        async with choose_nodes(host, nodes) as chosen:
+            copies = await chosen.copies()
+        answers = copies.answers
+        for name in dict.fromkeys(names):
+            of_name = [
+                each for each in copies.named(name) if not (each.unreachable and isinstance(form, Template))
+            ]
+            if not of_name:
+                _warn(answers)
+                raise NotFound(f"there is no volume {name}; `covey volume ls` lists those that there are")
+            found += of_name
+        if isinstance(form, Template):
+            from covey import docker_json
+            from covey.cli.print_inspected import print_inspected
+
+            print_inspected(form, [docker_json.volume(each) for each in found])
+        else:
+            echo("\n\n".join(map(pretty, found)) if readable else json_array(list(found)))
+        _warn(answers)
+
+    run(work)
+
+
+@volume.command(epilog=example("covey volume rm data", "covey volume rm --node w1 data"))
+@click.argument("names", nargs=-1, required=True, metavar="VOLUME...")
+@click.option(
+    "-f",
+    "--force",
+    is_flag=True,
+    help="Do not ask for confirmation, ignore volumes that do not exist, and let ended tasks lose theirs.",
+)
+@of_nodes
+@click.pass_obj
+def rm(host: Host, names: Sequence[str], force: bool, nodes: Sequence[str]) -> None:
+    """Remove one or more volumes with their files, on all nodes that have them. Volumes in use are refused.
+
+    Directories and file servers that volumes were mounted from keep their files. If a service has both its data and an
+    old copy under this name, as after a move, --node must say which one is meant.
+    """
+
+    async def work() -> None:
+        failed = False
+        async with choose_nodes(host, nodes) as chosen:
+            copies = await chosen.copies()
+            checked(copies.answers)
+            for name in dict.fromkeys(names):
+                try:
+                    failed |= not await remove_copies(
+                        chosen, name, copies.named(name), force=force, asks=not nodes
+                    )
+                except (NotFound, FailedPrecondition) as error:
+                    print_error(error)
+                    failed = True
+        _fail_if(copies.answers)
+        if failed:
+            raise SomeFailedError
+
+    run(work)
+
+
+async def remove_copies(
+    chosen: ChosenNodes, name: str, copies: Sequence[NodeVolume], *, force: bool, asks: bool, said: str = ""
+) -> bool:
+    """Remove the copies of a volume whose nodes answer, and print its name after `said`. False: a node has refused."""
+    if not copies and not force:
+        raise NotFound(f"there is no volume {name}; `covey volume ls` lists those that there are")
+    node_ids, several = {each.node_id for each in copies if not each.unreachable}, asks and len(copies) > 1
+    if several and any(each.superseded for each in copies):
+        _refuse_data_with_old_copy(name, copies, await ClusterClient(chosen.channel).service_names())
+    if not node_ids or (several and not force and not _sure(name, copies)):
+        return True
+    removal = RemoveVolumes(names=[name], force=force)
+    done = await chosen.ask_some(node_ids, NodeCallRequest(remove_volumes=removal))
+    for node, error in done.problems:
+        print_error(f"{node_name(node)}: {error}")
+    if done.answers:
+        echo(said + name)
+    gone = [each for each in copies if any(node.id == each.node_id for node, _ in done.answers)]
+    if several and force and any(map(show.status, gone)):
+        print_notes([f"removed {name} on {listed([show.where(each) for each in gone])}"])
+    return not done.problems
+
+
+def _refuse_data_with_old_copy(name: str, copies: Sequence[NodeVolume], services: Collection[str]) -> None:
+    """Whoever removes a volume that a service still has most likely means its old copy."""
+    if any(slot.rpartition(".")[0] in services for each in copies for slot in each.claimed_by):
+        old = next(each.node for each in copies if each.superseded)
+        raise FailedPrecondition(
+            f"volume {name} is on {listed([show.where(each) for each in copies])}; choose with --node, such as "
+            f"`covey volume rm --node {old} {name}` for the old copy"
+        )
+
+
+def _sure(name: str, copies: Sequence[NodeVolume]) -> bool:
+    """Ask before the data of several nodes is deleted."""
+    places = listed([show.where(each) for each in copies])
+    echo(f"{len(copies)} nodes have a volume {name}, each with its own files: {places}.", err=True)
+    return click.confirm("Remove all of them? (--node chooses one, --force does not ask)", err=True)
+
+
+@volume.command(epilog=example("covey volume prune", "covey volume prune --all --filter label!=keep"))
+@click.option("-a", "--all", "named", is_flag=True, help="Also remove volumes that have names.")
+@click.option("-f", "--force", is_flag=True, help="Do not ask for confirmation.")
+@filters("label label!", short=False, all_values=True)
+@of_nodes
+@click.pass_obj
+def prune(host: Host, named: bool, force: bool, filters: Filters, nodes: Sequence[str]) -> None:
+    """Remove the anonymous volumes that no task uses, with their files, and print what was removed.
+
+    A volume stays while a service names it, also one that is stopped or has no replicas. So do a volume that is being
+    moved, and the older copy that a service has left behind. `covey volume rm` removes those.
+    """
+    if not force:
+        kind = "" if named else "anonymous "
+        where = listed(nodes) if nodes else "all nodes"
+        echo(
+            f"This removes all {kind}volumes that no task or service uses, with their files, on {where}.",
+            err=True,
+        )
+        if not click.confirm("Continue?", err=True):
+            return
+    labels = [f"{'!' if key == 'label!' else ''}{value}" for key, value in filters]
+    removal = NodeCallRequest(remove_volumes=RemoveVolumes(named=named, labels=labels))
+
+    async def work() -> None:
+        async with choose_nodes(host, nodes) as chosen:
+            done = await chosen.ask(removal, limits.volume_node_answer_s + limits.volume_size_timeout_s)
+        rows = [(node_name(node), name) for node, answer in done.answers for name in answer.removed.names]
+        if rows:
+            echo(text.table(("NODE", "REMOVED VOLUME"), sorted(rows)))
+        for node, answer in done.answers:
+            print_notes(show.kept_notes(node_name(node), answer.removed.kept))
+        total = sum(answer.removed.bytes for _, answer in done.answers)
+        echo(f"Total reclaimed space: {data_size(total, 4)}")
+        _fail_if(done)
+
+    run(work)

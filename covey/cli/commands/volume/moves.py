@@ -1,0 +1,210 @@
+"""`covey volume move`, `covey volume use`, and the moves of `covey node update --move-volumes`."""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import NamedTuple
+
+import click
+from click import echo
+
+from covey import limits
+from covey.cli.app import INTERRUPTED, SomeFailedError, print_error, print_notes, run
+from covey.cli.find_node import find_node
+from covey.cli.options import example
+from covey.cli.show.move_progress import choose_display
+from covey.cli.wait_for import WaitTarget, stop_target, wait_for
+from covey.client.cluster import ClusterClient, connect
+from covey.client.host import Host
+from covey.client.manager_connection import open_manager
+from covey.client.volume_moves import VolumeMover
+from covey.errors import CoveyError, FailedPrecondition, NotFound
+from covey.model.names import listed, node_name
+from covey.model.specs import NodeSpec
+from covey.model.volume_moves import PlannedMove
+from covey.wording.sizes import data_size
+
+from .move_checks import Disk, check_sources, read_disks, unfit_targets
+
+DRAIN_ROUNDS_MAX = 5  # tasks with new volumes may come to a node while others are moved off it
+
+_quiet = click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
+_detach = click.option("-d", "--detach", is_flag=True, help="Do not wait for the tasks to start on the node.")
+
+
+class _Plan(NamedTuple):
+    """Moves that have passed all checks, and what their nodes have said."""
+
+    moves: Sequence[PlannedMove]
+    disks: Mapping[str, Disk]
+
+
+@click.command(epilog=example("covey volume move data --to w2", "covey volume move data --from w1 --to w2"))
+@click.argument("names", nargs=-1, required=True, metavar="VOLUME...")
+@click.option("--to", "target", required=True, metavar="NODE", help="The node that is to have the volumes.")
+@click.option("--from", "source", default="", metavar="NODE", help="The node that has them, if several do.")
+@_quiet
+@_detach
+@click.pass_obj
+def move(host: Host, names: Sequence[str], target: str, source: str, quiet: bool, detach: bool) -> None:
+    """Move volumes to another node, with the tasks that use them.
+
+    The tasks are stopped, the files are copied and verified, and the tasks start on the other node. Other volumes that
+    these tasks need are moved, too. The files pass through this command. If it fails or is killed, the move is called off
+    and the tasks start where they were. The old copy stays until you remove it.
+    """
+    plan = run(lambda: _plan(host, names, target, source))
+    if more := [name for each in plan.moves for name in each.volumes if name not in names]:
+        print_notes([f"volume {listed(more)} is moved, too, as the same tasks need it"])
+    for each in plan.moves:
+        waited = _carry_out(host, each, plan.disks, quiet)
+        if not detach:
+            wait_for(host, waited, quiet)
+
+
+def move_volumes_off(host: Host, node: str, change: Callable[[NodeSpec], NodeSpec], *, detach: bool) -> None:
+    """Move all volumes that bind tasks to a node, which is to be drained by this `change`.
+
+    The node stays as it is meanwhile. So whenever the command ends, each task can run where its data is.
+    """
+
+    async def check_change() -> None:
+        async with connect(host) as cluster:
+            change((await find_node(cluster, host, node)).spec)
+
+    async def name_the_rest() -> None:
+        async with connect(host) as cluster:
+            found = await cluster.list_volume_locations(node_id=(await find_node(cluster, host, node)).id)
+        if rest := sorted(each.name for each in found if each.used and not (each.superseded or each.shared)):
+            print_notes(
+                [f"volume {listed(rest)} binds no task and stays on {node}; `covey volume move` moves it"]
+            )
+
+    run(check_change)
+    for _ in range(DRAIN_ROUNDS_MAX):
+        try:
+            plan = run(lambda: _plan(host, (), "", node))
+            if not plan.moves:
+                run(name_the_rest)
+                return
+            for each in plan.moves:
+                waited = _carry_out(host, each, plan.disks, quiet=False)
+                wait_for(host, () if detach else waited, quiet=False)
+        except CoveyError as error:
+            if not isinstance(error, SomeFailedError):
+                print_error(error)
+            echo(f"Node {node} has not been drained; the same command goes on with what is left.", err=True)
+            raise SomeFailedError from error
+    raise FailedPrecondition(
+        f"tasks with volumes keep coming to node {node}; pause it first: covey node update --availability pause {node}"
+    )
+
+
+async def _plan(host: Host, names: Sequence[str], target: str, source: str) -> _Plan:
+    """Have the managers plan, and check what only the nodes know. Without `target`, try others until all fit."""
+    async with open_manager(host) as channel:
+        cluster = ClusterClient(channel)
+        to_id, from_id = [each and (await find_node(cluster, host, each)).id for each in (target, source)]
+        disks, ruled_out = dict[str, Disk](), dict[str, str]()
+        while True:  # each turn rules out another pair of a node and a volume
+            moves = await cluster.plan_volume_moves(names, to_id, from_id, ruled_out)
+            new = {id for each in moves for id in (each.from_node_id, each.to_node_id)} - disks.keys()
+            disks |= await read_disks(channel, [await cluster.get_node(id) for id in sorted(new)])
+            check_sources(moves, disks)
+            if not (unfit := unfit_targets(moves, disks)):
+                return _Plan(moves, disks)
+            if target or unfit.keys() <= ruled_out.keys():
+                raise FailedPrecondition(next(iter(unfit.values())))
+            ruled_out |= unfit
+
+
+def _carry_out(host: Host, move: PlannedMove, disks: Mapping[str, Disk], quiet: bool) -> list[WaitTarget]:
+    """Carry out one move, and return the services to wait for."""
+    source, target = disks[move.from_node_id], disks[move.to_node_id]
+    movers = list[VolumeMover]()
+    if unknown := [name for name in move.volumes if source.volumes[name].size_bytes < 0]:
+        print_notes(
+            [f"the size of volume {listed(unknown)} is not known; if it does not fit, the move is called off"]
+        )
+
+    async def work() -> list[WaitTarget]:
+        async with open_manager(host) as channel:
+            waited, stop_s = await _services(ClusterClient(channel), move.service_ids)
+            leftovers = [name for name in move.volumes if name in target.volumes]
+            with choose_display(quiet) as display:
+                nodes = source.node, target.node
+                movers.append(VolumeMover(channel, move, nodes, source.volumes, leftovers, display.show))
+                await movers[0].run(stop_s)
+            return waited
+
+    try:
+        waited = run(work)
+    except (CoveyError, KeyboardInterrupt) as error:
+        if not (movers and movers[0].outcome):
+            raise
+        if isinstance(error, CoveyError):
+            print_error(error)
+        echo(movers[0].outcome, err=True)
+        raise (
+            SomeFailedError() if isinstance(error, CoveyError) else click.exceptions.Exit(INTERRUPTED)
+        ) from error
+    for name in move.volumes:
+        size, old = source.volumes[name].size_bytes, node_name(source.node)
+        echo(
+            f"Moved volume {name}{f' ({data_size(size)})' if size >= 0 else ''} from {old} to {node_name(target.node)}."
+        )
+        echo(_old_copy_text(name, old))
+    return waited
+
+
+def _old_copy_text(name: str, node: str) -> str:
+    return f"The old copy of {name} stays on {node} until you remove it: covey volume rm --force --node {node} {name}"
+
+
+async def _services(cluster: ClusterClient, ids: Sequence[str]) -> tuple[list[WaitTarget], float]:
+    """Return those of these services that can be waited for, and how long the slowest may take to stop."""
+    waited, stop_s = list[WaitTarget](), limits.converge_stop_margin_s
+    for id in ids:
+        try:
+            detail = await cluster.get_service(id)
+        except NotFound:  # it has just been removed
+            continue
+        stop_s = max(stop_s, stop_target(detail).timeout_s)
+        if not detail.revision.spec.mode.kind.job:
+            waited.append(WaitTarget(id, detail.service.name))
+    return waited, stop_s
+
+
+@click.command(epilog=example("covey volume use data --node w1"))
+@click.argument("name", metavar="VOLUME")
+@click.option("--node", required=True, metavar="NODE", help="The node whose copy is to count.")
+@click.option(
+    "--from",
+    "source",
+    default="",
+    metavar="NODE",
+    help="Send the tasks that have their copy on this node. [default: those that had the copy before]",
+)
+@_quiet
+@_detach
+@click.pass_obj
+def use(host: Host, name: str, node: str, source: str, quiet: bool, detach: bool) -> None:
+    """Send tasks to the copy of their volume on another node. Nothing is copied.
+
+    This is the way back after a task started without its data. What it has written since stays in the copy that it
+    leaves. A task with several volumes takes all of them on that node.
+    """
+
+    async def work() -> list[WaitTarget]:
+        async with connect(host) as cluster:
+            found = await find_node(cluster, host, node)
+            from_id = source and (await find_node(cluster, host, source)).id
+            names = {each.id: node_name(each) for each in await cluster.nodes()}
+            service_ids, left = await cluster.use_volume(name, found.id, from_id)
+            echo(f"Volume {name} on {node_name(found)} is the copy that counts.")
+            for each in left:
+                if each.superseded:
+                    echo(_old_copy_text(each.name, names.get(each.node_id, each.node_id)))
+            return (await _services(cluster, service_ids))[0]
+
+    waited = run(work)
+    if not detach:
+        wait_for(host, waited, quiet)

@@ -1,0 +1,99 @@
+"""Waits for services at the end of a command that changes them, and shows the progress."""
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+
+import click
+from click import echo
+
+from covey import limits
+from covey.client.cluster import connect
+from covey.client.host import Host
+from covey.client.views import Progress, ServiceDetail
+from covey.model.lingering import linger_of
+from covey.wording.tasks import wanted_completions
+
+from .app import INTERRUPTED, SomeFailedError, run
+from .show.service_convergence import ConvergeGoal
+
+
+@dataclass(frozen=True, slots=True)
+class WaitTarget:
+    """A service to wait for, and the goal. `revision_before` is the number of the revision that an update found."""
+
+    service_id: str
+    name: str
+    goal: ConvergeGoal = ConvergeGoal.TASKS
+    timeout_s: float = limits.converge_timeout_s
+    revision_before: int = 0
+
+
+def stop_target(detail: ServiceDetail) -> WaitTarget:
+    """Wait for a service to stop, a little longer than its grace period, drain time and lingering."""
+    spec = detail.revision.spec
+    own_s = (spec.task.container.stop_grace_ns + spec.endpoint.drain_ns + linger_of(spec).ns) / 1e9
+    timeout_s = own_s + limits.converge_stop_margin_s
+    return WaitTarget(detail.service.id, detail.service.name, timeout_s=timeout_s)
+
+
+def wait_for(host: Host, services: Sequence[WaitTarget], quiet: bool) -> None:
+    """Wait for each service in turn. Ctrl-C ends only the waiting, and prints that."""
+    from .converge import converge
+    from .show.progress_display import choose_display
+
+    for service in services:
+
+        async def work(service: WaitTarget = service) -> Progress:
+            async with connect(host) as cluster:
+                shown = choose_display(quiet)
+                return await converge(
+                    cluster,
+                    service.service_id,
+                    service.goal,
+                    shown,
+                    service.timeout_s,
+                    service.revision_before,
+                )
+
+        try:
+            moment = run(work)
+        except KeyboardInterrupt:
+            echo(
+                f"\nThe operation continues in the background; `covey service ps {service.name}` shows the progress.",
+                err=True,
+            )
+            raise click.exceptions.Exit(INTERRUPTED) from None
+        if not quiet:
+            echo(f"verify: {_reached(moment.detail)}")
+
+
+def run_and_wait(
+    host: Host,
+    work: Callable[[], Awaitable[object]],
+    waited: Sequence[WaitTarget],
+    *,
+    quiet: bool,
+    detach: bool,
+) -> None:
+    """Run `work`, which adds services to `waited`, then wait for these, even if some changes were refused."""
+    try:
+        run(work)
+    except SomeFailedError:
+        if not detach:
+            wait_for(host, waited, quiet)
+        raise
+    if not detach:
+        wait_for(host, waited, quiet)
+
+
+def _reached(detail: ServiceDetail) -> str:
+    name = detail.service.name
+    if detail.service.stopped:
+        return f"Service {name} is stopped; `covey service start {name}` starts it again"
+    if detail.service.trial is not None:
+        return f"Service {name} holds: {detail.service.update_status.message}"
+    if detail.revision.spec.schedule is not None:
+        return f"Job {name} has its schedule; `covey service runs {name}` lists the next and the last runs"
+    if detail.revision.spec.mode.kind.job:
+        return f"Job {name} is complete: {detail.completed} of {wanted_completions(detail)} tasks"
+    return f"Service {name} converged"
