@@ -11,8 +11,9 @@ field, member of an enumeration, kind of object, or format of the log:
 * 1: release 0.1.0.
 * 2: release 0.2.0. Besides the fields with `since=2`: secrets and configs, and managers read log entries that have new
   tasks as columns.
-* 3: not released yet. Besides the fields with `since=3`: the locations of volumes, which agents of this level report,
+* 3: release 0.3.0. Besides the fields with `since=3`: the locations of volumes, which agents of this level report,
   the images that the cluster keeps, and the certificates of routes.
+* 4: not released yet.
 """
 
 from collections.abc import Iterable, Sequence
@@ -41,7 +42,7 @@ from covey.option import DeclaredField, Option, fields_of
 
 S = TypeVar("S", bound=Struct)
 
-FEATURE_LEVEL = 3
+FEATURE_LEVEL = 4
 """The level of this release."""
 
 KINDS_SINCE: dict[type[Struct], int] = {
