@@ -1,10 +1,12 @@
 """What a release offered is still offered: tests/compat/surface.txt has all of it, a line each."""
 
+import re
 import subprocess
 import sys
 from pathlib import Path
 
-from tests.compat.surface.__main__ import demands
+from tests.compat.surface import python_api
+from tests.compat.surface.__main__ import LIST, demands, public
 
 ROOT = Path(__file__).parents[2]
 
@@ -24,3 +26,23 @@ def test_a_new_argument_needs_a_default() -> None:
         "takes covey.client.g 1 x",
     }
     assert demands(listed, listed | new) == ["takes covey.client.f * y"]
+
+
+def test_a_python_name_is_public_only_once_it_is_listed() -> None:
+    everything, items = set(LIST.read_text().splitlines()), list(python_api.items())
+    for name in (
+        "covey.client.actions.plan_scaling",
+        "covey.client.views.StoredKind",
+        "covey.client.volume_moves.RENEW_S",
+        "covey.client.volume_moves.VolumeMover.run",
+    ):
+        its = {line for line in everything if re.search(rf" {name}\b", line)}
+        assert its
+        assert not its & public(everything - its, items)
+        assert its <= public(everything - its, items, [name])
+
+
+def test_fields_and_arguments_of_what_is_listed_are_public() -> None:
+    everything = set(LIST.read_text().splitlines())
+    new = {"python covey.client.views.StoredKind.count", "python covey.client.actions.plan_scaling(replicas)"}
+    assert new <= public(everything - new, python_api.items())

@@ -1,7 +1,12 @@
 """The public surface, one item a line: `surface.txt` beside this folder.
 
-    python -m tests.compat.surface           add to the list what is new; fail if an item is gone
+    python -m tests.compat.surface           add new commands, RPCs and the like to the list; fail if an item is gone
     python -m tests.compat.surface --check   change nothing; fail if the list is not what the code offers
+    python -m tests.compat.surface NAME...   also make these Python names public, such as covey.client.actions.f
+
+Users can reach every command, flag, setting and RPC, so those are added by themselves. A Python module, class, function,
+method or constant is public only once it is listed by name. What is part of a listed one is added by itself: its
+arguments, fields, members of an enumeration and base classes.
 
 An item that a release offered keeps working in all later ones, so nothing here removes one. What was added since
 the last release may still change: take its lines out by hand. The kinds of lines:
@@ -25,14 +30,13 @@ from . import answers, commands, messages, python_api
 LIST = Path(__file__).parents[1] / "surface.txt"
 
 _TAKES = re.compile(r"takes (?P<subject>.+) (?P<place>\d+|\*) (?P<name>\S+)")
+_PYTHON = re.compile(r"(?:python|takes|base) (?P<name>[\w.]+)")
 
 
-def offered() -> set[str]:
-    """Return what the code offers now."""
-    found = set[str]()
-    for part in (commands.items(), answers.items(), messages.items(), python_api.items()):
-        found.update(part)
-    return found
+def public(listed: set[str], python: Iterable[tuple[str, str]], names: Iterable[str] = ()) -> set[str]:
+    """Return the lines of the Python items, given with their owners, that are listed, named, or part of such an owner."""
+    known = {match["name"] for line in listed if (match := _PYTHON.match(line))} | set(names)
+    return {line for owner, line in python if owner in known}
 
 
 def demands(listed: Iterable[str], now: Iterable[str]) -> list[str]:
@@ -42,10 +46,14 @@ def demands(listed: Iterable[str], now: Iterable[str]) -> list[str]:
     return [match.string for match in matches if match and match["subject"] in subjects]
 
 
-def main(check: bool) -> int:
+def main(check: bool, names: list[str]) -> int:
     """Compare the list with the code, and add to it unless this is only a check."""
     listed = set(LIST.read_text().splitlines()) if LIST.exists() else set[str]()
-    now = offered()
+    python = public(listed, python_api.items(), names)
+    if missing := [name for name in names if f"python {name}" not in python]:
+        print(f"not defined in {', '.join(python_api.MODULES)}: {', '.join(missing)}")
+        return 1
+    now = {*commands.items(), *answers.items(), *messages.items(), *python}
     gone, new, demanded = sorted(listed - now), sorted(now - listed), demands(listed, now)
     if gone or demanded:
         print(
@@ -66,4 +74,4 @@ def main(check: bool) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(check="--check" in sys.argv[1:]))
+    sys.exit(main("--check" in sys.argv, [each for each in sys.argv[1:] if each != "--check"]))

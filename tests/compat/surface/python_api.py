@@ -1,4 +1,7 @@
-"""What programs import: the modules `covey.client`, `covey.model` and `covey.errors`."""
+"""What programs can import from `covey.client`, `covey.model` and `covey.errors`.
+
+Each item comes with its owner: the name that must be listed for the item to be public.
+"""
 
 import inspect
 import pkgutil
@@ -11,9 +14,10 @@ from typing import Any
 import msgspec
 
 MODULES = ("covey.client", "covey.errors", "covey.model")
+Item = tuple[str, str]  # owner, line
 
 
-def items() -> Iterator[str]:
+def items() -> Iterator[Item]:
     """Yield all of it."""
     for top in MODULES:
         module = import_module(top)
@@ -22,7 +26,7 @@ def items() -> Iterator[str]:
             yield from _names(import_module(f"{top}.{each.name}"))
 
 
-def _names(module: ModuleType) -> Iterator[str]:
+def _names(module: ModuleType) -> Iterator[Item]:
     """Yield what a module defines itself, with constants and type aliases."""
     for name, value in vars(module).items():
         if name.startswith("_") or name == "TYPE_CHECKING" or inspect.ismodule(value):
@@ -30,12 +34,15 @@ def _names(module: ModuleType) -> Iterator[str]:
         path = f"{module.__name__}.{name}"
         home = getattr(value, "__module__", None)
         if home == module.__name__ and inspect.isclass(value):
-            yield from _class(path, value)
+            yield from ((path, line) for line in _class(path, value))
+            for key, member in vars(value).items():
+                if not key.startswith("_"):
+                    yield from ((f"{path}.{key}", line) for line in _member(path, value, key, member))
         elif home == module.__name__ and inspect.isfunction(value):
-            yield from (f"python {path}({parameter})" for parameter in inspect.signature(value).parameters)
-            yield from _call(path, value)
+            yield from ((path, f"python {path}({each})") for each in inspect.signature(value).parameters)
+            yield from ((path, line) for line in _call(path, value))
         elif home in (None, module.__name__):
-            yield f"python {path}"
+            yield path, f"python {path}"
 
 
 def _class(path: str, kind: type) -> Iterator[str]:
@@ -46,17 +53,17 @@ def _class(path: str, kind: type) -> Iterator[str]:
     elif not issubclass(kind, Exception):
         yield from _call(path, kind)
         yield from (f"python {path}.{name}" for name in _fields(kind))
-    for name, member in vars(kind).items():
-        if name.startswith("_"):
-            continue
-        if isinstance(member, property | classmethod | staticmethod):
-            yield f"python {path}.{name}"
-        if isinstance(member, classmethod | staticmethod):
-            yield from _call(f"{path}.{name}", getattr(kind, name))
-        elif inspect.isfunction(member):
-            parameters = [each for each in inspect.signature(member).parameters if each != "self"]
-            yield from (f"python {path}.{name}({parameter})" for parameter in parameters or [""])
-            yield from _call(f"{path}.{name}", member)
+
+
+def _member(path: str, kind: type, name: str, member: object) -> Iterator[str]:
+    if isinstance(member, property | classmethod | staticmethod):
+        yield f"python {path}.{name}"
+    if isinstance(member, classmethod | staticmethod):
+        yield from _call(f"{path}.{name}", getattr(kind, name))
+    elif inspect.isfunction(member):
+        parameters = [each for each in inspect.signature(member).parameters if each != "self"]
+        yield from (f"python {path}.{name}({parameter})" for parameter in parameters or [""])
+        yield from _call(f"{path}.{name}", member)
 
 
 def _fields(kind: type) -> tuple[str, ...]:
