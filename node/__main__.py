@@ -317,6 +317,7 @@ async def _recover(daemon: Daemon, end_names: Callable[[], object]) -> None:
 
 def _configure_logs(settings: DaemonSettings) -> None:
     logs.configure("coveyd", settings.log_level, settings.log_format, Path(settings.run_dir) / "logs")
+    logs.warn_of_unknown_parts(settings.log_level)
 
 
 def _reload(daemon: Daemon, read: Callable[[], DaemonSettings]) -> None:

@@ -1,14 +1,12 @@
-"""The parts of Covey that `log-level` can name: its Python modules, also by the names they had in earlier releases.
+"""The parts of Covey that `log-level` can name: its Python modules.
 
-A setting that coveyd refuses keeps it from starting. So when a module is moved or deleted, its old name goes into
-`_MOVED` or `_DELETED`; `tests/unit/io/test_log_parts.py` fails until it has.
+`_MOVED` has the old names that release 0.3.0 took, and gets no more rows: coveyd warns of a part that it does not know,
+and starts. When a module on the right moves again, correct its name there.
 """
 
-import re
 from pathlib import Path
 
 PACKAGES = ("agent", "covey", "gateway", "manager", "node")
-_NAME = re.compile(r"[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)*")
 _ROOT = Path(__file__).parents[2]
 
 _MOVED = {
@@ -58,22 +56,10 @@ _MOVED = {
     "manager.tracing": "manager.metrics.tracing",
     "manager.tunnels": "manager.leader.tunnels",
 }
-_DELETED = frozenset(
-    """
-    agent.dns.fake_names agent.images.fake_images agent.network.fake_networks agent.runtime.fake_runtime
-    agent.runtime.fake_volumes agent.runtime.faulty_runtime agent.tunnels.fake_tunnels manager.raft.fake_disk
-    manager.raft.faulty_disk manager.raft.io.loopback manager.roles.fake_group manager.store.log.fake_log
-    manager.store.log.faulty_log manager.orchestrator.first_tasks manager.store.new_tasks
-    covey.io.kept_connections covey.io.partial_import manager.raft.io.wal
-    covey.cli.late_modules covey.wire.daemon_service covey.wire.direct_channel covey.wire.event_loop covey.wire.http2
-    """.split()
-)
 
 
 def find_loggers(part: str) -> list[str]:
     """Return the loggers whose level a part sets, with what has moved out of it; none if there is no such part."""
-    if part in _DELETED:
-        return [part]
     old = max((each for each in _MOVED if _is_within(part, each)), key=len, default="")
     name = _MOVED[old] + part.removeprefix(old) if old else part
     if not _is_module(name):
@@ -87,7 +73,7 @@ def _is_within(name: str, package: str) -> bool:
 
 
 def _is_module(name: str) -> bool:
-    if not _NAME.fullmatch(name) or name.partition(".")[0] not in PACKAGES:
+    if name.partition(".")[0] not in PACKAGES:
         return False
     path = _ROOT.joinpath(*name.split("."))
     return (path / "__init__.py").is_file() or path.with_suffix(".py").is_file()

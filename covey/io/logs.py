@@ -7,10 +7,11 @@ there they survive the process, and a node can hand them out wherever its stderr
 
 import json
 import logging
+import re
 import signal
 import sys
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from logging.handlers import RotatingFileHandler
 from pathlib import Path
@@ -25,6 +26,7 @@ from .log_parts import PACKAGES, find_loggers
 
 FORMATS = ("text", "json")
 _LEVELS = ("debug", "info", "warning", "error")
+_PART = re.compile(r"[\w-]+(\.[\w-]+)*")
 _LINE = "covey_line"  # where a record keeps its line as text
 
 
@@ -92,24 +94,33 @@ class RepeatFilter:
 def parse_levels(text: str) -> Mapping[str, str]:
     """Parse `warning` or `info,manager.raft=debug`: a level for all, and others for parts. Raises `InvalidArgument`.
 
-    Parts are Covey's Python modules, as in the lines of the log. The result has the level of each logger, and that
-    for all under "".
+    Parts are Covey's Python modules, as in the lines of the log; unknown ones have no effect. The result has the level
+    of each logger, and that for all under "".
     """
     levels = {"": "info"}
+    for part, level in _split_levels(text):
+        if loggers := find_loggers(part) if part else [""]:
+            levels = dict.fromkeys(loggers[1:], level) | levels | {loggers[0]: level}  # its own level wins
+    return levels
+
+
+def warn_of_unknown_parts(text: str) -> None:
+    """Log which parts in these levels have no effect, even if the levels hide warnings."""
+    unknown = dict.fromkeys(part for part, _ in _split_levels(text) if part and not find_loggers(part))
+    for part in unknown:
+        message = "log-level: %r is not a part of Covey, and has no effect; use a name from the log, such as manager.raft"
+        logging.root.handle(logging.LogRecord(__name__, logging.WARNING, "", 0, message, (part,), None))
+
+
+def _split_levels(text: str) -> Iterator[tuple[str, str]]:
     for index, each in enumerate(text.split(",")):
         part, separator, level = each.strip().rpartition("=")
-        if level not in _LEVELS or (not separator and index):
+        if level not in _LEVELS or (not _PART.fullmatch(part) if separator else index):
             raise InvalidArgument(
                 f"{each!r} is not one of {', '.join(_LEVELS)}; for a part of Covey, add PART=LEVEL, as in "
                 "info,manager.raft=debug"
             )
-        loggers = find_loggers(part) if separator else [""]
-        if not loggers:
-            raise InvalidArgument(
-                f"{part!r} is not a part of Covey; use a name from the log, such as manager.raft, or the start of one"
-            )
-        levels = dict.fromkeys(loggers[1:], level) | levels | {loggers[0]: level}  # a part's own level wins
-    return levels
+        yield part, level
 
 
 def _apply(process: str, level: str, form: str) -> None:

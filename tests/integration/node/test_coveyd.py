@@ -249,6 +249,15 @@ def test_a_change_of_log_levels_restarts_no_process(host: Host) -> None:
     assert {name: host.process(name).pid for name in ALL} == before
 
 
+def test_an_unknown_part_in_the_log_level_gets_a_warning_and_the_rest_applies(host: Host) -> None:
+    host.start()
+    (host.run / "log_level").write_text("info,node.gone=debug,node=debug")
+    assert host.daemon is not None
+    host.daemon.send_signal(signal.SIGHUP)
+    host.until(lambda: "settings reloaded" in host.log())
+    assert host.log().count("'node.gone' is not a part of Covey") == 1
+
+
 def test_tasks_that_cannot_be_stopped_keep_the_node_in_the_cluster_unless_forced(host: Host) -> None:
     host.start()
     host.init()

@@ -71,14 +71,21 @@ logging.getLogger('agent').warning('agent')"""
         ("info,debug", "'debug' is not one of"),
         ("info,manager.raft", "'manager.raft' is not one of"),
         ("manager.raft=", "'manager.raft=' is not one of"),
-        ("info,manager.rafd=debug", "'manager.rafd' is not a part of Covey"),
-        ("info,..=debug", "'..' is not a part of Covey"),
-        ("=debug", "'' is not a part of Covey"),
+        ("info,manager.rafd=loud", "'manager.rafd=loud' is not one of"),
+        ("info,..=debug", "'..=debug' is not one of"),
+        ("=debug", "'=debug' is not one of"),
     ],
 )
 def test_wrong_levels_are_refused(text: str, says: str) -> None:
     with pytest.raises(InvalidArgument, match=re.escape(says)):
         logs.parse_levels(text)
+
+
+def test_an_unknown_part_gets_one_warning_even_if_warnings_are_hidden() -> None:
+    level = "error,manager.rafd=debug,manager.raft=debug,manager.rafd=info"
+    assert run("", repr(level)) == "", "only coveyd warns, not each of its processes"
+    (line,) = run(f"logs.warn_of_unknown_parts({level!r})", repr(level)).splitlines()
+    assert "WARNING covey.io.logs: log-level: 'manager.rafd' is not a part of Covey" in line
 
 
 def test_recent_lines_are_kept_in_bounded_files(tmp_path: Path) -> None:

@@ -96,7 +96,7 @@ def test_a_given_file_must_exist(tmp_path: Path) -> None:
         ("label", ("my disk=ssd",)),
         ("label", ("disk=ssd", "disk=hdd")),
         ("log_level", "loud"),
-        ("log_level", "info,manager.rafd=debug"),
+        ("log_level", "info,manager.raft=loud"),
         ("log_format", "xml"),
         ("log_driver", "splunk"),
         ("log_driver", "none"),
