@@ -1,0 +1,91 @@
+"""The ways to wait: for a limited time, for a state that nobody announces, for a change, and for cancelled tasks.
+
+None of them swallows the cancellation of its caller. Pauses that grow are in `covey.statemachine.backoff`.
+"""
+
+import asyncio
+import time
+from collections.abc import Awaitable
+from typing import Any
+
+
+async def within(timeout_s: float | None, step: Awaitable[object]) -> bool:
+    """Wait for a step, and cancel it after the timeout. Returns False then, and also if it raises `TimeoutError`."""
+    try:
+        async with asyncio.timeout(timeout_s):
+            await step
+    except TimeoutError:
+        return False
+    return True
+
+
+class Poll:
+    """The pauses and the deadline of a loop that checks a state, or retries a call.
+
+        poll = Poll(period_s, timeout_s)
+        while not await is_ready():
+            if not await poll.again():
+                raise Unavailable("...")
+
+    The deadline interrupts no check, and each pause is followed by one. To interrupt a check, use `within`.
+    """
+
+    def __init__(self, period_s: float, timeout_s: float) -> None:
+        self._period_s, self._timeout_s = period_s, timeout_s
+        self._began_s = time.monotonic()
+
+    def restart(self) -> None:
+        """Count the timeout from now, as after progress."""
+        self._began_s = time.monotonic()
+
+    @property
+    def waited_s(self) -> float:
+        """The time since the start, or the last restart."""
+        return time.monotonic() - self._began_s
+
+    @property
+    def expired(self) -> bool:
+        """Whether the deadline has passed."""
+        return self.waited_s >= self._timeout_s
+
+    async def again(self) -> bool:
+        """Pause and return True; once the deadline has passed, return False at once."""
+        if self.expired:
+            return False
+        await asyncio.sleep(self._period_s)
+        return True
+
+    def again_blocking(self) -> bool:
+        """Like `again`, for code without an event loop."""
+        if self.expired:
+            return False
+        time.sleep(self._period_s)
+        return True
+
+
+class Broadcast:
+    """Wakes all who wait for a change. Nothing is remembered: check the state, wait, and check again."""
+
+    def __init__(self) -> None:
+        self.next = asyncio.Event()
+        """Set at the next change. Keep it before a check that itself waits, so that no change is missed."""
+
+    def notify(self) -> None:
+        """Wake all who wait now."""
+        self.next.set()
+        self.next = asyncio.Event()
+
+    def wait(self) -> Awaitable[object]:
+        """Wait for the first change after this call."""
+        return self.next.wait()
+
+
+async def cancel_and_wait(*tasks: asyncio.Future[Any] | None, reraise: bool = False) -> None:
+    """Cancel tasks, and wait until all have ended. Their errors are dropped, unless `reraise` asks for the first."""
+    present = [task for task in tasks if task is not None]
+    for task in present:
+        task.cancel()
+    await asyncio.gather(*present, return_exceptions=True)
+    for task in present:
+        if reraise and not task.cancelled():
+            task.result()
