@@ -10,6 +10,7 @@ from agent.images.selection import has_labels
 from agent.runtime.node_volumes import VolumeRecord, check_receives
 from covey.errors import Conflict, CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.model.names import listed
+from covey.model.quantity import plural
 from covey.model.volumes import ANONYMOUS_LABEL, options_fault
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import Removed, RemoveVolumes, Volume, VolumeDigest, VolumeList, VolumeUser
@@ -197,7 +198,7 @@ class VolumeOperations:
 
 def _named(users: Sequence[VolumeUser]) -> str:
     names = [f"{each.task_name}{' (which has ended)' if each.ended else ''}" for each in users]
-    return f"task{'s' if len(names) > 1 else ''} {listed(names)}"
+    return f"{plural(len(names), 'task')} {listed(names)}"
 
 
 async def _archive(call: ReceivedCall) -> AsyncIterator[bytes]:

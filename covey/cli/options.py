@@ -11,6 +11,7 @@ import click
 from covey import gotemplate
 from covey.client.host import Staleness
 from covey.errors import Refused
+from covey.model.quantity import plural
 from covey.wording.text import age, enum_text
 
 from .show.templates import list_template
@@ -105,9 +106,7 @@ def given_options(options: Mapping[str, Any]) -> dict[str, Any]:
 
 def example(*lines: str) -> str:
     """Return the epilog of a command's help."""
-    return (
-        "\b\n" + ("Example:" if len(lines) == 1 else "Examples:") + "".join(f"\n  {line}" for line in lines)
-    )
+    return "\b\n" + plural(len(lines), "Example:", "Examples:") + "".join(f"\n  {line}" for line in lines)
 
 
 def several(*options: Callable[[Any], Any]) -> Callable[[F], F]:

@@ -5,7 +5,7 @@ them (`manager.orchestrator.canaries`). A *preview* is a canary that gets none o
 """
 
 from .objects import Task
-from .quantity import duration_text
+from .quantity import counted, duration_text
 from .specs import Canary, ServiceSpec
 
 
@@ -32,5 +32,4 @@ def canary_text(canary: Canary) -> str:
 def canaries_text(spec: ServiceSpec) -> str:
     """Name the canaries of a revision: `2 canaries`, `1 preview`."""
     count, previews = canary_count(spec), spec.canary is not None and bool(spec.canary.preview)
-    one, several = ("preview", "previews") if previews else ("canary", "canaries")
-    return f"{count} {one if count == 1 else several}"
+    return counted(count, "preview") if previews else counted(count, "canary", "canaries")

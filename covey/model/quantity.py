@@ -56,6 +56,16 @@ def size_bytes(text: str) -> int:
     return int(size)
 
 
+def plural(count: int, one: str, several: str = "") -> str:
+    """Choose the word for a number. `several` is needed if it is not `one` with an s."""
+    return one if count == 1 else several or f"{one}s"
+
+
+def counted(count: int, one: str, several: str = "") -> str:
+    """Write a number with its noun: `1 task`, `0 tasks`, `2 entries`."""
+    return f"{count} {plural(count, one, several)}"
+
+
 def cpus_text(nano_cpus: int) -> str:
     """Format billionths of a CPU as CPUs: `0.5`, `2`."""
     return f"{nano_cpus / 1e9:.9f}".rstrip("0").rstrip(".")

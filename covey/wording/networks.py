@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from covey.client.views import NetworkFollower, NetworkService, NetworkTruth, ServiceDetail
 from covey.model import predefined
 from covey.model.objects import Network
+from covey.model.quantity import counted
 
 from . import text
 from .text import enum_text
@@ -38,17 +39,12 @@ def row(item: Network, tasks: int, whole: bool) -> tuple[str, ...]:
 def state_text(item: Network, tasks: int) -> str:
     """Return `ready`, or what a network waits for. `tasks` counts the tasks on one that is being removed."""
     if item.pending_delete:
-        return f"removing, waiting for {counted(tasks)}" if tasks else "removing"
+        return f"removing, waiting for {counted(tasks, 'task')}" if tasks else "removing"
     if item.allocation_error:
         return text.first_line(item.allocation_error)
     if item.spec.config_only:
         return "configuration only"
     return "ready" if item.subnets or item.vni or scope(item) == "local" else "creating"
-
-
-def counted(tasks: int) -> str:
-    """Return a number of tasks as text: `1 task`, `2 tasks`."""
-    return f"{tasks} task" if tasks == 1 else f"{tasks} tasks"
 
 
 def with_network_names(detail: ServiceDetail, names: Mapping[str, str]) -> ServiceDetail:
@@ -95,7 +91,7 @@ def follower_row(node: NetworkFollower) -> tuple[str, ...]:
     addresses = [address for each in node.endpoints for address in each.addresses]
     behind = "unknown" if node.behind_entries < 0 else "nothing"
     if node.behind_entries > 0:
-        behind = f"{node.behind_entries} {'entry' if node.behind_entries == 1 else 'entries'}"
+        behind = counted(node.behind_entries, "entry", "entries")
     applied = str(node.applied.index) if node.applied.index else "none"
     return (
         node.node_name or node.node_id,

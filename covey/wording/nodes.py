@@ -4,6 +4,7 @@ from collections.abc import Mapping
 
 from covey.client.views import ManagerStatus
 from covey.model.objects import Node
+from covey.model.quantity import counted
 from covey.model.states import NodeRole, NodeState
 
 from .text import enum_text
@@ -25,7 +26,7 @@ def manager_status(item: Node, managers: Mapping[str, str]) -> str:
 
 def drain_text(left: int) -> str:
     """Describe the progress of a drain."""
-    return f"draining, {'1 task' if left == 1 else f'{left} tasks'} left"
+    return f"draining, {counted(left, 'task')} left"
 
 
 def availability_text(item: Node, left: Mapping[str, int]) -> str:

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from covey.client.views import NodePlan, Plan, PlanAction, PlanStep
 from covey.model.difference import FieldChange
+from covey.model.quantity import counted, plural
 from covey.model.states import ServiceModeKind
 
 from .text import first_few, short
@@ -71,7 +72,7 @@ def task_lines(plan: Plan, name: str, kind: ServiceModeKind) -> Iterator[str]:
         yield "Steps:"
         yield from step_lines(steps, name, kind)
     if kept:
-        yield f"{_tasks(kept)} would stay as {'it is' if kept == 1 else 'they are'}."
+        yield f"{counted(kept, 'task')} would stay as {plural(kept, 'it is', 'they are')}."
     elif not steps:
         yield _NOTHING
     if plan.rollout:
@@ -129,10 +130,6 @@ def _step(step: PlanStep, name: str, kind: ServiceModeKind) -> str:
 
 def _task(step: PlanStep) -> str:
     return f" (task {short(step.task_id)})" if step.task_id else ""
-
-
-def _tasks(count: int) -> str:
-    return "1 task" if count == 1 else f"{count} tasks"
 
 
 def changes_text(changes: Iterable[FieldChange]) -> list[str]:

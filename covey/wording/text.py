@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 from enum import IntEnum
 
 from covey.ids import SHORT_LENGTH
+from covey.model.quantity import counted
 
 _GAP = "   "
 _ELLIPSIS = "…"
@@ -71,10 +72,8 @@ def age(seconds: float) -> str:
         return "less than a second"
     for bound, unit_s, name in _AGES:
         if whole < bound:
-            count = whole // unit_s
-            return f"{count} {name}" if count == 1 else f"{count} {name}s"
-    count = whole // _YEAR_S
-    return f"{count} year{'s' if count > 1 else ''}"
+            return counted(whole // unit_s, name)
+    return counted(whole // _YEAR_S, "year")
 
 
 def ago(at_ns: int, now_ns: int) -> str:

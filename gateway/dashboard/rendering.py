@@ -6,7 +6,7 @@ from pathlib import Path
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from covey.model.names import node_name
-from covey.model.quantity import cpus_text
+from covey.model.quantity import cpus_text, plural
 from covey.wording import sizes, tasks, text
 
 from .page import url
@@ -44,16 +44,12 @@ def _code_spans(sentence: str) -> list[tuple[str, bool]]:
     return [(part, place % 2 == 1) for place, part in enumerate(parts)]
 
 
-def _counted(number: int, noun: str) -> str:
-    return f"{number:,} {noun}{'' if number == 1 else 's'}"
-
-
 _ENVIRONMENT.globals.update(url=url)
 _ENVIRONMENT.filters.update(
     age=text.age,
     ago=text.ago,
     code_spans=_code_spans,
-    counted=_counted,
+    counted=lambda number, noun: f"{number:,} {plural(number, noun)}",
     cpus=cpus_text,
     enum_text=text.enum_text,
     first_few=text.first_few,

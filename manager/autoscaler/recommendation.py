@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from covey.model.autoscaling import UsageSample, UsageTarget, targets_of
 from covey.model.objects import Task
+from covey.model.quantity import counted
 from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
 
@@ -49,9 +50,9 @@ def measure(
                 by_slot.setdefault(task.slot, None)
             elif sample.running_ms * 1_000_000 >= spec.autoscale.warmup_ns:
                 by_slot[task.slot] = sample
-    counted = [by_slot[slot] for slot in sorted(by_slot)][: spec.mode.replicas]
-    samples = [each for each in counted if each is not None]
-    return Measured(samples, len(counted) - len(samples), spec.mode.replicas - len(counted))
+    first = [by_slot[slot] for slot in sorted(by_slot)][: spec.mode.replicas]
+    samples = [each for each in first if each is not None]
+    return Measured(samples, len(first) - len(samples), spec.mode.replicas - len(first))
 
 
 def recommend(spec: ServiceSpec, measured: Measured) -> list[Recommendation]:
@@ -68,25 +69,23 @@ def _for_target(target: UsageTarget, measured: Measured) -> Recommendation:
     used = sum(getattr(each, metric.field) for each in samples)
     grows = used > len(samples) * target.amount
     assumed = 0.0 if grows else max(target.amount, target.whole)
-    counted = len(samples) + missing + (starting if grows else 0)
+    tasks = len(samples) + missing + (starting if grows else 0)
     needed = (used + missing * assumed) / target.amount
-    ratio = needed / counted
+    ratio = needed / tasks
     holds = round(abs(ratio - 1), 9) <= TOLERANCE or (ratio > 1) is not grows
     replicas = measured.replicas if holds else ceil(round(needed, 9))
 
     def arithmetic() -> str:
-        parts = [f"{_tasks(len(samples))} {'uses' if len(samples) == 1 else 'use'} {metric.text(used)}"]
+        parts = [f"{counted(len(samples), 'task uses', 'tasks use')} {metric.text(used)}"]
         if missing:
             parts.append(f"{missing} without a sample taken as {metric.text(missing * assumed)}")
         if starting:
             parts.append(f"{starting} starting {'taken as idle' if grows else 'left out'}")
         result = (
-            f"{ratio:.0%} of the target, so no change" if holds else f"{needed:.1f}, so {_tasks(replicas)}"
+            f"{ratio:.0%} of the target, so no change"
+            if holds
+            else f"{needed:.1f}, so {counted(replicas, 'task')}"
         )
         return f"{metric.name}: {', '.join(parts)}; at {metric.text(target.amount)} each that is {result}"
 
     return Recommendation(replicas, arithmetic)
-
-
-def _tasks(count: int) -> str:
-    return f"{count} task" if count == 1 else f"{count} tasks"

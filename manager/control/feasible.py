@@ -4,6 +4,7 @@ from covey.errors import FailedPrecondition
 from covey.model import constraint
 from covey.model.objects import Node
 from covey.model.platforms import made_for
+from covey.model.quantity import counted
 from covey.model.specs import Placement, ServiceSpec
 from covey.model.states import PublishMode, ServiceModeKind, UpdateOrder
 from manager.store.view import View
@@ -87,7 +88,7 @@ def _host_ports(spec: ServiceSpec) -> tuple[int, ...]:
 
 def _nodes_text(nodes: int, spec: ServiceSpec) -> str:
     placement = spec.task.placement
-    number = "1 node" if nodes == 1 else f"{nodes} nodes"
+    number = counted(nodes, "node")
     if not placement.constraints and not placement.platforms:
         return f"{number} in the cluster"
     return f"{number} with {', '.join(placement.constraints) or 'a suitable platform'}"

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from covey.errors import AlreadyExists, FailedPrecondition, ResourceExhausted
 from covey.model.history import AUTOMATIC
 from covey.model.objects import Revision, UpdateStatus
+from covey.model.quantity import counted
 from covey.model.specs import UpdateConfig
 from covey.model.states import FailureAction, UpdateState
 from manager.allocator.routes import claim_routes
@@ -80,7 +81,7 @@ def _report_failures(ctx: ServiceContext, rollout: RolloutTracker) -> None:
     """Say in the status how many tasks failed so far."""
     noun = "rollback" if is_rollback(ctx) else "update"
     task_id, why = list(rollout.failed.items())[-1]
-    count = f"{len(rollout.failed)} failure{'s' if len(rollout.failed) > 1 else ''} so far"
+    count = f"{counted(len(rollout.failed), 'failure')} so far"
     message = f"{noun} in progress, {count}, last task {task_id}{_in_brackets(why)}"
     if ctx.service.update_status.message != message:
         _set_status(ctx, replace(ctx.service.update_status, message=message))

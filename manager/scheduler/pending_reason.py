@@ -3,6 +3,8 @@
 The hint comes last, where tables that cut a long text keep it.
 """
 
+from covey.model.quantity import counted
+
 from .placement import RejectedNodes
 
 
@@ -14,7 +16,7 @@ def explain(ruled_out: RejectedNodes, total: int) -> str:
     if len(reasons) == 1:
         why = reasons[0][1].detail
     else:
-        why = "; ".join(f"{_nodes(count)}: {reason.detail}" for count, reason in reasons)
+        why = "; ".join(f"{counted(count, 'node')}: {reason.detail}" for count, reason in reasons)
     hints = ", or ".join(reason.remedy for _, reason in reasons if reason.remedy)
     return _with_hint(f"no suitable node ({total} checked): {why}", hints)
 
@@ -28,7 +30,3 @@ def explain_bound(ruled_out: RejectedNodes) -> str:
 
 def _with_hint(text: str, hint: str) -> str:
     return f"{text}; hint: {hint}" if hint else text
-
-
-def _nodes(count: int) -> str:
-    return "1 node" if count == 1 else f"{count} nodes"

@@ -12,6 +12,7 @@ from covey.errors import NotFound
 from covey.gotemplate import Template
 from covey.model import predefined
 from covey.model.objects import Network
+from covey.model.quantity import counted, plural
 from covey.parse.addresses import address, aux_address, subnet
 from covey.parse.pairs import key_value
 from covey.wording import networks as show
@@ -299,9 +300,9 @@ def rm(host: Host, networks: tuple[str, ...], force: bool) -> None:
                     return None
                 await cluster.remove_network(detail.network.id)
                 if tasks := _tasks(detail):
-                    have = "has" if len(tasks) == 1 else "have"
+                    have = plural(len(tasks), "has", "have")
                     echo(
-                        f"Note: {name} will be removed once {show.counted(len(tasks))} on it {have} ended.",
+                        f"Note: {name} will be removed once {counted(len(tasks), 'task')} on it {have} ended.",
                         err=True,
                     )
                 return name

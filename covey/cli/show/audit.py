@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from covey.client.views import AuditedNode, ClusterAudit
 from covey.model.audit import AuditReport, Finding
-from covey.model.quantity import size_text
+from covey.model.quantity import counted, size_text
 from covey.wording.text import table
 
 _MANAGERS = "managers"
@@ -90,16 +90,12 @@ def _unused(audit: ClusterAudit) -> str:
     return f"Unused images: {images} ({size_text(size)})"
 
 
-def _problems(count: int) -> str:
-    return "1 problem" if count == 1 else f"{count} problems"
-
-
 def _sum(audit: ClusterAudit, rows: Sequence[FindingRow], repair: bool) -> str:
     answered = sum(not node.unanswered for node in audit.nodes)
     compared = sum(report.compared for _, report in _reports(audit))
-    where = f"{answered} {'node' if answered == 1 else 'nodes'} ({compared} items checked)"
+    where = f"{counted(answered, 'node')} ({compared} items checked)"
     number = sum(each.number for _, report in _reports(audit) for each in report.counts)
     mended = sum(finding.repaired for _, finding in rows)
     if repair and mended:
-        return f"{mended} repaired, {_problems(number)} left on {where}"
-    return f"{_problems(number)} on {where}" if number else f"No problems on {where}"
+        return f"{mended} repaired, {counted(number, 'problem')} left on {where}"
+    return f"{counted(number, 'problem')} on {where}" if number else f"No problems on {where}"

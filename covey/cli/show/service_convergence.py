@@ -9,6 +9,7 @@ from covey.client.views import Progress
 from covey.model.canaries import canary_count
 from covey.model.missing_data import counted_state
 from covey.model.objects import Task
+from covey.model.quantity import counted
 from covey.model.states import HealthState, SilenceState, TaskState, UpdateState
 from covey.wording.tasks import is_global
 from covey.wording.text import enum_text, short
@@ -178,7 +179,7 @@ def _assess_stopped(progress: Progress) -> Convergence:
         and task.node_id not in progress.down_nodes
     )
     problem = removal_text(progress.detail)
-    still = "1 task has" if len(slots) == 1 else f"{len(slots)} tasks have"
+    still = counted(len(slots), "task has", "tasks have")
     summary = f"overall progress: {still} yet to stop"
     return Convergence(slots, 0, not slots, problem, summary=summary, final=True)
 

@@ -15,6 +15,7 @@ from covey.ids import new_id
 from covey.io.call_errors import unless_failed
 from covey.io.clock import now_ms
 from covey.model.objects import Revision, Service, Task
+from covey.model.quantity import counted
 from covey.model.states import TaskState
 from covey.v1.dispatcher_pb2 import LogOptions, LogSubscription, ManagerMessage
 from covey.v1.logs_pb2 import (
@@ -354,7 +355,7 @@ class LogsServer:
 
     def _missing(self, node_id: str, why: str, tasks: int) -> str:
         """Return the warning that logs of a node are missing."""
-        logs = "the logs of 1 task are" if tasks == 1 else f"the logs of {tasks} tasks are"
+        logs = f"the logs of {counted(tasks, 'task')} are"
         return f"node {name_of_node(self._store, node_id)} {why}: {logs} missing"
 
     def _drop_disconnected(self, reader: LogReader) -> None:

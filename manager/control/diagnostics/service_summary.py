@@ -7,6 +7,7 @@ from covey.model.dependencies import describe_wait, held_for
 from covey.model.jobs import extent
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.objects import Revision, Service, Task
+from covey.model.quantity import counted
 from covey.model.states import HealthState, TaskState
 from manager.scheduler.feasibility import Feasibility
 from manager.volumes.data_notes import awaited_notes
@@ -23,7 +24,7 @@ def summarize_service(service: Service, revision: Revision, wanted: Sequence[Tas
     waiting = [task for task in wanted if _finds_no_node(task)]
     if waiting:
         reason, count = Counter(task.status.err for task in waiting).most_common(1)[0]
-        who = "1 waits" if len(waiting) == 1 else f"{len(waiting)} wait"
+        who = counted(len(waiting), "waits", "wait")
         most = f", {count} of them" if count < len(waiting) else ""
         parts.append(f"{who}{most}: {reason}")
     if (service.awaited or service.hold) and not service.stopped:

@@ -6,6 +6,7 @@ from covey.model.dependencies import describe_wait
 from covey.model.missing_data import awaited_data
 from covey.model.names import node_name, place_name
 from covey.model.objects import Node, Revision, Service, Task
+from covey.model.quantity import counted
 from covey.model.states import Availability, HealthState, NodeState, RestartCondition, SilenceState, TaskState
 from manager.store.view import View
 
@@ -43,7 +44,7 @@ def summarize_task(view: View, service: Service, task: Task, others: Sequence[Ta
     if not ended:
         return text
     last = ended[-1]
-    times = "1 task" if len(ended) == 1 else f"{len(ended)} tasks"
+    times = counted(len(ended), "task")
     where = task_node_name(view, last)
     return f"{text}; {times} before it failed, the last one{f' on {where}' if where else ''}: {_how_it_ended(last)}"
 

@@ -6,7 +6,7 @@ from random import Random
 from covey import limits
 from covey.model.names import node_name
 from covey.model.objects import Node, Revision, Service, Task
-from covey.model.quantity import duration_text
+from covey.model.quantity import counted, duration_text
 from covey.model.states import Availability
 from covey.v1 import control_pb2 as pb
 from covey.v1 import types_pb2
@@ -77,7 +77,7 @@ def _left_running(view: View, node: Node) -> list[str]:
     left = sum(is_live(task) for task in view.find(Task, BY_NODE, node.id))
     if not left or node.spec.availability is not Availability.DRAIN:
         return []
-    tasks = "1 task" if left == 1 else f"{left} tasks"
+    tasks = counted(left, "task")
     return [
         f"{tasks} on {node_name(node)} would be stopped after {duration_text(node.spec.drain_deadline_ns)}, at the "
         "drain deadline, although no replacement is ready"

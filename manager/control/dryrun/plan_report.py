@@ -4,6 +4,7 @@ from covey.model.dependencies import describe_wait, held_for, waits_for
 from covey.model.jobs import extent
 from covey.model.missing_data import awaited_data, left_data, left_text, waits_for_ever
 from covey.model.objects import Node, Revision, Service, Task
+from covey.model.quantity import counted
 from covey.model.specs import ServiceSpec, UpdateConfig
 from covey.model.states import FailureAction, TaskState, UpdateOrder
 from covey.v1.control_pb2 import (
@@ -157,7 +158,7 @@ def describe_rollout(after: ServiceSpec, steps: list[PlanStep], *, back: bool = 
     replaced = sum(bool(step.replaces) for step in steps)
     if not replaced or after.mode.kind.job:
         return ""
-    tasks = "1 task" if replaced == 1 else f"{replaced} tasks"
+    tasks = counted(replaced, "task")
     return f"{tasks} replaced, {describe_rollout_rules(after.rollback if back else after.update)}"
 
 

@@ -12,6 +12,7 @@ from covey.model import predefined
 from covey.model.names import listed, node_name
 from covey.model.network_options import IPVLAN, LAN_DRIVERS, mode, parent
 from covey.model.objects import Cluster, Endpoint, Network, Node
+from covey.model.quantity import counted
 from covey.model.specs import NetworkSpec
 from covey.validation.macvlan import assigns_address
 from manager.allocator.subnets import InUse, allocate_network, node_addresses
@@ -180,4 +181,4 @@ def removal_progress(view: View, network: Network) -> str:
     tasks = {each.task_id for each in view.find(Endpoint, BY_NETWORK, network.id) if each.task_id}
     if not tasks:
         return "will be gone in a moment"
-    return f"waits for {len(tasks)} {'task' if len(tasks) == 1 else 'tasks'} to end"
+    return f"waits for {counted(len(tasks), 'task')} to end"

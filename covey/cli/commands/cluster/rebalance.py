@@ -15,6 +15,7 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.errors import FailedPrecondition
 from covey.model.objects import RebalanceRun
+from covey.model.quantity import counted
 
 POLL_S = 0.3
 
@@ -69,7 +70,7 @@ async def _follow(manager: ClusterClient, begun: RebalanceRun) -> RebalanceRun:
 
 
 def _summary(result: RebalanceRun, *, planned: bool) -> str:
-    tasks = "1 task" if result.moved == 1 else f"{result.moved} tasks"
+    tasks = counted(result.moved, "task")
     if planned and result.in_progress:
         return f"At least {tasks} would move; the plan ends here. Nothing was changed."
     if not (result.moved or result.failed):
