@@ -19,13 +19,11 @@ from covey.model import generic, node_access
 from covey.model.address import is_server_name, parse_listen_address
 from covey.model.log_drivers import check_log
 from covey.model.node_config import CDI_SPEC_DIRS
+from covey.model.quantity import duration_ns, size_bytes
 from covey.model.registries import REGISTRY, parse_ca_files, parse_mirrors
 from covey.model.specs import GenericResource, LogConfig
-from covey.parse import amounts
 
 DEFAULT_FILE = Path("/etc/covey/coveyd.toml")
-_UNITS = {"": 1, "b": 1, "k": 1024, "m": 1024**2, "g": 1024**3, "t": 1024**4}
-_SIZE = re.compile(r"([0-9]+(?:\.[0-9]+)?)([bkmgt]?)(?:i?b)?", re.IGNORECASE)
 _LABEL = re.compile(r"[A-Za-z0-9_.-]+")
 _SLICE = re.compile(r"[^/]+\.slice")
 
@@ -116,7 +114,12 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
     @property
     def memory_bytes(self) -> int:
         """The memory that tasks can reserve; 0 means all."""
-        return parse_size(self.memory) if self.memory else 0
+        try:
+            return size_bytes(self.memory or "0")
+        except InvalidArgument:
+            raise InvalidArgument(
+                f"memory {self.memory!r} is not a size; write a number and k, m, g or t, such as 2g"
+            ) from None
 
     @property
     def generic_resources(self) -> tuple[GenericResource, ...]:
@@ -146,17 +149,9 @@ def load(file: Path | None, flags: Mapping[str, Any]) -> DaemonSettings:
     return settings
 
 
-def parse_size(text: str) -> int:
-    """Parse an amount of memory such as `512m` or `1.5g`. Units are powers of 1024."""
-    match = _SIZE.fullmatch(text.strip())
-    if match is None:
-        raise InvalidArgument(f"memory {text!r} is not a size; write a number and k, m, g or t, such as 2g")
-    return int(float(match[1]) * _UNITS[match[2].lower()])
-
-
 def _age(which: str, text: str) -> int:
     try:
-        return amounts.duration_ns(text)
+        return duration_ns(text)
     except InvalidArgument as error:
         raise InvalidArgument(f"--image-gc-{which}-age {error}") from None
 

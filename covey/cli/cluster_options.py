@@ -6,13 +6,13 @@ from typing import Any, TypeVar
 import click
 
 from covey import limits
-from covey.parse import amounts
+from covey.model.quantity import duration_ns
 
 from .options import BoundedInt, ParsedType
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-_DURATION = ParsedType("duration", amounts.duration_ns)
+_DURATION = ParsedType("duration", duration_ns)
 _OPTIONS = (
     click.option(
         "--task-history-limit",

@@ -11,8 +11,8 @@ import click
 from covey import gotemplate
 from covey.client.host import Staleness
 from covey.errors import Refused
-from covey.model.quantity import plural
-from covey.wording.text import age, enum_text
+from covey.model.quantity import age, plural
+from covey.wording.text import enum_text
 
 from .show.templates import list_template
 

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 import click
 
 from covey.io import text_files
-from covey.model.quantity import size_bytes
+from covey.model.quantity import duration_ns, size_bytes
 from covey.model.states import (
     Affinity,
     EndpointMode,
@@ -44,7 +44,7 @@ from .spec.fields import bounds_of
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-DURATION = ParsedType("duration", amounts.duration_ns)
+DURATION = ParsedType("duration", duration_ns)
 SIZE = ParsedType("bytes", size_bytes)
 CPUS = ParsedType("cpus", amounts.nano_cpus)
 COUNT = BoundedInt(0, 1_000_000_000)

@@ -14,8 +14,7 @@ from typing import Any, TypeVar
 from msgspec import Struct
 
 from covey.errors import InvalidArgument
-from covey.model.quantity import size_bytes
-from covey.parse import amounts
+from covey.model.quantity import duration_ns, size_bytes
 
 from .problems import Path, Place, Problems
 from .scalars import as_text
@@ -226,7 +225,7 @@ def truth(item: StackItem) -> bool:
 
 def duration(item: StackItem) -> Nanoseconds:
     """Read a duration such as `1m30s`."""
-    return Nanoseconds(amounts.duration_ns(text(item)))
+    return Nanoseconds(duration_ns(text(item)))
 
 
 def size(item: StackItem) -> Bytes:

@@ -16,7 +16,7 @@ _MOVED = {
     "covey.cli.show.networks": "covey.wording.networks",
     "covey.cli.show.plan": "covey.wording.plan",
     "covey.cli.show.runs": "covey.wording.runs",
-    "covey.cli.show.sizes": "covey.wording.sizes",
+    "covey.cli.show.sizes": "covey.model.quantity",
     "covey.cli.show.tasks": "covey.wording.tasks",
     "covey.cli.show.text": "covey.wording.text",
     "covey.cli.show.timeline": "covey.wording.timeline",

@@ -1,22 +1,59 @@
-"""Writes durations, sizes and CPUs as people do, and reads sizes."""
+"""Reads and writes durations and sizes, and writes CPUs and numbers with their nouns.
+
+| Form | Duration | Size |
+|---|---|---|
+| read | `duration_ns` | `size_bytes` |
+| exact, so that it can be read again | `duration_text` | `size_text` |
+| rounded, in tables and progress | `age`, `elapsed_text` | `memory_size`, `data_size` |
+| in stored messages, whose words stay | `delay_text`, `deadline_text` | `memory_text`, `mebibytes_text` |
+
+`covey --help` imports this module, so it imports nothing that takes long.
+"""
 
 import re
 from decimal import Decimal
 
 from covey.errors import InvalidArgument
 
-_UNITS_NS = (
-    ("h", 3_600_000_000_000),
-    ("m", 60_000_000_000),
-    ("s", 1_000_000_000),
-    ("ms", 1_000_000),
-    ("us", 1_000),
-    ("ns", 1),
+_UNITS_NS = {
+    "h": 3_600_000_000_000,
+    "m": 60_000_000_000,
+    "s": 1_000_000_000,
+    "ms": 1_000_000,
+    "us": 1_000,
+    "ns": 1,
+}
+_AGES = (
+    (60, 1, "second"),
+    (3_600, 60, "minute"),
+    (48 * 3_600, 3_600, "hour"),
+    (14 * 86_400, 86_400, "day"),
+    (60 * 86_400, 7 * 86_400, "week"),
+    (2 * 365 * 86_400, 30 * 86_400, "month"),
 )
-_SIZES = (("p", 1 << 50), ("t", 1 << 40), ("g", 1 << 30), ("m", 1 << 20), ("k", 1 << 10))
-_SIZE = re.compile(r"(\d+(?:\.\d*)?|\.\d+)\s*(?:([kmgtp])(?:i?b)?|b)?", re.IGNORECASE)
-_SIZE_POWERS = {"": 0, "k": 1, "m": 2, "g": 3, "t": 4, "p": 5}
+_SIZES = {"p": 1 << 50, "t": 1 << 40, "g": 1 << 30, "m": 1 << 20, "k": 1 << 10}
+_BINARY = ("B", "KiB", "MiB", "GiB", "TiB", "PiB")
+_DECIMAL = ("B", "kB", "MB", "GB", "TB", "PB")
+_NUMBER = r"(\d+(?:\.\d*)?|\.\d+)"
+_DURATION_PART = re.compile(rf"{_NUMBER}(ns|us|µs|ms|s|m|h)")
+# `2bb` and `2ib` are sizes too, because releases of coveyd took them.
+_SIZE = re.compile(rf"{_NUMBER}\s*(?:([kmgtp])|b)?(?:i?b)?", re.IGNORECASE)
 _INT64_MAX = 2**63 - 1
+
+
+def duration_ns(text: str) -> int:
+    """Parse a duration in Go's format (`5s`, `1m30s`, `1.5h`, `0`) and return nanoseconds."""
+    if text == "0":
+        return 0
+    total, at = Decimal(0), 0
+    while part := _DURATION_PART.match(text, at):
+        total += Decimal(part[1]) * _UNITS_NS[part[2].replace("µ", "u")]
+        at = part.end()
+    if not text or at < len(text) or total > _INT64_MAX:
+        raise InvalidArgument(
+            f"{text!r} is not a duration: write a number and a unit, such as 500ms, 5s, 1m30s or 2h"
+        )
+    return int(total)
 
 
 def duration_text(ns: int) -> str:
@@ -25,7 +62,7 @@ def duration_text(ns: int) -> str:
         return "0s"
     sign, ns = ("-", -ns) if ns < 0 else ("", ns)
     parts = []
-    for unit, length in _UNITS_NS:
+    for unit, length in _UNITS_NS.items():
         count, ns = divmod(ns, length)
         if count:
             parts.append(f"{count}{unit}")
@@ -37,12 +74,38 @@ def wait_text(ns: int) -> str:
     return "forever" if ns == _INT64_MAX else duration_text(ns)
 
 
-def size_text(size: int) -> str:
-    """Format a size with the largest unit that divides it: `64m`, `1536k`, `1000`."""
-    for unit, bytes_each in _SIZES:
-        if size and size % bytes_each == 0:
-            return f"{size // bytes_each}{unit}"
-    return str(size)
+def age(seconds: float) -> str:
+    """Format a duration in one unit: `5 seconds`, `1 minute`, `3 hours`."""
+    whole = max(0, int(seconds))
+    if whole < 1:
+        return "less than a second"
+    for bound, unit_s, name in _AGES:
+        if whole < bound:
+            return counted(whole // unit_s, name)
+    return counted(whole // (365 * 86_400), "year")
+
+
+def elapsed_text(ms: int) -> str:
+    """Format a measured duration with what matters of it: `70ms`, `8.1s`, `2m05s`, `3h20m`."""
+    if ms < 1_000:
+        return f"{ms}ms"
+    seconds = ms // 1_000
+    if seconds < 60:
+        return f"{seconds}.{ms % 1_000 // 100}s"
+    if seconds < 3_600:
+        return f"{seconds // 60}m{seconds % 60:02}s"
+    return f"{seconds // 3_600}h{seconds % 3_600 // 60:02}m"
+
+
+def delay_text(ms: int) -> str:
+    """Format the delay of a restart: `40 s`, `2 min 8 s`."""
+    minutes, seconds = divmod(round(ms / 1000), 60) if ms >= 120_000 else (0, ms / 1000)
+    return " ".join(f"{amount:g} {unit}" for amount, unit in ((minutes, "min"), (seconds, "s")) if amount)
+
+
+def deadline_text(ms: int) -> str:
+    """Format the time that a task has to start: `40 s`, `2.5 min`."""
+    return f"{ms / 1000:.3g} s" if ms < 120_000 else f"{ms / 60_000:.3g} min"
 
 
 def size_bytes(text: str) -> int:
@@ -50,10 +113,47 @@ def size_bytes(text: str) -> int:
     form = _SIZE.fullmatch(text.strip())
     if form is None:
         raise InvalidArgument(f"{text!r} is not a size: write a number and b, k, m or g, such as 64m or 1.5g")
-    size = Decimal(form[1]) * 1024 ** _SIZE_POWERS[(form[2] or "").lower()]
+    size = Decimal(form[1]) * (_SIZES[form[2].lower()] if form[2] else 1)
     if size > _INT64_MAX:
         raise InvalidArgument(f"{text!r} is more than any machine has; write a smaller size")
     return int(size)
+
+
+def size_text(size: int) -> str:
+    """Format a size with the largest unit that divides it: `64m`, `1536k`, `1000`."""
+    for unit, bytes_each in _SIZES.items():
+        if size and size % bytes_each == 0:
+            return f"{size // bytes_each}{unit}"
+    return str(size)
+
+
+def memory_size(size: float) -> str:
+    """Format an amount of memory as Docker's client does, in powers of 1024: `1.5GiB`."""
+    return _scaled(size, 1024, _BINARY, 4)
+
+
+def data_size(size: float, digits: int = 3) -> str:
+    """Format an amount of data as Docker's client does, in powers of 1000: `2.05kB`. It has 4 digits for volumes."""
+    return _scaled(size, 1000, _DECIMAL, digits)
+
+
+def _scaled(size: float, base: int, units: tuple[str, ...], digits: int) -> str:
+    unit = 0
+    while float(f"{size:.{digits}g}") >= base and unit < len(units) - 1:
+        size, unit = size / base, unit + 1
+    return f"{size:.{digits}g}{units[unit]}"
+
+
+def memory_text(size: int) -> str:
+    """Format memory that is needed or free: `1.5 GiB`, `64 MiB`."""
+    if size >= _SIZES["g"]:
+        return f"{size / _SIZES['g']:.1f} GiB"
+    return mebibytes_text(size) if size >= _SIZES["m"] else f"{size} bytes"
+
+
+def mebibytes_text(size: int) -> str:
+    """Format a size in whole MiB, however large it is: `1536 MiB`."""
+    return f"{size / _SIZES['m']:.0f} MiB"
 
 
 def plural(count: int, one: str, several: str = "") -> str:

@@ -1,39 +1,11 @@
-"""Durations, times, CPUs and numbers of lines."""
+"""Times, CPUs and numbers of lines."""
 
 import re
 from datetime import UTC, datetime
 from decimal import Decimal, InvalidOperation
 
 from covey.errors import InvalidArgument
-
-_UNITS_NS = {
-    "ns": 1,
-    "us": 1_000,
-    "µs": 1_000,
-    "ms": 1_000_000,
-    "s": 1_000_000_000,
-    "m": 60_000_000_000,
-    "h": 3_600_000_000_000,
-}
-_DURATION_PART = re.compile(r"(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h)")
-_INT64_MAX = 2**63 - 1
-
-
-def duration_ns(text: str) -> int:
-    """Parse a duration in Go's format (`5s`, `1m30s`, `1.5h`, `0`) and return nanoseconds."""
-    remedy = "write a number and a unit, such as 500ms, 5s, 1m30s or 2h"
-    if text == "0":
-        return 0
-    total, at = Decimal(0), 0
-    while at < len(text):
-        part = _DURATION_PART.match(text, at)
-        if part is None:
-            raise InvalidArgument(f"{text!r} is not a duration: {remedy}")
-        total += Decimal(part[1]) * _UNITS_NS[part[2]]
-        at = part.end()
-    if not text or total > _INT64_MAX:
-        raise InvalidArgument(f"{text!r} is not a duration: {remedy}")
-    return int(total)
+from covey.model.quantity import duration_ns
 
 
 def nano_cpus(text: str) -> int:

@@ -1,9 +1,8 @@
 """How long tasks wait for the nodes that have their volumes: the values of `--data-wait`."""
 
 from covey.errors import InvalidArgument
+from covey.model.quantity import duration_ns
 from covey.model.specs import FOREVER_NS, DataWait
-
-from .amounts import duration_ns
 
 
 def service_wait_ns(text: str) -> int | None:

@@ -5,23 +5,13 @@ from datetime import UTC, datetime
 from enum import IntEnum
 
 from covey.ids import SHORT_LENGTH
-from covey.model.quantity import counted
+from covey.model.quantity import age
 
 _GAP = "   "
 _ELLIPSIS = "…"
 _ERROR_CHARS = 60
 _ERROR_AND_REMEDY_CHARS = 120
 _NAMES = 8
-
-_AGES = (
-    (60, 1, "second"),
-    (3_600, 60, "minute"),
-    (48 * 3_600, 3_600, "hour"),
-    (14 * 86_400, 86_400, "day"),
-    (60 * 86_400, 7 * 86_400, "week"),
-    (2 * 365 * 86_400, 30 * 86_400, "month"),
-)
-_YEAR_S = 365 * 86_400
 
 
 def table(headers: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
@@ -63,17 +53,6 @@ def first_line(text: str, whole: bool = False, *, keep_end: bool = False) -> str
     elif not whole and not keep_end and len(shown) > _ERROR_CHARS:
         shown = shown[: _ERROR_CHARS - 1] + _ELLIPSIS
     return f'"{shown}"'
-
-
-def age(seconds: float) -> str:
-    """Return a duration in one unit: `5 seconds`, `about a minute`, `3 hours`."""
-    whole = max(0, int(seconds))
-    if whole < 1:
-        return "less than a second"
-    for bound, unit_s, name in _AGES:
-        if whole < bound:
-            return counted(whole // unit_s, name)
-    return counted(whole // _YEAR_S, "year")
 
 
 def ago(at_ns: int, now_ns: int) -> str:

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from covey.client.views import ServiceDetail
 from covey.model.objects import Revision, Task
+from covey.model.quantity import elapsed_text
 from covey.model.states import TaskState
 from covey.model.timeline import Stage, Step, start_steps, stop_steps
 
@@ -214,18 +215,6 @@ def _row(step: ShownStep, *, is_moment: bool = False) -> tuple[str, str, str, st
     if is_moment:
         label = "ended" if step.step == Stage.STOPPED else _LABELS[Stage.STOPPING]
     began = (date(step.begun_at_ns) or "")[11:23]
-    took = "-" if step.took_ms is None or is_moment else duration(step.took_ms)
+    took = "-" if step.took_ms is None or is_moment else elapsed_text(step.took_ms)
     took += " so far" if step.under_way else "" if step.done else ", not done"
     return label, began, took, step.detail
-
-
-def duration(ms: int) -> str:
-    """Format a duration with what matters of it: `70ms`, `8.1s`, `2m05s`, `3h20m`."""
-    if ms < 1_000:
-        return f"{ms}ms"
-    seconds = ms // 1_000
-    if seconds < 60:
-        return f"{seconds}.{ms % 1_000 // 100}s"
-    if seconds < 3_600:
-        return f"{seconds // 60}m{seconds % 60:02}s"
-    return f"{seconds // 3_600}h{seconds % 3_600 // 60:02}m"

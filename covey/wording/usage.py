@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from covey.client.usage import TaskUsage
 from covey.gotemplate import Fields
+from covey.model.quantity import data_size, memory_size
 
-from .sizes import data_size, memory_size
 from .text import short, table
 
 HEADERS = ("NAME", "TASK", "NODE", "CPU %", "MEMORY / LIMIT", "MEMORY %", "NETWORK I/O", "BLOCK I/O", "PIDS")

@@ -6,9 +6,9 @@ from typing import Any
 from covey.client.volumes import NodeVolume
 from covey.gotemplate import Fields
 from covey.model.objects import VolumeLocation
+from covey.model.quantity import data_size
 
 from . import text
-from .sizes import data_size
 from .volume_copies import claimants
 
 HEADERS = ("NODE", "VOLUME NAME", "DRIVER", "CREATED", "USED BY")

@@ -7,7 +7,7 @@ import math
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 
-from covey.wording.timeline import duration
+from covey.model.quantity import elapsed_text
 
 _GAP_NS = 4_000_000_000  # a line is interrupted where samples are missing for longer
 _TIME_STEPS_MS = (
@@ -59,7 +59,7 @@ class TimeAxis(NamedTuple):
 
 
 def _round_time(ms: int) -> str:
-    return duration(ms).replace(".0s", "s").replace("m00s", "m").replace("h00m", "h") if ms else "0"
+    return elapsed_text(ms).replace(".0s", "s").replace("m00s", "m").replace("h00m", "h") if ms else "0"
 
 
 class PlotLine(NamedTuple):

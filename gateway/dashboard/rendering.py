@@ -6,8 +6,8 @@ from pathlib import Path
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from covey.model.names import node_name
-from covey.model.quantity import cpus_text, plural
-from covey.wording import sizes, tasks, text
+from covey.model.quantity import age, cpus_text, memory_size, plural
+from covey.wording import tasks, text
 
 from .page import url
 
@@ -46,14 +46,14 @@ def _code_spans(sentence: str) -> list[tuple[str, bool]]:
 
 _ENVIRONMENT.globals.update(url=url)
 _ENVIRONMENT.filters.update(
-    age=text.age,
+    age=age,
     ago=text.ago,
     code_spans=_code_spans,
     counted=lambda number, noun: f"{number:,} {plural(number, noun)}",
     cpus=cpus_text,
     enum_text=text.enum_text,
     first_few=text.first_few,
-    memory_size=sizes.memory_size,
+    memory_size=memory_size,
     mode_word=tasks.mode_word,
     node_name=node_name,
     ports_and_routes=tasks.ports_and_routes,

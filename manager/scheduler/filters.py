@@ -17,6 +17,7 @@ from covey.model.constraint import Constraint
 from covey.model.names import listed
 from covey.model.network_options import LAN_DRIVERS, encrypted, parent
 from covey.model.platforms import made_for
+from covey.model.quantity import mebibytes_text, memory_text
 from covey.model.specs import Platform
 from covey.model.states import Availability, NodeState
 from manager.store.lookup import name_of_node
@@ -27,8 +28,6 @@ from .spread import IntArray
 from .task_group import DataNodes, TaskGroup
 
 UNLIMITED = 1 << 40
-_GIB = 1 << 30
-_MIB = 1 << 20
 
 
 class Reason(NamedTuple):
@@ -219,7 +218,7 @@ class ResourceFilter:
             needed, best = format_distinct(demand.memory_bytes, max(memory.free_memory_bytes, 0))
             details.append(f"needs {needed} memory, best free is {best} on {memory.name}")
         if not details:
-            needs = f"{format_cpus(demand.nano_cpus)} cpus and {format_bytes(demand.memory_bytes)} memory"
+            needs = f"{format_cpus(demand.nano_cpus)} cpus and {memory_text(demand.memory_bytes)} memory"
             details.append(f"needs {needs}, and no node has both free")
         return Reason(" and ".join(details), self._remedy(nodes))
 
@@ -239,7 +238,7 @@ class ResourceFilter:
         if (cpus := demand.nano_cpus - info.free_nano_cpus) > 0:
             lacks.append(f"{format_cpus(cpus)} cpus")
         if (memory := demand.memory_bytes - info.free_memory_bytes) > 0:
-            lacks.append(f"{format_bytes(memory)} memory")
+            lacks.append(f"{memory_text(memory)} memory")
         return f"free {' and '.join(lacks)} on {info.name}"
 
     def _shortage(self, info: NodeInfo) -> float:
@@ -564,17 +563,10 @@ def format_cpus(nano_cpus: int) -> str:
     return text + "0" if text.endswith(".") else text
 
 
-def format_bytes(count: int) -> str:
-    """Write an amount of memory or disk."""
-    if count >= _GIB:
-        return f"{count / _GIB:.1f} GiB"
-    return f"{count / _MIB:.0f} MiB" if count >= _MIB else f"{count} bytes"
-
-
 def format_distinct(needed: int, free: int) -> tuple[str, str]:
     """Write two amounts of memory so exactly that they look different."""
-    texts = format_bytes(needed), format_bytes(free)
+    texts = memory_text(needed), memory_text(free)
     if texts[0] != texts[1]:
         return texts
-    texts = f"{needed / _MIB:.0f} MiB", f"{free / _MIB:.0f} MiB"
+    texts = mebibytes_text(needed), mebibytes_text(free)
     return texts if texts[0] != texts[1] else (f"{needed} bytes", f"{free} bytes")

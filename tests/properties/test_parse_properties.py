@@ -24,7 +24,7 @@ from covey.parse import (
 )
 
 READERS: list[Callable[[str], Any]] = [
-    amounts.duration_ns,
+    quantity.duration_ns,
     quantity.size_bytes,
     amounts.nano_cpus,
     ports.publish,
@@ -59,7 +59,7 @@ def test_any_text_is_parsed_or_refused(read: Callable[[str], Any], text: str) ->
 
 @given(st.integers(0, 2**62))
 def test_durations_and_sizes_can_be_parsed_again(number: int) -> None:
-    assert amounts.duration_ns(quantity.duration_text(number)) == number
+    assert quantity.duration_ns(quantity.duration_text(number)) == number
     assert quantity.size_bytes(quantity.size_text(number)) == number
 
 

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from click import echo
 
 from covey.client.image_loads import BlobProgress, OnProgress
-from covey.wording.sizes import data_size
+from covey.model.quantity import data_size
 
 _LINE_EVERY_S = 5.0  # in a log
 _REDRAW_EVERY_S = 0.1

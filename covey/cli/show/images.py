@@ -10,9 +10,9 @@ from covey.client.image_lists import as_node_image
 from covey.docker_json.images import DockerImage, familiar_name, image_details
 from covey.gotemplate import Fields
 from covey.model.cluster_images import ListedImage
+from covey.model.quantity import data_size
 from covey.v1.images_pb2 import DiskUsage, Image
 from covey.wording import text
-from covey.wording.sizes import data_size
 from covey.wording.text import date
 
 HEADERS = ("REPOSITORY", "TAG", "IMAGE ID", "CREATED", "SIZE", "NODES", "FROM")

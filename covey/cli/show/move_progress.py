@@ -8,7 +8,7 @@ from rich.console import Console
 from rich.text import Text
 
 from covey.client.volume_moves import MoveStep
-from covey.wording.sizes import data_size
+from covey.model.quantity import data_size
 
 from .screen import Display, LiveScreen, NoScreen
 

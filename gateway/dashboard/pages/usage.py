@@ -6,8 +6,8 @@ from covey import limits
 from covey.client.usage import TaskUsage
 from covey.model.autoscaling import CPU, MEMORY, targets_of
 from covey.model.objects import Task
+from covey.model.quantity import memory_size
 from covey.model.states import TaskState
-from covey.wording.sizes import memory_size
 from covey.wording.usage import usage_cells
 
 from ...read_model import StateTables

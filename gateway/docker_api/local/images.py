@@ -19,8 +19,8 @@ from covey.docker_json import images as shown
 from covey.docker_json.parse.registry import registry_auth
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.model.cluster_images import ListedImage
+from covey.model.quantity import duration_ns
 from covey.model.reference import Reference, parse
-from covey.parse.amounts import duration_ns
 from covey.v1 import specs_pb2
 from covey.v1.images_pb2 import Image, ImageList, ListImages, PullImage, RemoveImages
 from covey.v1.node_calls_pb2 import NodeCallRequest

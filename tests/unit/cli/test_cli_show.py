@@ -7,6 +7,7 @@ from covey.cli.show.pretty import pretty
 from covey.cli.show.service_convergence import ConvergeGoal, assess_service
 from covey.client.views import Progress, ServiceDetail
 from covey.model.objects import Meta, Node, NodeDescription, Revision, Service, Task, TaskStatus, UpdateStatus
+from covey.model.quantity import age
 from covey.model.specs import (
     ContainerSpec,
     EndpointSpec,
@@ -21,7 +22,7 @@ from covey.model.specs import (
 )
 from covey.model.states import PublishMode, ServiceModeKind, TaskState, UpdateState
 from covey.wording import tasks as show
-from covey.wording.text import age, ago, first_line, table
+from covey.wording.text import ago, first_line, table
 
 S = 1_000_000_000
 RUNNING, FAILED, PREPARING, PENDING = (

@@ -4,9 +4,10 @@ import pytest
 
 from covey.client.views import ServiceDetail
 from covey.model.objects import Meta, Revision, Service, Task, TaskStatus, Timeline
+from covey.model.quantity import elapsed_text
 from covey.model.specs import ContainerSpec, ServiceSpec, TaskSpec
 from covey.model.states import TaskState
-from covey.wording.timeline import TimelineReader, duration, timelines_text
+from covey.wording.timeline import TimelineReader, timelines_text
 
 MS = 1_000_000
 S = TaskState
@@ -95,4 +96,4 @@ def test_a_task_of_an_earlier_release_says_so() -> None:
     [(0, "0ms"), (999, "999ms"), (8_130, "8.1s"), (125_000, "2m05s"), (12_000_000, "3h20m")],
 )
 def test_durations_are_short(ms: int, text: str) -> None:
-    assert duration(ms) == text
+    assert elapsed_text(ms) == text

@@ -1,8 +1,8 @@
 """The figures of `covey stats`."""
 
 from covey.client.usage import task_usage
+from covey.model.quantity import data_size, memory_size
 from covey.v1.usage_pb2 import ContainerUsage, UsageSamples
-from covey.wording.sizes import data_size, memory_size
 from covey.wording.usage import usage_fields, usage_table
 
 GIB = 1024**3

@@ -3,7 +3,7 @@
 import pytest
 
 from covey.client.volumes import NodeVolume
-from covey.wording.sizes import data_size
+from covey.model.quantity import data_size
 from covey.wording.volumes import table
 
 VOLUMES = (

@@ -9,7 +9,7 @@ from covey.model.reference import parse
 from covey.model.specs import GenericResource
 from node.__main__ import main
 from node.membership import host_config
-from node.settings import DaemonSettings, load, parse_size
+from node.settings import DaemonSettings, load
 
 
 def test_flags_override_the_file(tmp_path: Path) -> None:
@@ -116,10 +116,18 @@ def test_the_error_for_an_invalid_flag_shows_its_value(flag: str, value: object)
 
 @pytest.mark.parametrize(
     ("text", "size"),
-    [("4096", 4096), ("512m", 512 * 1024**2), ("1.5G", 3 * 1024**3 // 2), ("2GiB", 2 * 1024**3)],
+    [
+        ("4096", 4096),
+        ("512m", 512 * 1024**2),
+        ("1.5G", 3 * 1024**3 // 2),
+        ("2GiB", 2 * 1024**3),
+        (".5g", 512 * 1024**2),
+        ("2 g", 2 * 1024**3),
+        ("2bb", 2),
+    ],
 )
 def test_amounts_of_memory(text: str, size: int) -> None:
-    assert parse_size(text) == size
+    assert DaemonSettings(memory=text).memory_bytes == size
 
 
 def test_generic_resources_come_from_the_file_or_the_flags(tmp_path: Path) -> None:

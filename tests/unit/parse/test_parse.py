@@ -43,13 +43,13 @@ S = 1_000_000_000
     ],
 )
 def test_durations(text: str, ns: int) -> None:
-    assert amounts.duration_ns(text) == ns
+    assert quantity.duration_ns(text) == ns
 
 
 @pytest.mark.parametrize("text", ["", "5", "s", "5 s", "-5s", "5s ", "1d", "1h5", "9999999999h", "1..5s"])
 def test_invalid_durations(text: str) -> None:
     with pytest.raises(InvalidArgument, match="is not a duration"):
-        amounts.duration_ns(text)
+        quantity.duration_ns(text)
 
 
 @pytest.mark.parametrize(

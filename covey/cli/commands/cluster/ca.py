@@ -17,8 +17,8 @@ from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
 from covey.model.objects import Cluster
+from covey.model.quantity import duration_ns
 from covey.model.root_rotation import progress_text, target_root
-from covey.parse import amounts
 
 ROTATION_POLL_S = 0.5
 
@@ -41,7 +41,7 @@ _CONTINUES = "the rotation continues in the background, and `covey cluster statu
 @click.option("--ca-key", type=_FILE, help="PEM file with the key of --ca-cert.")
 @click.option(
     "--cert-expiry",
-    type=ParsedType("duration", amounts.duration_ns),
+    type=ParsedType("duration", duration_ns),
     help="Validity period of new node certificates.",
 )
 @click.option("--revoke-clients", is_flag=True, help="Accept that the new root ends all client certificates.")

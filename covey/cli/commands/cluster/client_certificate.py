@@ -18,8 +18,8 @@ from covey.client.host import Host
 from covey.errors import FailedPrecondition
 from covey.identity import create_request, new_key
 from covey.model.objects import ClientCertificate
+from covey.model.quantity import age, duration_ns
 from covey.model.states import ClientRole
-from covey.parse import amounts
 from covey.wording import text
 
 _DAY_NS = 24 * 3_600 * 1_000_000_000
@@ -44,7 +44,7 @@ _DAY_NS = 24 * 3_600 * 1_000_000_000
 @click.option(
     "--expiry",
     "lifetime_ns",
-    type=ParsedType("duration", amounts.duration_ns),
+    type=ParsedType("duration", duration_ns),
     help=f"Validity period, such as 720h. [default: {limits.client_certificate_days * 24}h]",
 )
 @click.option(
@@ -131,7 +131,7 @@ def _print_valid(host: Host, form: str | ListTemplate) -> None:
         (
             each.name,
             text.ago(each.created_at_ns, now_ns),
-            f"in {text.age((each.expires_at_ns - now_ns) / 1e9)}",
+            f"in {age((each.expires_at_ns - now_ns) / 1e9)}",
             each.issued_by,
             each.role.name.lower(),
         )

@@ -21,10 +21,9 @@ from covey.client.retry import retry_on_conflict
 from covey.client.views import ClusterStatus, ManagerStatus, Reachability
 from covey.errors import FailedPrecondition
 from covey.model.objects import AuditSummary
-from covey.model.quantity import duration_text, wait_text
+from covey.model.quantity import age, duration_ns, duration_text, wait_text
 from covey.model.routes import route_settings
 from covey.model.specs import ClusterSpec, DataWait, RouteSettings
-from covey.parse.amounts import duration_ns
 from covey.parse.data_wait import cluster_wait
 from covey.parse.routes import trusted_proxies
 from covey.wording import text
@@ -240,7 +239,7 @@ def _silence(status: ClusterStatus, leader: ManagerStatus | None) -> str:
         return ""
     if status.leader_silent_ms < 0:
         return ", which has not seen a leader since it started"
-    return f", which last heard from a leader {text.age(status.leader_silent_ms / 1000)} ago"
+    return f", which last heard from a leader {age(status.leader_silent_ms / 1000)} ago"
 
 
 def _behind(manager: ManagerStatus) -> str:

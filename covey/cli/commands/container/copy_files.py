@@ -23,10 +23,10 @@ from covey.client.manager_connection import open_manager
 from covey.client.node_calls import call_node
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.io.own_thread import OwnThread
+from covey.model.quantity import data_size
 from covey.v1.archives_pb2 import PathStatus, ReadArchive, ReadPathStatus, WriteArchive
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.channel import Channel
-from covey.wording.sizes import data_size
 
 from .copy_places import CopyPlace, Existing, means_content, parse_place, place_copy
 

@@ -16,9 +16,8 @@ from covey.client.host import Host
 from covey.client.image_loads import load_images
 from covey.client.manager_connection import open_manager
 from covey.model.cluster_images import ListedImage
-from covey.model.quantity import size_bytes
+from covey.model.quantity import data_size, size_bytes
 from covey.parse import build_options
-from covey.wording.sizes import data_size
 
 from .builder import Build, Builder, find_builder, work_folder
 

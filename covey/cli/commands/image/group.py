@@ -36,8 +36,8 @@ from covey.errors import InvalidArgument, NotFound
 from covey.gotemplate import Template
 from covey.model import names as words
 from covey.model.cluster_images import ListedImage, find_image
+from covey.model.quantity import duration_ns
 from covey.model.reference import parse
-from covey.parse import amounts
 from covey.v1.images_pb2 import Image, ListImages, PullImage, RemoveImages
 from covey.v1.node_calls_pb2 import NodeCallRequest
 
@@ -268,7 +268,7 @@ def prune(host: Host, every: bool, force: bool, filters: Filters, nodes: Sequenc
 
 def prune_request(filters: Filters, *, every: bool) -> NodeCallRequest:
     """Return the request that removes unused images. Raises `InvalidArgument` for a wrong filter."""
-    until = [amounts.duration_ns(value) for key, value in filters if key == "until"]
+    until = [duration_ns(value) for key, value in filters if key == "until"]
     if len(until) > 1:
         raise InvalidArgument("there are several filters until=...; use one")
     labels = [value for key, value in filters if key == "label"]

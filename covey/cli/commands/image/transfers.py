@@ -20,7 +20,7 @@ from covey.client.image_loads import BlobProgress, LoadedImage, load_images
 from covey.client.manager_connection import open_manager
 from covey.errors import NotFound
 from covey.model.cluster_images import image_name, is_pinned_name
-from covey.wording.sizes import data_size
+from covey.model.quantity import data_size
 
 _quiet = click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
 

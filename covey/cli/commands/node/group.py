@@ -47,9 +47,9 @@ from covey.model.address import tell_manager_command
 from covey.model.conditions import ConditionInEffect, in_effect
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, Task
+from covey.model.quantity import duration_ns
 from covey.model.root_rotation import is_awaited
 from covey.model.states import Availability, NodeRole, TaskState
-from covey.parse import amounts
 from covey.parse.addresses import manager_address
 from covey.parse.pairs import key_value
 from covey.wording import text
@@ -60,7 +60,7 @@ from covey.wording.volumes import forgotten_lines
 
 from .change_roles import change_roles
 
-DURATION = ParsedType("duration", amounts.duration_ns)
+DURATION = ParsedType("duration", duration_ns)
 
 role_detach = click.option(
     "-d", "--detach", is_flag=True, help="Return at once instead of waiting for the role to change."

@@ -14,11 +14,10 @@ from covey.cli.show.jsonable import json_array
 from covey.cli.show.templates import ListTemplate
 from covey.client.cluster import connect
 from covey.client.host import Host
-from covey.parse import amounts
+from covey.model.quantity import data_size, duration_ns
 from covey.v1.images_pb2 import ReadDiskUsage
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import RemoveVolumes
-from covey.wording.sizes import data_size
 from covey.wording.volumes import kept_notes
 
 from ..image.group import print_removed, prune_request
@@ -71,7 +70,7 @@ def prune(host: Host, every: bool, volumes: bool, force: bool, filters: Filters)
     """
     images = as_usage_error(lambda: prune_request(filters, every=every))
     labels = tuple(each for each in filters if each[0] == "label")
-    until_ns = [amounts.duration_ns(value) for key, value in filters if key == "until"]
+    until_ns = [duration_ns(value) for key, value in filters if key == "until"]
     if volumes and until_ns:
         raise click.UsageError("--volumes and the filter until=... cannot be combined; run the command twice")
     if not force and not _is_sure(every, volumes):

@@ -33,13 +33,13 @@ from covey.client.volumes import NodeAnswers, NodeVolume
 from covey.errors import FailedPrecondition, NotFound
 from covey.gotemplate import Template
 from covey.model.names import listed, node_name
+from covey.model.quantity import data_size
 from covey.model.volumes import ANONYMOUS_LABEL, options_fault
 from covey.parse.pairs import key_value
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import CreateVolume, RemoveVolumes
 from covey.wording import text
 from covey.wording import volumes as show
-from covey.wording.sizes import data_size
 
 F = TypeVar("F", bound=Callable[..., Any])
 PAIR = ParsedType("key=value", key_value)

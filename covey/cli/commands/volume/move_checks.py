@@ -9,9 +9,9 @@ from covey.client.volumes import NodeVolume, find_volumes, volume_from
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, location_id
+from covey.model.quantity import data_size
 from covey.model.volume_moves import PlannedMove
 from covey.wire.channel import Channel
-from covey.wording.sizes import data_size
 
 
 class Disk(NamedTuple):

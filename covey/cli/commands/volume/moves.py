@@ -18,9 +18,9 @@ from covey.client.manager_connection import open_manager
 from covey.client.volume_moves import VolumeMover
 from covey.errors import CoveyError, FailedPrecondition, NotFound
 from covey.model.names import listed, node_name
+from covey.model.quantity import data_size
 from covey.model.specs import NodeSpec
 from covey.model.volume_moves import PlannedMove
-from covey.wording.sizes import data_size
 
 from .move_checks import Disk, check_sources, read_disks, unfit_targets
 
