@@ -15,7 +15,14 @@ class Refused(CoveyError):
 
 
 class InvalidArgument(Refused):
-    """A value is malformed or contradicts another one. Repeating the request does not help."""
+    """A value is malformed or contradicts another one. Repeating the request does not help.
+
+    `field` is the option that has the value, named as its flag: `shm-size`. It is empty if that is not known.
+    """
+
+    def __init__(self, *args: object, field: str = "") -> None:
+        super().__init__(*args)
+        self.field = field
 
 
 class NotFound(Refused):

@@ -9,13 +9,16 @@ checks (`covey.validation.errors`) and the paths that flags set (`covey.cli.spec
 msgspec ignores an `Option`, so it changes no stored byte, and stored values outside their bounds can still be read.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import contextmanager
 from enum import Enum
 from functools import cache
 from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
 from msgspec import Struct
 from msgspec.structs import replace
+
+from covey.errors import InvalidArgument
 
 
 class Bounds(Struct, frozen=True):
@@ -105,6 +108,16 @@ def leaves(fields: Sequence[DeclaredField]) -> Iterator[DeclaredField]:
     """Yield the fields, with those of single structs in place of the struct. Lists are not entered."""
     for field in fields:
         yield from leaves(field.fields) if field.fields and field.container is None else (field,)
+
+
+@contextmanager
+def checking(label: str) -> Generator[None]:
+    """Let a value that is refused within be that of the option with this label, whatever the message calls it."""
+    try:
+        yield
+    except InvalidArgument as error:
+        error.field = label
+        raise
 
 
 def _read(kind: type[Struct], path: str, prefix: str) -> Iterator[DeclaredField]:

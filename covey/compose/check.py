@@ -16,6 +16,7 @@ from covey.model.states import Protocol, PublishMode
 from covey.model.volumes import options_fault
 from covey.parse.labelled_options import ROUTE, LabelledOption
 
+from .manager_checks import blaming
 from .problems import Path, Problems
 from .stack import DEFAULT_NETWORK, ComposeLogging, ComposeService, Stack
 
@@ -183,7 +184,7 @@ def check_spec_names(
 def check_services(services: Mapping[str, ServiceSpec], problems: Problems) -> None:
     """Note the containers and ports that managers would refuse."""
     for key, service in services.items():
-        with problems.collect(problems.place_of(("services", key)), ("services", key)):
+        with blaming(("services", key), problems):
             check_container(service)
     _check_ports(services, problems)
     _check_routes(services, problems)

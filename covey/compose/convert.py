@@ -69,13 +69,13 @@ def convert(loaded: LoadedStack, name: str, read: ReadFile, grants: Collection[s
     services, networks = _specs(stack, name)
     check_spec_names(services, networks, problems)
     check_services(services, problems)
+    services = {key: _with_security(spec, stack, key, read, problems) for key, spec in services.items()}
     check_as_managers(services, networks, problems)
-    secured = tuple(_with_security(spec, stack, key, read, problems) for key, spec in services.items())
     problems.check()
     return StackSpecs(
         networks=tuple(networks.values()),
         files=files,
-        services=secured,
+        services=tuple(services.values()),
         external_networks=tuple(
             sorted(each.name for each in _used_networks(stack).values() if each.external)
         ),

@@ -19,6 +19,7 @@ from covey.model.objects import Node, NodeDescription, Task
 from covey.model.specs import ContainerSpec, Mount, Platform, ServiceSpec
 from covey.model.states import MountKind
 from covey.model.template import Facts, Label
+from covey.option import checking
 
 HOSTNAME_CHARS_MAX = 64  # the kernel's limit
 _HOSTNAME = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9._-]*[a-zA-Z0-9])?")
@@ -96,27 +97,24 @@ def check_container(spec: ServiceSpec) -> None:
     """
     container = spec.task.container
     if container.hostname:
-        _check(spec, "hostname", container.hostname, hostname_fault, hostname_fault)
-    for variable in container.env:
-        if fault := variable_fault(variable):
-            raise InvalidArgument(f"env: {variable!r} {fault}")
-        name, _, value = variable.partition("=")
-        _check(spec, f"env {name}", value, _text_fault, _text_fault)
-    for mount in container.mounts:
-        kind = mount.kind
-        # comes first, because its error names the mount
-        _check(spec, "mount target", mount.target, target_fault, target_fault)
-        _check(
-            spec,
-            "mount source",
-            mount.source,
-            partial(source_fault, kind),
-            partial(_filled_source_fault, kind),
-        )
-        for value in mount.labels.values():
-            template.check("volume-label", value)
-        for value in mount.volume_options.values():
-            template.check("volume-opt", value)
+        with checking("hostname"):
+            _check(spec, "hostname", container.hostname, hostname_fault, hostname_fault)
+    with checking("env"):
+        for variable in container.env:
+            if fault := variable_fault(variable):
+                raise InvalidArgument(f"env: {variable!r} {fault}")
+            name, _, value = variable.partition("=")
+            _check(spec, f"env {name}", value, _text_fault, _text_fault)
+    with checking("mount"):
+        for mount in container.mounts:
+            # comes first, because its error names the mount
+            _check(spec, "mount target", mount.target, target_fault, target_fault)
+            plain, filled = partial(source_fault, mount.kind), partial(_filled_source_fault, mount.kind)
+            _check(spec, "mount source", mount.source, plain, filled)
+            for value in mount.labels.values():
+                template.check("volume-label", value)
+            for value in mount.volume_options.values():
+                template.check("volume-opt", value)
 
 
 def _check(spec: ServiceSpec, field: str, text: str, plain: Fault, filled: Fault) -> None:

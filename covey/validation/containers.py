@@ -14,6 +14,7 @@ from covey.model.signals import signal_number
 from covey.model.specs import ContainerSpec, HealthCheck, Mount, RegistryAuth, ServiceSpec, file_target
 from covey.model.states import MountKind
 from covey.model.volumes import options_fault
+from covey.option import checking
 
 from .devices import check_devices
 from .errors import (
@@ -37,7 +38,8 @@ _NO_CHECK = ("NONE",)
 def check_container(spec: ServiceSpec) -> None:
     """Check everything that would otherwise fail only when an agent starts the task."""
     container = spec.task.container
-    reference.parse(container.image)
+    with checking("image"):
+        reference.parse(container.image)
     expansion.check_container(spec)
     _check_texts(container)
     _check_users(container)
@@ -51,7 +53,8 @@ def check_container(spec: ServiceSpec) -> None:
     check_labels("container-label", container.labels)
     if container.workdir and not container.workdir.startswith("/"):
         raise invalid("workdir", container.workdir, "is not an absolute path; start it with /")
-    signal_number(container.stop_signal)
+    with checking("stop-signal"):
+        signal_number(container.stop_signal)
     for mount in container.mounts:
         _check_mount(mount)
     targets = [expansion.mounted_at(mount.target) for mount in container.mounts]
@@ -70,7 +73,8 @@ def check_container(spec: ServiceSpec) -> None:
     _check_isolation(container)
     check_devices(container)
     if container.log is not None:
-        check_log(container.log)
+        with checking("log-opt"):
+            check_log(container.log)
 
 
 def check_references(container: ContainerSpec) -> None:
@@ -97,7 +101,10 @@ def check_references(container: ContainerSpec) -> None:
                     f"{noun} {name}: mode", oct(file.mode), "is not a file mode; write one like 0440"
                 )
             targets.append(target)
-    check_unique("target", targets, "is given twice; use another target for one of the files or mounts")
+        with checking(noun):
+            check_unique(
+                "target", targets, "is given twice; use another target for one of the files or mounts"
+            )
 
 
 def _check_isolation(container: ContainerSpec) -> None:
@@ -108,7 +115,8 @@ def _check_isolation(container: ContainerSpec) -> None:
         )
     if not container.seccomp_profile:
         return
-    parse_profile(container.seccomp_profile)
+    with checking("security-opt"):
+        parse_profile(container.seccomp_profile)
     if container.seccomp_unconfined:
         raise invalid("security-opt", "seccomp=unconfined", "cannot be combined with a seccomp profile")
 

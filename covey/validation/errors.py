@@ -12,8 +12,11 @@ from covey.option import DeclaredField, Option, fields_of
 
 
 def invalid(field: str, value: object, problem: str) -> InvalidArgument:
-    """Make the error for an invalid value. `problem` says what is wrong with it and, after a semicolon, what to do."""
-    return InvalidArgument(f"{field}: {value!r} {problem}")
+    """Make the error for an invalid value. `problem` says what is wrong with it and, after a semicolon, what to do.
+
+    `field` is the label of an option. After a space, it may name a part of the option's value: `ulimit nofile`.
+    """
+    return InvalidArgument(f"{field}: {value!r} {problem}", field=field.partition(" ")[0])
 
 
 def check_name(field: str, name: str) -> None:

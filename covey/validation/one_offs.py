@@ -10,13 +10,20 @@ def check_one_off(spec: ServiceSpec) -> None:
     container = spec.task.container
     if spec.one_off is None:
         if container.open_stdin or container.stdin_once:
-            raise InvalidArgument("open-stdin: services have no input; use `covey run -i`")
+            raise InvalidArgument(
+                "open-stdin: services have no input; use `covey run -i`", field="open-stdin"
+            )
         return
     if spec.mode != mode_for(spec.task.restart) or spec.autoscale is not None:
-        raise InvalidArgument("mode: a one-off task is a single task; for more, use `covey service create`")
+        raise InvalidArgument(
+            "mode: a one-off task is a single task; for more, use `covey service create`", field="mode"
+        )
     if spec.depends_on:
-        raise InvalidArgument("depends-on: a one-off task waits for no services; start those first")
+        raise InvalidArgument(
+            "depends-on: a one-off task waits for no services; start those first", field="depends-on"
+        )
     if spec.one_off.auto_remove and not starts_once(spec):
         raise InvalidArgument(
-            "--rm and --restart: a task cannot be removed and restarted; leave out one of them"
+            "--rm and --restart: a task cannot be removed and restarted; leave out one of them",
+            field="restart",
         )

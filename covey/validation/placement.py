@@ -9,6 +9,7 @@ from covey.model.constraint import Constraint
 from covey.model.placement_rules import full_names, rules_text
 from covey.model.specs import Placement, PlacementRules, ServiceSpec
 from covey.model.states import ServiceModeKind
+from covey.option import checking
 
 from .errors import check_name, check_unique, invalid, is_word
 
@@ -17,7 +18,8 @@ _SPREAD = re.compile(r"(?:node|engine)\.labels\.[^\s=]+", re.IGNORECASE)
 
 def check_placement(placement: Placement, kind: ServiceModeKind) -> None:
     """Check each setting by itself, and whether they contradict each other."""
-    _check_constraints(constraint.parse_all(placement.constraints))
+    with checking("constraint"):
+        _check_constraints(constraint.parse_all(placement.constraints))
     for preference in placement.preferences:
         if not _SPREAD.fullmatch(preference.spread):
             problem = "is not node.labels.NAME or engine.labels.NAME; write it like spread=node.labels.rack"

@@ -28,7 +28,7 @@ def check_routes(spec: ServiceSpec) -> None:
 def check_route(route: HttpRoute) -> None:
     """Check the host, path and port of a route."""
     if fault := route_fault(route):
-        raise InvalidArgument(f"route: {fault}")
+        raise InvalidArgument(f"route: {fault}", field="route")
     check_bounds(route)
 
 

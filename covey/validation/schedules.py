@@ -2,6 +2,7 @@
 
 from covey.model.cron import next_instant_ns
 from covey.model.specs import ServiceSpec
+from covey.option import checking
 
 from .errors import invalid
 
@@ -21,4 +22,5 @@ def check_schedule(spec: ServiceSpec) -> None:
         raise invalid(
             "schedule", schedule.cron, f"is longer than {_CRON_CHARS_MAX} characters; use ranges and steps"
         )
-    next_instant_ns(schedule, _SOME_TIME_NS)
+    with checking("schedule"):
+        next_instant_ns(schedule, _SOME_TIME_NS)

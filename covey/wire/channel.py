@@ -16,7 +16,7 @@ from covey.errors import CoveyError, Interrupted
 from . import tls
 from .metadata import Metadata
 from .method import Bidirectional, ClientStream, Method, RequestT, ResponseT, ServerStream, Unary
-from .status import RAISED_KEY, from_status
+from .status import FIELD_KEY, RAISED_KEY, from_status
 
 _SENDING_FAILED = "Internal error from Core"
 
@@ -139,9 +139,14 @@ class Channel:
     def _error(self, error: Any) -> CoveyError:
         if error.details() == _SENDING_FAILED:
             return Interrupted(f"{self.address} ended the call")
-        raised = next((value for key, value in error.trailing_metadata() or () if key == RAISED_KEY), "")
+        sent = dict(tuple(error.trailing_metadata() or ()))
         return from_status(
-            error.code(), error.details() or "", self.address, raised=raised, own_problem=self._own_problem
+            error.code(),
+            error.details() or "",
+            self.address,
+            raised=sent.get(RAISED_KEY, ""),
+            field=sent.get(FIELD_KEY, ""),
+            own_problem=self._own_problem,
         )
 
     def _why_cancelled(self, source: "_Source | None") -> BaseException:

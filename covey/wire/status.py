@@ -29,6 +29,7 @@ from covey.io import call_errors
 # because it is not the leader, another one may accept it, so this case has its own value.
 RAISED_KEY = "covey-raised"
 _RAISED, _RAISED_NOT_LEADER = "1", "not-leader"
+FIELD_KEY = "covey-field"  # of an `InvalidArgument`
 # grpc's words if it could not connect. After any other error, the request may have been carried out.
 _NOT_SENT = "failed to connect to all addresses"
 _NO_HANDSHAKE = "timed out before receiving SETTINGS frame"
@@ -73,12 +74,19 @@ def to_status(error: BaseException, what: str = "a call") -> tuple[StatusCode, s
 
 
 def error_metadata(error: BaseException) -> tuple[tuple[str, str], ...]:
-    """Return metadata that shows that a handler raised this error, not grpc."""
-    return ((RAISED_KEY, _RAISED_NOT_LEADER if isinstance(error, NotLeader) else _RAISED),)
+    """Return metadata that shows that a handler raised this error, not grpc, and which field it is about."""
+    field = ((FIELD_KEY, error.field),) if isinstance(error, InvalidArgument) and error.field else ()
+    return ((RAISED_KEY, _RAISED_NOT_LEADER if isinstance(error, NotLeader) else _RAISED), *field)
 
 
 def from_status(
-    code: StatusCode, details: str, address: str, *, raised: str, own_problem: Callable[[], str] = str
+    code: StatusCode,
+    details: str,
+    address: str,
+    *,
+    raised: str,
+    field: str = "",
+    own_problem: Callable[[], str] = str,
 ) -> CoveyError:
     """Convert a gRPC status to the error that the server at `address` raised.
 
@@ -100,6 +108,8 @@ def from_status(
         return Unsupported(
             f"{address} does not support this request ({details}); if an older release of Covey runs there, upgrade it"
         )
+    if code is StatusCode.INVALID_ARGUMENT and raised:
+        return InvalidArgument(details, field=field)
     if code in _ERRORS and raised:
         return _ERRORS[code](details)
     return Bug(f"{address} answered {code.name}: {details}; its log says more")

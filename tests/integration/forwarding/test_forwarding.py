@@ -8,7 +8,15 @@ from typing import Any
 import pytest
 
 from covey import limits
-from covey.errors import Conflict, NotFound, NotLeader, PermissionDenied, Unauthenticated, Unavailable
+from covey.errors import (
+    Conflict,
+    InvalidArgument,
+    NotFound,
+    NotLeader,
+    PermissionDenied,
+    Unauthenticated,
+    Unavailable,
+)
 from covey.model.objects import Cluster, Node
 from covey.model.states import NodeRole
 from covey.v1 import ca_pb2, control_pb2, logs_pb2
@@ -176,6 +184,18 @@ def test_forwarded_errors_come_back_unchanged() -> None:
             with pytest.raises(type(failure), match=f"^{failure}$"):
                 await here.dial(follower).call(NodeCaService.renew_certificate, REQUEST)
         assert len(leader.served) == 3
+
+    between(scenario)
+
+
+@pytest.mark.parametrize("field", ["shm-size", ""])
+def test_a_refused_value_keeps_its_field_and_its_text(field: str) -> None:
+    async def scenario(here: Managers) -> None:
+        leader, follower = here.managers
+        leader.failure = InvalidArgument("-1 is negative", field=field)
+        with pytest.raises(InvalidArgument) as refused:
+            await here.dial(follower).call(NodeCaService.renew_certificate, REQUEST)
+        assert (refused.value.field, str(refused.value)) == (field, "-1 is negative")
 
     between(scenario)
 

@@ -214,7 +214,7 @@ services:
         convert(load(text), "shop", reader({}))
     assert [each.partition(";")[0] for each in str(refused.value).split("\n")] == [
         "1.yml:3:3: services.a.b: 'shop_a.b' is not a valid name",
-        "1.yml:4:3: services.b: hostname: '-' is not a host name",
+        "1.yml:4:17: services.b.hostname: '-' is not a host name",
         "1.yml:7:20: services.c.ports.80/tcp: b publishes 80/tcp as well",
     ]
 
