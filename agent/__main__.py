@@ -15,7 +15,6 @@ import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from functools import partial
-from importlib.metadata import version
 from pathlib import Path
 from random import SystemRandom
 
@@ -70,6 +69,7 @@ from covey.model.address import is_loopback
 from covey.model.node_config import NodeConfig
 from covey.model.objects import NodeNetworking
 from covey.model.refused_nodes import CLONE_FILE
+from covey.version import VERSION
 from covey.wire.channel import Channel, connect_control
 
 log = logging.getLogger("agent")
@@ -305,9 +305,7 @@ def _session(
 ) -> ManagerSession:
     cpus, memory_bytes = read_capacity()
     name, boot_id = socket.gethostname(), _boot_id(config, rng)
-    description = describe(
-        config, name, architecture(), cpus, memory_bytes, version("covey"), networking, boot_id
-    )
+    description = describe(config, name, architecture(), cpus, memory_bytes, VERSION, networking, boot_id)
     saved = stored.session
     managers = config.managers or saved.managers  # coveyd learns of each change, so its list is newer
     known = NodeMembership(config.role, config.managers)

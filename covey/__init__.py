@@ -7,6 +7,7 @@ agents never import each other; they share only the packages here.
 * `covey.model`: the data model. Frozen structs for specs (what people ask for), objects and their status (what
   exists), and what managers send to agents (assignments and network tables).
 * `covey.option` and `covey.feature_level`: what the model's fields declare, and which release a value needs.
+* `covey.version`: the version that all programs report.
 * `covey.wire`: gRPC. One codec maps structs to the protobuf messages in `covey.v1` by field name; channels and
   servers enforce the TLS rules.
 * `covey.identity`: certificates, join tokens, and the roles they prove.

@@ -9,7 +9,6 @@ import os
 import platform
 import signal
 import sys
-from importlib.metadata import version
 from pathlib import Path
 
 import covey.wire  # noqa: F401  before grpc is imported by anything
@@ -22,6 +21,7 @@ from covey.metrics.page_server import serving_metrics
 from covey.model.node_config import NodeConfig
 from covey.model.objects import NodeDescription
 from covey.model.specs import Platform, Resources
+from covey.version import VERSION
 
 from .docker_api.docker_request import HostFacts
 from .docker_api.registries import Registries
@@ -98,7 +98,7 @@ def _describe(config: NodeConfig) -> NodeDescription:
             memory_bytes=config.memory_bytes or memory_bytes,
             generic=config.generic_resources,
         ),
-        engine_version=version("covey"),
+        engine_version=VERSION,
         engine_labels=config.engine_labels,
     )
 

@@ -23,6 +23,7 @@ from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, Unavai
 from covey.io import host_key, logs, process
 from covey.io.syscalls import forbid_core_dumps
 from covey.metrics.page_server import serving_metrics
+from covey.version import VERSION
 from covey.wire.server import serve_unix
 
 from . import lock, lock_operations, moves, orphans
@@ -186,7 +187,7 @@ def _config_name(process: str) -> str:
     is_flag=True,
     help="Stop all containers of this node, then exit. coveyd must not be running.",
 )
-@click.version_option(package_name="covey", prog_name="coveyd")
+@click.version_option(VERSION, prog_name="coveyd")
 def main(config: Path | None, stop_tasks: bool, **flags: Any) -> None:
     """Run the node daemon. It makes this host a node of a Covey cluster, and supervises the node's processes.
 

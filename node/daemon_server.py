@@ -2,13 +2,13 @@
 
 # shell: serves coveyd's local socket
 
-from importlib.metadata import version
 from pathlib import Path
 
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.identity.unlock_keys import new_unlock_key
 from covey.model.states import Availability, NodeRole
 from covey.v1 import node_pb2, types_pb2
+from covey.version import VERSION
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import NodeDaemonService
 
@@ -104,7 +104,7 @@ class DaemonServer:
         member = self._daemon.known
         known = member[0] if member else None
         return node_pb2.InfoResponse(
-            version=version("covey"),
+            version=VERSION,
             node_id=node_id,
             cluster_id=cluster_id,
             node_name=self._daemon.settings.node_name,

@@ -10,6 +10,7 @@ import click
 
 from covey.client.host import DEFAULT_HOST, Host
 from covey.errors import CoveyError, InvalidArgument, Unavailable
+from covey.version import VERSION
 
 from .docker_compat import normalized, with_own_names
 from .lazy_group import LazyCommand, LazyGroup, imported, summaries
@@ -146,9 +147,7 @@ def _host(ctx: click.Context, param: click.Parameter, value: str) -> Host:
     callback=_host,
     help="Socket of the coveyd to connect to; for another machine, tcp://HOST or ssh://[USER@]HOST.",
 )
-@click.version_option(
-    None, "-v", "--version", package_name="covey", prog_name="covey", help="Show the version and exit."
-)
+@click.version_option(VERSION, "-v", "--version", prog_name="covey", help="Show the version and exit.")
 @click.pass_context
 def covey(ctx: click.Context, host: Host) -> None:
     """Run containers as services on a cluster of hosts."""

@@ -7,13 +7,13 @@ import socket
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import UTC, datetime
-from importlib.metadata import version
 from pathlib import Path
 
 from covey import limits
 from covey.errors import CoveyError
 from covey.model import node_config
 from covey.model.host_files import HostFile, redact
+from covey.version import VERSION
 
 
 def describe_host(run: Path, bytes_max: int) -> tuple[HostFile, ...]:
@@ -46,7 +46,7 @@ def system_name() -> str:
 
 
 def _system(run: Path) -> Iterator[str]:
-    yield f"Covey: {version('covey')}, Python {platform.python_version()}"
+    yield f"Covey: {VERSION}, Python {platform.python_version()}"
     yield f"Time: {datetime.now(UTC).isoformat(timespec='seconds')}"
     yield f"System: {system_name()}, kernel {platform.release()}, {platform.machine()}"
     yield f"Load: {' '.join(f'{each:.2f}' for each in os.getloadavg())} on {os.cpu_count()} CPUs"

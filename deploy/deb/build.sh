@@ -28,16 +28,18 @@ venv=$tree$home
 
 project() { "$python" -c 'import sys, tomllib; print(tomllib.load(sys.stdin.buffer)["project"][sys.argv[1]])' "$1" <pyproject.toml; }
 
-# As in 0.2.0-20260131.120000+debian13. The time is the commit's, so that apt takes a later one for an upgrade.
+# As in 0.4.0~dev0-20260131.120000.g1234abc+debian13, which apt sorts before 0.4.0. The time is the commit's, and stands
+# before its id, so that apt takes a later one for an upgrade.
 version() {
-    local time changes
+    local time changes release commit
     if [[ -e .git ]] && changes=$(git status --porcelain) && [[ -z $changes ]]; then
         time=$(git log -1 --format=%ct)
     else
         time=$(date +%s)
     fi
-    printf '%s-%s+%s' "$(project version | sed -E 's/\.?(a|b|rc|dev)/~\1/')" "$(date -ud "@$time" +%Y%m%d.%H%M%S)" \
-        "$(. /etc/os-release && tr -cd 'a-z0-9.' <<<"$ID${VERSION_ID:-}")"
+    IFS=+ read -r release commit < <("$python" -B -c 'from covey.version import VERSION; print(VERSION)')
+    printf '%s-%s%s+%s' "$(sed -E 's/\.?(a|b|rc|dev)/~\1/' <<<"$release")" "$(date -ud "@$time" +%Y%m%d.%H%M%S)" \
+        "${commit:+.$commit}" "$(. /etc/os-release && tr -cd 'a-z0-9.' <<<"$ID${VERSION_ID:-}")"
 }
 
 install_python_packages() (

@@ -66,7 +66,7 @@ def test_an_upgrade_keeps_containers_and_changes_no_file_of_a_process(vm: Vm) ->
     assert vm.run(COVEYD) == coveyd
     assert vm.run(VERSIONS) == f"{old} {old}"
     vm.run("dpkg --configure covey")
-    assert vm.run(VERSIONS) == f"{old}.post1 {old}.post1"
+    assert vm.run(VERSIONS) == "99.0.0 99.0.0"
     settle(vm)
     assert vm.run(PIDS) == pids
     assert vm.run("echo >/tmp/ask; cat /tmp/answer") == old

@@ -76,12 +76,12 @@ install_clone() { # With the programs that Covey and `covey dev` need, and the t
     in_root "$inside/.venv/bin/python" -m compileall -q "$inside" # the VM would take minutes
 }
 
-build_packages() { # The second one has the next version, for upgrades.
+build_packages() { # The second one has a later version, for upgrades.
     lend_network
     rm -rf "$root/srv/build" && mkdir -p "$root/srv/build/checkout"
     tar -C "$root/srv/build/checkout" --no-same-owner -xf "$folder/checkout.tar"
     in_root env -u PIP_FIND_LINKS /srv/build/checkout/deploy/deb/build.sh /srv/build/first
-    sed -i 's/^\(version = ".*\)"$/\1.post1"/' "$root/srv/build/checkout/pyproject.toml"
+    sed -i 's/^RELEASE = .*/RELEASE = "99.0.0"/' "$root/srv/build/checkout/covey/version.py"
     in_root env -u PIP_FIND_LINKS /srv/build/checkout/deploy/deb/build.sh /srv/build/next
     tar -C "$root/srv/build" -cf "$folder/packages.tar" first next
 }

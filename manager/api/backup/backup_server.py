@@ -6,11 +6,11 @@ import asyncio
 import logging
 import time
 from collections.abc import AsyncIterator
-from importlib.metadata import version
 
 from covey.errors import Unavailable
 from covey.model.objects import Cluster
 from covey.v1 import control_pb2 as pb
+from covey.version import VERSION
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.store import snapshot
@@ -37,7 +37,7 @@ class BackupServer:
         cluster = next(iter(objects[Cluster].values()), None)
         if not isinstance(cluster, Cluster):
             raise Unavailable("the cluster is still being set up; try again in a moment")
-        header = BackupHeader(cluster.id, cluster.epoch, index, time.time_ns(), version("covey"))
+        header = BackupHeader(cluster.id, cluster.epoch, index, time.time_ns(), VERSION)
         log.info("%s started a backup at index %s", caller, index)
         for piece in pack(header, snapshot.encode(objects)):
             yield pb.BackupResponse(data=piece)

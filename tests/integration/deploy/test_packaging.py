@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from covey.version import VERSION
 from tests.support import repository
 
 pytestmark = pytest.mark.root
@@ -73,6 +74,11 @@ def test_every_module_of_a_wheel_can_be_imported(installed: Path, tmp_path: Path
     assert "--state-dir" in run(installed / "coveyd", "--help", cwd=tmp_path)
 
 
+def test_a_wheel_reports_the_version_of_its_checkout(installed: Path, tmp_path: Path) -> None:
+    for program in ("covey", "coveyd"):
+        assert run(installed / program, "--version", cwd=tmp_path) == f"{program}, version {VERSION}\n"
+
+
 def test_a_wheel_brings_what_a_host_needs(installed: Path, tmp_path: Path) -> None:
     told = run(installed / "covey", "system", "install", "--unit-dir", tmp_path)
     assert "systemctl enable --now coveyd" in told
@@ -112,6 +118,12 @@ def test_a_debian_package_works_on_the_release_that_built_it(tmp_path: Path) -> 
     assert run("dpkg-deb", "--field", package, "Depends").startswith(
         f"{python}, libc6 (>= {libc.split()[1]}), "
     )
+    version = run("dpkg-deb", "--field", package, "Version").strip()
+    release, _, commit = VERSION.partition("+")
+    assert commit in version
+    run("dpkg", "--compare-versions", version, "gt", "0.3.0-99999999")
+    if ".dev" in release:
+        run("dpkg", "--compare-versions", version, "lt", f"{release.partition('.dev')[0]}-0")
     (tmp_path / "status").touch()  # as if nothing were installed
     bare_host = ("-o", f"Dir::State::status={tmp_path}/status", "-o", f"Dir::Cache={tmp_path}")
     planned = run("apt-get", "--simulate", *bare_host, "install", package)

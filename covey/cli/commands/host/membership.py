@@ -24,6 +24,7 @@ from covey.model.addressing import ipv6_pools
 from covey.model.objects import Cluster, Node
 from covey.model.states import Availability, NodeRole, NodeState
 from covey.parse.addresses import manager_address, subnet
+from covey.version import VERSION
 from covey.wording.text import enum_text
 
 from .autolock import key_text
@@ -259,10 +260,7 @@ def _info_lines(info: DaemonInfo, cluster: Cluster | None, nodes: list[Node], se
 def version(host: Host, form: str | Template) -> None:
     """Show the versions of this command and of coveyd."""
 
-    from importlib.metadata import version as installed_version
-
     async def work() -> None:
-        client = installed_version("covey")
         try:
             server, problem = (await node_info(host)).version, None
         except CoveyError as error:
@@ -271,13 +269,13 @@ def version(host: Host, form: str | Template) -> None:
             from covey.cli.print_inspected import docker_versions, print_inspected
 
             try:
-                print_inspected(form, [docker_versions(client, server)])
+                print_inspected(form, [docker_versions(VERSION, server)])
             except InvalidArgument as fault:
                 raise problem or fault from None
         elif form == "json":
-            echo(json_array([{"client": client, "server": server or None}]))
+            echo(json_array([{"client": VERSION, "server": server or None}]))
         else:
-            echo(f"Client: {client}\nServer: {server or f'cannot connect ({problem})'}")
+            echo(f"Client: {VERSION}\nServer: {server or f'cannot connect ({problem})'}")
 
     run(work)
 

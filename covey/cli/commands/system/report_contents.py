@@ -7,7 +7,6 @@ from collections.abc import Awaitable, Mapping, Sequence
 from contextlib import redirect_stderr, redirect_stdout
 from dataclasses import replace as replace_in
 from functools import partial
-from importlib.metadata import version
 from typing import TypeVar
 
 from msgspec.structs import replace
@@ -32,6 +31,7 @@ from covey.model import node_config
 from covey.model.host_files import redact
 from covey.model.node_config import NodeConfig
 from covey.model.objects import Task
+from covey.version import VERSION
 
 T = TypeVar("T")
 
@@ -82,7 +82,7 @@ def gather(host: Host) -> tuple[Mapping[str, str], Sequence[str]]:
 async def _ask_cluster(host: Host) -> ReportFacts:
     """Read from a manager what the summary needs. Reads may be stale, so most of them need no quorum."""
     errors = list[str]()
-    facts = ReportFacts(now_ns=time.time_ns(), version=version("covey"))
+    facts = ReportFacts(now_ns=time.time_ns(), version=VERSION)
 
     async def read(what: str, call: Awaitable[T], otherwise: T) -> T:
         try:
