@@ -1,17 +1,23 @@
 """The rebalancer: moves running tasks to nodes that the scheduler finds strictly better for them.
 
-It works in *runs*. One begins when somebody asks (`Cluster.rebalance`) or, with the cluster's setting, when a node has
-been well for that long. A run looks at one service after another, again and again until no task has moved. Between runs
-nothing is looked at, so whatever else happens in the cluster moves no task.
+It works in *runs*; between runs no task moves. A run goes through the services in rounds, until a round moves nothing.
+A node is *eligible* ("well" for users) while it is ready, active, and has no condition that ranks it last. With
+`--rebalance-after` it is *stabilizing* for that long first, and automatic runs move nothing to it meanwhile.
 
-* The scheduler is asked where a task would go if it were not there, and its own node wins ties. So a large task does not
-  make its own node look bad, and a move is never followed by the move back.
-* The replacement is bound to the node that the scheduler named. `task_moves` has the hand-over.
+| state | until | next state |
+|---|---|---|
+| idle | somebody asks (`Cluster.rebalance`), or `_AutoTrigger` is due | searching |
+| searching | the next move has to wait: too many are under way, one has its node, or the round is over | blocked |
+| searching | a round is over that moved nothing, and no move is under way | idle |
+| blocked | a move ends | searching |
+
+* The scheduler places the task as if it were not there, and its own node wins ties. So no move is reversed.
+* The replacement is bound to the node that the scheduler chose. `task_moves` has the hand-over.
 * A service has one move at a time, and so has a node. A move lasts until the old task has ended, and the new one has
   served for the service's monitor period. After a failed move, that revision does not go to that node again.
 * Preferences of several services may contradict each other. So a slot moves only a few times in a run.
 
-Moves and requests are in the store. A new leader continues them, and counts anew for how long nodes have been well.
+Moves and requests are in the store. A new leader continues them, and restarts the stabilization of all nodes.
 """
 
 from collections import Counter, defaultdict
@@ -37,14 +43,14 @@ from .plan_context import PlanContext
 from .slots import is_live
 from .task_moves import CALLED_OFF, is_changing
 
-QUESTIONS_PER_PASS = 20  # to the scheduler; each is about all nodes
-PASS_PAUSE_MS = 20  # before a run goes on with more questions
-_NOT_SETTLED = "is being updated, or not all of its tasks serve"
+STEPS_PER_PASS = 20  # each may have the scheduler look at all nodes
+PASS_PAUSE_MS = 20  # between the passes of a run
+_NOT_CONVERGED = "is being updated, or not all of its tasks serve"
 
 
 @dataclass(slots=True)
 class _Move:
-    """A move under way. `nodes` are its two ends, once they have been read."""
+    """A move under way. `nodes` are its source and target; empty until the next pass."""
 
     service_id: str
     nodes: tuple[str, ...] = ()
@@ -52,39 +58,70 @@ class _Move:
 
 
 @dataclass(slots=True)
-class _RunProgress:
-    """`services` are all that it looks at, `queue` those that this round has not finished.
-
-    `tasks` are those of the first one that the scheduler has yet to be asked about, the next one last.
-    """
+class _Run:
+    """The progress of a run. `queue` has the services that this round has not finished."""
 
     services: list[str]
     queue: dict[str, None]
     requested: bool
-    tasks: list[str] | None = None
-    has_moved: bool = False
-    left_alone: dict[str, str] = field(default_factory=dict[str, str])
+    candidates: list[str] | None = None  # a stack of the tasks to try, of the first service in `queue`
+    has_moved: bool = False  # in this round
+    skipped: dict[str, str] = field(default_factory=dict[str, str])  # the reason, by service
+
+
+@dataclass(slots=True)
+class _AutoTrigger:
+    """When an automatic run is due: a node has stabilized, or a service has changed that the last run postponed.
+
+    `new_nodes` says since when the nodes are eligible that no run has considered yet; None until the next pass.
+    """
+
+    after_ms: int = 0  # `--rebalance-after`; 0: off
+    all_nodes_new: bool = False
+    new_nodes: dict[str, int | None] = field(default_factory=dict[str, int | None])
+    postponed: set[str] = field(default_factory=set[str])  # services that had not converged
+    postponed_changed: bool = False
+    not_before_ms: int = 0  # at most one run in each `after_ms`, however many nodes come
+
+    def set_time(self, view: View, now_ms: int) -> None:
+        if self.all_nodes_new:
+            self.new_nodes = dict.fromkeys(node.id for node in view.all(Node) if _is_eligible(node))
+            self.all_nodes_new = False
+        self.new_nodes = {id: now_ms if ms is None else ms for id, ms in self.new_nodes.items()}
+
+    def stabilizing(self, now_ms: int) -> set[str]:
+        return {id for id, ms in self.new_nodes.items() if ms is None or ms + self.after_ms > now_ms}
+
+    def due_ms(self) -> int | None:
+        if self.postponed_changed and self.postponed:
+            return self.not_before_ms
+        stable_ms = [ms + self.after_ms for ms in self.new_nodes.values() if ms is not None]
+        return max(min(stable_ms), self.not_before_ms) if stable_ms else None
+
+    def fire(self, now_ms: int) -> list[str] | None:
+        """Return the services for a run: all (None) if a node has stabilized, else the postponed ones."""
+        self.not_before_ms = now_ms + self.after_ms
+        count, stabilizing = len(self.new_nodes), self.stabilizing(now_ms)
+        self.new_nodes = {id: ms for id, ms in self.new_nodes.items() if id in stabilizing}
+        return sorted(self.postponed) if len(stabilizing) == count else None
 
 
 class Rebalancer:
-    """Begins moves in a draft, and records their ends. It plans first, while `scheduler` knows all that the draft has."""
+    """Begins moves in a draft, and records their ends. It plans first, while `scheduler` is in sync with the draft."""
 
     def __init__(self, scheduler: Scheduler, rng: Random, *, enabled: bool = True) -> None:
         self._scheduler = scheduler
         self._rng = rng
         self._enabled = enabled
-        self._after_ms = 0  # the cluster's setting; 0: off
+        self._ineligible: set[str] = set()  # nodes
+        # What begins a run.
         self._requested = False
-        self._unwell: set[str] = set()
-        # Nodes that have become well since the last run began, and when; None until the next pass, which has a clock.
-        self._fresh_ms: dict[str, int | None] = {}
-        self._all_fresh = False
-        self._postponed: set[str] = set()  # services that the last run found unsettled
-        self._postponed_changed = False
-        self._not_before_ms = 0  # of the next run by the setting
-        self._run: _RunProgress | None = None
+        self._auto = _AutoTrigger()
+        # What is under way.
+        self._run: _Run | None = None
         self._moves: dict[str, _Move] = {}  # by the new task
-        self._failed: defaultdict[str, set[str]] = defaultdict(set)  # nodes by revision
+        # What was tried since the last run over all services began.
+        self._failed_nodes: defaultdict[str, set[str]] = defaultdict(set)  # by revision
         self._times_moved = Counter[tuple[str, int]]()  # by service and slot
         self.busy = False
         """Whether there is something to look at now."""
@@ -100,7 +137,7 @@ class Rebalancer:
             if kind is Task:
                 if isinstance(after, Task) and after.move is not None and not after.move.ended:
                     self._moves.setdefault(after.id, _Move(after.service_id))
-                if (self._moves or self._postponed) and isinstance(task := after or change.before, Task):
+                if (self._moves or self._auto.postponed) and isinstance(task := after or change.before, Task):
                     self._observe_service(task.service_id)
             elif kind is Service:
                 self._observe_service(change.id)
@@ -110,32 +147,30 @@ class Rebalancer:
                 self._observe_cluster(after)
 
     def _observe_service(self, id: str) -> None:
-        if id in self._postponed and not self._postponed_changed:
-            self.busy = self._postponed_changed = True
+        if id in self._auto.postponed and not self._auto.postponed_changed:
+            self.busy = self._auto.postponed_changed = True
         self.busy = self.busy or any(move.service_id == id for move in self._moves.values())
 
     def _observe_node(self, change: Change) -> None:
         before, after, id = change.before, change.after, change.id
-        well = isinstance(after, Node) and _is_well(after)
-        (self._unwell.discard if well or after is None else self._unwell.add)(id)
-        if not (well and isinstance(after, Node)):
-            self._fresh_ms.pop(id, None)
-        elif self._after_ms and not (isinstance(before, Node) and _was_as_well(before, after)):
-            self._fresh_ms[id] = None
+        eligible = isinstance(after, Node) and _is_eligible(after)
+        (self._ineligible.discard if eligible or after is None else self._ineligible.add)(id)
+        if not (eligible and isinstance(after, Node)):
+            self._auto.new_nodes.pop(id, None)
+        elif self._auto.after_ms and not (isinstance(before, Node) and _stayed_eligible(before, after)):
+            self._auto.new_nodes[id] = None
             self.busy = True
         self.busy = self.busy or bool(self._moves)
 
     def _observe_cluster(self, cluster: Cluster) -> None:
         after_ms = (cluster.spec.rebalance_after_ns or 0) // 1_000_000
-        if (after_ms, cluster.rebalance.in_progress) == (self._after_ms, self._requested):
+        if (after_ms, cluster.rebalance.in_progress) == (self._auto.after_ms, self._requested):
             return
-        if after_ms != self._after_ms:
-            self._all_fresh, self._not_before_ms = bool(after_ms), 0
-            self._fresh_ms.clear()
-            self._postponed.clear()
+        if after_ms != self._auto.after_ms:
+            self._auto = _AutoTrigger(after_ms, all_nodes_new=bool(after_ms))
             if self._run is not None and not self._run.requested:
                 self._run = None
-        self._after_ms, self._requested, self.busy = after_ms, cluster.rebalance.in_progress, True
+        self._requested, self.busy = cluster.rebalance.in_progress, True
 
     # --- planning ---
 
@@ -146,52 +181,33 @@ class Rebalancer:
         self.busy = False
         plan = PlanContext(draft, self._rng, now_ms, now_ns, objects_left=0, history_per_slot=0)
         for task_id, move in list(self._moves.items()):
-            self._follow(plan, task_id, move)
-        if self._all_fresh:
-            self._fresh_ms = dict.fromkeys(node.id for node in draft.all(Node) if _is_well(node))
-            self._all_fresh = False
-        self._fresh_ms = {id: now_ms if ms is None else ms for id, ms in self._fresh_ms.items()}
+            self._check_move(plan, task_id, move)
+        self._auto.set_time(draft, now_ms)
         if self._requested and (self._run is None or not self._run.requested):
             self._begin_run(draft, None, requested=True)
-        elif self._run is None and self._after_ms:
-            self._begin_when_due(plan)
+        elif self._run is None and (due_ms := self._auto.due_ms()) is not None:
+            if due_ms > now_ms:
+                plan.wake_at(due_ms)
+            else:
+                self._begin_run(draft, self._auto.fire(now_ms), requested=False)
         if self._run is not None:
-            self._continue(plan, self._run)
+            self._search(plan, self._run)
         self.wake_at_ms = plan.take_wake()
 
-    def _begin_when_due(self, plan: PlanContext) -> None:
-        """Begin a run by the setting; at most one in each of its periods, however many nodes come."""
-        due = [ms + self._after_ms for ms in self._fresh_ms.values() if ms is not None]
-        retries = self._postponed_changed and bool(self._postponed)
-        if not due and not retries:
-            return
-        at_ms = max(0 if retries else min(due), self._not_before_ms)
-        if at_ms > plan.now_ms:
-            plan.wake_at(at_ms)
-            return
-        self._not_before_ms = plan.now_ms + self._after_ms
-        young = self._young_nodes(plan.now_ms)
-        only = sorted(self._postponed) if len(young) == len(self._fresh_ms) else None
-        self._fresh_ms = {id: ms for id, ms in self._fresh_ms.items() if id in young}
-        self._begin_run(plan.draft, only, requested=False)
-
-    def _young_nodes(self, now_ms: int) -> set[str]:
-        return {id for id, ms in self._fresh_ms.items() if ms is None or ms + self._after_ms > now_ms}
-
     def _begin_run(self, view: View, only: list[str] | None, *, requested: bool) -> None:
-        """Begin a run. One for `only` the postponed services remembers what the last one has tried."""
+        """Begin a run. One for `only` the postponed services keeps the failures and counts of the last run."""
         if only is None:
-            self._failed.clear()
+            self._failed_nodes.clear()
             self._times_moved.clear()
-        self._postponed.clear()
-        self._postponed_changed = False
+        self._auto.postponed.clear()
+        self._auto.postponed_changed = False
         services = only or [each.id for each in sorted(view.all(Service), key=lambda each: each.name)]
-        self._run = _RunProgress(services, dict.fromkeys(services), requested)
+        self._run = _Run(services, dict.fromkeys(services), requested)
 
-    def _continue(self, plan: PlanContext, run: _RunProgress) -> None:
-        """Look for the next move. If that has to wait for another, the end of that one has the run go on."""
-        avoided = self._unwell if run.requested else self._unwell | self._young_nodes(plan.now_ms)
-        for _ in range(QUESTIONS_PER_PASS):
+    def _search(self, plan: PlanContext, run: _Run) -> None:
+        """Look for the next move. A blocked run returns without a timer: the end of a move wakes it."""
+        avoided = self._ineligible.union(() if run.requested else self._auto.stabilizing(plan.now_ms))
+        for _ in range(STEPS_PER_PASS):
             if len(self._moves) >= limits.rebalance_moves_max or (self._moves and not run.queue):
                 return
             if not run.queue and not run.has_moved:
@@ -200,31 +216,29 @@ class Rebalancer:
             if not run.queue:
                 run.queue, run.has_moved = dict.fromkeys(run.services), False
             service_id = next(iter(run.queue))
-            if run.tasks is None:
-                run.tasks = self._candidates(plan.draft, run, service_id)
-            if not run.tasks:
+            if run.candidates is None:
+                run.candidates = self._candidates(plan.draft, run, service_id)
+            if not run.candidates:
                 del run.queue[service_id]
-                run.tasks = None
+                run.candidates = None
                 continue
-            task = plan.draft.get(Task, run.tasks[-1])
+            task = plan.draft.get(Task, run.candidates[-1])
             target = self._better_node(plan, task, avoided) if task is not None else None
             if task is None or target is None:
-                run.tasks.pop()
+                run.candidates.pop()
                 continue
             if any({task.node_id, target.id}.intersection(move.nodes) for move in self._moves.values()):
                 return
-            run.tasks = None
-            if task.id in self._candidates(
-                plan.draft, run, service_id
-            ):  # time has passed since it was listed
+            run.candidates = None
+            if task.id in self._candidates(plan.draft, run, service_id):  # the list may be stale
                 del run.queue[service_id]
                 self._begin_move(plan, task, target)
                 break
         plan.wake_at(plan.now_ms + PASS_PAUSE_MS)
 
-    def _candidates(self, view: View, run: _RunProgress, service_id: str) -> list[str]:
-        """List a task of a service for each node that may give one away, that of the fullest node last."""
-        run.left_alone.pop(service_id, None)
+    def _candidates(self, view: View, run: _Run, service_id: str) -> list[str]:
+        """List one movable task of a service for each eligible node; the node with most of its tasks comes last."""
+        run.skipped.pop(service_id, None)
         service = view.get(Service, service_id)
         revision = view.get(Revision, service.revision_id) if service is not None else None
         if service is None or revision is None or service.pending_delete or not is_rebalanced(revision.spec):
@@ -232,15 +246,15 @@ class Rebalancer:
         if service.stopped or any(move.service_id == service_id for move in self._moves.values()):
             return []
         tasks = view.find(Task, BY_SERVICE, service_id)
-        if why := why_never_moved(revision.spec) or _why_not_now(service, revision, tasks):
-            run.left_alone[service_id] = why
+        if why := why_never_moved(revision.spec) or _why_not_converged(service, revision, tasks):
+            run.skipped[service_id] = why
             return []
         live = sorted(filter(is_live, tasks), key=lambda task: task.slot)
         on_node = Counter(task.node_id for task in live)
         chosen = {
             task.node_id: task.id
             for task in live
-            if task.node_id not in self._unwell
+            if task.node_id not in self._ineligible
             and self._times_moved[service_id, task.slot] < limits.rebalance_moves_per_slot
         }
         return [chosen[id] for id in sorted(chosen, key=lambda id: (on_node[id], id))]
@@ -249,7 +263,7 @@ class Rebalancer:
         service = plan.draft.get(Service, task.service_id)
         if service is None or not is_live(task):
             return None
-        failed = self._failed.get(service.revision_id, ())
+        failed = self._failed_nodes.get(service.revision_id, ())
         return self._scheduler.better_node(plan.draft, service, task, avoided.union(failed), plan.now_ms)
 
     def _begin_move(self, plan: PlanContext, old: Task, target: Node) -> None:
@@ -269,14 +283,14 @@ class Rebalancer:
         plan.put(replace(task, move=TaskMove(old.id, node_name(source), node_name(target))))
         self._moves[task.id] = _Move(service.id, (source.id, target.id))
 
-    def _follow(self, plan: PlanContext, task_id: str, move: _Move) -> None:
-        """End a move once its new task has proven itself, or is not meant to run any more."""
+    def _check_move(self, plan: PlanContext, task_id: str, move: _Move) -> None:
+        """End a move once its new task has taken over, or was told to stop."""
         task = plan.draft.get(Task, task_id)
         if task is not None and task.move is not None and not task.move.ended:
             old = plan.draft.get(Task, task.move.task_id)
             move.nodes = (task.node_id,) if old is None else (old.node_id, task.node_id)
             if not task.desired_state.wants_up:
-                self._failed[task.revision_id].add(task.node_id)
+                self._failed_nodes[task.revision_id].add(task.node_id)
                 error = task.status.err.removeprefix(CALLED_OFF) or _how_it_ended(task)
             elif _has_taken_over(plan, task, old, move):
                 error = ""
@@ -289,16 +303,16 @@ class Rebalancer:
             self._run.queue[move.service_id] = None
             self._run.has_moved = True
 
-    def _end_run(self, plan: PlanContext, run: _RunProgress) -> None:
+    def _end_run(self, plan: PlanContext, run: _Run) -> None:
         self._run = None
-        if self._after_ms:
-            self._postponed = {id for id, why in run.left_alone.items() if why == _NOT_SETTLED}
-            # One of them may have settled since it was looked at.
-            self._postponed_changed = any(_has_settled(plan.draft, id) for id in self._postponed)
+        if self._auto.after_ms:
+            self._auto.postponed = {id for id, why in run.skipped.items() if why == _NOT_CONVERGED}
+            # One of them may have converged since it was looked at.
+            self._auto.postponed_changed = any(_has_converged(plan.draft, id) for id in self._auto.postponed)
         if not run.requested:
             return
         names = defaultdict[str, list[str]](list)
-        for id, why in run.left_alone.items():
+        for id, why in run.skipped.items():
             if (service := plan.draft.get(Service, id)) is not None:
                 names[why].append(service.name)
         left = tuple(f"{listed(sorted(some))}: {why}" for why, some in sorted(names.items()))
@@ -308,31 +322,31 @@ class Rebalancer:
         self._requested = False  # if the plan is refused, the request is observed again
 
 
-def _is_well(node: Node) -> bool:
+def _is_eligible(node: Node) -> bool:
     ready = node.status.state is NodeState.READY and node.spec.availability is Availability.ACTIVE
     return ready and not is_ranked_last(node)
 
 
-def _was_as_well(before: Node, after: Node) -> bool:
-    """Tell whether a node that is well was so before, with the same labels and without a boot in between."""
+def _stayed_eligible(before: Node, after: Node) -> bool:
+    """Tell whether an eligible node was eligible before, with the same labels and without a reboot."""
     same = (before.description.boot_id, before.spec.labels) == (after.description.boot_id, after.spec.labels)
-    return same and _is_well(before)
+    return same and _is_eligible(before)
 
 
-def _why_not_now(service: Service, revision: Revision, tasks: Iterable[Task]) -> str:
+def _why_not_converged(service: Service, revision: Revision, tasks: Iterable[Task]) -> str:
     """Say why no task of a service may move for now; empty if each slot has one task, which serves."""
     wanted = [task for task in tasks if task.desired_state.wants_up]
     serve = all(is_serving(task) and not task.silence for task in wanted)
     full = len(wanted) == len({task.slot for task in wanted}) == revision.spec.mode.replicas
-    return "" if serve and full and not is_changing(service) else _NOT_SETTLED
+    return "" if serve and full and not is_changing(service) else _NOT_CONVERGED
 
 
-def _has_settled(view: View, service_id: str) -> bool:
+def _has_converged(view: View, service_id: str) -> bool:
     service = view.get(Service, service_id)
     revision = view.get(Revision, service.revision_id) if service is not None else None
     if service is None or revision is None:
         return False
-    return not _why_not_now(service, revision, view.find(Task, BY_SERVICE, service_id))
+    return not _why_not_converged(service, revision, view.find(Task, BY_SERVICE, service_id))
 
 
 def _has_taken_over(plan: PlanContext, task: Task, old: Task | None, move: _Move) -> bool:
