@@ -5,18 +5,16 @@ What to know first:
 * A *slot* is room for one task of a service. A replicated service has numbered slots, one for each replica. A global
   service has one slot for each node. A restart, a move to another node and an update all do the same thing: they make a
   new task in the same slot.
-* The orchestrator compares, for every service of which something changed, its slots with its tasks. It writes what is
-  missing into a draft of the store: new tasks, and higher desired states. It does nothing else. Agents carry it out.
+* The orchestrator *reconciles* each service that a change affects: it compares its slots with its tasks, and writes the
+  difference into a draft of the store, as new tasks and higher desired states. Agents carry it out.
 * It never waits, reads a clock or draws its own random numbers. The leader (`manager.leader`) is the only caller:
 
       orchestrator = Orchestrator(store, rng)
-      orchestrator.observe(changes)                             # of every commit: marks what must be looked at
-      orchestrator.plan(draft, now_ms, now_ns, objects_max)     # looks at that, and writes into the draft
+      orchestrator.observe(changes)                             # of every commit: marks services as dirty
+      orchestrator.plan(draft, now_ms, now_ns, objects_max)     # reconciles them, into the draft
       orchestrator.wake_at_ms                                   # when to plan again if nothing happens before
 
-What is looked at when:
-
-| this happens | these services are looked at |
+| this happens | these services are reconciled |
 |---|---|
 | a service is created, changed, stopped or removed | this one |
 | a task ends, or is deleted | its service |
@@ -24,23 +22,23 @@ What is looked at when:
 | a service changes, or one of its tasks does | those that wait for it |
 | a node joins, changes or goes | the services with tasks on it, and global ones, if `node_changes` says so |
 | a volume comes, goes or is moved | the services with tasks on its node, and those that claim it |
-| a timer is over: a restart's delay, a deadline | the service that set it |
+| a timer expires: a restart's delay, a deadline | the service that set it |
 
 What is done for one service, in this order (`Orchestrator._reconcile`). Each step sees what those before it did:
 
 | step | what it decides | file |
 |---|---|---|
 | 1 | whether its tasks may start, or wait for other services | `start_order`, `dependency_graph`, `outage` |
-| | whether what a deploy brought may start, or waits for the rest of that deploy | `holds` |
+| | whether a deployed revision may start, or waits for its dependencies in that deploy | `holds` |
 | 2 | where the data of its slots is, and whether they wait for that node | `slot_claims`, `data_wait` |
 | | whether a move of a volume is called off, once for all services | `move_leases` |
 | | what becomes of tasks on nodes that are down | `silent_nodes` |
 | | which tasks must leave their node: it is lost, or they do not fit there any more | `eviction` |
 | | when a task that `rebalancer` moves to a better node hands over | `task_moves` |
-| 3 | which slots there should be | `wanted_slots` (of a job: `jobs`, `schedules`) |
+| 3 | how many slots there should be | `wanted_slots` (of a job: `jobs`, `schedules`) |
 | | that a one-off task gets no other task, and when it is removed | `one_offs` |
-| 4 | what follows a task that ended, and how much later | `restart`, `backoff` |
-| 5 | which new tasks run beside the old ones first, and until when | `canaries` |
+| 4 | whether a task that ended is restarted, and after which delay | `restart`, `backoff` |
+| 5 | which canaries run, and when they are promoted | `canaries` |
 | | which old tasks are replaced by new ones | `rollout` |
 | | which new tasks have failed, and what happens then | `monitor`, `rollout_outcome` |
 | 6 | which tasks on drained nodes are replaced, and when they stop | `drain` |
@@ -49,7 +47,7 @@ What is done for one service, in this order (`Orchestrator._reconcile`). Each st
 | 9 | which of the tasks that were told to stop serve a while longer | `lingering` |
 
 A rollout, step by step: a new task is made beside the old one in as many slots as the parallelism allows; the old one is
-stopped once the new one is ready; the next slots have their turn. `rollout` begins with the details.
+stopped once the new one is ready; then the next slots follow. `rollout` has the details.
 
 What they all share: `slots` (the tasks of a slot), `service_context` (one service during a pass), `plan_context` (the
 pass: draft, time, how much may still be written), `trackers` (timers and failures, which are not in the store).
@@ -60,8 +58,8 @@ What always holds:
 * A desired state only rises: READY, RUNNING (of a job: COMPLETE), SHUTDOWN, REMOVE. A task never comes back.
 * At most one task of a slot is meant to run, except during an update, a drain or a move that starts the new task first.
 * A replacement is written with desired state READY, so that its image is there in time. It becomes RUNNING once its delay
-  is over and the tasks before it have stopped, or have had all the time they may take.
-* What matters is in the store. A new leader starts without trackers, waits for delays again, and continues.
+  is over and the tasks before it have stopped, or have exceeded their stop timeout.
+* All lasting state is in the store. A new leader starts without trackers, restarts the timers, and continues.
 
 Where new things go: another kind of slot is a file next to `jobs`, and a line in
 `Orchestrator._reconcile`. Another reason to leave a node (priorities) goes next to `eviction`.

@@ -1,8 +1,8 @@
-"""Back-off: a task that keeps failing soon after its start is restarted later and later.
+"""Exponential back-off for crash loops: a task that keeps failing soon after its start is restarted ever later.
 
 The first few times it waits for the restart policy's delay alone. From then on the delay doubles each time, up to a
 maximum. How often it failed is written into each task (`Task.quick_ends`), so a new leader goes on counting. The count
-begins anew after a task that ran for a while, after one that completed, and in a new restart generation.
+is reset after a task that ran for a while, after one that completed, and in a new restart generation.
 """
 
 from covey import limits
@@ -26,7 +26,7 @@ def delay_ms(ctx: ServiceContext, quick: int) -> int:
     if doublings <= 0:
         return asked_ms
     max_ms = limits.restart_backoff_ms_max
-    # The shift is bounded, for after a thousand failures the number would have a thousand bits.
+    # The shift is bounded, because after a thousand failures the number would have a thousand bits.
     doubled_ms = max(asked_ms, limits.restart_backoff_ms_min) << min(doublings, max_ms.bit_length())
     return max(min(doubled_ms, max_ms), asked_ms)
 

@@ -4,7 +4,7 @@ During such a *trial* no rollout replaces anything. A canary has the number of o
 a slot of its own (`slots.slot_key`). So restarts, drains and lost nodes treat each of the two by itself, and an old task
 that ends comes back as an old one.
 
-Whoever ends a trial only removes `Service.trial`. The next pass then moves the canaries of the current revision into the
+Ending a trial only removes `Service.trial`. The next pass then moves the canaries of the current revision into the
 slots with their numbers, where the rollout finds them half way done, and removes all others.
 """
 
@@ -33,18 +33,18 @@ def with_trial(
     """Return a service and its next revision, with the trial that this begins, continues or ends.
 
     A further revision during a trial replaces the canaries, and the stable revision stays. One that has the tasks of the
-    stable revision is the way back.
+    stable revision ends the trial.
     """
     trial = service.trial
     if revision.restart_generation == current.restart_generation:
         return replace(service, trial=trial if revision.spec.canary else None), revision
-    stable = view.get(Revision, trial.stable_revision_id) if trial else _most_running(view, service)
+    stable = view.get(Revision, trial.stable_revision_id) if trial else _majority_revision(view, service)
     if trial and stable and not needs_new_tasks(stable.spec, revision.spec):
         return replace(service, trial=None), replace(revision, restart_generation=stable.restart_generation)
     return replace(service, trial=Trial(stable.id) if stable and revision.spec.canary else None), revision
 
 
-def _most_running(view: View, service: Service) -> Revision | None:
+def _majority_revision(view: View, service: Service) -> Revision | None:
     """Find the revision that most running tasks have. Without any, there is nothing for canaries to protect."""
     tasks = view.find(Task, BY_SERVICE, service.id)
     counts = Counter(task.revision_id for task in tasks if is_live(task) and drain.is_serving(task))
@@ -53,7 +53,7 @@ def _most_running(view: View, service: Service) -> Revision | None:
 
 
 def promoted(service: Service, now_ns: int) -> Service:
-    """Return a service once its trial is over, and the rollout may begin."""
+    """Return a service with its canaries promoted: the trial is over, and the rollout may begin."""
     status = UpdateStatus(UpdateState.UPDATING, now_ns, 0, "update in progress")
     return replace(service, trial=None, update_status=status)
 
@@ -69,7 +69,7 @@ def set_aside(ctx: ServiceContext) -> dict[SlotKey, Slot]:
         if any(_is_outdated(ctx, task) for task in slot.tasks):
             ctx.remove_slot(slot)
         elif ctx.service.trial is None:
-            _move_in(ctx, slot)
+            _promote_slot(ctx, slot)
     return {key: ctx.slots.pop(key) for key in list(ctx.slots) if key[0] < 0}
 
 
@@ -79,7 +79,7 @@ def _is_outdated(ctx: ServiceContext, task: Task) -> bool:
     return own.restart_generation != ctx.revision.restart_generation or bool(ctx.service.trial and other_name)
 
 
-def _move_in(ctx: ServiceContext, slot: Slot) -> None:
+def _promote_slot(ctx: ServiceContext, slot: Slot) -> None:
     key = (-slot.key[0], "")
     own = ctx.slots.setdefault(key, Slot(key))
     del ctx.slots[slot.key]
@@ -89,7 +89,7 @@ def _move_in(ctx: ServiceContext, slot: Slot) -> None:
 
 
 def run_trial(ctx: ServiceContext, present: dict[SlotKey, Slot]) -> None:
-    """Keep the canaries running, say how they stand, and promote them once they have been healthy for long enough."""
+    """Keep the canaries running, report their status, and promote them once they have been healthy for long enough."""
     numbers = sorted((key[0] for key in ctx.slots), key=lambda number: ((-number, "") not in present, number))
     ctx.slots.update(present)
     settings = ctx.revision.spec.canary
@@ -109,18 +109,18 @@ def run_trial(ctx: ServiceContext, present: dict[SlotKey, Slot]) -> None:
     if ctx.service.update_status.state.paused:
         ctx.tracker.trial_since_ms = None
     elif not ctx.plan.exhausted:
-        _watch(ctx, settings, slots)
+        _check_trial(ctx, settings, slots)
 
 
-def _watch(ctx: ServiceContext, settings: Canary, slots: list[Slot]) -> None:
-    """Time how long all canaries have served, or not. A new leader, and any other set of canaries, begins anew."""
+def _check_trial(ctx: ServiceContext, settings: Canary, slots: list[Slot]) -> None:
+    """Promote or fail the canaries when their timer expires. A new leader or revision restarts the timer."""
     plan, spec = ctx.plan, ctx.revision.spec
     waiting = [
         slot for slot in slots if not any(drain.is_serving(task) and not task.silence for task in slot.live)
     ]
-    timed = (ctx.revision.restart_generation, not waiting)
-    if ctx.tracker.trial_since_ms is None or ctx.tracker.trial_since_ms[0] != timed:
-        ctx.tracker.trial_since_ms = timed, plan.now_ms
+    phase = (ctx.revision.restart_generation, not waiting)
+    if ctx.tracker.trial_since_ms is None or ctx.tracker.trial_since_ms[0] != phase:
+        ctx.tracker.trial_since_ms = phase, plan.now_ms
     allowed_ns = spec.update.start_deadline_ns if waiting else settings.promote_ns
     until_ms = ctx.tracker.trial_since_ms[1] + allowed_ns // 1_000_000
     if allowed_ns and until_ms > plan.now_ms:

@@ -38,7 +38,7 @@ def remove_service(plan: PlanContext, service: Service, tasks: Iterable[Task]) -
 
 
 def finish_network_removal(draft: Draft, network: Network) -> bool:
-    """Delete a network that is to be removed once no task is on it; tells whether that is decided.
+    """Delete a network that is marked for removal once no task is on it; tells whether it needs no further check.
 
     A service may have begun to use it at the moment when its removal was accepted. Then the network stays.
     """
@@ -57,8 +57,8 @@ def finish_network_removal(draft: Draft, network: Network) -> bool:
 def _is_in_use_again(draft: Draft, network: Network) -> bool:
     """Tell whether a network that is to be removed has to stay.
 
-    An ingress network need not: services that publish ports wait for the next one. Nor can it where another network has
-    its name by now: it is only kept for as long as tasks are on it.
+    An ingress network never stays: services that publish ports wait for the next one. Nor does a network whose name
+    another one has taken meanwhile: it is only kept for as long as tasks are on it.
     """
     if network.spec.ingress or not (services_using(draft, network) or networks_configured_by(draft, network)):
         return False

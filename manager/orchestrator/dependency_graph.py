@@ -14,9 +14,9 @@ def find_named(view: View, name: str) -> Service | None:
 
 
 def find_cycle(view: View, spec: ServiceSpec, dependency: str) -> list[str]:
-    """Find a way from a dependency of a service back to that service; empty if there is none.
+    """Find a path from a dependency of a service back to that service; empty if there is none.
 
-    It has the names on the way, with that of the service at both ends: `["web", "db", "web"]`.
+    The service is at both ends of the path: `["web", "db", "web"]`.
     """
     goal = BY_NAME.value(spec.name)
     came_from = {BY_NAME.value(dependency): ""}
@@ -24,10 +24,10 @@ def find_cycle(view: View, spec: ServiceSpec, dependency: str) -> list[str]:
     while todo:
         name = todo.pop()
         if BY_NAME.value(name) == goal:
-            way = [name]
-            while previous := came_from[BY_NAME.value(way[-1])]:
-                way.append(previous)
-            return [spec.name, *reversed(way)]
+            path = [name]
+            while previous := came_from[BY_NAME.value(path[-1])]:
+                path.append(previous)
+            return [spec.name, *reversed(path)]
         for following in (each.service for each in _dependencies_of(view, name)):
             if BY_NAME.value(following) not in came_from:
                 came_from[BY_NAME.value(following)] = name
@@ -38,13 +38,13 @@ def find_cycle(view: View, spec: ServiceSpec, dependency: str) -> list[str]:
 def find_nearest(
     view: View, spec: ServiceSpec, matches: Callable[[Dependency], bool]
 ) -> Iterator[Dependency]:
-    """Find the dependencies of a service that match, and in place of each other one those that it has, and so on.
+    """Search the dependencies of a service breadth first for those that match. It does not descend below a match.
 
-    Those that depend on the service themselves are left out.
+    Dependencies that form a cycle with the service are left out.
     """
     found = [each for each in spec.depends_on if not find_cycle(view, spec, each.service)]
     seen = set(found)
-    for dependency in found:  # it grows meanwhile
+    for dependency in found:  # the queue of the search
         if matches(dependency):
             yield dependency
         else:
@@ -54,7 +54,7 @@ def find_nearest(
 
 
 def dependencies_first(specs: Sequence[ServiceSpec]) -> list[ServiceSpec]:
-    """Sort services so that each comes after those that it depends on, as far as there is no cycle."""
+    """Sort services topologically, dependencies first. Cycles are tolerated."""
     unseen = {BY_NAME.value(spec.name): spec for spec in reversed(specs)}
     ordered, path = list[ServiceSpec](), list[ServiceSpec]()
     while unseen or path:
@@ -76,7 +76,7 @@ def _dependencies_of(view: View, name: str) -> tuple[Dependency, ...]:
 
 
 class WaitingServices:
-    """Which services wait for one with a certain name, so that they are looked at when something happens to it."""
+    """A reverse index: which services wait for a name, so that they are reconciled when that service changes."""
 
     def __init__(self) -> None:
         self._waiting: dict[object, set[str]] = {}  # ids by the name that they wait for

@@ -9,7 +9,7 @@
 
 At the node's drain deadline everything that is left is told to stop; at once if the deadline is 0, or when the node goes
 down. The deadline counts from when this leader first saw the node drained. So clocks of two hosts are never compared, and
-a new leader counts anew.
+a new leader restarts the timer.
 
 If the node is set to active before that, it keeps the tasks that still run there, and surplus replacements are stopped.
 
@@ -52,7 +52,7 @@ class DrainDeadlines:
             self._allowed_ms.pop(id, None)
 
     def at(self, now_ms: int) -> Mapping[str, int]:
-        """Give the deadline of each node that is being drained."""
+        """Return the deadline of each node that is being drained."""
         deadlines: dict[str, int] = {}
         for id, since_ms in self._since_ms.items():
             if since_ms is None:
@@ -142,21 +142,21 @@ def is_replacement(ctx: ServiceContext, replacement: Task, leaving: Task) -> boo
 
 
 def is_ready(ctx: ServiceContext, replacement: Task) -> bool:
-    """Tell whether a replacement has come so far that the old task may stop."""
+    """Tell whether a replacement is ready to take over: serving with start-first, prepared with stop-first."""
     if _starts_first(ctx, replacement):
         return is_serving(replacement)
     return replacement.status.state >= TaskState.READY
 
 
 def _create_replacement(ctx: ServiceContext, slot: Slot, leaving: Task) -> None:
-    """Make a task that is to replace one on a drained node; after one that failed, only after a while."""
+    """Create the replacement of a task on a drained node, with back-off if an earlier one failed."""
     plan, replacements = ctx.plan, ctx.tracker.drain_replacements
     known = replacements.get(slot.key)
     attempts = 0
     if known is not None:
         attempts = known.attempts + 1
         if known.retry_at_ms is None:
-            known.retry_at_ms = plan.now_ms + _pause_ms(ctx, slot, known.task_id, attempts)
+            known.retry_at_ms = plan.now_ms + _retry_delay_ms(ctx, slot, known.task_id, attempts)
         if known.retry_at_ms > plan.now_ms:
             plan.wake_at(known.retry_at_ms)
             return
@@ -168,8 +168,8 @@ def _create_replacement(ctx: ServiceContext, slot: Slot, leaving: Task) -> None:
     replacements[slot.key] = DrainReplacement(task.id, attempts)
 
 
-def _pause_ms(ctx: ServiceContext, slot: Slot, task_id: str, attempts: int) -> int:
-    """How long to wait after a replacement that ended: as long as before a restart if it ended by itself.
+def _retry_delay_ms(ctx: ServiceContext, slot: Slot, task_id: str, attempts: int) -> int:
+    """Return the delay before the next replacement: that of a restart if the last one ended by itself.
 
     One that had to leave its own node is replaced at once, except if that keeps happening.
     """

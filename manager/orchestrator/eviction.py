@@ -4,9 +4,9 @@ There are two reasons. The task says in its status which one it was.
 
 * Its node is *lost*: down, removed or drained. What runs on a drained node may stay for a while (`drain`),
   and so may what runs on one that is down (`silent_nodes`).
-* Its node has changed so that the task does not fit there any more. Somebody took a label off a node. Or a host came back
-  with less memory, another processor, without its GPU or without what encrypts, or allows less. Where there is not enough
-  for all, the newest tasks go until the rest fits. Or a condition excludes the node: tasks that have not started go.
+* Its node has changed so that the task does not fit there any more. A label was removed, or the host came back with less
+  memory, another platform, fewer devices or privileges, or without WireGuard. On an overcommitted node, the newest tasks
+  are evicted until the rest fits. If a condition excludes the node, tasks that have not started are evicted.
 
 A paused node keeps what it has.
 """
@@ -29,13 +29,13 @@ from .service_context import ServiceContext
 from .slots import age_key
 
 Amounts = Counter[str]
-"""How much of what: "cpus" in billionths, "memory" in bytes, `generic ssd` in pieces."""
+"""Amounts by resource: "cpus" in nano-CPUs, "memory" in bytes, "generic ssd" as a count."""
 
 
 def stop_lost_tasks(ctx: ServiceContext) -> None:
     """Stop the tasks of a service that are on lost nodes.
 
-    A node that is down hears of it when it comes back. One that was removed, or has been down for a day, will never
+    A node that is down is told when it comes back. One that was removed, or has been down for a day, will never
     report again: its tasks become orphaned.
     """
     plan = ctx.plan
@@ -76,9 +76,9 @@ def stop_unfit_tasks(ctx: ServiceContext) -> None:
 
 
 def stop_unplaced_tasks(ctx: ServiceContext) -> None:
-    """Stop tasks that find no node by placement rules which have changed since. Their replacements have the new ones.
+    """Stop tasks that are unschedulable under outdated placement rules. Their replacements have the current ones.
 
-    A change of placement alone needs no new tasks, so no rollout would come for these.
+    A change of placement alone needs no new tasks, so no rollout would replace these.
     """
     current = ctx.revision
     outdated = {
@@ -120,12 +120,12 @@ def why_unfit(ctx: ServiceContext, task: Task) -> str:
 
 
 def is_evictable(node: Node) -> bool:
-    """Tell whether tasks that do not fit a node must leave it: not if it is paused. Lost nodes are another matter."""
+    """Tell whether unfit tasks are evicted from a node: not from a paused one. For lost nodes see `stop_lost_tasks`."""
     return node.spec.availability is Availability.ACTIVE and node.status.state is not NodeState.DOWN
 
 
 def over_capacity(view: View, node: Node) -> dict[str, str]:
-    """Say which tasks a node has no room for any more: their ids, each with the reason.
+    """Return the tasks to evict from an overcommitted node: their ids, each with the reason.
 
     A node that has not reported its resources loses no tasks.
     """
@@ -144,7 +144,7 @@ def over_capacity(view: View, node: Node) -> dict[str, str]:
     for reservation in reservations.values():
         total.update(reservation)
     capacity = Amounts({"cpus": has.nano_cpus, "memory": has.memory_bytes})
-    capacity.update(_pieces(has.generic))
+    capacity.update(_generic_amounts(has.generic))
     for id, reservation in reservations.items():
         short = next((what for what in reservation if total[what] > capacity[what]), None)
         if short is not None:
@@ -223,14 +223,14 @@ def _reservation(view: View, task: Task, reserved: dict[str, Amounts]) -> Amount
         wanted = Resources() if revision is None else revision.spec.task.resources.reservations
         amounts = +Amounts({"cpus": wanted.nano_cpus, "memory": wanted.memory_bytes})
         reserved[task.revision_id] = amounts
-    return amounts + _pieces(task.generic) if task.generic else amounts
+    return amounts + _generic_amounts(task.generic) if task.generic else amounts
 
 
-def _pieces(resources: tuple[GenericResource, ...]) -> Amounts:
-    pieces = Amounts()
+def _generic_amounts(resources: tuple[GenericResource, ...]) -> Amounts:
+    amounts = Amounts()
     for resource in resources:
-        pieces[f"generic {resource.kind}"] += max(resource.count, 1) if resource.value else resource.count
-    return pieces
+        amounts[f"generic {resource.kind}"] += max(resource.count, 1) if resource.value else resource.count
+    return amounts
 
 
 def _amount(what: str, amount: int) -> str:

@@ -7,9 +7,9 @@ as if nothing had been deployed: they serve, and are restarted, moved and added 
 A dependency is taken off the hold once its new revision has reached its condition: a job has completed; any other service
 has finished its rollout, and is up. With the last one the hold ends.
 
-There is no timeout, for a new program on an old schema is worse than an old one. Instead the wait is loud. The update
+There is no timeout, because new code must not start before its migration has run. The wait is visible instead. The update
 status says what is waited for, and is *paused* while a dependency has failed, so that commands end and alerts fire. If
-the dependency gets there after all, the service goes on by itself. People end a hold by updating the service itself
+the dependency recovers, the service goes on by itself. Users end a hold by updating the service itself
 (`after_update`), or by rolling it back.
 
 All of this is read from the store, so a new leader goes on.
@@ -60,7 +60,7 @@ def update_hold(ctx: ServiceContext) -> None:
 
 
 def after_update(view: View, service: Service, old: ServiceSpec, new: ServiceSpec) -> Service:
-    """Give a service as it is once people have updated it alone. If they ask for new tasks, it is held no more.
+    """Return a service after a user has updated it outside a deploy. An update that needs new tasks ends the hold.
 
     A smaller change, such as a scale, keeps the hold, but not for what the service no longer depends on.
     """
@@ -83,13 +83,13 @@ def _renew_prepared_tasks(ctx: ServiceContext) -> None:
                 ctx.create(slot, ctx.revision, TaskState.READY)
 
 
-# --- how far a dependency is ---
+# --- the progress of a dependency ---
 
 
 def has_reached(plan: PlanContext, changed: ChangedDependency) -> bool:
-    """Tell whether a dependency has reached its condition with what the deploy brought, or with something newer."""
+    """Tell whether a dependency has reached its condition with the deployed revision, or a newer one."""
     service, condition = find_named(plan.draft, changed.dependency.service), changed.dependency.condition
-    if service is None or service.hold or _why_never(plan, service, changed):
+    if service is None or service.hold or _why_not_deployed(plan, service, changed):
         return False
     if plan.revision(service.revision_id).spec.mode.kind.job and describe_failed_task(plan, service):
         return False  # a global job counts as up when its other tasks have completed
@@ -110,12 +110,12 @@ def is_rolling_out(plan: PlanContext, service: Service) -> bool:
 
 
 def describe_failure(plan: PlanContext, changed: ChangedDependency) -> str:
-    """Say why a dependency is not expected to reach its condition unless people act; empty if it is on its way."""
+    """Say why a dependency will not reach its condition unless a user acts; empty if it still may."""
     service = find_named(plan.draft, changed.dependency.service)
     if service is None:
         return f"{changed.dependency.service} was removed"
     name, paused = service.name, service.update_status.state.paused
-    if why := _why_never(plan, service, changed):
+    if why := _why_not_deployed(plan, service, changed):
         return why
     if service.hold:
         return f"{name} waits for a service that has failed (`covey service why {name}`)" if paused else ""
@@ -124,8 +124,8 @@ def describe_failure(plan: PlanContext, changed: ChangedDependency) -> str:
     return f"the update of {name} is paused (`covey service why {name}`)" if paused else ""
 
 
-def _why_never(plan: PlanContext, service: Service, changed: ChangedDependency) -> str:
-    """Say why a service does not run what the deploy brought; empty if it tries to."""
+def _why_not_deployed(plan: PlanContext, service: Service, changed: ChangedDependency) -> str:
+    """Say why a service will not run the deployed revision; empty if it tries to."""
     name, revision, asked = service.name, plan.revision(service.revision_id), changed.restart_generation
     older = revision.restart_generation < asked <= service.last_revision_number
     if older or 0 < revision.restores < asked < revision.restart_generation:  # that of a job always rises
@@ -163,7 +163,7 @@ def describe_failed_task(plan: PlanContext, service: Service) -> str:
 
 
 def _has_failed(revision: Revision, tasks: Sequence[Task]) -> bool:
-    """Tell whether the last task of a slot failed and none follows, or so many did that waiting does not help."""
+    """Tell whether a slot has failed for good: its last task is not restarted, or it is in a crash loop."""
     if any(task.status.state is TaskState.COMPLETE for task in tasks):
         return False
     last = max(tasks, key=age_key)

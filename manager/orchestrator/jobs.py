@@ -6,9 +6,9 @@ older iteration are told to stop and count for nothing. In the current iteration
 * *done*: a task of the iteration has completed in it;
 * *working*: it has a task that is to complete;
 * *open*: it has none yet. As many slots work at a time as the job allows, the lowest numbers first;
-* *spent*: its tasks failed, and the restart policy allows no other. So the job never reaches its total, and says so.
+* *spent*: its tasks failed, and the restart policy is exhausted. So the job never reaches its total, and says so.
 
-A slot whose task is still stopping counts as working, for the job must not run more tasks at a time than it may.
+A slot whose task is still stopping counts as working, so that the job never exceeds its concurrency limit.
 """
 
 from covey.model.jobs import extent
@@ -27,18 +27,18 @@ def is_done(ctx: ServiceContext, slot: Slot) -> bool:
 
 
 def proves_done(ctx: ServiceContext, task: Task) -> bool:
-    """Tell whether a task is why its slot is done."""
+    """Tell whether a task is a completion of the current iteration."""
     return ctx.is_job and task.status.state is TaskState.COMPLETE and not ctx.is_stale(task)
 
 
 def is_working(ctx: ServiceContext) -> bool:
-    """Tell whether the iteration goes on, after `run_job`."""
+    """Tell whether the iteration is still running. Call it after `run_job`."""
     slots = [slot for slot in ctx.slots.values() if not is_done(ctx, slot)]
     return any(slot.live or slot.unhandled or _count_stopping(ctx, slot) for slot in slots)
 
 
 def is_complete(ctx: ServiceContext) -> bool:
-    """Tell whether the iteration has had tasks, and is done wherever it has."""
+    """Tell whether the iteration has had tasks, and all slots that had one are done."""
     used = [slot for slot in ctx.slots.values() if not all(map(ctx.is_stale, slot.tasks))]
     return bool(used) and all(is_done(ctx, slot) for slot in used)
 
@@ -81,8 +81,8 @@ def _stop_unneeded(ctx: ServiceContext) -> None:
 
 
 def _run_replicated(ctx: ServiceContext) -> None:
-    """Continue with the slots that work, then begin with open ones as far as the job allows more at a time."""
-    total, at_once = extent(ctx.revision.spec.mode)
+    """Refill the working slots, then start open ones up to the concurrency limit."""
+    total, concurrency = extent(ctx.revision.spec.mode)
     for slot in [slot for slot in ctx.slots.values() if slot.key[0] >= total]:
         if ctx.plan.exhausted:
             return
@@ -91,7 +91,9 @@ def _run_replicated(ctx: ServiceContext) -> None:
     working = {
         key: slot for key, slot in ctx.slots.items() if key not in done and (slot.live or slot.unhandled)
     }
-    free = at_once - sum(_count_stopping(ctx, slot) for key, slot in ctx.slots.items() if key not in working)
+    free = concurrency - sum(
+        _count_stopping(ctx, slot) for key, slot in ctx.slots.items() if key not in working
+    )
     for slot in working.values():
         free -= _fill(ctx, slot)
     for number in range(total):
@@ -113,7 +115,7 @@ def _fill(ctx: ServiceContext, slot: Slot) -> int:
 
 
 def _count_stopping(ctx: ServiceContext, slot: Slot) -> int:
-    """Return 1 if a task of a slot has yet to stop, but not for longer than it may take for that."""
+    """Return 1 if a task of a slot is still stopping and within its stop timeout, else 0."""
     plan, since_ms = ctx.plan, ctx.tracker.waiting_since_ms
     for task in slot.tasks:
         if not ctx.may_still_run(task):

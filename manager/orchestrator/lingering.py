@@ -1,11 +1,11 @@
-"""Which tasks linger, and until when. `covey.model.lingering` says what that is for.
+"""Lingering: a stopped task serves on until proxies that poll have noticed. See `covey.model.lingering`.
 
 * A task begins to linger in the transaction that tells it to stop, for whatever reason, if it served until then.
 * It lingers only while it is healthy, its node is up, and another task of its service serves. Without one, a proxy
-  has none to turn to, and lingering would only keep the replacement from starting.
-* The time counts from when this leader first saw it in the store. So it is never too short, and a new leader counts anew.
+  has no other backend, and lingering would only keep the replacement from starting.
+* The time counts from when this leader first saw it in the store. So it is never too short, and a new leader restarts it.
 
-A rollout keeps pace with it: a slot has its turn until its old task has lingered, and the last task that serves waits for
+A slot counts against a rollout's parallelism until its old task has lingered, and the last task that serves waits for
 the slots that are being updated. So whenever a proxy polls, it finds tasks, and they stay until it polls again.
 """
 
@@ -22,7 +22,7 @@ from .trackers import RolloutTracker
 
 
 def update_lingering(ctx: ServiceContext, before: Sequence[Task]) -> bool:
-    """Let tasks begin and cease to linger, after all other steps. `before` are the service's tasks before those.
+    """Set and clear `Task.lingers`, after all other steps. `before` are the service's tasks before those steps.
 
     Tells whether any lingers, or did until now.
     """

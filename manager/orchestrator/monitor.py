@@ -1,4 +1,4 @@
-"""Watching the new tasks of a rollout: which of them failed, and which slots need not be waited for any more.
+"""Monitors the new tasks of a rollout: which of them failed, and which slots are finished.
 
 A new task has failed if one of these is true. Each counts once.
 
@@ -29,7 +29,7 @@ def monitor_ms(config: UpdateConfig) -> int:
 
 
 def note_exit(ctx: ServiceContext, task: Task, config: UpdateConfig) -> None:
-    """Take note that a task ended which was meant to run: it has failed if a rollout made it and it ended early."""
+    """Count a task that ended by itself as failed, if a rollout made it and it was still monitored."""
     rollout = ctx.tracker.rollout
     if rollout is None or task.id not in rollout.first_running_ms or task.id in rollout.failed:
         return
@@ -67,8 +67,8 @@ def check_new_tasks(
             continue
         if task.id in rollout.failed:
             _retry_later(ctx, rollout, key)
-        has_come_or_ended = is_live(task) or task.status.state.terminal
-        rollout.finish_slot(key, ctx.plan.now_ms, config.delay_ns // 1_000_000 if has_come_or_ended else 0)
+        ran_or_ended = is_live(task) or task.status.state.terminal
+        rollout.finish_slot(key, ctx.plan.now_ms, config.delay_ns // 1_000_000 if ran_or_ended else 0)
     for key, until_ms in list(rollout.delayed_until_ms.items()):
         if until_ms <= ctx.plan.now_ms:
             del rollout.delayed_until_ms[key]
@@ -138,7 +138,7 @@ def _waits_for_slow_stop(ctx: ServiceContext, slot: Slot, task: Task) -> bool:
 
 
 def _retry_later(ctx: ServiceContext, rollout: RolloutTracker, key: SlotKey) -> None:
-    """Have a slot whose new task failed wait for its next turn, longer each time."""
+    """Schedule the retry of a slot whose new task failed, with back-off."""
     known = rollout.retries.get(key)
     attempts = 1 if known is None else known.attempts + 1
     rollout.retries[key] = Retry(attempts, ctx.plan.now_ms + backoff.delay_ms(ctx, attempts))

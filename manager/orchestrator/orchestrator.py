@@ -1,4 +1,4 @@
-"""The orchestrator: remembers which services must be looked at, and looks at them one after another."""
+"""The orchestrator: keeps a work queue of dirty services, and reconciles them one after another."""
 
 from collections.abc import Iterable
 from random import Random
@@ -50,40 +50,40 @@ from .wanted_slots import SlotsToOpen, adjust_slots, first_slots, slots_to_open
 class Orchestrator:
     """Writes into a draft which tasks there should be. `view` is the store, to find out who is affected.
 
-    `observe` marks services as *dirty* when something happens that may call for other tasks. `plan` looks at those alone,
-    and at services whose timer is due. So a pass costs what has changed, not what there is.
+    `observe` marks services as *dirty* when something happens that may call for other tasks. `plan` reconciles only those,
+    and services whose timer is due. So a pass costs in proportion to the changes, not to the cluster.
     """
 
     def __init__(self, view: View, rng: Random, boot_id_of: BootIdOf | None = None) -> None:
         self._view = view
         self._rng = rng
-        self._dirty: dict[str, None] = {}  # services to look at, those that wait the longest first
-        self._due_ms: dict[str, int] = {}  # timers: when to look at a service again
+        self._dirty: dict[str, None] = {}  # a FIFO queue of services to reconcile
+        self._due_ms: dict[str, int] = {}  # timers: when to reconcile a service again
         self._trackers: dict[str, ServiceTracker] = {}
         self._to_open: dict[str, SlotsToOpen] = {}  # by service
         # Services in a rollout, a drain or the like: every new state of a task matters.
         self._watched: set[str] = set()
         self._global: set[str] = set()  # global services: every change of a node matters
-        self._waiting = WaitingServices()  # every change of those that they wait for matters
+        self._waiting = WaitingServices()  # every change of their dependencies matters
         self._removed_services: dict[str, set[str]] = {}  # by name; their tasks are stopping
         self._removed_networks: set[str] = set()  # to be deleted once nobody uses them
         self._check_networks = False
         # By node; None until the next pass, which has a clock.
         self._down_since_ms: dict[str, int | None] = {}
         self._given_up: set[str] = set()  # nodes that have been down for a day
-        self._keeping_nodes: set[str] = set()  # those that keep their tasks in a mass silence
+        self._in_mass_silence: set[str] = set()  # nodes that are down, but keep their tasks
         self._data_clock = PausingClock()
         self._usable_nodes: set[str] = set()  # those that do not lose their tasks
         self._unreachable_nodes: set[str] = set()  # by a condition: their tasks are replaced
         self._changed_nodes: set[str] = set()  # their tasks may have to leave
-        # Tasks that must leave, with the reason, by node; until all services have been looked at.
+        # Tasks that must leave, with the reason, by node; until all services have been reconciled.
         self._evictions: dict[str, dict[str, str]] = {}
         self._drains = drain.DrainDeadlines()
         self._outages = OutageDetector(boot_id_of)
         self._moves = MoveLeases()
 
     def observe(self, changes: Iterable[Change]) -> None:
-        """Take note of changes, and of what must therefore be looked at."""
+        """Mark the services and nodes that these changes affect."""
         for change in changes:
             kind, before, after = change.kind, change.before, change.after
             if kind is Task:
@@ -119,7 +119,7 @@ class Orchestrator:
         if service is not None:
             self._dirty[id] = None
             if self._waiting:
-                self._mark_those_waiting_for(service)
+                self._mark_dependents(service)
 
     def _observe_location(self, before: Object | None, after: Object | None) -> None:
         if (
@@ -141,7 +141,7 @@ class Orchestrator:
         if self._waiting and isinstance(after, Task):
             service = self._view.get(Service, after.service_id)
             if service is not None:
-                self._mark_those_waiting_for(service)
+                self._mark_dependents(service)
         if not isinstance(after, Task):
             if isinstance(before, Task):
                 self._dirty[before.service_id] = None
@@ -159,7 +159,7 @@ class Orchestrator:
             # The node was lost while the plan that chose it was being committed, when it had no task yet.
             self._dirty[after.service_id] = None
 
-    def _mark_those_waiting_for(self, service: Service) -> None:
+    def _mark_dependents(self, service: Service) -> None:
         self._dirty |= dict.fromkeys(sorted(self._waiting.waiting_for(service)))
 
     def _observe_node(self, id: str, before: Object | None, after: Object | None) -> None:
@@ -169,7 +169,7 @@ class Orchestrator:
         if isinstance(before, Node) and isinstance(after, Node) and _is_same_for_tasks(before, after):
             return
         keeps = isinstance(after, Node) and after.status.keeps_tasks
-        (self._keeping_nodes.add if keeps else self._keeping_nodes.discard)(id)
+        (self._in_mass_silence.add if keeps else self._in_mass_silence.discard)(id)
         usable = isinstance(after, Node) and not loses_tasks(after) and not keeps
         (self._usable_nodes.add if usable else self._usable_nodes.discard)(id)
         unreachable = isinstance(after, Node) and eviction.is_evictable(after) and is_unreachable(after)
@@ -184,7 +184,7 @@ class Orchestrator:
 
     @property
     def busy(self) -> bool:
-        """Tell whether there is something to look at now."""
+        """Tell whether there is work for a pass now."""
         return bool(self._dirty or self._to_open or self._changed_nodes) or self._check_networks
 
     @property
@@ -203,13 +203,13 @@ class Orchestrator:
         return min((*self._due_ms.values(), *orphans, *self._moves.due_ms), default=None)
 
     def recheck(self, service_id: str, node_id: str = "") -> None:
-        """Look at a service again, and at the tasks of a node if one is named: a plan for them was refused."""
+        """Requeue a service, and the tasks of a node if one is named: a plan for them was refused."""
         self._dirty[service_id] = None
         if node_id:
             self._changed_nodes.add(node_id)
 
     def plan(self, draft: Draft, now_ms: int, now_ns: int, objects_max: int) -> None:
-        """Look at every dirty service, and write into `draft` what follows.
+        """Reconcile every dirty service, into `draft`.
 
         About `objects_max` objects are written at most. Services that are not reached stay dirty.
         """
@@ -221,7 +221,7 @@ class Orchestrator:
         plan.evictions = self._check_nodes(draft, changed_nodes)
         plan.drain_until_ms = self._drains.at(now_ms)
         if self._outages.happened(draft):
-            self._start_anew(draft)
+            self._restart_in_order(draft)
         self._dirty |= dict.fromkeys([id for id, ms in self._due_ms.items() if ms <= now_ms])
         for node_id in changed_nodes:
             self._follow_node(plan, node_id)
@@ -231,7 +231,7 @@ class Orchestrator:
             self._remove_networks(draft)
 
     def _check_services(self, plan: PlanContext) -> bool:
-        """Look at the dirty services, until the pass has written as much as it may. Tells whether it saw all of them."""
+        """Reconcile dirty services until the pass has used its budget. Tells whether it got through all of them."""
         for service_id in list(self._dirty):
             del self._dirty[service_id]
             self._check_service(plan, service_id)
@@ -240,7 +240,7 @@ class Orchestrator:
         return True
 
     def _open_slots(self, plan: PlanContext) -> None:
-        """Open more slots of services that lack many."""
+        """Create the next batch of tasks of services that scale up by many."""
         for service_id, to_open in list(self._to_open.items()):
             if plan.draft.get(Service, service_id) == to_open.service:
                 to_open.open(plan)
@@ -260,18 +260,18 @@ class Orchestrator:
             ):
                 self._removed_networks.discard(network_id)
 
-    def _start_anew(self, draft: Draft) -> None:
+    def _restart_in_order(self, draft: Draft) -> None:
         """After an outage, have services wait for those that they depend on."""
         for service in draft.all(Service):
             revision = draft.get(Revision, service.revision_id)
             if revision is not None and revision.spec.depends_on:
-                self._tracker_of(service.id).starts_anew = True
+                self._tracker_of(service.id).after_outage = True
                 self._dirty[service.id] = None
 
     def _plan_context(self, draft: Draft, now_ms: int, now_ns: int, objects_max: int) -> PlanContext:
         cluster = next(iter(draft.all(Cluster)), None)
         history = limits.task_history_per_slot if cluster is None else cluster.spec.task_history_per_slot
-        self._data_clock.advance(now_ms, pause=bool(self._keeping_nodes))
+        self._data_clock.advance(now_ms, pause=bool(self._in_mass_silence))
         return PlanContext(
             draft,
             self._rng,
@@ -288,7 +288,7 @@ class Orchestrator:
         )
 
     def _give_up_nodes(self, now_ms: int) -> None:
-        """Give up nodes that have been down for a day, so that their tasks are orphaned. A new leader counts anew."""
+        """Give up nodes that have been down for a day, which orphans their tasks. A new leader restarts the timer."""
         for node_id, since_ms in self._down_since_ms.items():
             if since_ms is None:
                 self._down_since_ms[node_id] = now_ms
@@ -299,13 +299,11 @@ class Orchestrator:
     def _check_nodes(self, draft: Draft, node_ids: Iterable[str]) -> dict[str, str]:
         """Mark the services with volumes on nodes that changed, and say which tasks must leave, and why.
 
-        This is not done when a node changes, for a plan that puts tasks there may be on its way at that moment.
+        This is not done in `observe`, because a plan that puts tasks on the node may still be in flight then.
         """
         for node_id in node_ids:
             tasks = draft.find(Task, BY_NODE, node_id)
-            for location in draft.find(
-                VolumeLocation, BY_NODE, node_id
-            ):  # how long tasks wait for it may differ
+            for location in draft.find(VolumeLocation, BY_NODE, node_id):  # their data wait may change
                 for name in sorted({claim.service for claim in location.claims}):
                     self._mark_named(name)
             self._evictions.pop(node_id, None)
@@ -322,7 +320,7 @@ class Orchestrator:
         return {task_id: why for found in self._evictions.values() for task_id, why in found.items()}
 
     def _follow_node(self, plan: PlanContext, node_id: str) -> None:
-        """Mark the global services and those with tasks on a node that changed, if their other tasks matter."""
+        """Mark the global services and those with tasks on a changed node, unless the fast path handles them."""
         by_service: dict[str, list[Task]] = {id: [] for id in sorted(self._global)}
         for task in plan.draft.find(Task, BY_NODE, node_id):
             by_service.setdefault(task.service_id, []).append(task)
@@ -341,7 +339,7 @@ class Orchestrator:
                 self._dirty[id] = None
 
     def _check_service(self, plan: PlanContext, service_id: str) -> None:
-        """Look at one service, and remember when to do so again."""
+        """Reconcile one service, and set its timer."""
         self._due_ms.pop(service_id, None)
         self._to_open.pop(service_id, None)
         service = plan.draft.get(Service, service_id)
@@ -434,8 +432,8 @@ class Orchestrator:
 
 
 def _run_service(ctx: ServiceContext) -> None:
-    """Fill the slots of a service that is no job, and take its update further."""
-    tried = canaries.set_aside(ctx)
+    """Fill the slots of a service that is no job, and advance its rollout or its trial of canaries."""
+    canary_slots = canaries.set_aside(ctx)
     slots = adjust_slots(ctx)
     _note_restarted(ctx, slots)
     restart.fill_slots(ctx, slots)
@@ -443,12 +441,12 @@ def _run_service(ctx: ServiceContext) -> None:
         ctx.tracker.trial_since_ms = None
         rollout.step(ctx, slots)
     else:
-        canaries.run_trial(ctx, tried)
+        canaries.run_trial(ctx, canary_slots)
         rollout.hold(ctx)
 
 
 def _stop_service(ctx: ServiceContext) -> None:
-    """Stop all tasks of a service that people have stopped. Its slots, and what ran in them, stay as they are.
+    """Stop all tasks of a service that a user has stopped. Its slots and their history stay.
 
     A rollout in progress stops half way with its service. When the service is started, its slots are filled as they
     were, and the rollout continues from there, as it does under a new leader. If none was in progress, an update made
@@ -487,7 +485,7 @@ def _changes_data_rules(before: Object | None, after: Object | None) -> bool:
 
 
 def _is_same_for_tasks(before: Node, after: Node) -> bool:
-    """Tell whether a node's change means nothing to tasks."""
+    """Tell whether a node's change is irrelevant to tasks."""
     same_status = replace(before.status, message=after.status.message) == after.status
     return same_status and (before.spec, for_planners(before.description), before.role) == (
         after.spec,

@@ -1,4 +1,4 @@
-"""One planning pass of the orchestrator: the draft it writes, the time, and how much it may still write."""
+"""One planning pass of the orchestrator: its draft, its time, and its budget of writes."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -36,10 +36,10 @@ class PlanContext:
     now_ms: int
     now_ns: int
     objects_left: int
-    """How many more objects this pass may write, about."""
+    """The budget: roughly how many more objects this pass may write."""
     history_per_slot: int
     given_up_nodes: frozenset[str] = frozenset()
-    """Nodes that have been down for so long that nothing is expected of them any more."""
+    """Nodes that have been down for so long that their tasks are orphaned."""
     evictions: Mapping[str, str] = field(default_factory=dict[str, str])
     """The tasks that must leave their node because it lacks something now: their ids, with the reason."""
     drain_until_ms: Mapping[str, int] = field(default_factory=dict[str, int])
@@ -52,7 +52,7 @@ class PlanContext:
     allows_lingering: bool = False
     """Whether all managers can read `Task.lingers`."""
     data_clock: PausingClock = field(default_factory=PausingClock)
-    """The time for waits for data. It stands still in a mass silence."""
+    """The clock of data waits. It is paused in a mass silence."""
     wake_ms: int | None = None
     revisions: dict[str, Revision] = field(default_factory=dict[str, Revision])  # a cache
     lost_nodes: dict[str, bool] = field(default_factory=lambda: {"": False})  # a cache of `is_lost`
@@ -60,7 +60,7 @@ class PlanContext:
 
     @property
     def exhausted(self) -> bool:
-        """Tell whether this pass has written as much as one may; the rest waits for the next."""
+        """Tell whether this pass has used its budget; the next pass does the rest."""
         return self.objects_left <= 0
 
     def wake_at(self, ms: int) -> None:
@@ -68,7 +68,7 @@ class PlanContext:
         self.wake_ms = ms if self.wake_ms is None else min(self.wake_ms, ms)
 
     def take_wake(self) -> int | None:
-        """Give the moment asked for since this was last called."""
+        """Return the earliest time that `wake_at` has asked for, and reset it."""
         wake_ms, self.wake_ms = self.wake_ms, None
         return wake_ms
 
@@ -106,7 +106,7 @@ class PlanContext:
         return known
 
     def revision(self, id: str) -> Revision:
-        """Find a revision that a task or service refers to: such a one is never deleted."""
+        """Return a revision that a task or service refers to, which therefore exists."""
         found = self.revisions.get(id)
         if found is None:
             found = self.draft.get(Revision, id)
@@ -188,5 +188,5 @@ class PlanContext:
 
 
 def _objects_of(revision: Revision) -> int:
-    """How many objects are written for a new task, about: itself, what it gets from the other planners, its endpoints."""
+    """Estimate the cost of a new task in the budget: its creation, its assignment, and its endpoints."""
     return 2 + len(revision.spec.task.networks)

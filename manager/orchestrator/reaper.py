@@ -1,4 +1,4 @@
-"""Deleting what nobody needs any more: tasks that were to be removed, old ended tasks, old revisions."""
+"""The task reaper: deletes removed tasks, and trims the history of tasks and revisions."""
 
 import sys
 

@@ -58,7 +58,7 @@ class _Move:
 
 
 @dataclass(slots=True)
-class _Run:
+class _RunProgress:
     """The progress of a run. `queue` has the services that this round has not finished."""
 
     services: list[str]
@@ -118,7 +118,7 @@ class Rebalancer:
         self._requested = False
         self._auto = _AutoTrigger()
         # What is under way.
-        self._run: _Run | None = None
+        self._run: _RunProgress | None = None
         self._moves: dict[str, _Move] = {}  # by the new task
         # What was tried since the last run over all services began.
         self._failed_nodes: defaultdict[str, set[str]] = defaultdict(set)  # by revision
@@ -202,9 +202,9 @@ class Rebalancer:
         self._auto.postponed.clear()
         self._auto.postponed_changed = False
         services = only or [each.id for each in sorted(view.all(Service), key=lambda each: each.name)]
-        self._run = _Run(services, dict.fromkeys(services), requested)
+        self._run = _RunProgress(services, dict.fromkeys(services), requested)
 
-    def _search(self, plan: PlanContext, run: _Run) -> None:
+    def _search(self, plan: PlanContext, run: _RunProgress) -> None:
         """Look for the next move. A blocked run returns without a timer: the end of a move wakes it."""
         avoided = self._ineligible.union(() if run.requested else self._auto.stabilizing(plan.now_ms))
         for _ in range(STEPS_PER_PASS):
@@ -236,7 +236,7 @@ class Rebalancer:
                 break
         plan.wake_at(plan.now_ms + PASS_PAUSE_MS)
 
-    def _candidates(self, view: View, run: _Run, service_id: str) -> list[str]:
+    def _candidates(self, view: View, run: _RunProgress, service_id: str) -> list[str]:
         """List one movable task of a service for each eligible node; the node with most of its tasks comes last."""
         run.skipped.pop(service_id, None)
         service = view.get(Service, service_id)
@@ -303,7 +303,7 @@ class Rebalancer:
             self._run.queue[move.service_id] = None
             self._run.has_moved = True
 
-    def _end_run(self, plan: PlanContext, run: _Run) -> None:
+    def _end_run(self, plan: PlanContext, run: _RunProgress) -> None:
         self._run = None
         if self._auto.after_ms:
             self._auto.postponed = {id for id, why in run.skipped.items() if why == _NOT_CONVERGED}

@@ -1,4 +1,4 @@
-"""Restarts: what follows a task that ended or lost its node, and when it may start.
+"""Restarts: whether a task that ended or lost its node is replaced, and when the replacement may start.
 
 A task never runs twice: a restart is another task in the same slot. It is made at once, so that its node and its image
 are ready early, and starts when two conditions hold (`start_ready_task`): the delay of its restart is over, and the tasks
@@ -9,7 +9,7 @@ before it have stopped.
 * A task that failed while it was still waiting for such a delay, because its image is missing for example, is replaced
   only once the delay is over. So there is one attempt for each delay.
 * A task that lost its node is replaced at once.
-* If the policy allows no other task, the slot is *spent*. It counts as filled, and its last task stays there until an
+* If the restart policy is exhausted, the slot is *spent*. It counts as filled, and its last task stays there until an
   update, or a start of the stopped service, brings another one.
 """
 
@@ -69,7 +69,7 @@ def _fill_empty_slot(ctx: ServiceContext, slot: Slot) -> None:
 
 
 def _is_allowed_now(ctx: ServiceContext, slot: Slot, last: Task) -> bool:
-    """Tell whether the policy allows a task after `last`, though none was made when that one ended.
+    """Tell whether the restart policy allows a restart of `last` now, though none was made when it ended.
 
     The policy may have changed. Or it was never asked: the task had been told to stop with its node, and ended by
     itself before a pass could replace it. With a window the answer changes with time alone, so it is not asked again.
@@ -109,7 +109,7 @@ def _create_replacement(
 
 
 def _replacement_revision(ctx: ServiceContext, last: Task) -> Revision:
-    """Choose the revision of a replacement: the current one, unless a rollout has yet to come to this slot.
+    """Choose the revision of a replacement: the current one, unless a rollout has yet to update this slot.
 
     So a bad update that was paused does not spread by restarts.
     """
@@ -139,7 +139,7 @@ def _may_restart(ctx: ServiceContext, slot: Slot, last: Task) -> bool:
 
 
 def attempts(ctx: ServiceContext, slot: Slot, last: Task) -> list[Task]:
-    """List the tasks up to `last` that ended by themselves in a slot, since its restart generation came there."""
+    """List the attempts that count for the restart policy: tasks of `last`'s generation that ended by themselves."""
     generation = ctx.iteration_of(last)
     ended: list[Task] = []
     for task in sorted((t for t in slot.tasks if age_key(t) <= age_key(last)), key=age_key, reverse=True):
@@ -168,7 +168,7 @@ def ended_by_itself(task: Task) -> bool:
 def start_ready_task(ctx: ServiceContext, slot: Slot) -> None:
     """Start the prepared task of a slot once its delay is over and the tasks before it have stopped.
 
-    If one of those does not stop, it is waited for as long as it may take, and at least a minute. A slot must not stay
+    One that does not stop is waited for until its stop timeout, which is at least a minute. A slot must not stay
     empty for ever because a container hangs.
     """
     ready = slot.live

@@ -1,4 +1,4 @@
-"""The secrets and configs of a revision that becomes the current one: they exist, and stay."""
+"""Keeps the secrets and configs of a revision from being removed while it becomes the current one."""
 
 from collections.abc import Collection
 
@@ -13,7 +13,7 @@ from manager.store.view import View
 
 
 def with_present_files(draft: Draft, current: Revision, back: Revision) -> Revision:
-    """Return `back`, the revision of a rollback, as it can be used now. Raises `FailedPrecondition` for what was removed.
+    """Return `back`, a rollback's revision, with versions that exist. Raises `FailedPrecondition` for removed files.
 
     A version that was revoked is replaced by the newest one. Tasks that still have the revoked one are replaced then.
     """
@@ -44,9 +44,9 @@ def present_reference(view: View, noun: str, reference: FileReference) -> FileRe
 
 
 def touch_files(draft: Draft, spec: ServiceSpec, present: Collection[FileReference]) -> None:
-    """Touch what a service begins to use, so that nobody removes it at the same time.
+    """Touch the secrets and configs that a service begins to use, so that a concurrent removal conflicts.
 
-    What it has at `present` is safe: whoever removes a secret or a version sees that.
+    Those in `present` need no touch: a removal already sees that they are in use.
     """
     for reference in files_of(spec):
         file = draft.get(StoredFile, reference.file)
@@ -57,7 +57,7 @@ def touch_files(draft: Draft, spec: ServiceSpec, present: Collection[FileReferen
 
 
 def require_used(draft: Draft, spec: ServiceSpec) -> bool:
-    """Tell whether the secrets, configs and networks of an older revision still exist, and require that they stay."""
+    """Tell whether the secrets, configs and networks of an older revision exist; the commit requires it too."""
     for reference in files_of(spec):
         file = draft.get(StoredFile, reference.file)
         if file is None or all(version.number != reference.version for version in file.versions):

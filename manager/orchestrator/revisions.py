@@ -56,11 +56,10 @@ def next_revision(
 
 
 def adopt(service: Service, current: Revision | None, revision: Revision) -> Service:
-    """Give `service` as it is once `revision` is its current one.
+    """Return `service` with `revision` as its current one.
 
-    A new restart generation takes over from any rollout before it, so the update status starts anew; so
-    does that of one that was rolled back, which is no news of what was asked for since. Something smaller
-    (a scale) leaves a running rollout alone, and lets a paused one go on.
+    A new restart generation supersedes any earlier rollout, and resets the update status. A smaller change (a scale)
+    leaves a running rollout alone, resumes a paused one, and clears the status of a completed rollback.
 
     A new service waits for those that it depends on: see `start_order`. One that a deploy holds stays so, and its
     status goes on saying why.
@@ -83,7 +82,7 @@ def adopt(service: Service, current: Revision | None, revision: Revision) -> Ser
 
 
 def resume(service: Service) -> Service:
-    """Give `service` with its paused rollout going on, by the rules it went by; any other as it is.
+    """Return `service` with its update or rollback resumed, if that is paused.
 
     One that a deploy holds goes on without waiting for other services.
     """
@@ -100,21 +99,21 @@ def resume(service: Service) -> Service:
 
 
 def without_hold(service: Service) -> Service:
-    """Give a service that a deploy holds as it is once people have told it to go ahead; any other as it is."""
+    """Return `service` without the hold of a deploy, if it has one."""
     return replace(service, hold=None, awaited=(), update_status=UpdateStatus()) if service.hold else service
 
 
 def rollback_target(current: Revision, revisions: Iterable[Revision]) -> Revision | None:
-    """Find what a rollback of `current` goes back to: the newest older revision with other tasks.
+    """Find the target of an automatic rollback: the newest older revision whose tasks differ from those of `current`.
 
-    Tasks are other ones too where only the constraints differ that say where they may run.
+    A difference in the placement constraints alone counts, too.
     """
     older = [r for r in revisions if r.number < current.number and other_tasks(r, current)]
     return max(older, key=lambda r: r.number, default=None)
 
 
 def find_rollback(current: Revision, revisions: Iterable[Revision], number: int = 0) -> Revision:
-    """Find the revision that people ask to have back: by its number, or (0) the one before `current`.
+    """Find the target of a manual rollback: by its number, or (0) the one before `current`.
 
     With 0 it is what `goes_back_to` finds: one that differs in more than the number of replicas. Raises
     `InvalidArgument` for a number that is not there, `FailedPrecondition` if nothing is older.
@@ -142,7 +141,7 @@ def rollback_revision(
     """Make the revision that brings `to` back.
 
     It has the restart generation of `to`, so that tasks of `to` which still run are right as they are,
-    and keeps the present number of replicas: how many was not what went wrong. A job runs anew.
+    and keeps the present number of replicas. A job runs again.
     """
     number = service.last_revision_number + 1
     labels = with_maker(to.spec.labels, maker_of(current.spec.labels))  # a stack that was taken over stays so
@@ -173,7 +172,7 @@ def begin_rollback(
     now_ns: int,
     message: str = "manually requested rollback",
 ) -> Service:
-    """Give `service` as it is once the rollback to `back` has begun. A job just runs what it ran before.
+    """Return `service` with the rollback to `back` begun. A job has no rollout: it runs the restored revision.
 
     A deploy's hold ends, unless it holds the restored revision too.
     """
@@ -187,9 +186,9 @@ def begin_rollback(
 
 
 def prunable(service: Service, revisions: Sequence[Revision], in_use: Collection[str]) -> list[Revision]:
-    """Say which revisions to forget: past the newest few, and neither current, previous nor in use.
+    """List the revisions to delete: beyond the history limit, and neither current, previous nor in use.
 
-    Nor is it what a rollback would go back to, however often the service was scaled since.
+    The target of a rollback is kept too, however often the service was scaled since.
     """
     kept = {service.revision_id, service.previous_revision_id, *in_use}
     if service.hold:
@@ -198,7 +197,7 @@ def prunable(service: Service, revisions: Sequence[Revision], in_use: Collection
         kept.add(service.trial.stable_revision_id)
     current = next((r for r in revisions if r.id == service.revision_id), None)
     if current is not None:
-        ways_back = (rollback_target(current, revisions), goes_back_to(current, revisions))
-        kept.update(r.id for r in ways_back if r is not None)
+        rollback_targets = (rollback_target(current, revisions), goes_back_to(current, revisions))
+        kept.update(r.id for r in rollback_targets if r is not None)
     by_age = sorted(revisions, key=lambda r: r.number, reverse=True)
     return [r for r in by_age[limits.revisions_kept_per_service :] if r.id not in kept]

@@ -7,12 +7,12 @@ turn, as many at a time as the parallelism allows (0: all). What happens in one 
    start-first it starts. An old task that does not run is stopped right away.
 2. The old task is told to stop once the new one is ready for that (`_may_stop_old`): with stop-first when it is
    prepared, with start-first when it runs and is healthy.
-3. With stop-first the new task starts when the old one has ended (`starting`).
+3. With stop-first the new task starts when the old one has ended (`restart.start_ready_task`).
 4. Once the new task runs and the old one stops, the slot is finished; not while that lingers (`lingering`). After the
-   delay between two slots the next one has its turn.
+   update delay, the next slot begins.
 
 `monitor` says which new tasks failed. Past the failure ratio the rollout pauses or rolls back (`rollout_outcome`). Below
-it, a slot whose new task failed has another turn after the others. When no slot is outdated, the rollout watches for one
+it, a slot whose new task failed is retried after the others. When no slot is outdated, the rollout watches for one
 more monitor period and is complete.
 
 How far a rollout is can be read off the tasks and `Service.update_status`, at any moment and by any leader. The
@@ -34,7 +34,7 @@ from .trackers import RolloutTracker
 
 
 def step(ctx: ServiceContext, slots: list[Slot]) -> None:
-    """Take the rollout of a service as far as it may go now.
+    """Advance the rollout of a service as far as possible.
 
     `slots` are those to be kept filled. A paused node's slot is not among them: nothing new begins there.
     """
@@ -109,7 +109,7 @@ def _all_current(ctx: ServiceContext) -> bool:
 
 
 def _sort_live_tasks(ctx: ServiceContext) -> dict[SlotKey, LiveTasks]:
-    """Tell new from old tasks in every slot. There are thousands of slots, most of them with one task."""
+    """Split the live tasks of every slot into new and old. There are thousands of slots, most with one task."""
     tasks, stale_revisions = dict[SlotKey, LiveTasks](), ctx.stale_revisions
     for key, slot in ctx.slots.items():
         live = slot.live
@@ -124,7 +124,7 @@ def _sort_live_tasks(ctx: ServiceContext) -> dict[SlotKey, LiveTasks]:
 
 
 def _live_tasks(ctx: ServiceContext, slot: Slot) -> LiveTasks:
-    """Tell new from old tasks in a slot; the new one that has come furthest is first."""
+    """Split the live tasks of a slot into new and old; the new one with the highest state is first."""
     if len(slot.live) == 1:
         return LiveTasks((), slot.live) if ctx.is_stale(slot.live[0]) else LiveTasks(slot.live, ())
     old = tuple(task for task in slot.live if ctx.is_stale(task))
@@ -178,7 +178,7 @@ def _tracker_of(
 
 
 def _stop_replaced(ctx: ServiceContext, rollout: RolloutTracker, tasks: Mapping[SlotKey, LiveTasks]) -> None:
-    """Stop old tasks whose new ones are ready for that, and all but one where several of a kind are in a slot."""
+    """Stop old tasks whose replacements are ready, and duplicates: a slot keeps one old and one new task at most."""
     start_first = config_of(ctx).order is UpdateOrder.START_FIRST
     for key, slot in ctx.slots.items():
         if len(slot.live) < 2:
@@ -210,7 +210,7 @@ def _may_stop_old(ctx: ServiceContext, new: Task, old: tuple[Task, ...], *, star
 def _start_next(
     ctx: ServiceContext, rollout: RolloutTracker, outdated: list[Slot], tasks: Mapping[SlotKey, LiveTasks]
 ) -> None:
-    """Give as many further slots their turn as the parallelism allows.
+    """Begin to update as many further slots as the parallelism allows.
 
     Slots whose new task missed its start deadline, and is ready after all, come before outdated ones.
     """
@@ -233,14 +233,14 @@ def _start_next(
             rollout.start_slot(key, new[0].id, plan.now_ms)
             plan.wake_at(plan.now_ms)  # the next pass stops the old task
             free -= 1
-    for slot in _in_turn(ctx, rollout, outdated)[:free]:
+    for slot in _update_order(ctx, rollout, outdated)[:free]:
         if plan.exhausted:
             return
         _start_slot(ctx, rollout, slot, config)
 
 
-def _in_turn(ctx: ServiceContext, rollout: RolloutTracker, outdated: list[Slot]) -> list[Slot]:
-    """List the outdated slots that may have their turn now, the first one first.
+def _update_order(ctx: ServiceContext, rollout: RolloutTracker, outdated: list[Slot]) -> list[Slot]:
+    """List the outdated slots that may be updated now, in order.
 
     Slots in which new tasks failed come last. Before that, those where nothing runs come first, then those whose node is
     drained. In a mass silence, slots on silent nodes wait: their new tasks would all land on the few that still answer.

@@ -1,8 +1,8 @@
 """Scheduled jobs: when a run begins, and when it has ended. `jobs` does the run itself.
 
-The next instant is stored in the service, and is moved on in the transaction that begins its run. So an instant starts
-one run at most, whoever leads and whatever the clock does. It is moved to the first instant after *now*, so however many
-were missed, one run makes up for them. Instants pass unused while the job is suspended or stopped.
+The next due time is stored in the service, and advances in the transaction that begins its run. So each due time starts
+at most one run, across elections and clock changes. It advances to the first one after *now*, so missed runs are
+coalesced into one. Due times are skipped while the job is suspended or stopped.
 """
 
 from msgspec.structs import replace
@@ -19,7 +19,7 @@ from . import jobs
 from .service_context import ServiceContext
 
 CLOCK_CHECK_MS = 10_000  # timers are monotonic, and the time of day may be set meanwhile
-CLOCK_WAS_WRONG_NS = 86_400 * 10**9  # an instant that has run, but is so far ahead, was by a wrong clock
+CLOCK_WAS_WRONG_NS = 86_400 * 10**9  # a last run this far in the future was timed by a wrong clock
 
 _MS = 1_000_000
 
@@ -27,10 +27,10 @@ _MS = 1_000_000
 def run_on_schedule(ctx: ServiceContext, schedule: Schedule) -> None:
     """Go on with the current run, and begin the next one if it is due."""
     before = ctx.service
-    _go_on(ctx)
-    _follow_settings(ctx, schedule)
+    _advance_run(ctx)
+    _update_due_time(ctx, schedule)
     if _begin_due_run(ctx, schedule):
-        _go_on(ctx)
+        _advance_run(ctx)
     if (left_ns := _state(ctx).next_ns - ctx.plan.now_ns) > 0:
         ctx.plan.wake_at(ctx.plan.now_ms + min(left_ns // _MS + 1, CLOCK_CHECK_MS))
     if ctx.service != before:
@@ -50,7 +50,7 @@ def _end_run(ctx: ServiceContext, run: JobRun, outcome: RunState) -> None:
     _set(ctx, replace(_state(ctx), runs=(*_state(ctx).runs[:-1], ended)))
 
 
-def _go_on(ctx: ServiceContext) -> None:
+def _advance_run(ctx: ServiceContext) -> None:
     if (run := running_run(ctx.service)) is None or ctx.service.stopped:
         jobs.stop_all(ctx)
         if run is not None:
@@ -61,8 +61,8 @@ def _go_on(ctx: ServiceContext) -> None:
             _end_run(ctx, run, RunState.COMPLETE if jobs.is_complete(ctx) else RunState.FAILED)
 
 
-def _follow_settings(ctx: ServiceContext, schedule: Schedule) -> None:
-    """Find the next instant anew if the times are other ones now."""
+def _update_due_time(ctx: ServiceContext, schedule: Schedule) -> None:
+    """Compute the next due time again if the schedule has changed."""
     state, now_ns = _state(ctx), ctx.plan.now_ns
     if ctx.service.stopped:
         state = replace(state, requested_by="")
@@ -79,7 +79,7 @@ def _follow_settings(ctx: ServiceContext, schedule: Schedule) -> None:
 def _with_next(state: ScheduleState, schedule: Schedule, after_ns: int) -> ScheduleState:
     try:
         return replace(state, next_ns=next_instant_ns(schedule, after_ns), error="")
-    except InvalidArgument as error:  # this manager lacks the zone, which the one that checked it had
+    except InvalidArgument as error:  # this manager lacks the time zone; the one that validated it had it
         return replace(state, next_ns=0, error=str(error))
 
 

@@ -72,12 +72,12 @@ class ServiceContext:
 
     @property
     def restarts_max(self) -> int:
-        """How often the task of a slot is restarted; 0 means without end. A run must end, or no other one follows."""
+        """How often the task of a slot is restarted; 0: no limit. A run must end, or no other one follows."""
         default = limits.scheduled_restarts if self.service.schedule is not None else 0
         return self.revision.spec.task.restart.max_attempts or default
 
     def iteration_of(self, task: Task) -> int:
-        """Return a number that tasks share if restarts count together for them."""
+        """Return the key by which restarts are counted: a scheduled job's run (negated), else the restart generation."""
         return -task.run or self.plan.revision(task.revision_id).restart_generation
 
     @property
@@ -114,7 +114,7 @@ class ServiceContext:
         return not same_maximum and self._exceeds_max_replicas(task)
 
     def _exceeds_max_replicas(self, task: Task) -> bool:
-        """Tell whether a task is one too many on its node since the maximum was lowered: the newest ones are."""
+        """Tell whether a task exceeds a lowered maximum of replicas per node. The newest tasks are the surplus."""
         if self.over_max_replicas is None:
             maximum = self.revision.spec.task.placement.max_replicas_per_node
             by_node: dict[str, list[Task]] = {}
@@ -142,7 +142,7 @@ class ServiceContext:
         return fits(self.revision, node)
 
     def last_task(self, slot: Slot) -> Task | None:
-        """The task that decides what follows in a slot; of a job, one of this iteration if there is any."""
+        """Return the task to which the restart policy applies: the newest; of a job, preferably one of this iteration."""
         if not self.is_job:
             return slot.newest
         return max(slot.tasks, key=lambda task: (not self.is_stale(task), age_key(task)), default=None)
@@ -184,7 +184,7 @@ class ServiceContext:
         return bool(self.service.awaited) or self.is_held(revision)
 
     def serving_revision(self) -> Revision | None:
-        """Find the revision that runs while a deploy keeps the current one back, if more tasks can have it."""
+        """Find the revision that serves during a hold; None if its secrets, configs or networks are gone."""
         hold = self.service.hold
         if hold is None or not hold.serving_revision_id:
             return None

@@ -1,4 +1,4 @@
-"""Tasks on nodes that are down. Nobody knows whether they run, so two questions have separate answers.
+"""Tasks on nodes that are down. They may still be running, so traffic and replacement are decided separately.
 
 *Does the task get traffic?* No, except in a mass silence (`manager.dispatcher.mass_silence`): then a service keeps its
 endpoints on silent nodes unless it has others.
@@ -55,7 +55,7 @@ def mark_tasks(ctx: ServiceContext) -> bool:
 
 
 def _drop_replacement(ctx: ServiceContext, slot: Slot, task: Task) -> None:
-    """Remove the replacement of a task that goes on. As the newest task of the slot, it would decide what follows."""
+    """Remove the unplaced replacement of a task whose node is back. Restarts would otherwise go by the replacement."""
     for other in slot.live:
         if not other.node_id and other.revision_id == task.revision_id:
             ctx.removing.append(ctx.plan.set_desired(other, TaskState.REMOVE))

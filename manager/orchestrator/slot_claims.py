@@ -1,13 +1,13 @@
 """Keeps the claims of a service's slots in line with what has really run (see `manager.volumes`).
 
-The scheduler makes a claim when it places a task. That is not the whole truth in three cases:
+The scheduler makes a claim when it places a task. It has to be corrected in three cases:
 
 * The task ran before the cluster tracked volumes. Its slot claims the node on which it runs, or last ran.
 * A new task got another node, but never took over: the update was rolled back, or the drain was called off. The claim
   returns to the task that runs.
 * A slot's first task never started. There is no data then, so the slot is free again.
 
-A backup that was restored while a node was silent stands in for its volume no longer once a task goes on there.
+A backup that was restored elsewhere while a node was silent is outdated as soon as a task runs on that node again.
 """
 
 from msgspec.structs import replace

@@ -24,9 +24,9 @@ def slot_key(kind: ServiceModeKind, task: Task) -> SlotKey:
 class Slot:
     """The tasks of one slot, without those that are to be removed.
 
-    `live` tasks run or are meant to. `unhandled` ones ended though they were meant to run, and nobody has decided yet
-    what follows them. `replaceable` ones would be live, but their node is down (`silent_nodes`). These are kept, because
-    most slots of a large service are only read (they are tuples, which the garbage collector stops tracking).
+    `live` tasks run or are meant to. `unhandled` ones ended though they were meant to run, and the restart policy has
+    yet to be applied. `replaceable` ones would be live, but their node is down (`silent_nodes`). They are cached, as most
+    slots of a large service are only read; in tuples, which the garbage collector stops tracking.
     """
 
     key: SlotKey
@@ -77,7 +77,7 @@ class LiveTasks(NamedTuple):
 
 
 def is_live(task: Task) -> bool:
-    """Tell whether a task runs or is meant to, and no other has to take its place."""
+    """Tell whether a task runs or is meant to, and is not being replaced because its node is down."""
     wanted = task.desired_state.wants_up and task.silence is not _REPLACEABLE
     return wanted and task.status.state < TaskState.COMPLETE
 

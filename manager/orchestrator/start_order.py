@@ -6,14 +6,14 @@ meanwhile, so that their images are there. Once nothing is awaited any more, all
 nothing holds them up: a database that is down must not keep the web servers from being restarted, updated or moved to
 another node.
 
-Every wait has a timeout, and none is needless:
+When the wait ends:
 
 * A dependency counts as up as soon as one of its tasks is. A job must be complete.
 * A dependency that is stopped or has no replicas, or which itself depends on the service, is ignored. So is one that does
   not exist, after a moment: the services of a stack may be created in any order.
 * After the start deadline of the service's updates, its tasks start anyway.
 
-`Service.awaited` is in the store, so a new leader goes on waiting. Only the start deadline begins anew.
+`Service.awaited` is in the store, so a new leader goes on waiting. Only the start deadline restarts.
 
 What one deploy of a stack changes is ordered more strictly, and without a timeout: see `holds`.
 """
@@ -41,14 +41,14 @@ EXPECTED_NODE_CHECK_MS = 250
 def update_awaited(ctx: ServiceContext) -> None:
     """Find out for which dependencies the tasks of a service still wait. They start in this pass if there is none."""
     service, tracker, plan = ctx.service, ctx.tracker, ctx.plan
-    if service.stopped or not (service.awaited or tracker.starts_anew):
+    if service.stopped or not (service.awaited or tracker.after_outage):
         tracker.awaiting_since_ms = None
         return
     if tracker.awaiting_since_ms is None:
         tracker.awaiting_since_ms = plan.now_ms
     awaited = () if _has_started(ctx) or _is_overdue(ctx) else _find_awaited(ctx)
     if service.awaited or not awaited:
-        tracker.starts_anew = False
+        tracker.after_outage = False
     if awaited and plan.outages.expects_nodes:
         plan.wake_at(plan.now_ms + EXPECTED_NODE_CHECK_MS)  # nothing is written when one registers
     if awaited != service.awaited:
@@ -67,7 +67,7 @@ def _is_overdue(ctx: ServiceContext) -> bool:
 
 
 def _has_waited(ctx: ServiceContext, ms: int) -> bool:
-    """Tell whether the tasks have waited for so long. If not, there is another pass when they have."""
+    """Tell whether the tasks have waited for `ms`. If not, set a timer for then."""
     assert ctx.tracker.awaiting_since_ms is not None, "it was set before"
     until_ms = ctx.tracker.awaiting_since_ms + ms
     if until_ms > ctx.plan.now_ms:
@@ -76,7 +76,7 @@ def _has_waited(ctx: ServiceContext, ms: int) -> bool:
 
 
 def _find_awaited(ctx: ServiceContext) -> tuple[Dependency, ...]:
-    """List the dependencies that are not up, and are worth waiting for."""
+    """List the dependencies that are not up, except those that form a cycle."""
     plan, spec, found = ctx.plan, ctx.revision.spec, list[Dependency]()
     for dependency in spec.depends_on:
         service = find_named(plan.draft, dependency.service)
@@ -90,7 +90,7 @@ def _find_awaited(ctx: ServiceContext) -> tuple[Dependency, ...]:
 
 
 def is_up(plan: PlanContext, service: Service, condition: DependencyCondition) -> bool:
-    """Tell whether a service is as far as a condition asks, or will have no tasks that could be."""
+    """Tell whether a service meets a condition of `depends_on`. One that is to have no tasks always does."""
     revision = plan.revision(service.revision_id)
     if service.stopped or not has_slots(plan, revision):
         return True
@@ -134,7 +134,7 @@ def _is_unfinished(task: Task) -> bool:
 
 
 def _has_completed(plan: PlanContext, revision: Revision, tasks: Sequence[Task]) -> bool:
-    """Tell whether a job is complete, or a task of any other service has completed, as its current revision asks."""
+    """Tell whether the current revision has completed: a job in all its slots, any other service in one."""
     mode = revision.spec.mode
     current = [task for task in tasks if is_current(plan, revision, task)]
     done = {slot_key(mode.kind, task) for task in current if task.status.state is TaskState.COMPLETE}

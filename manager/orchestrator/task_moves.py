@@ -1,8 +1,8 @@
 """The hand-over in a slot whose task is moved to a better node. `rebalancer` begins moves, and records how they end.
 
 As in a drain, the old task runs until its replacement is ready: prepared with stop-first, serving with start-first.
-With stop-first it also waits until another slot serves. Unlike a drain, nothing forces the old task to leave. So whatever
-comes between calls the move off: the replacement is stopped, and no other is made.
+With stop-first it also waits until another slot serves. Unlike a drain, nothing forces the old task to leave. So any
+obstacle calls the move off: the replacement is stopped, and no other is made.
 """
 
 from covey import limits
@@ -27,7 +27,7 @@ def is_handing_over(slot: Slot) -> bool:
 
 
 def hand_over(ctx: ServiceContext) -> bool:
-    """Take the moves of a service further; tells whether there are any."""
+    """Advance the moves of a service; tells whether there are any."""
     moving = [
         (slot, task)
         for slot in ctx.slots.values()
@@ -83,7 +83,7 @@ def _is_served_without(ctx: ServiceContext, old: Task) -> bool:
 
 
 def _call_off(ctx: ServiceContext, slot: Slot, task: Task, why: str) -> None:
-    """Stop a replacement. Where restarts are limited it is removed: the newest task of a slot decides what follows."""
+    """Stop a replacement. If restarts are limited, remove it, so that the restart policy is not applied to it."""
     if ctx.restarts_max or ctx.revision.spec.task.restart.condition is not RestartCondition.ANY:
         ctx.plan.set_desired(task, TaskState.REMOVE, why)
         slot.drop(task)

@@ -1,7 +1,7 @@
-"""What the orchestrator remembers beside the store: timers, and what it has seen of a rollout or a drain.
+"""The orchestrator's in-memory state: timers, and the progress of rollouts and drains.
 
-All of it may be lost at any moment. A new leader starts with nothing here, waits for delays again, and continues. So
-nothing that decides which tasks there should be may stand here alone.
+All of it may be lost at any moment. A new leader starts empty, restarts the timers, and continues. So
+whatever decides which tasks there should be must also be in the store.
 
 Times are monotonic milliseconds of this leader.
 """
@@ -14,14 +14,14 @@ from .slots import SlotKey
 
 @dataclass(slots=True)
 class PausingClock:
-    """A clock that can stand still."""
+    """A clock that can be paused."""
 
     now_ms: int = 0
     paused: bool = False
     set_at_ms: int = 0
 
     def advance(self, real_ms: int, *, pause: bool) -> None:
-        """Go on to a real time, and stand still from there on if `pause` is set."""
+        """Advance to a real time; with `pause`, stop counting from there."""
         if not self.paused:
             self.now_ms += real_ms - self.set_at_ms
         self.set_at_ms, self.paused = real_ms, pause
@@ -52,7 +52,7 @@ class Retry:
 class RolloutTracker:
     """What this leader has seen of one rollout.
 
-    A slot is in one of these places at a time, and in neither before its turn and once it is done:
+    While a slot is being updated, it is in one of these:
 
     * `updating`: the rollout waits for its new task. As many slots as the parallelism allows may be here and in
       `delayed_until_ms` together.
@@ -65,7 +65,7 @@ class RolloutTracker:
     last_progress_ms: int
     """When a slot was last finished. One monitor period later the rollout may be complete."""
     slots_total: int = 1
-    """How many slots it replaces tasks in: failures are measured against this."""
+    """How many slots it updates: the denominator of the failure ratio."""
     updating: dict[SlotKey, SlotUpdate] = field(default_factory=dict[SlotKey, SlotUpdate])
     delayed_until_ms: dict[SlotKey, int] = field(default_factory=dict[SlotKey, int])
     retries: dict[SlotKey, Retry] = field(default_factory=dict[SlotKey, Retry])
@@ -80,14 +80,14 @@ class RolloutTracker:
         self.first_running_ms.setdefault(task_id, None)
 
     def finish_slot(self, key: SlotKey, now_ms: int, delay_ms: int) -> None:
-        """Wait for a slot's new task no more. The next slot may have its turn after `delay_ms`."""
+        """Mark a slot as updated. The next slot may begin after `delay_ms`."""
         del self.updating[key]
         self.last_progress_ms = now_ms
         if delay_ms:
             self.delayed_until_ms[key] = now_ms + delay_ms
 
     def has_turn(self, key: SlotKey) -> bool:
-        """Tell whether a slot is one of those that the parallelism bounds."""
+        """Tell whether a slot counts against the parallelism."""
         return key in self.updating or key in self.delayed_until_ms
 
 
@@ -107,7 +107,7 @@ class ServiceTracker:
     start_at_ms: dict[str, int] = field(default_factory=dict[str, int])
     """When a replacement may start, by its task id: once the delay of its restart is over."""
     trial_since_ms: tuple[object, int] | None = None
-    """How the canaries stand, and since when."""
+    """The canaries' restart generation and whether all of them serve; and since when that is so."""
     waiting_since_ms: dict[str, int] = field(default_factory=dict[str, int])
     """Since when a task waits for those before it to end, or a job for a task that stops."""
     restarts_ms: dict[SlotKey, tuple[int, dict[str, int]]] = field(
@@ -117,26 +117,25 @@ class ServiceTracker:
     many restarts within a window."""
     awaiting_since_ms: int | None = None
     """Since when its tasks wait for the services that it depends on."""
-    starts_anew: bool = False
+    after_outage: bool = False
     """Set after an outage, until the store says that its tasks wait for the services that it depends on."""
     data_awaited_since_ms: dict[SlotKey, int] = field(default_factory=dict[SlotKey, int])
     """Since when a slot waits for the node that has its data, by `PlanContext.data_clock`."""
     lingering_since_ms: dict[str, int] = field(default_factory=dict[str, int])
     """Since when a task lingers, by its id."""
     stable_tasks: set[str] = field(default_factory=set[str])
-    """Tasks that ended after they had run for a while: their restarts are not delayed more and more."""
+    """Tasks that ended after they had run for a while: they reset the back-off."""
     was_stopped: bool = False
-    """Set while people have the service stopped, and after it was started again until its slots are filled."""
+    """Set while the service is stopped, and after it was started again until its slots are filled."""
     seen_before: bool = False
-    """Set once this leader has looked at the service. A rollout that it finds in progress before has another leader's
-    history."""
+    """Set once this leader has reconciled the service. A rollout that it finds before was begun by another leader."""
     rollout: RolloutTracker | None = None
     drain_replacements: dict[SlotKey, DrainReplacement] = field(
         default_factory=dict[SlotKey, DrainReplacement]
     )
 
     def note_restart(self, key: SlotKey, generation: int, task_id: str, now_ms: int) -> None:
-        """Remember that a task of a restart generation was followed by another."""
+        """Record the restart of a task, for the window of the restart policy."""
         known = self.restarts_ms.get(key)
         if known is None or known[0] != generation:
             known = self.restarts_ms[key] = (generation, {})

@@ -106,7 +106,7 @@ def _running_on(slot: Slot) -> str:
 
 
 def _free_numbers(ctx: ServiceContext) -> Iterator[int]:
-    """Count the free slots from the lowest number up, those with data first.
+    """Yield the free slot numbers in ascending order, those with data first.
 
     One whose last task still stops is not free, unless that writes files: then the new task must come after it.
     """
@@ -144,7 +144,7 @@ class SlotsToOpen:
 
 
 def first_slots(plan: PlanContext, service: Service) -> SlotsToOpen | None:
-    """Say which slots a service without tasks needs, if it is new and there is nothing else to decide."""
+    """Return the slots of a new service, if it can take the fast path: nothing but creating tasks is to be done."""
     if service.previous_revision_id or service.awaited or service.stopped or service.pending_delete:
         return None
     revision = plan.revision(service.revision_id)
@@ -160,7 +160,7 @@ def first_slots(plan: PlanContext, service: Service) -> SlotsToOpen | None:
 def _fills_more_than_a_pass(ctx: ServiceContext, missing: int) -> bool:
     """Tell whether so many slots are missing that they are opened last, over several passes.
 
-    Rollouts and drains take note of new slots, and look at the whole service in each pass anyway.
+    Not during rollouts and drains: they must see new slots, and read the whole service in each pass anyway.
     """
     in_progress = ctx.service.update_status.state.in_progress or ctx.plan.drain_until_ms or ctx.predecessors
     waits = ctx.service.hold or ctx.service.trial or ctx.silent_predecessors
