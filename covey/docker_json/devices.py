@@ -50,5 +50,5 @@ def device_requests(spec: ContainerSpec) -> tuple[DockerDeviceRequest, ...] | No
 
 
 def rates(limits: tuple[DeviceRate, ...]) -> tuple[DockerDeviceRate, ...]:
-    """Return limits for disks."""
+    """Convert the I/O rate limits of block devices to Docker's form, as in `BlkioDeviceReadBps`."""
     return tuple(DockerDeviceRate(each.path, each.rate) for each in limits)

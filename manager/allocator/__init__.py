@@ -21,10 +21,10 @@ task that cannot have them is PENDING too, says why, and is `blocked` until some
 What always holds:
 
 * An address or port is in use if an object in the store has it. Nothing else is stored. The allocator's own tables
-  are a cache that `observe` keeps, of commits and drafts alike. Observing the same thing twice changes nothing, and
+  are a cache that `observe` keeps, of commits and drafts alike. Observing is idempotent, and
   after a refused draft, observing what the store has corrects the cache.
-* An address or port that was freed is used again only after the rest of its range: packets and names of its last user
-  may still be around.
+* An address or port that was freed is used again only after the rest of its range: packets and DNS answers for its last
+  user may still be around.
 * An endpoint is joining when it is created, active once its task is seen running, draining once its task is told to
   stop, and deleted when the task has ended.
 """

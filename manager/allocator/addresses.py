@@ -45,11 +45,10 @@ class AddressPools:
                         _hold(pools, number)
 
     def observe_endpoint(self, id: str, endpoint: Endpoint | None) -> None:
-        """Take note of an endpoint's address. The newest one of another leader says where the search continues.
+        """Record an endpoint's address. After an election, the newest endpoint sets the cursor of the pool.
 
-        Of the endpoints that one commit created, the one with the highest number is the newest, for numbers are given
-        in order. The endpoint that was written last is not: it may be the oldest one, and the address behind it just
-        freed.
+        Of the endpoints that one commit created, the one with the highest number is the newest: numbers are allocated
+        in order. The last write does not tell: it may be to an old endpoint, whose next address has just been freed.
         """
         if endpoint is None:
             self._set(id, ())
@@ -108,13 +107,13 @@ class AddressPools:
     def take(self, network_id: str, *, on_lan: bool = False) -> int | None:
         """Find the next free number of a network; None if all are in use. The caller observes who has it.
 
-        With `on_lan` those of nodes' own addresses are not given, as if somebody held them.
+        With `on_lan`, the nodes' own addresses are skipped.
         """
-        but = self._taken_by_nodes() if on_lan else ()
+        excluded = self._taken_by_nodes() if on_lan else ()
         for pool in self._pools[network_id]:
-            for _ in range(len(but) + 1):
+            for _ in range(len(excluded) + 1):
                 number = pool.take()
-                if number is not None and number not in but:
+                if number is not None and number not in excluded:
                     return number
         return None
 
@@ -123,7 +122,7 @@ class AddressPools:
         return any(pool.holds(number) for pool in self._pools.get(network_id, ()))
 
     def differences(self, right: "AddressPools") -> Iterator[str]:
-        """Say where this cache differs from one that is `right`."""
+        """Compare this cache with a correct one, `right`, and describe each difference."""
         for holder in sorted(self._held.keys() | right._held.keys()):
             here, there = self._held.get(holder, ()), right._held.get(holder, ())
             if here != there:

@@ -9,11 +9,11 @@ from covey.model.objects import Subnet
 
 
 class Pool:
-    """A byte for each number: how many objects have it (0 or 1, except while a refused draft is undone).
+    """A reference count for each address, in a byte: 0 or 1, except while a refused draft is undone.
 
-    The next number is the first free one after the last given, wrapping around; looking for it is one
-    search for a zero byte. Those of network, broadcast, gateway and reserved addresses are never given, nor
-    are 0 and 1 of an IPv6 subnet, nor what would make an address that is kept in one of the subnets `beside`.
+    Allocation is next-fit: the first zero byte after the last number given, wrapping around. Network, broadcast, gateway
+    and reserved addresses are never allocated, nor are 0 and 1 of an IPv6 subnet. Nor are numbers that are reserved in
+    the subnets `beside`: an endpoint has the same number in its subnets of both IP versions.
     """
 
     def __init__(self, subnet: Subnet, beside: Iterable[Subnet] = ()) -> None:
@@ -59,7 +59,7 @@ class Pool:
         return self._held == other._held
 
     def continue_after(self, number: int) -> None:
-        """Continue the search behind this number, which was given last."""
+        """Set the cursor after this number, which was allocated last."""
         index = self._index(number)
         if index is not None:
             self._next = index + 1

@@ -1,7 +1,7 @@
-"""A host and path belongs to one service, and while there are routes, the proxies' ports belong to none.
+"""Refuses conflicts: a host and path belongs to one service, and while there are routes, the proxies' ports to none.
 
-Nothing is allocated for a route, so these checks have the last word. Whoever passes one with something new touches the
-cluster: of two such changes at the same time, one is made again, and sees the other.
+Nothing is allocated for a route, so only these checks prevent conflicts. A change that passes them touches the `Cluster`
+object: of two concurrent ones, one fails its version check, is retried, and then sees the other.
 """
 
 from collections.abc import Container, Iterable, Mapping

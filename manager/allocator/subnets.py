@@ -31,7 +31,7 @@ def _span(cidr: str) -> tuple[int, int, int]:
 
 
 class Ranges:
-    """A set of numbers, kept as ranges. Each ends before its `stop`."""
+    """An interval set: numbers, kept as half-open ranges."""
 
     def __init__(self) -> None:
         self._bounds: list[int] = []  # start, stop, start, stop ..., rising
@@ -159,7 +159,7 @@ def families(spec: NetworkSpec) -> list[int]:
 def subnets_for(network: Network, in_use: InUse, cluster: Cluster) -> tuple[Subnet, ...]:
     """Choose the subnets of `network`, IPv4 first; raises `Refused` with the reason if it cannot have them.
 
-    One that is chosen here holds no host; one that people give may, as far as this is concerned.
+    An automatic subnet never contains a node's address. That is not checked here for one that the user gives.
     """
     chosen: list[Subnet] = []
     for version in families(network.spec):

@@ -4,7 +4,7 @@ Agents sample the tasks of these services, and send the samples with their heart
 
 * `samples`: the latest sample of each task.
 * `recommendation`: how many replicas the samples call for, by the rules of Kubernetes.
-* `autoscaler`: the planner. It lets a service grow at once and shrink after its window, and writes the number into the
+* `autoscaler`: the planner. It scales up at once and down after a stabilization window, and writes the number into the
   service's current revision. The orchestrator does the rest, as for any other number of replicas.
 
 A new leader has no samples and no history: it changes nothing until samples come, and every window begins again.

@@ -23,11 +23,11 @@ GROWTH_TASKS = 4
 
 
 @dataclass(slots=True)
-class _Memory:
-    """What a leader remembers of a service, each with its time.
+class _ScaleHistory:
+    """The recent recommendations and scale-ups of a service, as (time, replicas).
 
-    `peaks` are the recommendations of the window that no later one has reached: the highest is first. `grown_from` are
-    the numbers of replicas before each recent growth.
+    `peaks` is a monotonic queue: its first entry is the highest recommendation of the stabilization window. `grown_from`
+    has the replicas before each scale-up of the last `GROWTH_PERIOD_MS`.
     """
 
     peaks: deque[tuple[int, int]]
@@ -49,22 +49,22 @@ class _Memory:
 
 @dataclass(frozen=True, slots=True)
 class _Decision:
-    """The last look at a service. `restraint` says why it does not get what is recommended."""
+    """The last evaluation of a service. `limited_by` says why it does not get what is recommended."""
 
     recommendations: list[Recommendation]
     replicas: int
-    restraint: str
+    limited_by: str
 
 
 class Autoscaler:
-    """Looks at all autoscaled services together, every `limits.autoscale_period_ms`. Without any, it never wakes."""
+    """Evaluates all autoscaled services together, every `limits.autoscale_period_ms`. Without any, it never wakes."""
 
     def __init__(self, view: View, samples: Samples | None) -> None:
         self._view = view
         self._is_active = samples is not None
         self._samples = samples or Samples()
         self._services: dict[str, None] = {}
-        self._memories: dict[str, _Memory] = {}
+        self._histories: dict[str, _ScaleHistory] = {}
         self._decisions: dict[str, _Decision] = {}
         self._due_ms = 0
 
@@ -75,18 +75,18 @@ class Autoscaler:
                 if _scaled_revision(self._view, change.id) is not None:
                     self._services[change.id] = None
                 else:
-                    for known in (self._services, self._memories, self._decisions):
+                    for known in (self._services, self._histories, self._decisions):
                         known.pop(change.id, None)
             elif change.kind is Node and change.after is None:
                 self._samples.forget(change.id)
 
     @property
     def wake_at_ms(self) -> int | None:
-        """Say when the next look is due."""
+        """Say when the next evaluation is due."""
         return self._due_ms if self._services else None
 
     def plan(self, draft: Draft, now_ms: int, now_ns: int) -> None:
-        """If a look is due, write the numbers of replicas that change."""
+        """If an evaluation is due, write the numbers of replicas that change."""
         if not self._services or now_ms < self._due_ms:
             return
         self._due_ms = now_ms + limits.autoscale_period_ms
@@ -96,7 +96,7 @@ class Autoscaler:
             decision = self._decisions[service_id] = self._decide(draft, revision, now_ms)
             if (before := revision.spec.mode.replicas) != decision.replicas:
                 reason = "; ".join(
-                    filter(None, (decision.recommendations[0].arithmetic(), decision.restraint))
+                    filter(None, (decision.recommendations[0].arithmetic(), decision.limited_by))
                 )
                 scalings = (*revision.scalings, Scaling(now_ns, before, decision.replicas, reason))
                 spec = with_replicas(revision.spec, decision.replicas)
@@ -109,24 +109,24 @@ class Autoscaler:
         tasks = view.find(Task, BY_SERVICE, revision.service_id)
         recommendations = recommend(spec, measure(spec, tasks, lambda task: self._samples.of(task, now_ms)))
         recommended = recommendations[0].replicas
-        memory = self._memories.setdefault(revision.service_id, _Memory(deque([(now_ms, replicas)])))
-        memory.note(recommended, spec.autoscale.window_ns // 1_000_000, now_ms)
+        history = self._histories.setdefault(revision.service_id, _ScaleHistory(deque([(now_ms, replicas)])))
+        history.note(recommended, spec.autoscale.window_ns // 1_000_000, now_ms)
         if recommended > replicas:
-            allowed = min(recommended, memory.growth_limit(replicas))
+            allowed = min(recommended, history.growth_limit(replicas))
         else:
-            allowed = min(replicas, memory.peaks[0][1])
+            allowed = min(replicas, history.peaks[0][1])
         decided = within_bounds(spec.autoscale, allowed)
         if decided > replicas:
-            memory.grown_from.append((now_ms, replicas))
-        restraint = _restraint(spec.autoscale, recommended, decided, now_ms - memory.peaks[0][0])
-        return _Decision(recommendations, decided, restraint)
+            history.grown_from.append((now_ms, replicas))
+        limited_by = _describe_limit(spec.autoscale, recommended, decided, now_ms - history.peaks[0][0])
+        return _Decision(recommendations, decided, limited_by)
 
     def explain(self, service_id: str) -> list[str]:
-        """Return the arithmetic of the last look at a service; nothing if there was none."""
+        """Return the arithmetic of a service's last evaluation; nothing if there was none."""
         if (decision := self._decisions.get(service_id)) is None:
             return []
         return list(
-            filter(None, (*(each.arithmetic() for each in decision.recommendations), decision.restraint))
+            filter(None, (*(each.arithmetic() for each in decision.recommendations), decision.limited_by))
         )
 
 
@@ -139,7 +139,7 @@ def _scaled_revision(view: View, service_id: str) -> Revision | None:
     return revision if revision is not None and scales_itself(revision.spec) else None
 
 
-def _restraint(autoscale: Autoscale, recommended: int, decided: int, peak_age_ms: int) -> str:
+def _describe_limit(autoscale: Autoscale, recommended: int, decided: int, peak_age_ms: int) -> str:
     if decided == recommended:
         return ""
     if decided < recommended:

@@ -36,7 +36,7 @@ class Recommendation(NamedTuple):
 def measure(
     spec: ServiceSpec, tasks: Iterable[Task], sample_of: Callable[[Task], UsageSample | None]
 ) -> Measured:
-    """Sort the replicas of a service. Each slot counts once, so the extra tasks of a rollout add no replicas."""
+    """Classify the replicas of a service. Each slot counts once, so the extra tasks of a rollout add no replicas."""
     assert spec.autoscale is not None, "only such services are measured"
     by_slot: dict[int, UsageSample | None] = {}
     for task in tasks:
@@ -56,13 +56,13 @@ def measure(
 
 
 def recommend(spec: ServiceSpec, measured: Measured) -> list[Recommendation]:
-    """Return what each target calls for, the most replicas first. That one counts."""
+    """Return the recommendation for each target, in descending order. The first one applies."""
     found = (_for_target(target, measured) for target in targets_of(spec))
     return sorted(found, key=lambda each: each.replicas, reverse=True)
 
 
 def _for_target(target: UsageTarget, measured: Measured) -> Recommendation:
-    """Divide the usage by the target. Tasks without a sample are assumed to use what speaks against a change."""
+    """Divide the usage by the target. Tasks without a sample count as idle for scaling up, and as busy for down."""
     metric, (samples, missing, starting) = target.metric, measured
     if not samples:
         return Recommendation(measured.replicas, lambda: f"{metric.name}: no task has a sample yet")

@@ -1,4 +1,4 @@
-"""The cluster's root for routes and its ACME account, and what people change of them."""
+"""The cluster's root CA for routes, its ACME account, and the requests that change them."""
 
 import re
 from collections.abc import Callable
@@ -26,15 +26,13 @@ from .pem import certificates_pem, read_certificates
 
 AUTHORITY_ID = "routes"
 SECOND_NS = 10**9
-DELIVERY_NS = (
-    2 * SECOND_NS
-)  # before a first order: so that a new route or thumbprint has been sent to all nodes
+DELIVERY_NS = 2 * SECOND_NS  # before a first order, for a new route or thumbprint to reach all nodes
 
 _EMAIL = re.compile(r"[A-Za-z0-9.!$&'*+/=^_`{|}~-]{1,64}@[A-Za-z0-9.-]{1,253}")
 
 
 class KeyMaker(NamedTuple):
-    """What needs the randomness of the operating system: a key, a root for a cluster's id, a certificate for a host."""
+    """The operations that need randomness: making a key, a root for a cluster's id, a certificate for a host."""
 
     new_key: Callable[[], str]
     new_root: Callable[[str, int], RootCa]
@@ -42,7 +40,7 @@ class KeyMaker(NamedTuple):
 
 
 def find_authority(view: View) -> RouteAuthority | None:
-    """Return what issues certificates; None if that was never needed."""
+    """Return the root CA for routes with the ACME account; None if they were never needed."""
     return view.get(RouteAuthority, AUTHORITY_ID)
 
 
@@ -53,7 +51,7 @@ def find_account(view: View) -> AcmeAccount | None:
 
 
 def ensure_authority(draft: Draft, keys: KeyMaker, now_ns: int) -> RouteAuthority:
-    """Return what issues certificates. Its root is made when it is first needed."""
+    """Return the root CA for routes with the ACME account. The root is created on first use."""
     authority = find_authority(draft)
     if authority is None:
         (cluster,) = draft.all(Cluster)
@@ -62,7 +60,7 @@ def ensure_authority(draft: Draft, keys: KeyMaker, now_ns: int) -> RouteAuthorit
 
 
 def checked_registration(wanted: AcmeRegistration) -> AcmeRegistration:
-    """Check what people give to turn ACME on. Of the CA file, only the certificates are kept."""
+    """Validate the settings that enable ACME. Of the CA file, only the certificates are kept."""
     _check_directory(wanted.directory_url)
     if wanted.email and not _EMAIL.fullmatch(wanted.email):
         raise InvalidArgument(

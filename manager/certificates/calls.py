@@ -1,4 +1,4 @@
-"""What the leader asks of the ACME CA (RFC 8555), and what comes of it. Each call is a few requests, and never waits."""
+"""The calls to the ACME CA (RFC 8555), and their results. Each is a few requests, and never polls."""
 
 from msgspec import Struct
 
@@ -6,7 +6,7 @@ from covey.model.objects import AcmeAccount, AcmeOrder, KeyedCertificate
 
 
 class PlaceOrder(Struct, frozen=True):
-    """Ask for a certificate. The order must have been committed, and its URL must be before it is advanced."""
+    """Create an order at the CA. Commit the order before this call, and its URL before `AdvanceOrder`."""
 
     host: str
     account: AcmeAccount
@@ -22,7 +22,7 @@ class AdvanceOrder(Struct, frozen=True):
 
 
 class AskForHint(Struct, frozen=True):
-    """Ask when a certificate should be renewed (RFC 9773)."""
+    """Ask when a certificate should be renewed: ACME Renewal Information (ARI, RFC 9773)."""
 
     host: str
     account: AcmeAccount

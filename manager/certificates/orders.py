@@ -7,7 +7,7 @@
 Each step is committed before the next call. A leader that dies between the CA's answer to `PlaceOrder` and that commit
 leaves an order behind for which nothing was validated or issued.
 
-The pauses (`limits.acme_retry_minutes`) and the rate (`limits.acme_orders_burst`) keep within the limits of Let's
+The back-off (`limits.acme_retry_minutes`) and the rate (`limits.acme_orders_burst`) keep within the limits of Let's
 Encrypt: 5 failed validations of a host in an hour, and 300 orders of an account in three hours.
 """
 
@@ -40,15 +40,13 @@ from .planner import CHANGES_PER_PLAN, renewal_time
 CALLS_AT_ONCE = 4
 NODES_AWAITED_NS = 30 * SECOND_NS  # then an order begins although some nodes lag
 POLL_NS = (SECOND_NS, 60 * SECOND_NS)  # the shortest and longest pause between reads of an order
-HINT_NS = (60 * SECOND_NS, 86_400 * SECOND_NS)  # the same between questions for hints (RFC 9773, 4.3.2)
+HINT_NS = (60 * SECOND_NS, 86_400 * SECOND_NS)  # the same between requests for ARI hints (RFC 9773, 4.3.2)
 HINT_USUAL_NS = 6 * 3_600 * SECOND_NS
-RETRY_NS_MAX = (
-    7 * 86_400 * SECOND_NS
-)  # whatever the CA says. A later time is from a leader whose clock was wrong
+RETRY_NS_MAX = 7 * 86_400 * SECOND_NS  # caps Retry-After. A later time was written with a wrong clock
 
 
 def wants_order(certificate: RouteCertificate, account: AcmeAccount | None, now_ns: int) -> bool:
-    """Tell whether a host should get a new certificate from the CA. No CA can validate a name of the loopback."""
+    """Tell whether a host should get a new certificate from the CA. No CA can validate a `.localhost` name."""
     is_local = certificate.id.rpartition(".")[2] == "localhost"
     if account is None or certificate.unused or certificate.issuer is CertificateIssuer.SECRET or is_local:
         return False
@@ -63,7 +61,9 @@ def begin_orders(draft: Draft, keys: KeyMaker, are_nodes_ready: Callable[[], boo
     due = [
         each
         for each in draft.all(RouteCertificate)
-        if each.order is None and wants_order(each, authority.account, now_ns) and not _waits(each, now_ns)
+        if each.order is None
+        and wants_order(each, authority.account, now_ns)
+        and not _is_backing_off(each, now_ns)
     ]
     if due and not are_nodes_ready():
         due = [each for each in due if now_ns >= each.retry_at_ns + NODES_AWAITED_NS]
@@ -78,7 +78,7 @@ def begin_orders(draft: Draft, keys: KeyMaker, are_nodes_ready: Callable[[], boo
         draft.put(replace(authority, orders_paced_ns=paced_ns + len(begun) * interval_ns))
 
 
-def _waits(certificate: RouteCertificate, now_ns: int) -> bool:
+def _is_backing_off(certificate: RouteCertificate, now_ns: int) -> bool:
     return now_ns < certificate.retry_at_ns <= now_ns + RETRY_NS_MAX
 
 
@@ -105,25 +105,29 @@ class Orders:
         return calls
 
     def finished(self, call: CaCall, answer: CaAnswer, now_ns: int) -> None:
-        """Note that the answer to a call has been committed. The older an order is, the more rarely it is read."""
+        """Note that the answer to a call has been committed. The polling interval grows with the order's age."""
         self._running.remove(call.host)
         if isinstance(call, AdvanceOrder) and isinstance(answer, OrderPending):
             pause_ns = max((now_ns - call.order.begun_at_ns) // 5, answer.retry_at_ns - now_ns)
-            self._poll_at_ns[call.host] = now_ns + _within(POLL_NS, pause_ns)
+            self._poll_at_ns[call.host] = now_ns + _clamp(POLL_NS, pause_ns)
 
     def wake_at_ns(self, view: View, now_ns: int) -> int:
         """Return when to look again if nothing happens. What waits for nodes or for the rate is looked at each second."""
         account, times = find_account(view), [now_ns + POLL_NS[1], *self._poll_at_ns.values()]
         for each in view.all(RouteCertificate):
             times += (each.renew_at_ns, each.hint_at_ns, each.retry_at_ns, each.served.expires_at_ns)
-            if each.order is None and wants_order(each, account, now_ns) and not _waits(each, now_ns):
+            if (
+                each.order is None
+                and wants_order(each, account, now_ns)
+                and not _is_backing_off(each, now_ns)
+            ):
                 times.append(now_ns + SECOND_NS)
         return min(each for each in times if each > now_ns)
 
 
 def _due_call(certificate: RouteCertificate, account: AcmeAccount, now_ns: int) -> CaCall | None:
     if (order := certificate.order) is not None:
-        if _waits(certificate, now_ns):
+        if _is_backing_off(certificate, now_ns):
             return None
         if order.url:
             return AdvanceOrder(certificate.id, account, order)
@@ -138,7 +142,7 @@ def _due_call(certificate: RouteCertificate, account: AcmeAccount, now_ns: int) 
 
 
 def record(draft: Draft, call: CaCall, answer: CaAnswer, now_ns: int) -> None:
-    """Write what came of a call, unless its order or certificate has been given up meanwhile."""
+    """Store the result of a call, unless its order or certificate has been dropped meanwhile."""
     present = draft.get(RouteCertificate, call.host)
     if present is None:
         return
@@ -177,7 +181,7 @@ def _after_failure(
     view: View, present: RouteCertificate, call: PlaceOrder | AdvanceOrder, failure: CallFailed, now_ns: int
 ) -> RouteCertificate:
     minutes = limits.acme_retry_minutes[min(present.failures, len(limits.acme_retry_minutes) - 1)]
-    pause_ns = _within((minutes * 60 * SECOND_NS, RETRY_NS_MAX), failure.retry_at_ns - now_ns)
+    pause_ns = _clamp((minutes * 60 * SECOND_NS, RETRY_NS_MAX), failure.retry_at_ns - now_ns)
     goes_on = (
         isinstance(call, AdvanceOrder) and not failure.ends_order and not _is_overdue(call.order, now_ns)
     )
@@ -199,9 +203,9 @@ def _after_hint(present: RouteCertificate, answer: CaAnswer, now_ns: int) -> Rou
     return replace(
         present,
         renew_at_ns=min(answer.renew_at_ns, latest_ns) or present.renew_at_ns,
-        hint_at_ns=now_ns + _within(HINT_NS, answer.next_at_ns - now_ns),
+        hint_at_ns=now_ns + _clamp(HINT_NS, answer.next_at_ns - now_ns),
     )
 
 
-def _within(bounds: tuple[int, int], value: int) -> int:
+def _clamp(bounds: tuple[int, int], value: int) -> int:
     return min(max(value, bounds[0]), bounds[1])

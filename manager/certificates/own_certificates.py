@@ -1,4 +1,4 @@
-"""People's own certificates: secrets with the label `covey.route-certificate`."""
+"""Certificates that users provide: secrets with the label `covey.route-certificate`."""
 
 from covey.errors import InvalidArgument
 from covey.model.objects import FileContent, StoredFile, content_id
@@ -18,7 +18,7 @@ def is_own_certificate(spec: StoredFileSpec) -> bool:
 
 
 def check_certificate_label(spec: StoredFileSpec) -> None:
-    """Refuse the label where it cannot be followed."""
+    """Refuse the label on configs and templates, and with a value other than true or false."""
     value = spec.labels.get(CERTIFICATE_LABEL, _OFF)
     if value.lower() == _OFF:
         return
@@ -58,7 +58,7 @@ class OwnCertificates:
         self._by_name: dict[str, list[tuple[str, NamedCertificate]]] = {}
 
     def read(self, view: View) -> None:
-        """Follow the secrets of a view."""
+        """Load the certificates from the secrets of a view."""
         known, self._parsed, self._by_name, self.unreadable = self._parsed, {}, {}, {}
         for file in view.all(StoredFile):
             if not is_own_certificate(file.spec):
@@ -72,7 +72,7 @@ class OwnCertificates:
                 self._by_name.setdefault(name, []).append((file.spec.name, found))
 
     def best_for(self, host: str, now_ns: int) -> tuple[str, NamedCertificate] | None:
-        """Choose a secret for a host: one that has not expired, then one without a wildcard, then the latest end."""
+        """Choose a secret for a host: one that has not expired, then one without a wildcard, then the latest expiry."""
 
         def rank(each: tuple[str, NamedCertificate]) -> tuple[bool, bool, int, str]:
             end_ns = each[1].keyed.expires_at_ns

@@ -70,7 +70,9 @@ class CertificatePlanner:
         served = present.served
         if present.issuer is CertificateIssuer.ACME:
             if authority.account is not None:
-                return present  # also past its end: the root's is no better for clients, and the CA may be back soon
+                return (
+                    present  # even if expired: clients trust the root's no more, and the CA may be back soon
+                )
             if served.expires_at_ns > now_ns:
                 return replace(
                     present, problem=_ending(served, now_ns, "ACME is off; run `covey route acme enable`")
@@ -83,14 +85,14 @@ class CertificatePlanner:
 
 
 def _without_route(present: RouteCertificate, now_ns: int) -> RouteCertificate | None:
-    """Keep what counts against the CA's limits if the route comes back, as when a stack is removed and deployed."""
+    """Keep an ACME certificate or a back-off for a removed route: if it comes back, the CA's rate limits still apply."""
     is_worth_keeping = present.issuer is CertificateIssuer.ACME and present.served.expires_at_ns > now_ns
     has_failed = bool(present.failures) and present.retry_at_ns + FAILURES_KEPT_NS > now_ns
     return replace(present, unused=True, order=None) if is_worth_keeping or has_failed else None
 
 
 def _ending(keyed: KeyedCertificate, now_ns: int, remedy: str) -> CertificateProblem | None:
-    """Warn of the end of a certificate that nothing renews."""
+    """Warn that a certificate expires which nothing renews."""
     warning_ns = limits.route_certificate_warning_days * 86_400 * SECOND_NS
     if keyed.expires_at_ns - now_ns > min(warning_ns, (keyed.expires_at_ns - keyed.begins_at_ns) // 3):
         return None

@@ -1,4 +1,4 @@
-"""What people are told of the certificates of routes."""
+"""What users are told of the certificates of routes."""
 
 from collections.abc import Iterator
 

@@ -6,5 +6,5 @@ refers to it. `manager.api.images` serves the requests, and has the nodes make t
 * `catalog`: finds images, and says what refers to them and whether copies are missing.
 * `changes`: loads, names, and what holders report.
 * `holders`: which nodes should hold an image.
-* `copy_planner`: has copies made and dropped, and deletes what is no longer in use.
+* `copy_planner`: replicates images to their holders, and collects those that are no longer in use.
 """

@@ -21,17 +21,17 @@ def is_in_use(view: View, image: ClusterImage) -> bool:
 
 
 def images_in_use(view: View) -> list[ClusterImage]:
-    """List the images that people see."""
+    """List the images in use. Users see only these."""
     return [image for image in view.all(ClusterImage) if is_in_use(view, image)]
 
 
 def find_in_use(view: View, wanted: str) -> tuple[ClusterImage, str]:
-    """Do as `find_image` with the images in use."""
+    """Find an image among those in use, as `find_image` does."""
     return find_image(images_in_use(view), wanted)
 
 
 def image_with_name(view: View, text: str) -> ClusterImage | None:
-    """Return the image that has the name in a reference. One with a digest has none."""
+    """Return the image that a reference names. A reference with a digest matches no name."""
     return next(iter(view.find(ClusterImage, BY_IMAGE, parse(text).familiar)), None)
 
 
@@ -42,7 +42,7 @@ def image_with_digest(view: View, digest: str) -> ClusterImage | None:
 
 
 def image_meant_by(view: View, text: str) -> ClusterImage | None:
-    """Return the cluster's image that a reference stands for. None: it stands for one of a registry."""
+    """Resolve a reference to an image of the cluster; None if it refers to a registry's."""
     if digest := parse(text).digest:
         return image_with_digest(view, digest)
     return image_with_name(view, text) if is_pinned_name(text) else None

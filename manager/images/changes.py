@@ -23,7 +23,7 @@ from .holders import HolderChoice
 def begin_load(draft: Draft, sent: ClusterImage, avoid: Collection[str] = (), node_id: str = "") -> str:
     """Store an image that is being loaded, and return the node that gets its blobs: `node_id`, if one was chosen before.
 
-    The image is written in any case, so that its time until collection begins anew.
+    The image is written in any case, which restarts its grace period before garbage collection.
     """
     wanted = replace(sent, meta=Meta(), names=(), holders=(), receivers=(), nameless=False)
     _check_image(draft, wanted)
@@ -136,7 +136,7 @@ def untag_image(draft: Draft, wanted: str, *, force: bool = False) -> RemovedNam
 
 
 def add_holder(draft: Draft, digest: str, node_id: str) -> None:
-    """Note that a node has all blobs of an image. One that was no receiver any more may have removed them since."""
+    """Make a receiver a holder: it has all blobs. Other nodes are ignored, as they may have removed the blobs since."""
     image = draft.get(ClusterImage, digest)
     if image is not None and node_id in image.receivers:
         receivers = tuple(each for each in image.receivers if each != node_id)
@@ -144,7 +144,7 @@ def add_holder(draft: Draft, digest: str, node_id: str) -> None:
 
 
 def adopt_image(draft: Draft, digest: str, node_id: str) -> None:
-    """Note that a node has all blobs of an image, which nobody has asked it to get."""
+    """Make a node a holder that has all blobs of an image without having been a receiver."""
     image = draft.get(ClusterImage, digest)
     if image is not None and node_id not in image.holders:
         draft.put(replace(image, receivers=(*image.receivers, node_id)))
@@ -152,7 +152,7 @@ def adopt_image(draft: Draft, digest: str, node_id: str) -> None:
 
 
 def lose_holder(draft: Draft, digest: str, node_id: str) -> None:
-    """Note that a node lacks blobs of an image. As a receiver, it keeps the others."""
+    """Make a holder that lacks blobs of an image a receiver again, so that it keeps the other blobs."""
     image = draft.get(ClusterImage, digest)
     if image is not None and node_id in image.holders:
         holders = tuple(each for each in image.holders if each != node_id)
@@ -165,5 +165,5 @@ def refer_to_image(draft: Draft, spec: ServiceSpec) -> None:
         image = draft.get(ClusterImage, digest)
         if image is None:
             raise NotFound(f"image {spec.task.container.image} has just been removed; load it again")
-        if not is_in_use(draft, image):  # one that is stays for longer than a request takes
+        if not is_in_use(draft, image):  # otherwise the grace period outlasts this request
             draft.touch(image)

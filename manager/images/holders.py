@@ -15,7 +15,7 @@ def knows_images(node: Node) -> bool:
 
 
 def is_available(node: Node | None) -> bool:
-    """Tell whether a node may answer for its blobs. After an election, it may before it has registered again."""
+    """Tell whether a node can be asked for its blobs. After an election, that includes nodes yet to register."""
     return node is not None and knows_images(node) and node.status.state is not NodeState.DOWN
 
 
@@ -25,7 +25,7 @@ def available_holders(view: View, image: ClusterImage) -> list[str]:
 
 
 def _rank(node: Node) -> int:
-    """Managers come first, also drained ones, which is how many are run. A drained worker may be about to leave."""
+    """Rank managers first, also drained ones, as many clusters drain them. A drained worker may be about to leave."""
     if node.spec.role is NodeRole.MANAGER:
         return 0
     return 2 if node.spec.availability is Availability.DRAIN else 1

@@ -50,7 +50,7 @@ from .wanted_slots import SlotsToOpen, adjust_slots, first_slots, slots_to_open
 class Orchestrator:
     """Writes into a draft which tasks there should be. `view` is the store, to find out who is affected.
 
-    `observe` marks services as *dirty* when something happens that may call for other tasks. `plan` reconciles only those,
+    `observe` marks services as *dirty* when a change may call for other tasks. `plan` reconciles only those,
     and services whose timer is due. So a pass costs in proportion to the changes, not to the cluster.
     """
 

@@ -13,7 +13,7 @@ so that every node ends up with as equal a number of the service's tasks as poss
 | `scheduler` | which groups wait, when they are retried, and in which order |
 | `plan_writer` | what is written |
 | `data_placement` | tasks with local volumes: each goes where its data is, or waits |
-| `filters` | which nodes can take a task: one small class for each reason |
+| `filters` | which nodes are feasible for a task: one small class for each reason |
 | `preferences` | which of those nodes are filled first: one small class for each reason |
 | `placement` | filters, preferences and spreading together, for one group |
 | `answer_cache` | a cache of what filters and preferences say about all nodes |
@@ -23,7 +23,7 @@ so that every node ends up with as equal a number of the service's tasks as poss
 | `demand` | what a task needs of a node, and what it reserves there |
 | `node_set` | what every node has, and what of it is reserved |
 | `recent_failures` | on which nodes tasks keep failing |
-| `feasibility` | the same decisions for people who ask why, and for rollouts |
+| `feasibility` | the filters on a view of the store, for `covey service why` and for rollouts |
 | `better_node` | whether a running task has a strictly better node, for rebalancing |
 | `pending_reason` | why a task is pending, as a sentence |
 
@@ -37,9 +37,9 @@ What always holds:
 * A task that stays pending has the reason in `status.err`. It is retried when something has become free or a node
   has changed, not otherwise.
 * A global service's task already has its node, which is only checked.
-* `node_set` is a cache of the store. Observing the same thing twice does not change it.
+* `node_set` is a cache of the store. Observing a change is idempotent.
 
 Where new things go: devices are filters, with what they reserve in `demand` and
 `node_set`. Priorities decide in which order `Scheduler.plan` takes the
-groups; which tasks they may push out is for `manager.orchestrator.eviction`. Rebalancing is the orchestrator's.
+groups; which tasks they may preempt is for `manager.orchestrator.eviction`. Rebalancing is the orchestrator's.
 """

@@ -1,6 +1,6 @@
-"""What filters and preferences say about all nodes, as arrays.
+"""Caches the results of filters and preferences for all nodes, as arrays.
 
-A question is asked about a node once, and again when the node or what it runs has changed. So with 10,000 nodes, placing
+Each is evaluated once for a node, and again when the node or its tasks change. So with 10,000 nodes, placing
 a task costs a few calls of filters, not 10,000.
 """
 
@@ -12,13 +12,13 @@ from .change_log import START, Cursor
 from .node_set import NodeInfo, NodeSet
 from .spread import IntArray
 
-SCHEDULER_QUESTIONS_KEPT = 128  # such as a filter with a requirement, for which the answers are cached
+RESULTS_CACHED = 128  # arrays, each for one key, such as a filter with a requirement
 
 _UNASKED = (START, np.zeros(0, np.int64))
 
 
 class AnswerCache:
-    """A number for each node, for the questions that were asked last (an LRU cache)."""
+    """An LRU cache of arrays that have a number for each node."""
 
     def __init__(self, nodes: NodeSet) -> None:
         self._nodes = nodes
@@ -40,6 +40,6 @@ class AnswerCache:
             for index in changed:
                 answers[index] = ask(infos[index])
         self._cached[question] = cursor, answers
-        if len(self._cached) > SCHEDULER_QUESTIONS_KEPT:
+        if len(self._cached) > RESULTS_CACHED:
             del self._cached[next(iter(self._cached))]
         return answers

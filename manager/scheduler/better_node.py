@@ -16,7 +16,7 @@ from .task_group import TaskGroup
 def find_better_node(
     placer: Placer, nodes: NodeSet, group: TaskGroup, own: NodeInfo, avoided: Collection[str]
 ) -> Node | None:
-    """Place a task that `nodes` lacks. None if it gets its `own` node, which wins ties."""
+    """Place a running task again; `nodes` must leave it out. None if it gets its `own` node, which wins ties."""
     allowed = np.ones(len(nodes.infos), np.bool_)
     allowed[[nodes.nodes[id].index for id in avoided if id in nodes.nodes]] = False
     allowed[own.index] = True
@@ -32,9 +32,9 @@ def find_better_node(
 
 
 def _label_not_improved(nodes: NodeSet, group: TaskGroup, own: Node, other: Node) -> str:
-    """Name the label whose value a move would change, without making the spread over its values more even.
+    """Name a spread label whose value the move would change without making the spread more even; empty if none.
 
-    Placing counts only the tasks on nodes that have room. Tasks would go round in circles by that measure.
+    `Placer` counts only the tasks on feasible nodes. By that count alone, tasks would oscillate between nodes.
     """
     infos, service_id = list(nodes.nodes_of_service(group.service.id)), group.service.id
     for label in (each.spread for each in group.placement.preferences):

@@ -1,4 +1,4 @@
-"""Which nodes have changed, for readers that each follow at their own pace."""
+"""A log of the nodes that have changed. Each reader has a cursor of its own."""
 
 from collections.abc import Iterable
 from typing import NamedTuple

@@ -38,8 +38,8 @@ def check_feasibility(view: View, service: Service, waiting: Task | None = None)
 def fits_in_place_of(view: View, service: Service, old: Task) -> bool:
     """Tell whether a node could take a task of the current revision if an old task were not there.
 
-    Nor do tasks count that wait for a host port of the old task before they give up their own. Otherwise two services
-    that swap their ports would wait for each other.
+    Tasks whose replacement waits for a host port of the old task are left out too. Otherwise two services that swap
+    their ports would deadlock.
     """
     group, node = read_group(view, (service.id, service.revision_id)), view.get(Node, old.node_id)
     if group is None or node is None:
@@ -51,7 +51,7 @@ def fits_in_place_of(view: View, service: Service, old: Task) -> bool:
 
 
 def _waits_for_port(view: View, task: Task, old: Task) -> bool:
-    """Tell whether a task of another service has a replacement that finds no node and needs a host port of `old`."""
+    """Tell whether a task of another service has an unschedulable replacement that needs a host port of `old`."""
     service = view.get(Service, task.service_id)
     if service is None or service.id == old.service_id or task.revision_id == service.revision_id:
         return False
@@ -71,7 +71,7 @@ def _host_ports(view: View, task: Task) -> set[tuple[Protocol, int]]:
 
 
 def fits_once_stopped(group: TaskGroup, task: Task, node: Node) -> bool:
-    """Tell whether a node could take a task without those before it in its slot, and without those that are stopping."""
+    """Tell whether a task would fit on a node once its predecessors in the slot, and all stopping tasks, have ended."""
     others = (
         each
         for each in group.view.find(Task, BY_NODE, node.id)

@@ -101,18 +101,18 @@ class ReadyFilter:
         return UNLIMITED if info.is_schedulable else 0
 
     def explain(self, nodes: Sequence[NodeInfo]) -> Reason:
-        """Count them by what is wrong."""
-        counts = Counter(self._matter(info) for info in nodes)
+        """Count the nodes by their state or availability."""
+        counts = Counter(self._state_text(info) for info in nodes)
         if len(counts) == 1:
             detail = next(iter(counts))
         else:
             detail = ", ".join(f"{number} {matter}" for matter, number in sorted(counts.items()))
-        set_aside = next((h for h in nodes if h.node.status.state is NodeState.READY), None)
-        if set_aside is not None:
-            return Reason(detail, f"covey node update --availability active {set_aside.name}")
+        inactive = next((h for h in nodes if h.node.status.state is NodeState.READY), None)
+        if inactive is not None:
+            return Reason(detail, f"covey node update --availability active {inactive.name}")
         return Reason(detail, f"start {nodes[0].name} again")
 
-    def _matter(self, info: NodeInfo) -> str:
+    def _state_text(self, info: NodeInfo) -> str:
         state, availability = info.node.status.state, info.node.spec.availability
         if state is not NodeState.READY:
             return state.name.lower()
@@ -187,7 +187,7 @@ class ResourceFilter:
         return amounts if any(amounts) else None
 
     def capacity(self, info: NodeInfo) -> int:
-        """As often as the demand fits into what is free."""
+        """How many times the reservation fits into the free resources."""
         demand, room = self._demand, UNLIMITED
         if demand.nano_cpus:
             room = info.free_nano_cpus // demand.nano_cpus
@@ -262,7 +262,7 @@ class GenericResourceFilter:
         return self._wanted
 
     def capacity(self, info: NodeInfo) -> int:
-        """As often as the scarcest of them is free."""
+        """As many as the scarcest kind allows."""
         return min(info.free_generic(kind) // count for kind, count in self._wanted)
 
     def explain(self, nodes: Sequence[NodeInfo]) -> Reason:

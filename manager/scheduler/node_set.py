@@ -69,7 +69,7 @@ class NodeInfo:
     def free_generic(self, kind: str) -> int:
         """How many of a kind of generic resource no task has.
 
-        Resources that tasks got by number count against named ones too: a host that names them now has no more of them.
+        Those that tasks got as a count also use up named ones, in case the host has named its resources since.
         """
         counted = sum(has.count for has in self._counted(kind)) - self.generic_in_use[kind, ""]
         return max(counted + len(self._free_names(kind)), 0)
@@ -239,7 +239,7 @@ class NodeSet:
 
     @contextmanager
     def without(self, task_id: str) -> Generator[None]:
-        """Leave out what a task reserves, for a question. Nothing has become free afterwards."""
+        """Leave out a task's reservation within the block. `version` is restored, so no pending task is retried."""
         reservation, version = self._reservations.get(task_id), self.version
         self.observe_reservation(task_id, None)
         try:

@@ -24,7 +24,7 @@ _NONE: Mapping[str, int] = MappingProxyType({})
 
 
 def reject(group: TaskGroup, nodes: Iterable[NodeInfo]) -> RejectedNodes:
-    """Ask the filters about some nodes, and return those that cannot take a task of the group."""
+    """Run the filters on some nodes, and return those that are infeasible for a task of the group."""
     filters = [filter for make in FILTERS if (filter := make()).prepare(group)]
     ruled_out: dict[Filter, list[NodeInfo]] = {filter: [] for filter in filters}
     for info in nodes:
@@ -61,7 +61,7 @@ class Placer:
         self._nodes = nodes
         self._filters = [make() for make in FILTERS]
         self._answers = AnswerCache(nodes)
-        self._label_values: dict[str, int] = {}  # each with a number, since arrays have no texts
+        self._label_values: dict[str, int] = {}  # interned as numbers, for numpy
 
     def place(
         self,
@@ -118,7 +118,7 @@ class Placer:
         return capacities
 
     def _label_ranks(self, spread: str) -> IntArray:
-        """Return a number for each node's value of a label. The numbers have the order of the values."""
+        """Return a number for each node's value of a label. The numbers sort as the values do."""
         known = self._label_values
         numbers = self._answers.get(
             ("label", spread), lambda info: known.setdefault(label_value(info.node, spread), len(known))
@@ -155,7 +155,7 @@ class Placer:
 
 
 def describe_choice(group: TaskGroup, feasible: int, nodes: int) -> str:
-    """Say for people why tasks of a group got their nodes. `feasible` is how many of all `nodes` could take one."""
+    """Tell users why tasks of a group got their nodes. `feasible` is how many of all `nodes` could take one."""
     if feasible == 1:
         return f"the only one of {nodes} nodes that fits" if nodes > 1 else "the only node"
     labels = ", ".join(each.spread for each in group.placement.preferences)

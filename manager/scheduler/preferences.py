@@ -1,7 +1,6 @@
 """Preferences: which of the feasible nodes are filled first. A new one is a class and a line in `PREFERENCES`.
 
-Each puts nodes into tiers. A tier is used only once those before it are full; within a tier, tasks are spread evenly. So
-a rule that keeps good nodes for those who need them, for example, is one more class here.
+Each ranks nodes in tiers. A tier is used only once those before it are full; within a tier, tasks are spread evenly.
 """
 
 from collections.abc import Collection, Hashable
@@ -60,7 +59,7 @@ class AvoidNodesWithConditions:
 
 
 class AwayFromServices:
-    """Prefers nodes without the services that the group avoids, and without tasks that avoid the group's service."""
+    """Soft anti-affinity: prefers nodes without the services that the group avoids, or that avoid the group."""
 
     def __init__(self) -> None:
         self._services: frozenset[str] = frozenset()
@@ -79,7 +78,7 @@ class AwayFromServices:
 
 
 class NearServices:
-    """Prefers nodes that have tasks of the services that the group wants to be near."""
+    """Soft affinity: prefers nodes that have tasks of the services that the group wants to be near."""
 
     def __init__(self) -> None:
         self._wanted: tuple[frozenset[str], ...] = ()
@@ -96,7 +95,7 @@ class NearServices:
 
 
 class PackTightly:
-    """Prefers the node with the smallest share of its processors and memory unreserved."""
+    """Bin packing: prefers the node with the smallest share of its CPUs and memory unreserved."""
 
     TIE_BITS = (1 << 32) - 1
     """The part of a tier that only orders equal nodes. No running task moves because of it."""

@@ -17,7 +17,7 @@ class RecentFailures:
     """When tasks of each revision last failed on each node."""
 
     def __init__(self) -> None:
-        self._fresh: list[tuple[str, str]] = []  # they get their time in the next pass, which has a clock
+        self._untimed: list[tuple[str, str]] = []  # they get their time in the next pass, which has a clock
         self._at_ms: defaultdict[str, dict[str, deque[int]]] = defaultdict(dict)
 
     def observe(self, before: object, after: object) -> None:
@@ -26,14 +26,14 @@ class RecentFailures:
             return
         failed = after.status.state in _FAILED and before.status.state < TaskState.COMPLETE
         if failed and before.desired_state.wants_up and after.node_id:
-            self._fresh.append((after.revision_id, after.node_id))
+            self._untimed.append((after.revision_id, after.node_id))
 
     def set_time(self, now_ms: int) -> None:
         """Set the time of the failures that were observed since the last call."""
-        for revision_id, node_id in self._fresh:
+        for revision_id, node_id in self._untimed:
             times = self._at_ms[revision_id].setdefault(node_id, deque(maxlen=limits.scheduler_failures_max))
             times.append(now_ms)
-        self._fresh.clear()
+        self._untimed.clear()
 
     def forget(self, revision_id: str) -> None:
         """Forget a revision that was deleted."""

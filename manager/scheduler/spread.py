@@ -30,7 +30,7 @@ class Bins(NamedTuple):
     """How many more tasks of the service there is room for; at least one."""
 
     def select(self, indexes: IntArray) -> "Bins":
-        """Give some of them."""
+        """Return the bins with these indexes."""
         return Bins(self.tasks[indexes], self.total[indexes], self.capacity[indexes])
 
 
@@ -38,7 +38,7 @@ def spread_by_label(bins: Bins, labels: Sequence[IntArray], amount: int) -> list
     """Choose a bin for each task, the emptiest first.
 
     Tasks are spread over the values of the first label, then within each over those of the next one, and in the end
-    over nodes. Each of `labels` has a number for the value of each bin; of equal values the lowest is served first.
+    over nodes. Each of `labels` has a number for the value of each bin; the lowest wins ties.
     """
     if not labels:
         return spread_evenly(bins, amount)
@@ -76,7 +76,7 @@ def label_value(node: Node, spread: str) -> str:
 def spread_evenly(bins: Bins, amount: int) -> list[Pick]:
     """Choose a bin for each task, so that all end up with as equal a number as their capacity allows.
 
-    There are fewer than `amount` only if there is no more capacity. Of two equal bins the first one is served first.
+    There are fewer than `amount` only if there is no more capacity. The lower index wins ties.
     """
     indexes = _emptiest(bins, amount)
     tasks, total, capacity = (numbers[indexes].tolist() for numbers in bins)
@@ -94,7 +94,7 @@ def spread_evenly(bins: Bins, amount: int) -> list[Pick]:
 
 
 def _emptiest(bins: Bins, most: int) -> IntArray:
-    """Return the indexes of the bins that are served first, in any order."""
+    """Return the indexes of the `most` emptiest bins, in any order."""
     count = len(bins.tasks)
     indexes = np.arange(count)
     if count <= most:

@@ -5,11 +5,11 @@ adds a *claim* when it gives a node to a task that writes to a volume there: the
 
 * `service_volumes`: which copies of its volumes a task has to follow.
 * `claims`: how claims are made, moved and dropped.
-* `data_notes`: what people are told of a service whose tasks wait for their data, or went on without it.
+* `data_notes`: what users are told of a service whose tasks wait for their data, or went on without it.
 * `inventory`: what follows from an agent's report.
 * `moves`: how a move is called off. The rest of it is in `manager.control.volumes`.
 
-Which copy counts for a task, for each of its volumes:
+Which copy a task must use, for each of its volumes:
 
 | the task | has to go to |
 |---|---|
@@ -21,7 +21,7 @@ What always holds:
 
 * A slot has at most one claim for a mount. It is on the node of the slot's task, if there is exactly one.
 * A copy that loses its last claim to another node is *superseded*. It attracts no task, and no prune removes it.
-* Volumes on file servers and in memory bind nobody. Neither do those of global services, whose slot is the node.
+* Volumes on file servers and in memory bind no task. Neither do those of global services, whose slot is the node.
 * Below feature level 3 nothing of this is stored, and tasks are placed without regard to their volumes.
 
 What a task does while that node cannot take it: `manager.scheduler.data_placement`, `manager.orchestrator.data_wait`.

@@ -25,7 +25,7 @@ from .service_volumes import ServiceVolumes, SlotData
 def assign(
     draft: Draft, volumes: ServiceVolumes, task: Task, node: Node, data: SlotData
 ) -> MissingData | None:
-    """Note that a task gets a node, where `data` says what it should have had. Returns what it does without."""
+    """Claim a task's volumes on the node that it gets. `data` is where its data is. Returns the data that it lacks."""
     left, writes = data.left_behind(node.id), volumes.names(task)
     missing = volumes.missing(left[0]) if left else task.missing_data
     if missing is not None and (left or draft.get(Node, missing.node_id) is None):
@@ -48,7 +48,7 @@ def assign(
 
 
 def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node) -> None:
-    """Have the slot of a task return to the volumes that it writes to on a node, and to no other copies of them."""
+    """Claim the volumes that a task writes to on a node, and release its slot's claims to copies on other nodes."""
     for location in volumes.claimed(task):
         if location.node_id != node.id:
             draft.put(vacated(draft, location, filter(None, (volumes.claim_of(location, task),))))
@@ -69,7 +69,7 @@ def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node) -> None
 
 
 def vacated(view: View, location: VolumeLocation, leaving: Iterable[VolumeClaim]) -> VolumeLocation:
-    """Return a copy as it is once these slots have gone to another one."""
+    """Return a copy with the claims `leaving` released. It is superseded if no claim is left."""
     gone = tuple(leaving)
     rest = tuple(each for each in location.claims if each not in gone)
     former = (*of_present_services(view, location.former_claims), *gone)
@@ -77,7 +77,7 @@ def vacated(view: View, location: VolumeLocation, leaving: Iterable[VolumeClaim]
 
 
 def taken_by(location: VolumeLocation, service: str) -> VolumeLocation:
-    """Return a copy as it is once a slot of a service writes to it. Those that left it have no data there any more."""
+    """Return a copy that a service now writes to: it is current, and the service's former claims are dropped."""
     former = tuple(each for each in location.former_claims if each.service != service)
     left_by = tuple(each for each in location.left_by if each != service)
     return replace(location, superseded=False, leftover=False, former_claims=former, left_by=left_by)
@@ -108,7 +108,7 @@ def accept_constraints(draft: Draft, service: Service, constraints: tuple[str, .
 
 
 def accepted_on(view: View, claim: VolumeClaim, node: Node) -> VolumeClaim:
-    """Return a claim as it is on a node to which people have sent its slot."""
+    """Return a claim for the node to which a user has moved its slot, with the constraints that this node satisfies."""
     revisions = (view.get(Revision, each.revision_id) for each in view.find(Service, BY_NAME, claim.service))
     current = [text for each in revisions if each for text in each.spec.task.placement.constraints]
     return replace(claim, constraints=satisfied(tuple(dict.fromkeys((*claim.constraints, *current))), node))
@@ -157,6 +157,6 @@ def _without(location: VolumeLocation, dropped: VolumeClaim | None) -> VolumeLoc
 
 
 def of_present_services(view: View, claims: Iterable[VolumeClaim]) -> list[VolumeClaim]:
-    """Leave out the claims of removed services. They only go when another comes, so that their number is bounded."""
+    """Leave out the claims of removed services. They are pruned when a new claim is made, which bounds their number."""
     present = {name for name in {each.service for each in claims} if view.find(Service, BY_NAME, name)}
     return [each for each in claims if each.service in present]

@@ -1,7 +1,7 @@
-"""Writes what agents say of volumes: which ones a node has, and that a task has used one.
+"""Records what agents report of volumes: which ones a node has, and that a task has used one.
 
-A report of volumes may be older than the statuses of tasks that came before it. So it never takes back that a volume is
-used, and it only proves that a used volume is gone if an earlier report had it.
+A report of volumes may be older than the statuses of tasks that came before it. So it never clears
+`used`, and it only proves that a used volume is gone if an earlier report had it.
 """
 
 import sys
@@ -97,9 +97,9 @@ def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -
 
 
 def _note_restore(draft: Draft, name: str, *, was_on: str, now_on: str) -> int:
-    """Tell the other copies of a volume that a restored one has come or gone. Returns how many they are.
+    """Update `restored_on` of a volume's other copies, when a restored one appears or goes. Returns their number.
 
-    A backup only stands in for a copy that is not in use. Otherwise the copy is newer a moment later.
+    A restored backup can only replace a copy that is not in use: one in use is newer than the backup a moment later.
     """
     others = [
         other

@@ -7,7 +7,7 @@ from manager.store.draft import Draft
 
 
 def call_off(draft: Draft, location: VolumeLocation) -> None:
-    """Take the source or the target out of its move. The source counts as before, and the target stays a leftover.
+    """Cancel a move at its source or target. The source stays the current copy, and the target stays a leftover.
 
     No file is copied before the target's agent has reported the volume. So one that is not reported can be forgotten.
     """

@@ -44,7 +44,7 @@ class SlotData(NamedTuple):
 
     @property
     def restored_nodes(self) -> frozenset[str]:
-        """The other nodes that have all of it, if backups count that were restored since it was last in use."""
+        """The other nodes that have all of the data, counting backups that were restored since its last use."""
         each = ({id for copy in copies for id in (copy.node_id, copy.restored_on)} for copies in self.copies)
         return _common(each) - self.nodes - {""}
 
@@ -74,9 +74,7 @@ class ServiceVolumes:
         self._view = view
         self._cluster = cluster
         self._mounts = local_mounts(revision.spec)
-        self._unclaimed: dict[
-            tuple[str, bool], Sequence[VolumeLocation]
-        ] = {}  # by name, and if it is written
+        self._unclaimed: dict[tuple[str, bool], Sequence[VolumeLocation]] = {}  # by (name, writes)
         self._spare: dict[frozenset[str], tuple[frozenset[str], frozenset[str]]] = {}
 
     def names(self, task: Task, node: Node = _ANY_NODE) -> Mapping[str, bool]:
@@ -136,14 +134,12 @@ class ServiceVolumes:
                 for each in self._view.find(VolumeLocation, BY_VOLUME, name)
                 if each.used and each.superseded and not each.leftover
             ]
-            old.sort(
-                key=lambda each: each.meta.version, reverse=True
-            )  # the one that was left last comes first
+            old.sort(key=lambda each: each.meta.version, reverse=True)  # the last one superseded first
             self._unclaimed[name, writes] = () if spreads else best or old
         return self._unclaimed[name, writes]
 
     def spare_nodes(self, task: Task) -> tuple[frozenset[str], frozenset[str]]:
-        """Find the nodes that have a task's volumes for no other slot of its service: with data, and at all."""
+        """Find the nodes with copies of a task's volumes that its service does not claim: those with data, and all."""
         names = frozenset(self.names(task))
         if names not in self._spare:
             found = (each for name in names for each in self._current(name))
@@ -186,7 +182,7 @@ class ServiceVolumes:
         return {task.slot for task in tasks if task.desired_state < TaskState.REMOVE}
 
     def _is_excluded(self, location: VolumeLocation, task: Task) -> bool:
-        """Tell whether a constraint that the node of a volume never satisfied for this slot excludes the node."""
+        """Tell whether the node of a copy fails a constraint that is new since the claim. See `VolumeClaim`."""
         if not (constraints := self.spec.task.placement.constraints):
             return False
         claim = self.claim_of(location, task)

@@ -1,4 +1,4 @@
-"""Makes the blocking calls to the ACME CA in threads, each within a bound."""
+"""Makes the blocking calls to the ACME CA in threads, each with a timeout."""
 
 import asyncio
 import sys
@@ -30,7 +30,7 @@ class AcmeClient(Protocol):
 
 
 async def call_ca(work: Callable[[AcmeClient], R]) -> R | CallFailed:
-    """Run `work` in a thread. One that a stalled server holds is left behind, and does not delay the manager's end."""
+    """Run `work` in a daemon thread. After a timeout it is abandoned, and does not delay the manager's exit."""
     done = Future[R | CallFailed]()
 
     def in_thread() -> None:

@@ -1,4 +1,4 @@
-"""Lets the slots of a service start without their data, when people ask for it."""
+"""Lets the slots of a service start without their data, when a user asks for it."""
 
 from collections.abc import Sequence
 
@@ -20,8 +20,8 @@ from manager.store.view import BY_SERVICE, View
 def start_empty(draft: Draft, service_id: str, slot: int | None = None) -> list[Task]:
     """Release the tasks of a service, or of one slot, that wait for their data, and return them.
 
-    A stopped service is started, and those of its slots are released that would wait then. Raises `FailedPrecondition`
-    if there is nothing to release: nobody must take a task that has its data for an empty one.
+    A stopped service is started, and its slots that would then wait are released. Raises `FailedPrecondition`
+    if there is nothing to release: the user must not believe that a task starts empty when it has its data.
     """
     service = get_service(draft, service_id)
     tasks = [

@@ -45,7 +45,7 @@ def plan_moves(
     moves = list[PlannedMove]()
     for bundle in _bundles(view, sources, bound_slots(view), target.id):
         _check_sources(view, bundle)
-        if taken := _taken(view, bundle, target):
+        if taken := _name_conflict(view, bundle, target):
             raise AlreadyExists(taken)
         if obstacle := room.obstacle(bundle.slots, target) or too_old(target):
             raise FailedPrecondition(obstacle)
@@ -70,7 +70,7 @@ def plan_drain(view: View, node_id: str, ruled_out: Mapping[str, str]) -> list[P
         obstacles = [
             room.obstacle(bundle.slots, other)
             or too_old(other)
-            or _taken(view, bundle, other)
+            or _name_conflict(view, bundle, other)
             or next(filter(None, (ruled_out.get(location_id(other.id, s.name)) for s in bundle.sources)), "")
             for other in others
         ]
@@ -86,7 +86,7 @@ def plan_drain(view: View, node_id: str, ruled_out: Mapping[str, str]) -> list[P
 
 
 def _find_source(view: View, name: str, node_id: str) -> VolumeLocation:
-    """Find the copy on a node, or else the only one that counts."""
+    """Find the copy to move: that on the given node, or else the only current one."""
     copies = [each for each in view.find(VolumeLocation, BY_VOLUME, name) if each.reported or each.claims]
     copies = [each for each in copies if node_id in ("", each.node_id)]
     if not copies:
@@ -117,7 +117,7 @@ def no_such_volume(view: View, name: str, node_id: str) -> NotFound:
 def _bundles(
     view: View, sources: Sequence[VolumeLocation], slots: Sequence[BoundSlot], target_id: str
 ) -> list[_Bundle]:
-    """Add to each volume those that a slot needs with it, and so on."""
+    """Group volumes that must move together: the transitive closure of "a slot mounts both" on the source's node."""
     bundles, seen = list[_Bundle](), set[str]()
     for first in sources:
         found, users = list[VolumeLocation](), dict[str, BoundSlot]()
@@ -201,14 +201,14 @@ def check_stoppable(view: View, location: VolumeLocation) -> None:
 
 
 def too_old(node: Node) -> str:
-    """Say that the agent of a node knows nothing of moves, if it is so."""
+    """Say that the agent of a node is too old for moves; empty if it is not."""
     if node.description.feature_level >= VOLUME_LOCATIONS.level:
         return ""
     return f"node {node_name(node)} runs an older release of Covey; upgrade it first"
 
 
-def _taken(view: View, bundle: _Bundle, target: Node) -> str:
-    """Say that a node has a volume of the same name, unless nothing is lost if that is overwritten."""
+def _name_conflict(view: View, bundle: _Bundle, target: Node) -> str:
+    """Say that the target has a volume of the same name; empty if it has none, or one that may be overwritten."""
     for source in bundle.sources:
         there = view.get(VolumeLocation, location_id(target.id, source.name))
         if there is None:

@@ -2,9 +2,9 @@
 
 1. `begin_move` marks the sources and the targets. The planners stop the tasks, and hold their replacements.
 2. `renew_move` keeps the leader from calling it off (`manager.orchestrator.move_leases`), and says when to copy.
-3. `end_move` makes the targets count, in one transaction, or calls the move off.
+3. `end_move` makes the targets the current copies, in one transaction, or calls the move off.
 
-Until the last step the sources count. Tasks can only use them again once the marks are gone, and without its marks a move
+Until then the sources are current. Tasks can only use them again once the marks are gone, and without its marks a move
 cannot be completed. So a copy never replaces data that is newer.
 """
 
@@ -92,7 +92,7 @@ def _switch(draft: Draft, move: PlannedMove, target: VolumeLocation) -> None:
         )
     )
     for other in draft.find(VolumeLocation, BY_VOLUME, target.name):
-        if other.restored_on == source.node_id:  # what has moved is a backup that stands in for this one
+        if other.restored_on == source.node_id:  # the moved copy is a restored backup of this one
             draft.put(replace(other, restored_on=target.node_id))
 
 

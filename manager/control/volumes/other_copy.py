@@ -6,7 +6,7 @@ Which slots go, for the copy that is named:
 * Otherwise those of the services that do not have it, provided that each of these has only one other copy.
 * With them go the services that share their present copy, unless another slot of their own service stays there.
 
-A slot takes all of its volumes on that node, and so the same is decided for each of them.
+A slot needs all of its volumes on that node, so the rules are applied again for each of its other volumes.
 """
 
 from collections.abc import Sequence
@@ -41,7 +41,7 @@ class Switched(NamedTuple):
 def use_volume(
     draft: Draft, name: str, node_id: str, from_node_id: str, rng: Random, now_ns: int
 ) -> Switched:
-    """Make the copy on a node count. `from_node_id` chooses the slots by the copy that they have now."""
+    """Make the copy on a node the current one. `from_node_id` chooses the slots by the copy that they have now."""
     node = find_node(draft, node_id)
     target = draft.get(VolumeLocation, location_id(node.id, name))
     if target is None or not (target.reported or target.claims):
@@ -100,7 +100,7 @@ def _other_copies(view: View, target: VolumeLocation) -> list[VolumeLocation]:
 
 
 def _first_slots(view: View, target: VolumeLocation, from_node_id: str) -> set[SlotName]:
-    """Choose the slots that are meant."""
+    """Choose the slots that switch to the target, by `--from` or by the first two rules above."""
     others = _other_copies(view, target)
     if from_node_id:
         source = next((each for each in others if each.node_id == from_node_id and each.claims), None)
@@ -129,7 +129,7 @@ def _first_slots(view: View, target: VolumeLocation, from_node_id: str) -> set[S
 def _hand_over(
     draft: Draft, target_id: str, slots: set[SlotName], node: Node
 ) -> tuple[set[SlotName], list[VolumeLocation]]:
-    """Have slots claim a copy. Returns those that did not before, with all that share their copies; and these copies."""
+    """Move the claims of slots to a copy. Returns the slots that moved or had to follow, and their old copies."""
     target = draft.get(VolumeLocation, target_id)
     assert target is not None, "it was checked"
     coming = {_slot(claim): claim for claim in target.former_claims if _slot(claim) in slots}
@@ -169,7 +169,7 @@ def _other_volumes(view: View, slot: BoundSlot, node: Node) -> list[str]:
 
 
 def _supersede_unclaimed(draft: Draft, target: VolumeLocation) -> list[VolumeLocation]:
-    """Make a copy the only one that tasks without claims follow: readers, jobs and services that come later."""
+    """Supersede the other unclaimed copies, so that readers, jobs and future services use the target."""
     others = [
         each
         for each in _other_copies(draft, target)

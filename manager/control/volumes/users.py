@@ -107,7 +107,7 @@ def mounting_tasks(view: View, location: VolumeLocation) -> Iterator[MountingTas
 
 
 class Room:
-    """Asks the scheduler whether nodes could run slots that come with their volumes."""
+    """Checks with the scheduler's filters whether nodes can run the slots that follow their volumes there."""
 
     def __init__(self, view: View) -> None:
         self._nodes = build_node_set(view)
