@@ -24,8 +24,6 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from typing import BinaryIO, TextIO
 
-from covey.model.quantity import counted
-
 if __name__ == "__main__":  # with -I and -S, Python finds only the standard library
     sys.path.append(os.path.normpath(f"{__file__}/../../../../.."))
 
@@ -85,7 +83,7 @@ def unpack(stage: str, source: BinaryIO) -> str:
     if not (refused := unpacking.refused_attributes):
         return ""
     named = [
-        f"{shown(os.fsencode(name)[:60])} of {counted(count, 'file')}"
+        f"{shown(os.fsencode(name)[:60])} of {count} file{'' if count == 1 else 's'}"
         for name, count in refused.most_common(_ATTRIBUTES_NAMED)
     ]
     more = " and others" if len(refused) > len(named) else ""
