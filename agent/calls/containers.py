@@ -15,6 +15,7 @@ from agent.tasks.task_record import TaskRecord
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import call_errors
+from covey.io.waiting import Poll
 from covey.model.signals import signal_number
 from covey.v1.containers_pb2 import ContainerDetails, ContainerList, LogLines
 from covey.v1.exec_pb2 import Exited
@@ -168,13 +169,12 @@ class ContainerOperations:
 
     async def _noticed(self, container_id: str) -> None:
         """Wait until the agent has noted the end of a container. It may have much to do."""
-        given_up_s = time.monotonic() + CONTAINER_END_NOTICE_S
+        poll = Poll(0.01, CONTAINER_END_NOTICE_S)
         while not self._node.tasks.has_ended(container_id):
-            if time.monotonic() > given_up_s:
+            if not await poll.again():
                 raise Unavailable(
                     f"the agent has not noted the end of container {container_id} yet; try again"
                 )
-            await asyncio.sleep(0.01)
 
     async def _finish(self, work: Coroutine[Any, Any, Any]) -> Any:
         """Do something to its end, even if the caller hangs up."""

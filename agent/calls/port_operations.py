@@ -15,6 +15,7 @@ from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import netns
 from covey.io.call_errors import unless_failed
+from covey.io.waiting import cancel_and_wait
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.port_forwarding_pb2 import PortStatus
 
@@ -57,8 +58,7 @@ class PortOperations:
                 f"port {port} of task {call.task_id} broke the connection: {error.strerror}"
             ) from error
         finally:
-            sending.cancel()
-            await asyncio.gather(sending, return_exceptions=True)
+            await cancel_and_wait(sending)
             writer.close()
 
 

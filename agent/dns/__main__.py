@@ -7,11 +7,11 @@ import asyncio
 import os
 import resource
 import signal
-from contextlib import suppress
 from pathlib import Path
 from random import SystemRandom
 
 from covey.io import logs
+from covey.io.waiting import within
 from covey.metrics.page_server import serving_metrics
 from covey.model.node_config import NodeConfig
 
@@ -42,10 +42,8 @@ async def _serve(config: NodeConfig) -> None:
     try:
         async with serving_metrics(config.metrics_socket("dns"), server.read_metrics):
             while not (_alone(parent) and not server.is_needed()):
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(DNS_ORPHAN_CHECK_MS / 1000):
-                        await ending.wait()
-                        break
+                if await within(DNS_ORPHAN_CHECK_MS / 1000, ending.wait()):
+                    break
     finally:
         await server.stop()
 

@@ -25,6 +25,7 @@ from covey.errors import (
     Unsupported,
 )
 from covey.io.own_thread import run_to_end
+from covey.io.waiting import cancel_and_wait
 from covey.model.objects import ClusterImage
 from covey.model.reference import parse
 from covey.v1 import cluster_images_pb2 as pb
@@ -276,6 +277,4 @@ async def _some_at_once(jobs: Iterable[Callable[[], Awaitable[None]]]) -> None:
     try:
         await asyncio.gather(*workers)
     finally:
-        for worker in workers:
-            worker.cancel()
-        await asyncio.gather(*workers, return_exceptions=True)
+        await cancel_and_wait(*workers)

@@ -15,6 +15,7 @@ from covey.errors import CoveyError, PermissionDenied
 from covey.images.archives.documents import Manifest
 from covey.images.registry import skopeo, skopeo_error, skopeo_options, timeout_error
 from covey.io.process import ProcessResult, ProcessTimeout, run
+from covey.io.waiting import cancel_and_wait
 from covey.model.reference import Reference
 from covey.model.registries import RegistrySettings
 from covey.model.specs import RegistryAuth
@@ -54,8 +55,7 @@ async def push(
         except ProcessTimeout as error:
             raise timeout_error(target, error, stall_s) from error
         finally:
-            copy.cancel()
-            await asyncio.gather(copy, return_exceptions=True)
+            await cancel_and_wait(copy)
         if done.code != 0:
             raise _push_error(target, done)
         yield PushProgress(digest=(folder / "pushed").read_text().strip())

@@ -13,10 +13,12 @@ from pathlib import Path
 from agent.audit_result import AuditResult
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
+from covey.io.waiting import within
 from covey.model import conditions
 from covey.model.audit import Finding
 from covey.model.objects import NodeCondition
 from covey.model.tables import NetworkTable
+from covey.statemachine.backoff import Backoff
 from covey.v1.route_traffic_pb2 import RouteTraffic
 
 from .config import ROUTES, configuration
@@ -135,17 +137,14 @@ class NodeProxy:
 
     async def run(self, is_connected: Callable[[], bool]) -> None:
         """See `Proxy`."""
-        pause_s = PROXY_PAUSE_S_MIN
+        backoff_s = Backoff(PROXY_PAUSE_S_MIN, PROXY_RETRY_PAUSE_S_MAX)
         try:
             while True:
                 self._changed.clear()
                 most_s = await self._pass() if self._has_table or not self._enabled else None
-                try:
-                    async with asyncio.timeout(most_s and min(pause_s, most_s)):
-                        await self._changed.wait()
-                    pause_s = PROXY_PAUSE_S_MIN
-                except TimeoutError:
-                    pause_s = min(2 * pause_s, PROXY_RETRY_PAUSE_S_MAX)
+                pause_s = backoff_s.take()
+                if await within(most_s and min(pause_s, most_s), self._changed.wait()):
+                    backoff_s.reset()
         finally:
             self._forget_process()
 

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from random import Random
 
 from covey import limits
+from covey.statemachine.backoff import doubled
 
 MANAGER_SUSPECT_MS = 3_000  # how long an agent avoids a manager that failed; longer each time
 MANAGER_SUSPECT_MS_MAX = 6_000  # short enough to find the manager again if it becomes the leader
@@ -49,7 +50,7 @@ class ManagerSelector:
     def failed(self, address: str, now_ms: int) -> None:
         """The manager did not answer, or sent something invalid."""
         failures = self.failures[address] = self.failures.get(address, 0) + 1
-        avoid_ms = min(MANAGER_SUSPECT_MS << min(failures - 1, 16), MANAGER_SUSPECT_MS_MAX)
+        avoid_ms = doubled(MANAGER_SUSPECT_MS, MANAGER_SUSPECT_MS_MAX, failures - 1)
         self.avoid_until_ms[address] = now_ms + avoid_ms
 
     def answered(self, address: str) -> None:
@@ -82,5 +83,5 @@ class ManagerSelector:
         It is random, so that agents ask at different times.
         """
         grown = max(0, self.leaderless - LEADERLESS_PAUSES_SHORT)
-        longest_ms = min(LEADERLESS_PAUSE_MS_MAX << min(grown, 16), limits.search_pause_ms_max)
+        longest_ms = doubled(LEADERLESS_PAUSE_MS_MAX, limits.search_pause_ms_max, grown)
         return round(self.rng.uniform(max(LEADERLESS_PAUSE_MS_MIN, longest_ms // 4), longest_ms))

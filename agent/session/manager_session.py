@@ -18,6 +18,7 @@ from covey.model.autoscaling import UsageSample
 from covey.model.objects import ClusterVersion, NodeDescription, NodeNetworking
 from covey.model.tables import NetworkTable, NetworkTableDelta, table_digest
 from covey.statemachine import StateMachine, Tick
+from covey.statemachine.backoff import doubled
 
 from .applied_tables import AppliedTables
 from .clock_offset import ClockOffset
@@ -256,7 +257,7 @@ class ManagerSession:
         if len(self.managers) < 2:
             return REGISTER_TIMEOUT_MS + self.spread_ms
         rounds = self.failures // len(self.managers)
-        return min(limits.manager_answer_ms << min(rounds // 2, 16), REGISTER_TIMEOUT_MS) + self.spread_ms
+        return doubled(limits.manager_answer_ms, REGISTER_TIMEOUT_MS, rounds // 2) + self.spread_ms
 
     def _dial(self, address: str = "") -> Sequence[Effect]:
         self.address = address or self.selector.choose(self.managers, self.address, self.now_ms)
@@ -291,7 +292,7 @@ class ManagerSession:
         several = len(self.managers) > 1
         most_ms = limits.search_pause_ms_max if several else limits.reconnect_backoff_ms_max
         rounds = self.failures // max(len(self.managers), 1)
-        pause_ms = min(most_ms, limits.reconnect_backoff_ms_min << min(rounds, 16))
+        pause_ms = doubled(limits.reconnect_backoff_ms_min, most_ms, rounds)
         self.failures += 1
         self.selector.failed(self.address, self.now_ms)
         return self._disconnect(reason, round(pause_ms * self.rng.uniform(0.5, 1.0)))

@@ -1,7 +1,9 @@
 """Keeps coveyd up to date with this node's role, the managers' addresses, and the roots to trust."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+
+from covey.statemachine.backoff import Backoff
 
 from .events import ApplyMembership
 from .messages import NodeMembership
@@ -22,12 +24,14 @@ class MembershipSync:
     wanted: NodeMembership | None = None
     under_way: NodeMembership | None = None
     due_ms: int | None = None
-    pause_ms: int = FOLLOW_RETRY_MS_MIN
+    backoff_ms: Backoff[int] = field(
+        default_factory=lambda: Backoff(FOLLOW_RETRY_MS_MIN, FOLLOW_RETRY_MS_MAX)
+    )
 
     def update(self, membership: NodeMembership) -> Sequence[ApplyMembership]:
         """A manager has sent the node's membership."""
         self.wanted = _sorted(membership)
-        self.pause_ms = FOLLOW_RETRY_MS_MIN
+        self.backoff_ms.reset()
         return self._go()
 
     def finished(self, ok: bool, now_ms: int) -> Sequence[ApplyMembership]:
@@ -36,8 +40,7 @@ class MembershipSync:
         if ok and asked is not None:
             self.applied = asked
             return self._go()
-        self.due_ms = now_ms + self.pause_ms
-        self.pause_ms = min(2 * self.pause_ms, FOLLOW_RETRY_MS_MAX)
+        self.due_ms = now_ms + self.backoff_ms.take()
         return ()
 
     def tick(self, now_ms: int) -> Sequence[ApplyMembership]:

@@ -6,12 +6,12 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable
-from contextlib import suppress
 
 from agent.runtime.node_volumes import NodeVolumes
 from covey import limits
 from covey.errors import Unavailable
 from covey.io.logs import RepeatFilter
+from covey.io.waiting import within
 
 from .events import VolumesListed
 
@@ -33,6 +33,4 @@ async def report_volumes(volumes: NodeVolumes, post: Callable[[VolumesListed], N
             if errors.is_new(str(error)):
                 log.warning("the managers are not told of this node's volumes: %s", error)
         await asyncio.sleep(min(LISTING_PAUSE_FACTOR * (time.monotonic() - begun_s), period_s))
-        with suppress(TimeoutError):
-            async with asyncio.timeout(period_s):
-                await volumes.changed.wait()
+        await within(period_s, volumes.changed.wait())

@@ -20,10 +20,12 @@ from agent.audit_result import AuditResult
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition
 from covey.io.clock import now_ms
+from covey.io.waiting import Broadcast
 from covey.model.audit import Finding
 from covey.model.objects import TunnelKey
 from covey.model.tables import PeerRow
 from covey.model.tunnels import tunnel_address, tunnel_prefix
+from covey.statemachine.backoff import doubled
 
 from . import names, plan
 from .audit_findings import audit_findings
@@ -89,7 +91,7 @@ class NodeTunnels:
         self._clock, self._day_ms = ClockSteps(), day_ms
         self._public_keys: tuple[TunnelKey, ...] = ()  # of the keys that are on the disk
         self._announced: tuple[TunnelKey, ...] = ()
-        self._keys_changed = asyncio.Event()  # replaced at each change, so that all who wait are woken
+        self._keys_changed = Broadcast()
         self._endpoints: plan.Endpoints = {}  # that we set on peers
         self._dropped = GuardDrops()
         self._unreachable = UnreachablePeers()
@@ -161,8 +163,7 @@ class NodeTunnels:
                 # the keys may be those of an earlier call, whose caller did not wait for its end
                 if self._public_keys != self._announced:
                     self._announced = self._public_keys
-                    self._keys_changed.set()
-                    self._keys_changed = asyncio.Event()
+                    self._keys_changed.notify()
 
     async def _converge_now(self) -> None:
         """Build what was asked for. An error is raised, and from then on maintenance tries again."""
@@ -190,8 +191,7 @@ class NodeTunnels:
 
     def _pause_s(self) -> float:
         if self._failures:
-            doubled = 1 << min(self._failures - 1, 16)
-            return min(self._settings.period_s * doubled, TUNNEL_RETRY_S_MAX)
+            return doubled(self._settings.period_s, TUNNEL_RETRY_S_MAX, self._failures - 1)
         if self._handshakes.is_pending(now_ms()):
             return TUNNEL_HANDSHAKE_CHECK_S
         return self._settings.period_s

@@ -1,12 +1,14 @@
 """The ways to wait: for a limited time, for a state that nobody announces, for a change, and for cancelled tasks.
 
-None of them swallows the cancellation of its caller. Pauses that grow are in `covey.statemachine.backoff`.
+None of them swallows the cancellation of its caller.
 """
 
 import asyncio
 import time
 from collections.abc import Awaitable
 from typing import Any
+
+from covey.statemachine.backoff import Backoff
 
 
 async def within(timeout_s: float | None, step: Awaitable[object]) -> bool:
@@ -27,11 +29,12 @@ class Poll:
             if not await poll.again():
                 raise Unavailable("...")
 
-    The deadline interrupts no check, and each pause is followed by one. To interrupt a check, use `within`.
+    The deadline interrupts no check, and one follows each pause. To interrupt a check, use `within`.
     """
 
-    def __init__(self, period_s: float, timeout_s: float) -> None:
-        self._period_s, self._timeout_s = period_s, timeout_s
+    def __init__(self, period_s: float | Backoff[float], timeout_s: float) -> None:
+        self._pauses_s = period_s if isinstance(period_s, Backoff) else Backoff(period_s, period_s)
+        self._timeout_s = timeout_s
         self._began_s = time.monotonic()
 
     def restart(self) -> None:
@@ -48,18 +51,22 @@ class Poll:
         """Whether the deadline has passed."""
         return self.waited_s >= self._timeout_s
 
+    async def pause(self) -> None:
+        """Pause, whatever the deadline."""
+        await asyncio.sleep(self._pauses_s.take())
+
     async def again(self) -> bool:
         """Pause and return True; once the deadline has passed, return False at once."""
         if self.expired:
             return False
-        await asyncio.sleep(self._period_s)
+        await self.pause()
         return True
 
     def again_blocking(self) -> bool:
         """Like `again`, for code without an event loop."""
         if self.expired:
             return False
-        time.sleep(self._period_s)
+        time.sleep(self._pauses_s.take())
         return True
 
 

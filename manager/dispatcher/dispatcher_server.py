@@ -3,7 +3,6 @@
 # shell: serves the agents' streams
 
 import asyncio
-import contextlib
 import ipaddress
 import logging
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable
@@ -14,6 +13,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import FailedPrecondition, NotLeader, PeerFault
 from covey.ids import new_id
+from covey.io.waiting import cancel_and_wait
 from covey.model.assignments import TaskReport, VolumeReport
 from covey.model.autoscaling import UsageSample
 from covey.model.conditions import bounded
@@ -106,11 +106,9 @@ class DispatcherServer:
             if reader.done():
                 reader.result()
         finally:
-            reader.cancel()
             dispatcher.post(SessionClosed(session_id))
             dispatcher.close(session_id)
-            with contextlib.suppress(asyncio.CancelledError):
-                await reader
+            await cancel_and_wait(reader, reraise=True)
 
 
 async def _read(

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.model.objects import ClusterImage, Node
+from covey.statemachine.backoff import doubled
 from manager.store.draft import Draft
 from manager.store.view import View
 
@@ -94,7 +95,7 @@ class CopyPlanner:
         """Have another node get the copy for a while."""
         before = self.failures(copy.digest).get(copy.node_id)
         times = before.times if before else 0
-        until_ms = now_ms + min(COPY_RETRY_MS << min(times, 16), COPY_RETRY_MS_MAX)
+        until_ms = now_ms + doubled(COPY_RETRY_MS, COPY_RETRY_MS_MAX, times)
         self._failures.setdefault(copy.digest, {})[copy.node_id] = CopyFailure(reason, times + 1, until_ms)
 
     def forget_failures(self, digest: str) -> None:

@@ -8,6 +8,7 @@ from random import Random
 from covey import errors
 from covey.model.objects import KINDS, Object, Service, Task
 from covey.statemachine import StateMachine, Tick
+from covey.statemachine.backoff import Backoff
 from manager.allocator.allocator import Allocator
 from manager.autoscaler.autoscaler import Autoscaler
 from manager.autoscaler.samples import Samples
@@ -95,7 +96,7 @@ class Leader:
         self._steps: list[Callable[[Draft], None]] = []  # what is left of it
         self._plan_at_ms: int | None = now_ms
         self._hold_until_ms = now_ms  # no pass before that
-        self._retry_ms = PLANNER_RETRY_MS
+        self._backoff_ms = Backoff(PLANNER_RETRY_MS, PLANNER_RETRY_MS_MAX)
         if not in_turns:
             for kind in KINDS:
                 self._observe([Change(kind, None, obj) for obj in view.all(kind)])
@@ -121,7 +122,7 @@ class Leader:
             case PlanCommitted():
                 assert self._in_flight is not None, "what is committed was in flight"
                 self._in_flight = None
-                self._retry_ms = PLANNER_RETRY_MS
+                self._backoff_ms.reset()
                 self._objects_max = min(2 * self._objects_max, PLANNER_PASS_OBJECTS_MAX)
             case PlanRefused(error):
                 self._undo_plan(error)
@@ -238,8 +239,7 @@ class Leader:
         if isinstance(error, errors.Conflict):
             delay_ms = PLANNER_DEBOUNCE_MS
         else:  # such as a full disk: retry with exponential backoff
-            delay_ms = self._retry_ms
-            self._retry_ms = min(2 * self._retry_ms, PLANNER_RETRY_MS_MAX)
+            delay_ms = self._backoff_ms.take()
         self._plan_at_ms = None
         self._hold_until_ms = self._now_ms + delay_ms
 

@@ -14,6 +14,7 @@ import msgspec
 from covey import errors, limits
 from covey.identity import NodeIdentity
 from covey.io import call_errors
+from covey.statemachine.backoff import Backoff
 from covey.v1.raft_pb2 import Hello, RaftFrame, SnapshotPiece
 from covey.wire import services
 from covey.wire.channel import Channel, connect_control
@@ -252,7 +253,7 @@ class GrpcTransport:
 
     async def _dial(self, peer: _Peer) -> None:
         """Keep a stream open to a peer, for as long as it is a member."""
-        pause_ms = RAFT_RECONNECT_MS_MIN
+        backoff_ms = Backoff(RAFT_RECONNECT_MS_MIN, RAFT_RECONNECT_MS_MAX)
         while True:
             if self._is_ours_to_dial(peer):
                 began = self._loop.time()
@@ -263,9 +264,8 @@ class GrpcTransport:
                 except Exception as error:  # noqa: BLE001 -- whatever it is, it is tried again
                     call_errors.report(f"the connection to member {peer.member.id}", error)
                 if self._loop.time() - began > RAFT_SILENCE_TIMEOUT_MS / 1000:
-                    pause_ms = RAFT_RECONNECT_MS_MIN
-            await asyncio.sleep(self._rng.uniform(RAFT_RECONNECT_MS_MIN, pause_ms) / 1000)
-            pause_ms = min(2 * pause_ms, RAFT_RECONNECT_MS_MAX)
+                    backoff_ms.reset()
+            await asyncio.sleep(self._rng.uniform(RAFT_RECONNECT_MS_MIN, backoff_ms.take()) / 1000)
 
     def _is_ours_to_dial(self, peer: _Peer) -> bool:
         """The smaller id dials. After a while without a stream the other one dials, too.

@@ -13,6 +13,7 @@ from typing import TypeVar
 
 from covey import errors, limits
 from covey.io.own_thread import run_to_end
+from covey.io.waiting import Broadcast
 from covey.model.objects import Object, Task
 
 from . import entry, snapshot
@@ -106,7 +107,7 @@ class Store:
         self._watches: set[Watch] = set()
         self._retrying = asyncio.Lock()
         self._stopped: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._applied = asyncio.Event()
+        self._applied = Broadcast()
         self._apply_lock = asyncio.Lock()
         self._snapshot_index = tables.index
         self._bytes_since_snapshot = 0
@@ -323,7 +324,7 @@ class Store:
                         for record in received:
                             self._apply(record)
                         self._snapshot_if_due()
-                self._notify_applied()
+                self._applied.notify()
         except errors.CoveyError as error:
             failure = error
         except Exception as error:  # noqa: BLE001 -- any error must fail the calls that wait
@@ -373,17 +374,13 @@ class Store:
         for watch in self._watches:
             watch.end(failure)
         self._watches.clear()
-        self._notify_applied()
+        self._applied.notify()
 
     def _fail_waiting(self, error: errors.CoveyError) -> None:
         for waiting in self._waiting.values():
             if not waiting.done():
                 waiting.set_exception(error)
                 waiting.exception()  # likewise
-
-    def _notify_applied(self) -> None:
-        self._applied.set()
-        self._applied = asyncio.Event()
 
     def _failure(self) -> errors.CoveyError | None:
         error = self._stopped.exception()

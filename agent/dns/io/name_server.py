@@ -11,6 +11,7 @@ from random import Random
 
 from covey import limits
 from covey.io import call_errors
+from covey.io.waiting import within
 
 from .. import codec
 from ..answer import DropQuery, Forward, answer, udp_room
@@ -172,7 +173,7 @@ class ContainerNameServer:
                     return
                 self._traffic.answers[reply[3] & 0x0F] += 1
                 writer.write(len(reply).to_bytes(_LENGTH_BYTES, "big") + reply)
-                if not await _taken(writer):
+                if not await within(limits.dns_tcp_idle_ms / 1000, writer.drain()):
                     self._drop("answers that nobody takes")
                     return
         except TimeoutError:
@@ -196,16 +197,6 @@ class ContainerNameServer:
             self._drop(decision.reason)
             return None
         return decision
-
-
-async def _taken(writer: asyncio.StreamWriter) -> bool:
-    """Whether the client takes in time what was written."""
-    try:
-        async with asyncio.timeout(limits.dns_tcp_idle_ms / 1000):
-            await writer.drain()
-    except TimeoutError:
-        return False
-    return True
 
 
 def _resolve(future: asyncio.Future[bytes], data: bytes) -> None:

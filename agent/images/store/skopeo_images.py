@@ -26,6 +26,7 @@ from covey.images.registry import (
 from covey.io.architecture import architecture
 from covey.io.process import ProcessResult, ProcessTimeout, require_program, run
 from covey.io.reserved_room import keep_ballast
+from covey.io.waiting import cancel_and_wait
 from covey.model.reference import Reference, parse
 from covey.model.registries import DEFAULTS, RegistrySettings
 from covey.model.specs import RegistryAuth
@@ -82,10 +83,7 @@ class SkopeoImages:
 
     async def close(self) -> None:
         """Cancel pulls that are under way, which removes their downloads."""
-        pulls = list(self._pulling.values())
-        for pull in pulls:
-            pull.cancel()
-        await asyncio.gather(*pulls, return_exceptions=True)
+        await cancel_and_wait(*self._pulling.values())
 
     async def ensure(self, reference: str, auth: RegistryAuth | FindLogin | None = None) -> LocalImage:
         """See `Images.ensure`. While an image is being pulled, further callers wait for the same pull."""

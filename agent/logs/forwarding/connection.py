@@ -19,6 +19,7 @@ from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.log_drivers import CollectorAddress, is_set
 from covey.model.specs import LogConfig
+from covey.statemachine.backoff import Backoff
 
 from .formats import Messages
 
@@ -172,16 +173,15 @@ class _Stream(asyncio.Protocol):
     async def send(self, batch: Sequence[Messages]) -> int:
         self._receipts = {each.receipt for each in batch if each.receipt}
         self._transport.write(b"".join(piece for each in batch for piece in each.pieces))
-        least, advanced_s, pause_s = sys.maxsize, 0.0, _POLL_S
+        least, advanced_s, backoff_s = sys.maxsize, 0.0, Backoff(_POLL_S, _POLL_S_MAX)
         while True:
-            await asyncio.sleep(pause_s)
+            await asyncio.sleep(backoff_s.take())
             if not (left := self._left()):
                 break
             if left < least:
                 least, advanced_s = left, time.monotonic()
             elif time.monotonic() - advanced_s > limits.log_collector_timeout_s:
                 raise TimeoutError
-            pause_s = min(2 * pause_s, _POLL_S_MAX)
         if self._is_new:
             await asyncio.sleep(LOG_FIRST_SEND_WAIT_S)
             self._is_new = False

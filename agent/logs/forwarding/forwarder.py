@@ -17,12 +17,14 @@ from covey import limits
 from covey.errors import InvalidArgument
 from covey.io import call_errors
 from covey.io.logs import RepeatFilter
+from covey.io.waiting import cancel_and_wait
 from covey.metrics.family import MetricFamily, counter, gauge
 from covey.model.conditions import LOG_COLLECTOR_DOWN
 from covey.model.log_drivers import CollectorAddress, collector_address
 from covey.model.log_origin import LogOrigin
 from covey.model.objects import NodeCondition
 from covey.model.specs import FORWARDING_DRIVERS
+from covey.statemachine.backoff import Backoff
 
 from .backlog import Backlog, OpenLogFile
 from .connection import CollectorConnection, connect, tls_context
@@ -121,9 +123,7 @@ class LogForwarder:
         tasks = list(self._senders.values())
         if tasks and wait_s:
             await asyncio.wait(tasks, timeout=wait_s)
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_and_wait(*tasks)
         self._threads.shutdown(wait=False, cancel_futures=True)
 
     async def _watch(self, sender: _Sender) -> None:
@@ -223,7 +223,7 @@ class LogForwarder:
 
     async def _deliver(self, sender: _Sender, batch: Sequence[Messages]) -> None:
         """Send a batch, again and again until it has arrived."""
-        sender.waits_s, pause_s = time.monotonic(), LOG_RETRY_S
+        sender.waits_s, backoff_s = time.monotonic(), Backoff(LOG_RETRY_S, LOG_RETRY_S_MAX)
         while True:
             try:
                 if sender.connection is not None and not sender.connection.is_open():
@@ -238,8 +238,7 @@ class LogForwarder:
             if sender.connection is not None:
                 sender.connection.close()
                 sender.connection = None
-            await asyncio.sleep(pause_s)
-            pause_s = min(2 * pause_s, LOG_RETRY_S_MAX)
+            await asyncio.sleep(backoff_s.take())
         self._stats.sent[sender.origin.log.driver] += max(0, sender.lines - too_large)
         sender.lines, sender.waits_s, sender.failure = 0, None, ""
         await self._drop(sender, "too_large", (), too_large)

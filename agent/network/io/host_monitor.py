@@ -11,13 +11,13 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from subprocess import SubprocessError
 
 from covey import limits
 from covey.errors import CoveyError
+from covey.io.waiting import within
 from covey.model.quantity import rounded
 
 from .. import names
@@ -129,9 +129,7 @@ class HostMonitor:
     async def _check_periodically(self, run: RunOnThread) -> None:
         loop, due_s = asyncio.get_running_loop(), 0.0
         while True:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(FIREWALL_CHECK_S):
-                    await self._soon.wait()
+            await within(FIREWALL_CHECK_S, self._soon.wait())
             if self._soon.is_set() or loop.time() >= due_s:
                 self._soon.clear()
                 await run(self.check)

@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 
+from covey.statemachine.backoff import Backoff
+
 from ..networks import NetworkFault
 from .netlink import NetlinkChannel, NetlinkMessage
 
@@ -49,11 +51,10 @@ async def wait_drained(pid: int) -> None:
     once a server has listened on it, even if it no longer does.
     """
     ports: set[int] = set()
-    pause_ms = CONNECTIONS_CHECK_MS_MIN
+    backoff_ms = Backoff(CONNECTIONS_CHECK_MS_MIN, CONNECTIONS_CHECK_MS_MAX)
     try:
-        while await asyncio.to_thread(inbound_connections, pid, ports):
-            await asyncio.sleep(pause_ms / 1000)
-            pause_ms = min(2 * pause_ms, CONNECTIONS_CHECK_MS_MAX)
+        while await asyncio.to_thread(inbound_connections, pid, ports):  # noqa: ASYNC110  no event tells
+            await asyncio.sleep(backoff_ms.take() / 1000)
     except (FileNotFoundError, ProcessLookupError):
         pass  # the process has ended, and its connections with it
     except OSError as error:

@@ -32,6 +32,7 @@ from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.process import ProcessResult, run
 from covey.io.syscalls import pidfd_send_signal
+from covey.io.waiting import cancel_and_wait
 
 from . import cgroups
 from .bundle import Bundle, ContainerRecord, RecordedPhase
@@ -160,12 +161,8 @@ class OciRuntime:
         await self.volumes.close()
         while self._under_way:
             await asyncio.wait(self._under_way)
-        tasks: list[asyncio.Future[Any] | None] = [self._log_keeper]
-        tasks += [handle.exit for handle in self._handles.values()]
-        pending = [task for task in tasks if task is not None and not task.done()]
-        for task in pending:
-            task.cancel()
-        await asyncio.gather(*pending, return_exceptions=True)
+        tasks = [self._log_keeper, *(handle.exit for handle in self._handles.values())]
+        await cancel_and_wait(*(task for task in tasks if task is not None and not task.done()))
         for handle in self._handles.values():
             handle.close_pidfd()
         self._handles.clear()

@@ -26,6 +26,7 @@ from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import call_errors
 from covey.io.process import ProcessTimeout, require_program, run
+from covey.io.waiting import cancel_and_wait
 from covey.model.assignments import VolumeReport
 from covey.model.specs import Mount
 from covey.model.states import MountKind
@@ -79,9 +80,7 @@ class StoredVolumes:
 
     async def close(self) -> None:
         """Stop deleting files. The next agent goes on."""
-        for each in self._deleting:
-            each.cancel()
-        await asyncio.gather(*self._deleting, return_exceptions=True)
+        await cancel_and_wait(*self._deleting)
 
     async def report(self) -> VolumeReport:
         """See `NodeVolumes.report`."""

@@ -16,7 +16,6 @@ import signal
 import socket
 import struct
 import subprocess
-import time
 from base64 import b64decode, b64encode
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
@@ -24,6 +23,7 @@ from pathlib import Path
 
 from covey.io.process import find_program, open_pidfd, sockets_of
 from covey.io.syscalls import pidfd_send_signal
+from covey.io.waiting import Poll
 
 from ..plan import RemovePeer, SetPeer
 from ..state import WireGuardPeer
@@ -69,11 +69,11 @@ class WireGuardGo:
             env=_environment(),
         )
         self._children[name] = child
-        until = time.monotonic() + TUNNEL_START_S
-        while time.monotonic() < until and child.poll() is None:
+        poll = Poll(_POLL_S, TUNNEL_START_S)
+        while not poll.expired and child.poll() is None:
             if self.read(name) is not None:
                 return
-            time.sleep(_POLL_S)
+            poll.again_blocking()
         ended = child.poll()
         self.remove(name)
         how = "does not answer" if ended is None else f"exited with status {ended}"

@@ -13,6 +13,7 @@ from typing import Protocol
 from covey import limits
 from covey.errors import CoveyError, NotLeader, ResourceExhausted
 from covey.ids import new_id
+from covey.io.waiting import Poll
 from covey.model.audit import AuditReport, Finding, counts, summary
 from covey.model.conditions import ConditionInEffect, in_effect
 from covey.model.objects import AuditSummary, Node, Task
@@ -166,10 +167,11 @@ class ClusterAuditServer:
         """
         await asyncio.sleep(max(0.0, first_at_s + self.settle_ms / 1000 - time.monotonic()))
         wait_s = limits.audit_table_wait_s + self._leader_dispatcher().core.confirmation_delay_ms / 1000
-        while time.monotonic() < first_at_s + wait_s:
+        poll = Poll(_TABLE_CHECK_PERIOD_S, first_at_s + wait_s - time.monotonic())
+        while not poll.expired:
             if not store_audit.still_lagging(first, dict(self._leader_dispatcher().core.lagging_tables())):
                 break
-            await asyncio.sleep(_TABLE_CHECK_PERIOD_S)
+            await poll.pause()
         return await self._audit_store(self._leader_dispatcher())
 
     async def run_periodically(self) -> None:

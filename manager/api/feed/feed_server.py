@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Iterator
 from itertools import tee
 
 from covey.errors import Unavailable
+from covey.io.waiting import Broadcast, within
 from covey.model.objects import Cluster, ClusterVersion
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
@@ -33,7 +34,7 @@ class FeedServer:
     def __init__(self, store: Store) -> None:
         self._store = store
         self._history = CommitHistory(store.index)
-        self._grown = asyncio.Event()  # set once there is more, and replaced by a new one
+        self._grown = Broadcast()
         # What is sent next to all readers that keep up: after and up to which index it is, and the responses.
         self._newest: tuple[int, int, Iterator[pb.WatchChangesResponse]] = (0, 0, iter(()))
         self._hurried = asyncio.Event()  # set when somebody reads
@@ -54,7 +55,7 @@ class FeedServer:
                     while commits := await watch.batch():
                         for commit in commits:
                             self._history.add(commit)
-                        self._wake()
+                        self._grown.notify()
                     return
                 except Lagged:
                     continue  # readers are told that they have missed something
@@ -63,7 +64,7 @@ class FeedServer:
         finally:
             self._ended = True
             self._hurried.set()
-            self._wake()
+            self._grown.notify()
 
     def hurry(self) -> None:
         """Send changes soon for a while: somebody reads, and a gateway may answer from its copy."""
@@ -75,11 +76,7 @@ class FeedServer:
         await asyncio.sleep(FEED_REST_MS / 1000)
         if self._hurry_until_s < asyncio.get_running_loop().time() and not self._ended:
             self._hurried.clear()
-            await _within(self._hurried, FEED_IDLE_REST_MS / 1000)
-
-    def _wake(self) -> None:
-        grown, self._grown = self._grown, asyncio.Event()
-        grown.set()
+            await within(FEED_IDLE_REST_MS / 1000, self._hurried.wait())
 
     async def _watch(
         self, request: pb.WatchChangesRequest, caller: Caller
@@ -89,7 +86,7 @@ class FeedServer:
         missed = request.HasField("after")
         told_all = False  # that it has everything up to now
         while not self._ended:
-            grown = self._grown
+            grown = self._grown.next
             commits = self._history.after(position)
             if request.objects and epoch != (epoch := self._version(0).epoch):
                 commits = None  # a loss was accepted, and the reader's copy may have what was lost
@@ -116,7 +113,7 @@ class FeedServer:
                     await asyncio.sleep(0)  # as above
             if request.objects and commits:  # whoever keeps a copy needs no history
                 await self._rest()
-            if not commits and (not told_all or not await _within(grown, FEED_PROGRESS_S)):
+            if not commits and (not told_all or not await within(FEED_PROGRESS_S, grown.wait())):
                 yield pb.WatchChangesResponse(version=self._version(max(position, self._history.index)))
                 told_all = True
             missed = True
@@ -168,12 +165,3 @@ class FeedServer:
     def _version(self, index: int) -> objects_pb2.ClusterVersion:
         epoch = max((cluster.epoch for cluster in self._store.all(Cluster)), default=0)
         return to_message(ClusterVersion(epoch, index), objects_pb2.ClusterVersion)
-
-
-async def _within(event: asyncio.Event, seconds: float) -> bool:
-    try:
-        async with asyncio.timeout(seconds):
-            await event.wait()
-    except TimeoutError:
-        return False
-    return True

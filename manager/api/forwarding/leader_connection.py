@@ -3,13 +3,13 @@
 # shell: waits for a leader and for its answers
 
 import asyncio
-import contextlib
 import time
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from covey.errors import Interrupted, NotLeader
 from covey.identity import NodeIdentity
+from covey.io.waiting import cancel_and_wait, within
 from covey.wire.channel import Channel, connect_control
 from covey.wire.metadata import Metadata, on_behalf_of
 from covey.wire.method import Caller
@@ -76,9 +76,7 @@ class LeaderConnection:
             if status.leads or silent:
                 # Nothing tells when this manager starts to serve, or when the leader is heard again: look again soon.
                 wait_s = min(wait_s, FORWARD_PAUSE_MS / 1000)
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(wait_s):
-                    await self._store.leader_status_after(status)
+            await within(wait_s, self._store.leader_status_after(status))
 
     async def wait_for_answer(self, call: Awaitable[R]) -> R:
         """Wait for the leader's answer. Once another manager leads, wait only a moment longer: the old one may be down.
@@ -95,9 +93,7 @@ class LeaderConnection:
                 raise Interrupted(f"{leader.address}: it did not answer, and another manager leads now")
             return answer.result()
         finally:
-            answer.cancel()
-            replaced.cancel()
-            await asyncio.gather(answer, replaced, return_exceptions=True)
+            await cancel_and_wait(answer, replaced)
 
     async def _replaced(self, old: LeaderStatus) -> None:
         """Wait until another manager leads."""

@@ -10,6 +10,7 @@ from contextlib import aclosing, suppress
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, NotLeader, Refused, Unavailable
 from covey.io.clock import now_ms
+from covey.io.waiting import Broadcast, within
 from covey.model.objects import ClusterImage, Node
 from covey.v1.images_pb2 import Blob, HoldImage
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -39,7 +40,7 @@ class ImageCopier:
         self._confirmed: dict[
             str, set[str]
         ] = {}  # by digest: the nodes that had all blobs since its load began
-        self._due, self._progress = asyncio.Event(), asyncio.Event()
+        self._due, self._progress = asyncio.Event(), Broadcast()
 
     async def run(self) -> None:
         """Plan and copy until cancelled."""
@@ -54,11 +55,8 @@ class ImageCopier:
                         busy[copy.node_id] += 1
                         self._running.add(copy)
                         copies.create_task(self._copy(copy), name="copy of an image")
-                self._progress.set()
-                self._progress = asyncio.Event()
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(COPY_PLAN_PERIOD_S):
-                        await self._due.wait()
+                self._progress.notify()
+                await within(COPY_PLAN_PERIOD_S, self._due.wait())
 
     async def _plan(self) -> None:
         self._confirmed = {

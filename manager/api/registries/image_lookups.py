@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any
 
 from covey.images.registry import PlatformsByDigest, ResolvedImage
+from covey.io.waiting import within
 from covey.model.reference import Reference
 from covey.model.specs import RegistryAuth
 
@@ -49,9 +50,7 @@ class _Lookup:
             async with asyncio.timeout(IMAGE_LOOKUP_JOINED_S):
                 while seen < self.requests and not self._complete.is_set():
                     seen = self.requests
-                    with suppress(TimeoutError):
-                        async with asyncio.timeout(IMAGE_LOOKUP_GAP_S):
-                            await self._complete.wait()
+                    await within(IMAGE_LOOKUP_GAP_S, self._complete.wait())
 
 
 class ImageLookups:

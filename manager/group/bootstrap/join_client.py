@@ -13,6 +13,7 @@ from msgspec import Struct
 from covey import limits
 from covey.errors import AlreadyExists, CoveyError, Unavailable
 from covey.identity import NodeIdentity
+from covey.statemachine.backoff import Backoff
 from covey.v1 import raft_pb2
 from covey.wire.channel import connect_control
 from covey.wire.services import RaftService
@@ -47,7 +48,7 @@ async def join(
     This manager must be serving: the leader dials back. Why it may not join is logged whenever that changes, and given to
     `set_reason`; a manager that is refused today may join tomorrow. Raises `Removed` if it never can, under its Raft id.
     """
-    backoff_ms, told = JOIN_BACKOFF_MS_MIN, ""
+    backoff_ms, told = Backoff(JOIN_BACKOFF_MS_MIN, JOIN_BACKOFF_MS_MAX), ""
     while True:
         membership, reason = await _ask_in_turn(
             managers(), lambda address: ask_to_join(address, identity(), own)
@@ -59,8 +60,7 @@ async def join(
             told = reason
             log.warning("cannot join the other managers yet: %s", reason)
             set_reason(reason)
-        await asyncio.sleep(backoff_ms / 1000)
-        backoff_ms = min(2 * backoff_ms, JOIN_BACKOFF_MS_MAX)
+        await asyncio.sleep(backoff_ms.take() / 1000)
 
 
 async def announce_address(
@@ -77,15 +77,14 @@ async def announce_address(
     do not dial it any more. Raises `Removed`.
     """
     await asyncio.sleep(limits.member_silent_ms_max / 1000 if _is_known(group, own) else 0)
-    backoff_ms, told = JOIN_BACKOFF_MS_MIN, ""
+    backoff_ms, told = Backoff(JOIN_BACKOFF_MS_MIN, JOIN_BACKOFF_MS_MAX), ""
     while not (_is_known(group, own) and group.status().soft_state.leader != NOBODY):
         members = [member.address for member in group.membership.members if member.id != own.raft_id]
         _, reason = await _ask_in_turn(dict.fromkeys((own.address, *members, *managers())), ask)
         if reason != told:
             told = reason
             log.info("announced the address %s to the other managers: %s", own.address, told or "accepted")
-        await asyncio.sleep(backoff_ms / 1000)
-        backoff_ms = min(2 * backoff_ms, JOIN_BACKOFF_MS_MAX)
+        await asyncio.sleep(backoff_ms.take() / 1000)
 
 
 def _is_known(group: RaftGroup, own: JoiningManager) -> bool:

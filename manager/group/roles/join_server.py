@@ -4,7 +4,6 @@
 
 import asyncio
 import logging
-import time
 from collections.abc import Awaitable, Callable
 
 import msgspec
@@ -12,6 +11,7 @@ import msgspec
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
 from covey.identity import NodeIdentity
+from covey.io.waiting import Poll
 from covey.v1 import control_pb2, raft_pb2
 from covey.wire.channel import connect_control
 from covey.wire.method import Caller
@@ -68,7 +68,7 @@ class JoinServer:
 
     async def _take_steps(self, candidate: Member) -> RaftMembership:
         """Change the membership step by step; wait for a change that is in progress."""
-        deadline_s = time.monotonic() + limits.membership_change_timeout_s
+        poll = Poll(MEMBERSHIP_CHANGE_RETRY_MS / 1000, limits.membership_change_timeout_s)
         while True:
             present = self._group.membership
             wanted = next_step(present, candidate, self._answering(), self._group.status().id)
@@ -82,9 +82,9 @@ class JoinServer:
                     )
                     continue
             except FailedPrecondition:
-                if time.monotonic() >= deadline_s:
+                if poll.expired:
                     raise
-            await asyncio.sleep(MEMBERSHIP_CHANGE_RETRY_MS / 1000)
+            await poll.pause()
 
 
 def dial_back(identity: Callable[[], NodeIdentity], to_dial: Callable[[str], str] = str) -> DialBack:

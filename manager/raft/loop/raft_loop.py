@@ -9,6 +9,7 @@ from typing import Any
 
 from covey import errors, limits
 from covey.errors import LogFailed, NotLeader
+from covey.io.waiting import Broadcast, cancel_and_wait
 from covey.metrics.timings import Timings
 
 from ..core import Raft
@@ -44,7 +45,7 @@ class RaftLoop:
         self.disk_writes = Timings()  # of entries and hard states, with fsync
         self.ended = False
         self.failure: errors.CoveyError | None = None
-        self.changed = asyncio.Event()  # set and replaced at each change, to wake all who wait
+        self.changed = Broadcast()
         self._disk, self._transport = disk, transport
         self._known_members = RaftMembership()
         # What the transport was last told: the latest, the committed, and the known members.
@@ -80,9 +81,7 @@ class RaftLoop:
             # Wait for a write in progress: it ends or fails by itself.
             await asyncio.wait([self._running], timeout=RAFT_STOP_S)
         self.end(None)
-        for task in (left := list(self._tasks)):
-            task.cancel()
-        await asyncio.gather(*left, return_exceptions=True)
+        await cancel_and_wait(*self._tasks)
 
     # --- requests ---
 
@@ -189,10 +188,6 @@ class RaftLoop:
             except Exception as error:  # noqa: BLE001 -- the event loop can do nothing about it
                 self._fail(error)
 
-    def _notify(self) -> None:
-        self.changed.set()
-        self.changed = asyncio.Event()
-
     def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         task = asyncio.create_task(work, name="covey-raft")
         self._tasks.add(task)
@@ -296,14 +291,14 @@ class RaftLoop:
                 self.last_data = entry.index
                 break
         self._resolve(self._proposals.committed(entries))
-        self._notify()
+        self.changed.notify()
         if self.own.id in self.raft.committed_membership.removed:
             self.end(Removed(f"this manager (member {self.own.id}) was removed from the cluster's managers"))
 
     def _note_installed(self, mark: SnapshotMark) -> None:
         self.installed = self.applied = self.last_data = mark.index
         self._resolve(self._proposals.take_all())
-        self._notify()
+        self.changed.notify()
 
     def _resolve(self, decided: Iterable[tuple[ProposalFuture, ProposalOutcome]]) -> None:
         for waiter, outcome in decided:
@@ -344,7 +339,7 @@ class RaftLoop:
             _log.debug(
                 "member %s is a %s in term %s", self.own.id, soft_state.role.name.lower(), soft_state.term
             )
-        self._notify()
+        self.changed.notify()
 
     def _update_peers(self) -> None:
         """Tell the transport who the others are. A member that is being removed counts until that is committed."""
@@ -358,7 +353,7 @@ class RaftLoop:
         members.update({member.id: member for member in (*committed.members, *latest.members)})
         members.pop(self.own.id, None)
         self._transport.set_peers(list(members.values()), committed.removed)
-        self._notify()
+        self.changed.notify()
 
     async def _send_snapshot(self, to: int, term: int) -> None:
         """Send our newest snapshot to a member that is too far behind."""
@@ -435,4 +430,4 @@ class RaftLoop:
         self._reads.end(ending)
         self._started.set()
         self.wake()
-        self._notify()
+        self.changed.notify()

@@ -126,3 +126,11 @@ def test_a_cancelled_caller_ends(wait: Callable[[asyncio.Task[None]], Awaitable[
         assert caller.cancelled()
 
     asyncio.run(main())
+
+
+def test_the_pauses_of_a_poll_may_grow(monkeypatch: pytest.MonkeyPatch) -> None:
+    pauses_s = list[float]()
+    monkeypatch.setattr(time, "sleep", pauses_s.append)
+    poll = Poll(Backoff(1.0, 3.0), LONG_S)
+    assert all(poll.again_blocking() for _ in range(3))
+    assert pauses_s == [1, 2, 3]

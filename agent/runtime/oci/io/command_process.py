@@ -15,6 +15,7 @@ from agent.runtime.oci.host_info import process_start
 from covey import limits
 from covey.errors import Unavailable
 from covey.io.process import open_pidfd, wait_ended, wait_readable
+from covey.statemachine.backoff import Backoff
 
 from . import command_reaper
 from .process_tree import kill_process_tree
@@ -107,17 +108,16 @@ class CommandProcess:
         assert self._child is not None, "spawned before"
         exiting = asyncio.ensure_future(self.wait_exited())
         gone = asyncio.ensure_future(self._wait_gone())
-        pause_s = _END_POLL_S
+        backoff_s = Backoff(_END_POLL_S, _END_POLL_S_MAX)
         try:
             await asyncio.wait([exiting, gone], return_when=asyncio.FIRST_COMPLETED)
             while not exiting.done():
-                await asyncio.wait([exiting], timeout=pause_s)
+                await asyncio.wait([exiting], timeout=backoff_s.take())
                 if not exiting.done():
                     await kill_process_tree(self._tree, self.cgroup)
                     cgroups.forbid_forks(self._tree, self.cgroup)
                     # runc 1.3.0 to 1.3.5 and 1.4.0 to 1.4.1 can miss this signal, and then wait for ever.
                     self._child.send_signal(signal.SIGCHLD)
-                    pause_s = min(2 * pause_s, _END_POLL_S_MAX)
             return exiting.result()
         finally:
             exiting.cancel()

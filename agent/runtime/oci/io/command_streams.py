@@ -16,6 +16,7 @@ from pathlib import Path
 
 from covey import limits
 from covey.io.process import wait_readable
+from covey.io.waiting import cancel_and_wait
 
 _SIZE_MAX = 0xFFFF
 _PIPE_BYTES_MAX = 1024 * 1024  # to which a process can enlarge a pipe (pipe(7))
@@ -147,9 +148,7 @@ async def _any_readable(fds: Iterable[int], over: "asyncio.Future[None]") -> Non
     try:
         await asyncio.wait([*waiting, over], return_when=asyncio.FIRST_COMPLETED)
     finally:
-        for each in waiting:
-            each.cancel()
-        await asyncio.gather(*waiting, return_exceptions=True)
+        await cancel_and_wait(*waiting)
 
 
 async def _writable(fd: int) -> None:

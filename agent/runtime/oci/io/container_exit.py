@@ -14,6 +14,8 @@ from agent.runtime.oci.container_handle import ContainerHandle
 from agent.runtime.oci.host_info import HostInfo, process_start
 from agent.runtime.runtime import Exit
 from covey.io.process import open_pidfd, wait_readable
+from covey.io.waiting import Poll
+from covey.statemachine.backoff import Backoff
 
 CONTAINER_EXIT_RECORD_MS = 5_000  # how long conmon may take to write the exit code of a process
 
@@ -90,19 +92,15 @@ async def outlives_conmon(handle: ContainerHandle) -> bool:
 
 async def _exit_code(bundle: Bundle, record: ContainerRecord, same_boot: bool) -> int | None:
     """The exit code in conmon's file. Waits for it only while conmon is running."""
-    clock = asyncio.get_running_loop()
-    deadline = clock.time() + CONTAINER_EXIT_RECORD_MS / 1000
-    pause = _POLL_S
+    poll = Poll(Backoff(_POLL_S, _POLL_S_MAX), CONTAINER_EXIT_RECORD_MS / 1000)
     while True:
         # Checked before the file is read: conmon writes it before it ends.
         alive = (
             same_boot and record.conmon_pid > 0 and process_start(record.conmon_pid) == record.conmon_start
         )
         code = bundle.read_exit_code()
-        if code is not None or not alive or clock.time() > deadline:
+        if code is not None or not alive or not await poll.again():
             return code
-        await asyncio.sleep(pause)
-        pause = min(pause * 2, _POLL_S_MAX)
 
 
 def _why_unknown(record: ContainerRecord, same_boot: bool) -> str:

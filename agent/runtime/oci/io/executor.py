@@ -39,6 +39,7 @@ from agent.runtime.oci.runtime_errors import (
 from agent.runtime.runtime import Command, CommandNotStarted, DetachedCommand, ExecResult
 from covey import limits
 from covey.errors import InvalidArgument, Unavailable
+from covey.io.waiting import cancel_and_wait
 
 from .command_beginning import CommandBeginning
 from .command_process import CommandProcess, command_files
@@ -199,9 +200,7 @@ class Executor:
 
     async def close(self) -> None:
         """Let go of the detached commands, which go on."""
-        for each in self._detached:
-            each.cancel()
-        await asyncio.gather(*self._detached, return_exceptions=True)
+        await cancel_and_wait(*self._detached)
 
     @asynccontextmanager
     async def _attempt(
@@ -292,8 +291,7 @@ class RunningCommand:
             async for each in self._streams.output(ending):
                 yield each
         finally:
-            ending.cancel()
-            await asyncio.gather(ending, return_exceptions=True)
+            await cancel_and_wait(ending)
 
     async def _linger(self) -> None:
         await self._process.wait_exited()

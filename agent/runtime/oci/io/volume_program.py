@@ -14,6 +14,7 @@ from covey import limits
 from covey.errors import Unavailable
 from covey.io.process import ProcessTimeout, run, wait_ended, wait_readable
 from covey.io.syscalls import memfd_create
+from covey.io.waiting import within
 
 from . import volume_files
 
@@ -125,9 +126,7 @@ class _Program:
         os.close(self._errors)
         if self._child.returncode is None:
             self._child.kill()
-            with suppress(TimeoutError):
-                async with asyncio.timeout(limits.volume_unmount_timeout_s):
-                    await wait_ended(self._child)
+            await within(limits.volume_unmount_timeout_s, wait_ended(self._child))
 
 
 async def _within(most_s: float, coming: Awaitable[T]) -> T:

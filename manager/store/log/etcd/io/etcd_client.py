@@ -20,6 +20,7 @@ from msgspec import Struct
 
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, Interrupted
+from covey.io.waiting import cancel_and_wait
 from covey.model.store_access import StoreAccess
 
 from ..failures import Compacted, error_of, logins_are_off, needs_login
@@ -283,9 +284,7 @@ class EtcdClient:
         if self._connection is not None:
             connection, self._connection = self._connection, None
             await connection.channel.close()
-        for closing in self._closing:
-            closing.cancel()
-        await asyncio.gather(*self._closing, return_exceptions=True)
+        await cancel_and_wait(*self._closing)
 
 
 class EtcdStream:

@@ -9,6 +9,7 @@ import msgspec
 
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, Interrupted, LogFailed, NotLeader, Unavailable
+from covey.io.waiting import Broadcast, cancel_and_wait, within
 from covey.model.store_access import StoreAccess
 
 from ...log import CommittedRecord, LeaderStatus, Snapshot
@@ -137,7 +138,7 @@ class EtcdLog:
         self._own = own
         self._guard = LogGuard(etcd, keys, cipher.format, head.record, self._on_diverged)
         self._acknowledged = 0
-        self._changed = asyncio.Event()
+        self._changed = Broadcast()
         self._closing = asyncio.Event()
         self._reading: set[asyncio.Event] = set()
         self._writer: TermWriter | None = None
@@ -172,9 +173,7 @@ class EtcdLog:
             if (status := self.leader_status) != known:
                 return status
             left_s = self.elector.lease_left_s()
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(left_s + 0.001 if left_s > 0 else None):
-                    await self._changed.wait()
+            await within(left_s + 0.001 if left_s > 0 else None, self._changed.wait())
 
     def on_started_leading(self, won: WonTerm) -> None:
         """Start to write: this manager leads."""
@@ -205,8 +204,7 @@ class EtcdLog:
 
     def on_change(self) -> None:
         """Wake all who wait for a change."""
-        self._changed.set()
-        self._changed = asyncio.Event()
+        self._changed.notify()
 
     def _on_diverged(self) -> None:
         self.elector.set_eligible(False)
@@ -294,18 +292,15 @@ class EtcdLog:
         """Finish pending writes, let the reader get them, and revoke the lease."""
         if self._closing.is_set():
             return
-        with contextlib.suppress(TimeoutError, CoveyError):
-            async with asyncio.timeout(ETCD_CLOSE_TIMEOUT_S):
-                if self._writer is not None:
-                    await self._writer.drained()
+        if self._writer is not None:
+            with contextlib.suppress(CoveyError):
+                await within(ETCD_CLOSE_TIMEOUT_S, self._writer.drained())
         self._closing.set()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(ETCD_CLOSE_TIMEOUT_S):
                 for finished in list(self._reading):
                     await finished.wait()
-        for writing in self._writer_tasks:
-            writing.cancel()
-        await asyncio.gather(*self._writer_tasks, return_exceptions=True)
+        await cancel_and_wait(*self._writer_tasks)
         await self.elector.close()
         await self._etcd.close()
         self.on_change()

@@ -14,6 +14,8 @@ from msgspec import Struct
 
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition
+from covey.io.waiting import cancel_and_wait
+from covey.statemachine.backoff import Backoff
 
 from .. import layout
 from ..failures import Compacted
@@ -161,9 +163,7 @@ class LeaderElector:
 
     async def close(self) -> None:
         """Stop, and revoke the lease, so that another manager can lead at once."""
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await cancel_and_wait(*self._tasks)
         await self._revoke_lease()
 
     def set_eligible(self, eligible: bool) -> None:
@@ -394,7 +394,7 @@ async def _run_forever(
     what: str, run: Callable[[], Any], log_once: Callable[[str, CoveyError], None]
 ) -> None:
     """Run a task forever, and start it again after errors."""
-    pause_ms = ETCD_RETRY_MS_MIN
+    backoff_ms = Backoff(ETCD_RETRY_MS_MIN, ETCD_RETRY_MS_MAX)
     while True:
         began_s = time.monotonic()
         try:
@@ -404,6 +404,5 @@ async def _run_forever(
         except Exception:  # without this task the manager would go on, but never lead again
             log.exception("the task %r of the log in etcd failed unexpectedly; starting it again", what)
         if time.monotonic() - began_s > limits.etcd_lease_ttl_s:
-            pause_ms = ETCD_RETRY_MS_MIN
-        await asyncio.sleep(pause_ms / 1000)
-        pause_ms = min(2 * pause_ms, ETCD_RETRY_MS_MAX)
+            backoff_ms.reset()
+        await asyncio.sleep(backoff_ms.take() / 1000)

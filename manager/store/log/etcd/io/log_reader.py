@@ -9,6 +9,8 @@ from typing import Any
 from covey import limits
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, Interrupted, LogFailed, Unavailable
 from covey.io.logs import RepeatFilter
+from covey.io.waiting import cancel_and_wait, within
+from covey.statemachine.backoff import Backoff
 
 from ...log import CommittedRecord, Snapshot
 from .. import layout
@@ -65,11 +67,11 @@ class EtcdLogReader:
         """Give every record after an index, as `Log.records`."""
         self._guard.position, self._record = LogPosition(), after
         self._behind(STILL_READING)
-        pause_ms, errors = ETCD_RETRY_MS_MIN, RepeatFilter()
+        backoff_ms, errors = Backoff(ETCD_RETRY_MS_MIN, ETCD_RETRY_MS_MAX), RepeatFilter()
         while not self._is_done():
             try:
                 async for news in self._catch_up():
-                    pause_ms = ETCD_RETRY_MS_MIN
+                    backoff_ms.reset()
                     if news:
                         yield news
                 self._behind("")
@@ -84,8 +86,7 @@ class EtcdLogReader:
                 self._behind(str(error))
                 if errors.is_new(str(error)):
                     log.info("reading the log again from index %s in a moment: %s", self._record, error)
-                await self._pause(pause_ms)
-                pause_ms = min(2 * pause_ms, ETCD_RETRY_MS_MAX)
+                await self._pause(backoff_ms.take())
 
     def _continue_after(self, index: int) -> None:
         self._guard.position, self._record = LogPosition(index), index
@@ -163,11 +164,8 @@ class EtcdLogReader:
                 await asyncio.wait((coming,), timeout=limits.etcd_request_timeout_s)
             return coming.result() if coming.done() else None
         finally:
-            for waiting in (coming, closing):
-                if not waiting.done():
-                    waiting.cancel()
-                    with contextlib.suppress(asyncio.CancelledError, CoveyError):
-                        await waiting
+            with contextlib.suppress(CoveyError):
+                await cancel_and_wait(*(each for each in (coming, closing) if not each.done()), reraise=True)
 
     def _take(self, kvs: Sequence[Any]) -> list[CommittedRecord]:
         """Decrypt what was read, check that nothing is missing, and put the parts together."""
@@ -189,8 +187,6 @@ class EtcdLogReader:
         return records
 
     async def _pause(self, pause_ms: int) -> None:
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(pause_ms / 1000):
-                await self._closing.wait()
+        await within(pause_ms / 1000, self._closing.wait())
         if self._closing.is_set():
             raise Unavailable("the log was closed before all of it was read") from None

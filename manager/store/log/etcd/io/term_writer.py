@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from covey import limits
 from covey.errors import CoveyError, Interrupted, NotLeader, ResourceExhausted, Unavailable
+from covey.statemachine.backoff import Backoff
 
 from .. import layout
 from ..failures import NoSpace
@@ -191,7 +192,7 @@ class TermWriter:
         ]
         then = [*(etcd.put(key, value) for key, value in puts), etcd.put(keys.head, layout.encode(head))]
         otherwise = [etcd.get(keys.head), etcd.get(puts[0][0])]
-        in_doubt, pause_ms = False, ETCD_RETRY_MS_MIN
+        in_doubt, backoff_ms = False, Backoff(ETCD_RETRY_MS_MIN, ETCD_RETRY_MS_MAX)
         while True:
             try:
                 answer = await etcd.txn(compares, then, otherwise)
@@ -208,8 +209,7 @@ class TermWriter:
                 return self._read_back(answer.found, puts[0][1], head, in_doubt)
             if not self._alive() or self._ended_by is not None:
                 return _Outcome.UNKNOWN
-            await asyncio.sleep(pause_ms / 1000)
-            pause_ms = min(2 * pause_ms, ETCD_RETRY_MS_MAX)
+            await asyncio.sleep(backoff_ms.take() / 1000)
 
     async def _after_refusal(self, refusal: CoveyError, key: bytes, own: bytes, in_doubt: bool) -> _Outcome:
         """Look whether a transaction was carried out although etcd refused it. Raises `refusal` if it never will be."""
