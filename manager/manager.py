@@ -32,23 +32,16 @@ from covey.wire.services import RaftService
 from covey.wire.tls import LoadIdentity
 from manager.allocator.allocator import Allocator
 from manager.api.audit.cluster_audit_server import ClusterAuditServer
-from manager.api.autolock.key_reporter import KeyReporter
-from manager.api.autolock.unlock_key_server import UnlockKeyServer
-from manager.api.autoscaling_server import autoscaling_bindings
 from manager.api.backup.backup_server import BackupServer
-from manager.api.certificates.certificate_server import CertificateServer
-from manager.api.certificates.issuing_loop import IssuingLoop
 from manager.api.feed.feed_server import FeedServer
 from manager.api.forwarding import Forwarding, LeaderConnection
 from manager.api.images.image_server import ImageServer
 from manager.api.logs.logs_server import LogsServer
-from manager.api.node_calls.node_call_server import NodeCallServer
 from manager.api.registries.image_lookups import ImageLookups
 from manager.api.registries.login_server import LoginServer
 from manager.api.registries.logins import find_login
 from manager.api.registries.tag_digests import TagDigests
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
-from manager.api.root_rotation.rotation_server import RotationServer
 from manager.api.status.cluster_facts import ManagerInfo, describe_managers
 from manager.api.status.feature_levels import FeatureLevels
 from manager.api.status.log_room import keeping_log_room
@@ -78,6 +71,12 @@ from manager.raft.interfaces import Removed
 from manager.store.draft import Draft
 from manager.store.log.log import LeaderStatus
 from manager.store.store import Store
+
+from .api.autolock import KeyReporter, UnlockKeyServer
+from .api.autoscaling import autoscaling_bindings
+from .api.certificates import CertificateServer, IssuingLoop
+from .api.node_calls import NodeCallServer
+from .api.root_rotation import RotationServer
 
 SERVER_STOP_GRACE_S = 2.0
 

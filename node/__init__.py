@@ -16,9 +16,8 @@ its configuration is `RUN/host.json`.
 * `daemon`: init, join, leave and certificate renewal, one at a time. `daemon_server` serves them on the local
   socket.
 * `manager_operations`: what concerns managers: role changes, leaving, forcing a new cluster and
-  restoring a backup.
+  restoring a backup, following a rotation of the root certificate.
 * `rejoin`: `covey join` on a node that cannot reach its managers any more.
-* `root_trust`: follows a rotation of the root certificate.
 * `autolock`: which files are encrypted, and with what. `lock_operations`: unlocking, and following the cluster's key.
 * `manager_client` calls other managers, `local_manager` the one on this host.
 

@@ -17,7 +17,8 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
-from covey.identity import NodeIdentity, node_identity
+from covey.identity import NodeIdentity, node_identity, root_digest
+from covey.identity.certificates import find_issuer, load_root, split_roots, utc_ns
 from covey.io import files
 from covey.model import bootstrap, recovery, store_access
 from covey.model.recovery import RecoveryOrder
@@ -26,7 +27,7 @@ from covey.model.store_access import StoreAccess
 from manager.store.log.etcd import ping
 from manager.store.log.etcd.io.shared_access import require_unused
 
-from . import addresses, autolock, local_manager, manager_client, membership, moves, new_cluster, root_trust
+from . import addresses, autolock, local_manager, manager_client, membership, moves, new_cluster
 from .daemon import Daemon
 from .host_addresses import Wanted
 from .membership import HostMembership
@@ -53,7 +54,7 @@ async def follow_membership(
     elif record != known:
         await daemon.update_membership(record, identity)
     if roots:
-        await root_trust.follow_roots(daemon, roots)
+        await follow_roots(daemon, roots)
 
 
 async def leave(daemon: Daemon, force: bool) -> None:
@@ -206,3 +207,33 @@ async def restore(
     record = replace(record, cluster_id=cluster.id, vxlan_port=cluster.spec.vxlan_port)
     daemon.become_node(record, made.identity)
     await local_manager.wait_only_manager(daemon.run, daemon.processes, made.identity.identity.node_id, first)
+
+
+async def follow_roots(daemon: Daemon, roots: Sequence[str]) -> None:
+    """Return once this node trusts the roots with these digests and no others, and the first signed its certificate.
+
+    The managers take the next step when all nodes have returned from here, so anything less is an error.
+    """
+    if not has_roots(_identity(daemon), roots):
+        await daemon.renew()
+    identity = _identity(daemon)
+    if not has_roots(identity, roots):
+        raise Unavailable("the rotation of the root certificate has changed meanwhile")
+    for root in map(load_root, split_roots(identity.root_pem)):
+        if time.time_ns() < utc_ns(root.not_valid_before_utc):
+            raise FailedPrecondition(
+                f"the new root is not valid before {root.not_valid_before_utc:%Y-%m-%d %H:%M:%S} UTC; "
+                "check the clock of this host"
+            )
+
+
+def has_roots(identity: NodeIdentity, roots: Sequence[str]) -> bool:
+    """Tell whether a node trusts exactly the roots with these digests, and has a certificate of the first."""
+    trusted = {root_digest(root) for root in split_roots(identity.root_pem)}
+    issuer = root_digest(find_issuer(identity.root_pem, identity.certificate_pem))
+    return trusted == set(roots) and issuer == roots[0]
+
+
+def _identity(daemon: Daemon) -> NodeIdentity:
+    assert daemon.member is not None, "only a node is told to follow roots"
+    return daemon.member[1]

@@ -3,23 +3,26 @@
 # shell: passes on what commands and their callers send
 
 import asyncio
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import aclosing
 
 from agent.logs.log_files import LogFiles
 from agent.logs.log_reader import CONTAINER_LOG_FOLLOW_MS
 from agent.runtime.runtime import Command, CommandNotStarted, CommandSession, ExecResult
 from agent.session.messages import LogSelection
-from covey.errors import FailedPrecondition, NotFound
+from covey import limits
+from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.io.call_errors import shielded, unless_failed
-from covey.v1.exec_pb2 import Exec, ExecStarted, Exited
+from covey.io.process import require_program, run
+from covey.v1.exec_pb2 import Exec, ExecStarted, Exited, Process, ProcessList
 from covey.v1.node_calls_pb2 import NodeCallResponse
 
 from .node_parts import NodeParts
-from .process_list import list_processes
 from .received_call import Operations, ReceivedCall
 
 EXEC_INPUT_WAITING = 16  # messages of input that a command has not read; signals overtake them
+
+_DEFAULT = ("-ef",)
 
 
 class ExecOperations:
@@ -184,3 +187,30 @@ async def _write(session: CommandSession, waiting: "asyncio.Queue[bytes | None]"
     while (data := await waiting.get()) is not None:
         await session.write(data)
     session.end_input()
+
+
+async def list_processes(options: Sequence[str], pids: Collection[int]) -> ProcessList:
+    """Return what the host's `ps` says about processes, so images need none. Raises `InvalidArgument` for bad options."""
+    argv = [require_program("ps", "procps"), *(options or _DEFAULT)]
+    done = await run(argv, timeout_s=limits.ps_timeout_s, env={"LC_ALL": "C.UTF-8", "COLUMNS": "10000"})
+    if done.code != 0:
+        why = (done.stderr_tail or "no error message").splitlines()[0]
+        raise InvalidArgument(f"ps {' '.join(options)}: {why}")
+    return select(done.stdout.decode(errors="replace"), pids)
+
+
+def select(table: str, pids: Collection[int]) -> ProcessList:
+    """Return the lines about `pids` from the output of `ps`. Only the last column may have spaces."""
+    head, *lines = table.splitlines() or [""]
+    titles = head.split()
+    if "PID" not in titles:
+        raise InvalidArgument(
+            "these options of ps show no column PID, by which processes are found; add -o pid"
+        )
+    found = ProcessList(titles=titles)
+    for line in lines:
+        columns = line.split(None, len(titles) - 1)
+        number = columns[titles.index("PID")] if len(columns) > titles.index("PID") else ""
+        if number.isdecimal() and int(number) in pids:
+            found.processes.append(Process(columns=[each.rstrip() for each in columns]))
+    return found

@@ -1,4 +1,19 @@
-"""All operations that calls can ask for. Each part lists its own."""
+"""All operations that calls can ask for. Each part lists its own; those for routes and the host's paths are here."""
+
+# shell: looks at files in threads
+
+import asyncio
+import os
+import time
+from collections.abc import AsyncGenerator
+
+from agent.proxy.proxy import Proxy
+from agent.runtime.oci.io.bind_sources import BindSources
+from covey.model.specs import Mount
+from covey.model.states import MountKind
+from covey.v1.node_calls_pb2 import NodeCallResponse
+from covey.v1.route_traffic_pb2 import RouteTrafficList
+from covey.v1.volumes_pb2 import HostPaths
 
 from .archive_operations import ArchiveOperations
 from .blob_operations import BlobOperations
@@ -6,12 +21,44 @@ from .containers import ContainerOperations
 from .exec_operations import ExecOperations
 from .image_operations import ImageOperations
 from .node_parts import NodeParts
-from .path_operations import PathOperations
 from .port_operations import PortOperations
-from .received_call import Operations
-from .route_operations import RouteOperations
+from .received_call import Operations, ReceivedCall
 from .usage_operations import UsageOperations
 from .volume_operations import VolumeOperations
+
+
+class RouteOperations:
+    """What calls can learn of routes."""
+
+    def __init__(self, proxy: Proxy) -> None:
+        self._proxy = proxy
+
+    def operations(self) -> Operations:
+        """List the operations."""
+        return {"read_route_traffic": self.read}
+
+    async def read(self, _: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Send the figures of all routes."""
+        routes = await asyncio.to_thread(self._proxy.read_traffic)
+        yield NodeCallResponse(route_traffic=RouteTrafficList(at_ns=time.time_ns(), routes=routes))
+
+
+class PathOperations:
+    """What calls can learn of the node's own files."""
+
+    def __init__(self) -> None:
+        self._sources = BindSources()
+
+    def operations(self) -> Operations:
+        """List the operations."""
+        return {"find_host_paths": self.find}
+
+    async def find(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Send those of the paths that exist."""
+        paths = list(call.request.find_host_paths.paths)
+        await self._sources.wait_answering(Mount(MountKind.BIND, path, "a mount") for path in paths)
+        found = await asyncio.to_thread(lambda: [path for path in paths if os.path.exists(path)])
+        yield NodeCallResponse(host_paths=HostPaths(paths=found))
 
 
 def all_operations(node: NodeParts) -> Operations:

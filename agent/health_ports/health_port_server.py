@@ -13,7 +13,6 @@ from covey import limits
 from covey.io import call_errors
 
 from .active_tasks import TaskCounts
-from .http_reply import http_reply
 
 HEALTH_PORT_RETRY_S = 5.0  # while another program on the host uses the port
 
@@ -105,3 +104,20 @@ def reply(request: bytes, counts: TaskCounts) -> bytes:
     status = HTTPStatus.OK if any(counts.values()) else HTTPStatus.SERVICE_UNAVAILABLE
     body = json.dumps({"active_tasks": dict(counts)}).encode() + b"\n"
     return http_reply(request, status, "application/json", body)
+
+
+def http_reply(request: bytes, status: HTTPStatus, content_type: str, body: bytes) -> bytes:
+    """Return the whole response to a request, after which the connection ends.
+
+    Methods other than GET and HEAD get 405.
+    """
+    method = request.split(b" ", 1)[0]
+    if method not in {b"GET", b"HEAD"}:
+        status = HTTPStatus.METHOD_NOT_ALLOWED
+    head = (
+        f"HTTP/1.1 {status.value} {status.phrase}\r\nContent-Type: {content_type}\r\n"
+        f"Content-Length: {len(body)}\r\nCache-Control: no-store\r\nConnection: close\r\n"
+        + ("Allow: GET, HEAD\r\n" if status is HTTPStatus.METHOD_NOT_ALLOWED else "")
+        + "\r\n"
+    )
+    return head.encode() + (b"" if method == b"HEAD" else body)

@@ -51,7 +51,7 @@ Which file does what
 - `delta_dict`: dictionaries that know what changed in them, for tables with thousands of rows.
 - `stale_flows`: which conntrack entries must be deleted once an endpoint is gone.
 - `host_problems`: what on this host keeps networks from working, with the remedy. `packet_filter`: what other programs'
-  firewalls do to our packets. `firewall_remedies`: the commands that open them.
+  firewalls do to our packets.
 - `audit_findings`: what an audit says of differences.
 - `io/`: netlink, nf_tables, conntrack and sysctls; decides nothing.
 

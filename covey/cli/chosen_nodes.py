@@ -15,7 +15,7 @@ from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.channel import Channel
 from covey.wording.volume_copies import VolumeCopies
 
-from .find_node import find_node
+from .nodes import find_node
 
 
 @dataclass(frozen=True, slots=True)

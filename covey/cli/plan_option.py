@@ -15,7 +15,7 @@ from covey.model.specs import NodeSpec, ServiceSpec
 from covey.wording.plan import node_plan_lines, node_plan_warnings, only_a_plan, plan_text
 
 from .app import print_warnings, run
-from .find_node import find_node
+from .nodes import find_node
 
 F = TypeVar("F", bound=Callable[..., Any])
 

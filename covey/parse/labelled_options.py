@@ -17,7 +17,7 @@ from .amounts import duration_ns
 from .autoscale import autoscale
 from .canary import canary
 from .data_wait import service_wait_ns
-from .placement_rules import placement_rules
+from .placement import placement_rules
 from .routes import routes
 from .schedule import schedule
 

@@ -1,12 +1,16 @@
-"""Where tasks may run: constraints, preferences and generic resources."""
+"""Where tasks may run: constraints, preferences, the rules of `--place`, and generic resources."""
 
 import re
 
 from covey.errors import InvalidArgument
 from covey.model import constraint as constraints
-from covey.model.specs import GenericResource, SpreadPreference
+from covey.model.specs import GenericResource, PlacementRules, SpreadPreference
+
+from .pairs import pairs
 
 _SPREAD = re.compile(r"(node|engine)\.labels\.\S+")
+
+_REMEDY = "write pack, near=SERVICE or away=SERVICE, with commas between them; or spread for none"
 
 
 def constraint(text: str) -> str:
@@ -36,3 +40,18 @@ def generic_resource(text: str) -> GenericResource:
             "is the scheduler's to choose"
         )
     return GenericResource(kind=kind.strip(), count=int(count))
+
+
+def placement_rules(text: str) -> PlacementRules | None:
+    """Parse the rules; None for `spread` and `none`."""
+    if text.strip() in ("spread", "none"):
+        return None
+    pack, names = False, {"near": list[str](), "away": list[str]()}
+    for key, value in pairs(text) or [("", None)]:
+        if key == "pack" and value is None:
+            pack = True
+        elif key in names and value is not None:
+            names[key].append(value.strip())
+        else:
+            raise InvalidArgument(f"{text!r}: {key!r} is not a rule; {_REMEDY}")
+    return PlacementRules(pack, tuple(names["near"]), tuple(names["away"]))

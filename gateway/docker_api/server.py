@@ -35,13 +35,12 @@ from .errors import http_status, message
 from .http_answers import HEADERS, change_answer, json_answer, read_body, stream_answer
 from .local.hijack import Hijacked, HijackedStream
 from .log_frames import LogFormat
-from .read_only import check_read_only
+from .read_only import check_read_only, json_for_viewer
 from .reading import answer, find_config, find_logs
 from .refusals import check_served
 from .registries import Registries, loaded_image
 from .streams import events, log_lines
 from .versions import split_version
-from .viewer_answers import json_for_viewer
 
 GATEWAY_STOP_S = 1.0  # for the answers that are being sent
 

@@ -4,9 +4,10 @@
 * `feasible` refuses services that cannot run on the nodes that exist.
 * `dryrun` shows what a change would do; `diagnostics` explains what services wait for.
 * `visible` takes keys and credentials out of the objects that callers get.
-* `clusters`, `nodes`, `networks` and `services` change a draft of the store as a request asks.
-* `control_server` serves the requests, on the control port and on the local socket; those about networks and services are
-  in `networks.network_server` and `services.service_server`.
+* `clusters`, `nodes` and `rebalancing` change a draft of the store as a request asks. `control_server` serves these
+  requests, on the control port and on the local socket.
+* `services`, `stacks`, `one_offs`, `networks`, `volumes` and `files` (secrets and configs) do the same for their subject,
+  each with a `*_server.py` of its own.
 
 A request is checked completely before anything is stored. What cannot be checked here (can a node pull the image? is the
 port free on that host?) shows in the status of the task.

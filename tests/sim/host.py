@@ -19,7 +19,7 @@ from agent.tasks.io.action_runner import _to_failure
 from agent.tasks.lifecycle import ActionKind
 from agent.tasks.task_files import FetchedFile
 from covey.errors import CoveyError, Unavailable
-from manager.control.files.fetch import fetch_content
+from manager.control.files.references import fetch_content
 
 if TYPE_CHECKING:
     from tests.sim.world import World

@@ -37,15 +37,14 @@ from covey.wire import server as wire
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService, NodeDaemonService
 from manager.api.audit.cluster_audit_server import ClusterAuditServer
-from manager.api.autolock.key_reporter import KeyReporter
-from manager.api.autolock.unlock_key_server import UnlockKeyServer
-from manager.api.autoscaling_server import autoscaling_bindings
+from manager.api.autolock import KeyReporter, UnlockKeyServer
+from manager.api.autoscaling import autoscaling_bindings
 from manager.api.backup import open_archive
 from manager.api.backup.backup_server import BackupServer
 from manager.api.feed.feed_server import FeedServer
 from manager.api.registries.login_server import LoginServer
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
-from manager.api.root_rotation.rotation_server import RotationServer
+from manager.api.root_rotation import RotationServer
 from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer
 from manager.control.one_offs.one_off_server import OneOffServer

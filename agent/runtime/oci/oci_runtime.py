@@ -42,15 +42,13 @@ from .garbage import ContainerPaths, LiveContainer, Rootfs, audit_garbage, find_
 from .host_info import HostInfo, probe_host
 from .io.attach_socket import attached
 from .io.bind_sources import BindSources
-from .io.conmon import conmon_argv, explain, launch, not_created
+from .io.conmon import conmon_argv, explain, launch, not_created, record_created, start_by_fifo
 from .io.container_exit import container_exit, open_process, outlives_conmon
 from .io.container_facts import read_facts
 from .io.container_files import files_of_ended, files_of_running
-from .io.created_record import record_created
 from .io.executor import Executor
 from .io.log_rotation import rotate_logs
 from .io.programs import OciPrograms
-from .io.start_fifo import start_by_fifo
 from .io.volume_mounts import VolumeMounts
 from .memory_files import MemoryFiles
 from .mounts import unmount

@@ -3,16 +3,10 @@
 import re
 
 from ..refusals import unknown_path
-from . import files, networks, nodes, services, swarm
+from . import cluster, files, networks, services
 from .request import Handler, Routes
 
-_ROUTES: Routes = (
-    *services.ROUTES,
-    *networks.ROUTES,
-    *files.ROUTES,
-    *nodes.ROUTES,
-    *swarm.ROUTES,
-)
+_ROUTES: Routes = (*services.ROUTES, *networks.ROUTES, *files.ROUTES, *cluster.ROUTES)
 
 
 def find_handler(method: str, path: str) -> tuple[Handler, str]:

@@ -15,7 +15,7 @@ from covey.v1 import cluster_images_pb2 as pb
 from covey.v1.images_pb2 import ReadBlob
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.method import Caller, Role
-from manager.api.node_calls.node_call_server import NodeCallServer
+from manager.api.node_calls import NodeCallServer
 from manager.images.catalog import may_read, shortage
 from manager.images.holders import available_holders
 from manager.store.lookup import name_of_node

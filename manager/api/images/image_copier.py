@@ -14,7 +14,7 @@ from covey.io.waiting import Broadcast, within
 from covey.model.objects import ClusterImage, Node
 from covey.v1.images_pb2 import Blob, HoldImage
 from covey.v1.node_calls_pb2 import NodeCallRequest
-from manager.api.node_calls.node_call_server import NodeCallServer
+from manager.api.node_calls import NodeCallServer
 from manager.images.changes import add_holder, loaded_image
 from manager.images.copy_planner import CopyPlanner, ImageCopy
 from manager.images.holders import available_holders, is_available

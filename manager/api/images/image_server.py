@@ -19,7 +19,7 @@ from covey.v1 import objects_pb2
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ClusterImagesService
-from manager.api.node_calls.node_call_server import NodeCallServer
+from manager.api.node_calls import NodeCallServer
 from manager.control.services.spec_checker import RequireFeature
 from manager.images import catalog, changes
 from manager.store.draft import Draft

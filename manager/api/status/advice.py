@@ -1,19 +1,25 @@
-"""Says what is wrong with a cluster's managers, and what to do. One sentence each, the most urgent first."""
+"""Says what is wrong with a cluster's managers, log and root, and what to do. A sentence each, the most urgent first."""
 
 from collections.abc import Iterable, Iterator, Sequence
 
 from covey import limits
 from covey.client.views import Reachability
 from covey.feature_level import VOLUME_LOCATIONS
+from covey.identity.certificates import load_root, utc_ns
 from covey.model.address import tell_manager_command
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node
 from covey.model.quantity import duration_text
+from covey.model.refused_nodes import LOSS_REMEDIES, clone_text, nodes_ahead
+from covey.model.root_rotation import progress_text
 from covey.model.states import NodeState
+from manager.store.view import View
 
 from .cluster_facts import ClusterFacts, ManagerInfo
 
 _ELECTING = "the managers are electing a leader; try again in a few seconds"
+
+_DAY_NS = 24 * 3_600 * 1_000_000_000
 
 
 def advise(facts: ClusterFacts, join_error: str = "") -> tuple[str, ...]:
@@ -161,3 +167,39 @@ def _do(managers: Sequence[ManagerInfo]) -> str:
 
 def _count(number: int) -> str:
     return {1: "one", 2: "two", 3: "three", 4: "four"}.get(number, str(number))
+
+
+def on_lost_log(view: View) -> tuple[str, ...]:
+    """Say that nodes are ahead of the log, if any are."""
+    epoch = max((cluster.epoch for cluster in view.all(Cluster)), default=0)
+    names = sorted(node_name(node) for node in nodes_ahead(view.all(Node), epoch))
+    if not names:
+        return ()
+    return (
+        f"the managers have lost their latest changes, as after a start from an old disk or a restore of etcd: "
+        f"{listed(names)} {'has' if len(names) == 1 else 'have'} seen newer ones. Services may be missing or outdated "
+        f"here. Those nodes keep their tasks, and follow no changes. {LOSS_REMEDIES}",
+    )
+
+
+def on_clones(view: View) -> tuple[str, ...]:
+    """Name the hosts that are refused as clones."""
+    return tuple(
+        clone_text(node_name(node), node.status.address, clone.address)
+        for node in view.all(Node)
+        for clone in node.status.clones
+    )
+
+
+def notes_on_root(view: View, now_ns: int) -> Iterator[str]:
+    """Say how far a rotation is, or that one is due."""
+    for cluster in view.all(Cluster):
+        if cluster.root_rotation.in_progress:
+            yield f"the root certificate is being rotated; {progress_text(cluster, list(view.all(Node)))}"
+        elif cluster.root_ca.certificate_pem:
+            end = load_root(cluster.root_ca.certificate_pem.encode()).not_valid_after_utc
+            if utc_ns(end) - now_ns < limits.root_expiry_note_days * _DAY_NS:
+                yield (
+                    f"the root certificate expires on {end:%Y-%m-%d}, and then no node can connect; replace it "
+                    "before: covey cluster ca --rotate"
+                )

@@ -22,10 +22,17 @@ from manager.group.roles.raft_group import RaftGroup, group_state
 from manager.images.catalog import advice_on_images
 from manager.store.store import Store
 
-from .advice import advise, notes_on, notes_on_autolock, notes_on_moved_manager, on_silent_nodes
+from .advice import (
+    advise,
+    notes_on,
+    notes_on_autolock,
+    notes_on_moved_manager,
+    notes_on_root,
+    on_clones,
+    on_lost_log,
+    on_silent_nodes,
+)
 from .cluster_facts import ClusterFacts, ManagerInfo, describe_managers, with_answers
-from .refusal_advice import on_clones, on_lost_log
-from .root_notes import notes_on_root
 
 STATUS_ASK_TIMEOUT_S = 1.0  # how long a manager waits for the leader when asked for the cluster status
 

@@ -14,8 +14,7 @@ from covey.v1 import objects_pb2
 from covey.v1.control_pb2 import ExplainServiceResponse, RuledOut, TaskExplanation
 from covey.wire.codec import to_message
 from manager.certificates.status import certificate_advice
-from manager.control.lingering_notes import lingering_advice, lingering_text
-from manager.control.service_notes import service_notes
+from manager.control.services.notes import lingering_advice, lingering_text, service_notes
 from manager.orchestrator.slots import SlotKey, is_live, slot_key
 from manager.scheduler.feasibility import check_feasibility
 from manager.store.io.store_copy_worker import StoreCopyWorker

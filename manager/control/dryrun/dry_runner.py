@@ -10,8 +10,7 @@ from random import Random
 from covey.model.objects import Revision, Service
 from covey.model.specs import ServiceSpec
 from covey.v1.control_pb2 import PlanStep
-from manager.control.lingering_notes import lingering_advice, lingering_text
-from manager.control.service_notes import service_notes
+from manager.control.services.notes import lingering_advice, lingering_text, service_notes
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import IsCancelled, StoreCopyWorker
 from manager.store.tables import Tables

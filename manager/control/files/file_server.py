@@ -26,7 +26,7 @@ from manager.store.lookup import find_file
 from manager.store.store import Store
 
 from .changes import check_file, create_file, remove_file, update_file
-from .fetch import fetch_content
+from .references import fetch_content
 
 log = logging.getLogger(__name__)
 

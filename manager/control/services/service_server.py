@@ -17,7 +17,6 @@ from covey.v1 import control_pb2 as pb
 from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
-from manager.control.autoscale_notes import kept_replicas_warnings
 from manager.control.diagnostics.explainer import Explainer
 from manager.control.dryrun.dry_runner import DryRunner, WriteChange
 from manager.control.paging import split_pages
@@ -31,7 +30,7 @@ from manager.store.view import BY_SERVICE
 from manager.store.watch_queue import Lagged
 
 from . import changes, details
-from .port_warnings import port_warnings
+from .notes import kept_replicas_warnings, port_warnings
 from .spec_checker import RequireFeature, ResolveImage, SpecChecker
 
 WATCH_BATCH_MS = 50

@@ -23,9 +23,8 @@ from manager.images.catalog import image_meant_by, image_with_digest, image_with
 from manager.store.store import Store
 
 from . import changes, details
-from .dependency_warnings import dependency_warnings
 from .last_image import last_image
-from .volume_warnings import volume_warnings
+from .notes import dependency_warnings, volume_warnings
 
 RequireFeature = Callable[[int, str], None]
 """Refuse something (named by the text) that needs a feature level which the cluster does not have yet."""

@@ -24,10 +24,8 @@ from manager.control.files.changes import create_file, roll_services, update_fil
 from manager.control.networks.changes import create_network
 from manager.control.networks.settings import settings_of
 from manager.control.services.changes import claim_endpoint, create_service, remove_service, update_service
-from manager.control.services.dependency_warnings import dependency_warnings
 from manager.control.services.details import current_revision
-from manager.control.services.port_warnings import port_warnings
-from manager.control.services.volume_warnings import volume_warnings
+from manager.control.services.notes import dependency_warnings, port_warnings, volume_warnings
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME, View, file_key
 

@@ -29,8 +29,8 @@ from manager.ca.rotation import advance_rotation, begin_rotation, choose_root
 from manager.store.draft import Draft
 from manager.store.store import Store
 from node import manager_client
+from node.manager_operations import has_roots
 from node.new_cluster import cluster_spec, create_cluster
-from node.root_trust import has_roots
 from tests.fakes.fake_log import FakeLog
 from tests.support.pki import own_root
 

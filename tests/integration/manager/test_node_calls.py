@@ -23,7 +23,7 @@ from covey.wire.channel import Channel, connect_control
 from covey.wire.codec import from_message
 from covey.wire.server import Server, serve_control
 from manager.api.forwarding import Forwarding, LeaderConnection
-from manager.api.node_calls.node_call_server import NodeCallServer
+from manager.api.node_calls import NodeCallServer
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.support.injected_bug import bug

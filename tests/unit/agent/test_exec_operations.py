@@ -8,8 +8,7 @@ from typing import Any
 
 import pytest
 
-from agent.calls.exec_operations import ExecOperations
-from agent.calls.process_list import select
+from agent.calls.exec_operations import ExecOperations, select
 from agent.calls.received_call import ReceivedCall
 from agent.runtime.runtime import Container
 from agent.tasks.assignment_cache import AssignmentCache

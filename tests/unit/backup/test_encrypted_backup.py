@@ -25,7 +25,7 @@ from covey.wire.method import Caller, Role
 from manager.api.backup import open_archive
 from manager.api.backup.backup_server import BackupServer
 from manager.control.files.changes import create_file, update_file
-from manager.control.files.fetch import fetch_content
+from manager.control.files.references import fetch_content
 from manager.control.services.changes import create_service
 from manager.group.bootstrap import StartNewCluster
 from manager.group.bootstrap.initial_content import write_initial_content

@@ -25,7 +25,7 @@ from covey.model.objects import (
 )
 from covey.model.root_rotation import RotationPhase, phase_of, progress_text, trusted_roots, wanted_trust
 from covey.model.states import Availability, NodeRole, NodeState
-from manager.api.status.root_notes import notes_on_root
+from manager.api.status.advice import notes_on_root
 from manager.ca.admission import admit, get_cluster, join_token
 from manager.ca.rotation import advance_rotation, begin_rotation, choose_root, require_lasting_root
 from manager.control.visible import visible

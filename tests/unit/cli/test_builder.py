@@ -6,8 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from covey.cli.commands.image.buildah_cache import with_bound_files_in_key
-from covey.cli.commands.image.buildah_registries import SETTINGS_VARIABLE, registry_settings
+from covey.cli.commands.image.buildah import SETTINGS_VARIABLE, registry_settings, with_bound_files_in_key
 from covey.cli.commands.image.builder import Build, find_builder
 from covey.errors import FailedPrecondition, InvalidArgument
 

@@ -28,7 +28,7 @@ from covey.parse.routes import routes
 from manager.control import services
 from manager.control.clusters import update_cluster
 from manager.control.networks.changes import remove_network
-from manager.control.route_notes import route_notes
+from manager.control.services.notes import route_notes
 from manager.dispatcher.dirty_set import DirtySet
 from manager.dispatcher.network_table import network_table
 from manager.dispatcher.versioned_table import VersionedTable

@@ -2,7 +2,7 @@
 
 from covey.model.objects import Revision, Service
 from covey.model.specs import Dependency, ServiceSpec
-from manager.control.services.dependency_warnings import dependency_warnings
+from manager.control.services.notes import dependency_warnings
 from manager.store.tables import Tables
 from tests.support.cluster_objects import change
 

@@ -4,7 +4,7 @@ from agent.network.host_problems import HostProblem, Severity
 from covey.model.objects import Node, NodeDescription, NodeNetworking, NodeStatus
 from covey.model.specs import EndpointSpec, PortConfig, ServiceSpec
 from covey.model.states import NodeState
-from manager.control.services.port_warnings import port_warnings
+from manager.control.services.notes import port_warnings
 from manager.store.tables import Tables
 from tests.support.cluster_objects import change
 

@@ -9,7 +9,7 @@ from covey.model.objects import Cluster, ClusterVersion, Node, NodeDescription, 
 from covey.model.states import NodeState
 from covey.model.tables import NetworkTable
 from covey.statemachine import Tick
-from manager.api.status.refusal_advice import on_clones, on_lost_log
+from manager.api.status.advice import on_clones, on_lost_log
 from manager.control.clusters import accept_loss
 from manager.dispatcher import events
 from manager.dispatcher.node_writes import write_clones, write_node

@@ -10,7 +10,7 @@ from covey.model.objects import FileContent, Revision, Service, StoredFile, Task
 from covey.model.specs import ContainerSpec, FileReference, ServiceMode, ServiceSpec, StoredFileSpec, TaskSpec
 from covey.model.states import FileKind, ServiceModeKind, TaskState
 from manager.control.files.changes import check_file, create_file, remove_file, update_file
-from manager.control.files.fetch import fetch_content
+from manager.control.files.references import fetch_content
 from manager.control.services.changes import (
     create_service,
     remove_service,

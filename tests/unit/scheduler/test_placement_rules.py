@@ -18,7 +18,7 @@ from covey.model.specs import (
 from covey.model.states import NodeState, ServiceModeKind
 from covey.parse.labelled_options import PLACE
 from covey.validation.validate import check_service
-from manager.control.placement_notes import placement_note
+from manager.control.services.notes import placement_note
 from tests.support.planner_cluster import PlannerCluster
 
 

@@ -11,7 +11,7 @@ from covey.model.specs import ClusterSpec, DataWait
 from covey.model.states import Availability, DataState, EndpointState, NodeState, TaskState, UpdateState
 from manager.control.clusters import update_cluster
 from manager.control.nodes import remove_node
-from manager.control.services.volume_warnings import volume_warnings
+from manager.control.services.notes import volume_warnings
 from manager.scheduler.feasibility import check_feasibility
 from tests.support.data_cluster import DataCluster, mount, with_constraints, with_mounts
 from tests.support.scenario import FRESH, spec_with

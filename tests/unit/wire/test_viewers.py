@@ -17,8 +17,8 @@ from covey.wire.services import ClusterImagesService, ControlService, NodeCallsS
 from covey.wire.viewer_responses import for_viewer
 from gateway.docker_api.changes import routes as change_routes
 from gateway.docker_api.local import routes as local_routes
+from gateway.docker_api.read_only import json_for_viewer
 from gateway.docker_api.reading import _ANSWERS
-from gateway.docker_api.viewer_answers import json_for_viewer
 
 VIEWER = Caller(Role.VIEWER, certificate="vera")
 OPTIONS = {"type": "cifs", "device": "//nas/share", "o": "username=u%hunter2,password=a,,hunter2"}

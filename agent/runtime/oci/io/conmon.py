@@ -15,12 +15,17 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
-from agent.runtime.oci.bundle import Bundle, ContainerRecord
-from agent.runtime.oci.runtime_errors import error_message
+from agent.runtime.oci.bundle import Bundle, ContainerRecord, RecordedPhase
+from agent.runtime.oci.host_info import process_start
+from agent.runtime.oci.interpreter import require_interpreter
+from agent.runtime.oci.runtime_errors import ENDED_BEFORE_START, error_message
+from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import CoveyError, InvalidArgument, Unavailable
 from covey.io.files import try_writing
 from covey.io.process import wait_ended, wait_readable
+
+from .log_rotation import keep_current
 
 _REOPEN_LOG = b"2 0 0\n"
 _SYNC_BYTES_MAX = 64 * 1024
@@ -219,3 +224,48 @@ def _pid(line: bytes, container_id: str) -> int:
     if pid <= 0:
         raise explain(container_id, answer.message)
     return pid
+
+
+def record_created(
+    bundle: Bundle, record: ContainerRecord, container: Container, pid: int
+) -> ContainerRecord:
+    """Record the processes of a new container. It blocks: call it in a thread."""
+    require_interpreter(Path(f"/proc/{pid}/root"), container)
+    conmon_pid = bundle.read_pid(bundle.conmon_pid)
+    record = msgspec.structs.replace(
+        record,
+        phase=RecordedPhase.CREATED,
+        pid=pid,
+        pid_start=process_start(pid),
+        conmon_pid=conmon_pid,
+        conmon_start=process_start(conmon_pid),
+    )
+    bundle.write_record(record)
+    keep_current(bundle, record)
+    return record
+
+
+async def start_by_fifo(fifo: Path, pidfd: int) -> str:
+    """Have a container run its command; returns why it did not, or nothing.
+
+    The container's first process waits until somebody opens the fifo, writes one byte to it, and goes on. Without the
+    fifo, the container counts as started. `pidfd` is that of this process; -1 if it has ended.
+    `runc start` does the same, but takes 6 to 8 ms of processor time.
+    """
+    if pidfd < 0:
+        return ENDED_BEFORE_START
+    process, reader = os.dup(pidfd), os.open(fifo, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+    try:
+        os.unlink(fifo)
+        async with asyncio.timeout(limits.container_create_timeout_s):
+            await wait_readable(reader, process)
+        # Its process may also have ended after its start.
+        return "" if os.read(reader, 1) else ENDED_BEFORE_START
+    except TimeoutError:
+        timeout = f"{limits.container_create_timeout_s:g} s"
+        raise Unavailable(
+            f"container {fifo.parent.name} did not start within {timeout}; check the node's load"
+        ) from None
+    finally:
+        os.close(reader)
+        os.close(process)

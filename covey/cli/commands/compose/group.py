@@ -24,7 +24,7 @@ from covey.model.stacks import StackMaker, maker_of, stack_of
 from covey.wording import text
 
 from ..container import sessions as containers
-from ..service import scale as service_scale
+from ..service import start_stop as service_scale
 from ..service import start_stop as service_start_stop
 from ..service.logs import log_options, wanted_lines
 from ..stack.builds import build_services

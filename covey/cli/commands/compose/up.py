@@ -41,7 +41,7 @@ from ..stack.deploy import (
 from ..stack.grants import GrantChanges, grant_options
 from ..stack.logs import StackLogs
 from ..stack.makers import take_over_option
-from ..stack.relative_binds import make_relative_binds
+from ..stack.prerequisites import make_relative_binds
 from ..stack.wait import stack_outcome, wait_for_stack
 from .project import ComposeProject
 

@@ -18,8 +18,7 @@ from covey.client.localhost import LocalhostForwards
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.parse.build_options import is_remote
 
-from .buildah_cache import with_bound_files_in_key
-from .buildah_registries import SETTINGS_VARIABLE, registry_settings
+from .buildah import SETTINGS_VARIABLE, registry_settings, with_bound_files_in_key
 
 STANDARD_INPUT = "-"
 _CHOICE = "COVEY_BUILDER"

@@ -8,8 +8,8 @@ import click
 from click import echo
 
 from covey.cli.app import SomeFailedError, as_usage_error, print_notes, print_warnings, run
-from covey.cli.ask_nodes import ask, of_nodes, print_problem, those_that_answered
 from covey.cli.lazy_group import LazyCommand, LazyGroup
+from covey.cli.nodes import ask, of_nodes, print_problem, those_that_answered
 from covey.cli.options import (
     Filters,
     example,

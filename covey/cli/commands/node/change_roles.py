@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.cli.app import for_each, run
-from covey.cli.find_node import find_node
+from covey.cli.nodes import find_node
 from covey.client.cluster import ClusterClient, connect
 from covey.client.daemon import connect_daemon
 from covey.client.host import Host

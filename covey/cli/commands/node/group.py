@@ -12,7 +12,7 @@ from covey.cli.address_options import address_notes, advertise, data_path, join_
 from covey.cli.app import for_each, print_notes, print_warnings, run
 from covey.cli.cluster_warnings import warn_of_cluster
 from covey.cli.docker_compat import DockerCompatGroup
-from covey.cli.find_node import find_node
+from covey.cli.nodes import find_node
 from covey.cli.options import (
     EnumChoice,
     Filters,

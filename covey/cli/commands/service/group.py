@@ -40,11 +40,11 @@ _LAZY = {
     "timeline": LazyCommand(
         "service.timeline", "Show how long each step took from the request to a running task."
     ),
-    "promote": LazyCommand("service.promote", "Promote the canaries of one or more services."),
+    "promote": LazyCommand("service.history", "Promote the canaries of one or more services."),
     "runs": LazyCommand("service.schedule", "List the next and the last runs of a scheduled job."),
     "suspend": LazyCommand("service.schedule", "Suspend the schedule of one or more jobs."),
     "resume": LazyCommand("service.schedule", "Resume the schedule of one or more jobs."),
-    "scale": LazyCommand("service.scale", "Change the number of replicas of one or more services."),
+    "scale": LazyCommand("service.start_stop", "Change the number of replicas of one or more services."),
     "stop": LazyCommand("service.start_stop", "Stop all tasks of one or more services."),
     "start": LazyCommand("service.start_stop", "Start one or more stopped services."),
     "restart": LazyCommand("service.start_stop", "Restart one or more services."),

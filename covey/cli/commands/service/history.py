@@ -1,17 +1,18 @@
-"""`covey service history`, `rollback` and `why`."""
+"""`covey service history`, `rollback`, `promote` and `why`."""
 
 import time
 
 import click
 from click import echo
 
-from covey.cli.app import run
+from covey.cli.app import for_each, run
 from covey.cli.options import BoundedInt, detach, example, output_format_of_one, stale
 from covey.cli.plan_option import plan_option, print_plan
 from covey.cli.show.jsonable import formatted
 from covey.cli.show.service_convergence import ConvergeGoal
 from covey.cli.show.templates import ListTemplate
-from covey.cli.wait_for import WaitTarget, wait_for
+from covey.cli.wait_for import WaitTarget, run_and_wait, wait_for
+from covey.client.actions import plan_promotion, promote_service
 from covey.client.cluster import connect
 from covey.client.explanations import explain_fully
 from covey.client.host import Host
@@ -117,3 +118,36 @@ def why(host: Host, target: str, form: str | ListTemplate) -> None:
         echo(formatted(form, [answer], lambda: why_text(answer)))
 
     run(work)
+
+
+@click.command(epilog=example("covey service promote web"))
+@click.argument("services", nargs=-1, required=True, metavar="SERVICE...")
+@click.option("-f", "--force", is_flag=True, help="Promote even if not all canaries are running and healthy.")
+@click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
+@plan_option
+@detach
+@click.pass_obj
+def promote(
+    host: Host, services: tuple[str, ...], force: bool, planned: bool, quiet: bool, detach: bool
+) -> None:
+    """Promote the canaries of one or more services.
+
+    They take the place of old tasks, and the rest is updated as usual. See --update-canary of `covey service update`.
+    """
+    waited: list[WaitTarget] = []
+
+    async def work() -> None:
+        async with connect(host) as cluster:
+
+            async def act(name: str) -> str | None:
+                detail = await cluster.get_service(name)
+                if planned:
+                    print_plan(await plan_promotion(cluster, detail, force=force), detail.revision.spec)
+                    return None
+                await promote_service(cluster, detail, force=force)
+                waited.append(WaitTarget(detail.service.id, detail.service.name, ConvergeGoal.UPDATE))
+                return name
+
+            await for_each(services, lambda name: retry_on_conflict(lambda: act(name)))
+
+    run_and_wait(host, work, waited, quiet=quiet, detach=detach)

@@ -25,11 +25,10 @@ from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackMaker, StackSpecs, stack_of
 
 from .builds import Builds, with_built_images, with_planned_images
-from .external_parts import check_external, warn_of_external_volumes
 from .files import compose_files, warnings_before_errors
 from .grants import GrantChanges, find_grants, grant_options
 from .makers import check_maker, take_over_option
-from .relative_binds import check_relative_binds
+from .prerequisites import check_external, check_relative_binds, warn_of_external_volumes
 from .remove import wait_for_networks
 from .restore import restore_stack
 from .wait import wait_for_stack

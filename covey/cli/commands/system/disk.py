@@ -7,7 +7,7 @@ import click
 from click import echo
 
 from covey.cli.app import SomeFailedError, as_usage_error, print_notes, run
-from covey.cli.ask_nodes import ask, of_nodes, those_that_answered
+from covey.cli.nodes import ask, of_nodes, those_that_answered
 from covey.cli.options import Filters, example, filters, output_format
 from covey.cli.show import images as show
 from covey.cli.show.jsonable import json_array

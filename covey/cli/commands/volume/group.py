@@ -10,9 +10,9 @@ from click import echo
 
 from covey import limits
 from covey.cli.app import SomeFailedError, print_error, print_notes, print_warnings, run
-from covey.cli.ask_nodes import of_nodes
 from covey.cli.chosen_nodes import ChosenNodes, checked, choose_nodes
 from covey.cli.lazy_group import LazyCommand, LazyGroup
+from covey.cli.nodes import of_nodes
 from covey.cli.options import (
     Filters,
     ParsedType,

@@ -8,7 +8,7 @@ from click import echo
 
 from covey import limits
 from covey.cli.app import INTERRUPTED, SomeFailedError, print_error, print_notes, run
-from covey.cli.find_node import find_node
+from covey.cli.nodes import find_node
 from covey.cli.options import example
 from covey.cli.show.move_progress import choose_display
 from covey.cli.wait_for import WaitTarget, stop_target, wait_for

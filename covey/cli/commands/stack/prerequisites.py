@@ -1,4 +1,8 @@
-"""Bind mounts that stack files write as relative paths. They are paths of this machine, which nodes may not have."""
+"""Checks that everything exists that a stack uses and does not create.
+
+These are external networks, volumes, secrets and configs, and the sources of bind mounts that the files write as
+relative paths: those are paths of this machine, which nodes may not have.
+"""
 
 import os
 from collections.abc import Iterator
@@ -7,16 +11,57 @@ from pathlib import Path
 from covey import limits
 from covey.cli.app import print_notes, print_warnings
 from covey.cli.chosen_nodes import choose_nodes
+from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.volumes import ask_nodes
 from covey.compose import LoadedStack, Problem, StackError
-from covey.errors import InvalidArgument
+from covey.errors import InvalidArgument, NotFound
+from covey.model import predefined
 from covey.model.names import listed, node_name
+from covey.model.specs import files_of
 from covey.model.stacks import StackSpecs
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import HostPaths
+from covey.wording.text import enum_text
 
 _NODES_AT_ONCE = 16  # most often the first ones have all paths
+
+
+async def check_external(cluster: ClusterClient, specs: StackSpecs) -> None:
+    """Raise `NotFound` with every external network, secret and config that is missing, and how to create it.
+
+    Managers would refuse each service that uses one.
+    """
+    used = {reference.file for spec in specs.services for reference in files_of(spec)}
+    files = [(kind, name) for kind, name in specs.external_files if name in used]
+    if not specs.external_networks and not files:
+        return
+    networks = {item.spec.name for item in await cluster.networks() if not item.pending_delete}
+    kinds = {kind for kind, _ in files}
+    present = {(kind, file.spec.name) for kind in kinds for file in await cluster.files(kind)}
+
+    def missing() -> Iterator[str]:
+        for name in specs.external_networks:
+            if name not in networks and predefined.find(name) is None:
+                yield f"network {name} is external and does not exist; create it: covey network create {name}"
+        for kind, name in files:
+            if (kind, name) not in present:
+                noun = enum_text(kind)
+                yield f"{noun} {name} is external and does not exist; create it: covey {noun} create {name} FILE"
+
+    if problems := list(missing()):
+        raise NotFound("\n".join(problems))
+
+
+async def warn_of_external_volumes(host: Host, specs: StackSpecs) -> None:
+    """Warn of external volumes that no node has. Nodes create what is missing, so a typing error gives an empty one."""
+    wanted = {name for name in specs.external_volumes if "{{" not in name}
+    if not wanted:
+        return
+    async with choose_nodes(host, ()) as chosen:
+        if not wanted <= {each.name for each in await chosen.locations() or ()}:
+            # The nodes are asked as well: one may not have reported a new volume yet, or run an earlier release.
+            print_warnings((await chosen.copies()).absence_warnings(wanted))
 
 
 def _binds(name: str, loaded: LoadedStack, specs: StackSpecs) -> Iterator[tuple[str, tuple[str, ...]]]:

@@ -1,20 +1,20 @@
-"""Sends a request to all nodes, or to those that `--node` names, and prints the errors of those that fail."""
+"""Finds the nodes that `--node` names, sends them a request, and prints the errors of those that fail."""
 
 from collections.abc import Callable, Sequence
 
 import click
 
 from covey.client.all_nodes import NodeAnswer, ask_nodes
-from covey.client.cluster import connect
+from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
-from covey.errors import Unavailable
+from covey.client.node_info import node_info
+from covey.errors import FailedPrecondition, Unavailable
 from covey.model.names import node_name
 from covey.model.objects import Node
 from covey.v1.node_calls_pb2 import NodeCallRequest
 
 from .app import print_error, print_warnings
-from .find_node import find_node
 
 of_nodes = click.option(
     "--node",
@@ -58,3 +58,13 @@ def print_problem(answer: NodeAnswer) -> None:
 def _problem(answer: NodeAnswer) -> str:
     message = str(answer.error)
     return message if answer.name in message else f"{answer.name}: {message}"
+
+
+async def find_node(cluster: ClusterClient, host: Host, name: str) -> Node:
+    """Find a node by id, id prefix or host name. `self` is the host that `covey` is connected to."""
+    if name != "self":
+        return await cluster.get_node(name)
+    info = await node_info(host)
+    if not info.node_id:
+        raise FailedPrecondition("self: this host is not in a cluster")
+    return await cluster.get_node(info.node_id)

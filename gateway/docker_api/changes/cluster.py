@@ -1,10 +1,12 @@
-"""Changes the settings of the cluster, and replaces its join tokens and its unlock key."""
+"""Updates and removes nodes, changes the settings of the cluster, and replaces its join tokens and its unlock key."""
 
-# shell: asks the manager for changes of the cluster
+# shell: asks the manager for changes of nodes and of the cluster
 
 from msgspec.structs import replace
 
 from covey.docker_json import DockerSwarmSpec
+from covey.docker_json.nodes import DockerNodeSpec
+from covey.docker_json.parse.nodes import updated_node_spec
 from covey.docker_json.parse.swarm import cluster_spec
 from covey.errors import Conflict
 from covey.feature_level import DOCKER_SETTINGS
@@ -15,7 +17,20 @@ from .request import ChangeRequest, DockerAnswer, Routes
 _TOKENS = {"rotateWorkerToken": NodeRole.WORKER, "rotateManagerToken": NodeRole.MANAGER}
 
 
-async def _update(request: ChangeRequest, _: str) -> DockerAnswer:
+async def _update_node(request: ChangeRequest, wanted: str) -> DockerAnswer:
+    version, node = request.version("node"), request.read.find_node(wanted)
+    await request.cluster.update_node(
+        node.id, version, updated_node_spec(node, request.decode(DockerNodeSpec))
+    )
+    return DockerAnswer()
+
+
+async def _remove_node(request: ChangeRequest, wanted: str) -> DockerAnswer:
+    await request.cluster.remove_node(request.read.find_node(wanted).id, request.read.wants("force"))
+    return DockerAnswer()
+
+
+async def _update_cluster(request: ChangeRequest, _: str) -> DockerAnswer:
     present, version = request.read.cluster, request.version("swarm")
     if version != present.meta.version:
         raise Conflict("the cluster's settings changed since they were read; repeat the command")
@@ -38,4 +53,8 @@ async def _update(request: ChangeRequest, _: str) -> DockerAnswer:
     return DockerAnswer()
 
 
-ROUTES: Routes = (("POST", "/swarm/update", _update),)
+ROUTES: Routes = (
+    ("POST", "/nodes/([^/]+)/update", _update_node),
+    ("DELETE", "/nodes/([^/]+)", _remove_node),
+    ("POST", "/swarm/update", _update_cluster),
+)

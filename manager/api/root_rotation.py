@@ -1,4 +1,7 @@
-"""Serves `RotateRoot`, and takes the steps of a rotation while this manager leads."""
+"""Serves `RotateRoot`, and takes the steps that `manager.ca.rotation` decides while this manager leads.
+
+All of a rotation is in the `Cluster` object and in what nodes report, so any leader continues it.
+"""
 
 # shell: serves the request, and commits a step when all nodes have reported
 

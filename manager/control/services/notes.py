@@ -1,0 +1,220 @@
+"""What people are told of a service, a sentence each. Pure.
+
+Notes say what it does by itself, for `--plan` and `covey service why`. Warnings come with the answer to a change.
+"""
+
+from collections import defaultdict
+
+from covey import limits
+from covey.feature_level import LINGERING, cluster_level
+from covey.model.autoscaling import scales_itself, targets_of
+from covey.model.canaries import canaries_text
+from covey.model.cron import local_text
+from covey.model.lingering import describe_linger, linger_of
+from covey.model.names import node_name
+from covey.model.objects import Cluster, Node, Revision, ScheduleState, Service, Task
+from covey.model.placement_rules import describe_rules, full_names
+from covey.model.quantity import duration_text
+from covey.model.rebalancing import is_rebalanced, move_text, why_never_moved
+from covey.model.routes import route_settings, route_url, unserved_texts
+from covey.model.schedules import last_run, run_text, schedule_text
+from covey.model.specs import ServiceSpec
+from covey.model.states import NodeState, RunState, ServiceModeKind, UpdateOrder
+from covey.model.volumes import local_mounts, writes_files
+from manager.orchestrator.dependency_graph import find_cycle, find_named
+from manager.store.view import BY_NAME, BY_REMARK, BY_SERVICE, View
+
+_FIREWALL = ("error (firewall)", "warning (firewall)")
+"""How remarks of nodes begin that are about a firewall (`agent.network.host_problems`)."""
+
+
+def autoscale_note(spec: ServiceSpec) -> str:
+    """Say how a service scales itself; empty if it does not ask for that."""
+    if (wanted := spec.autoscale) is None:
+        return ""
+    if not scales_itself(spec):
+        return f"autoscaling is suspended at 0 replicas; `covey service scale {spec.name}=1` resumes it"
+    targets = " and ".join(each.metric.text(each.amount) for each in targets_of(spec))
+    return (
+        f"it scales itself between {wanted.min_replicas} and {wanted.max_replicas} replicas, for {targets} a task; "
+        f"it shrinks after {duration_text(wanted.window_ns)} of less"
+    )
+
+
+def kept_replicas_warnings(asked: ServiceSpec, stored: ServiceSpec) -> list[str]:
+    """Warn if an update has asked for another number of replicas than the service has got."""
+    if asked.mode.replicas == stored.mode.replicas:
+        return []
+    return [
+        f"{stored.name} has {stored.mode.replicas} replicas, not {asked.mode.replicas}, since it scales itself; to "
+        "change that, change min and max of its autoscaling"
+    ]
+
+
+def canary_note(spec: ServiceSpec) -> str:
+    """Say how the updates of a service begin; empty if as usual."""
+    if (canary := spec.canary) is None:
+        return ""
+    traffic = f", without traffic but at the name {canary.preview}" if canary.preview else ""
+    until = (
+        f"they have been healthy for {duration_text(canary.promote_ns)}"
+        if canary.promote_ns
+        else "they are promoted"
+    )
+    return f"its updates start {canaries_text(spec)} beside the old tasks{traffic}, and hold until {until}"
+
+
+def lingering_text(view: View, spec: ServiceSpec) -> str:
+    """Say for how long the tasks of a service linger, and why; empty if they do not."""
+    return describe_linger(linger_of(spec)) if _is_possible(view) else ""
+
+
+def lingering_advice(view: View, spec: ServiceSpec) -> list[str]:
+    """Say why a proxy loses requests although the service's tasks are meant to linger, if it does."""
+    linger = linger_of(spec)
+    proxy = linger.proxy or "a proxy that polls for tasks"
+    if not linger.ns:
+        return []
+    if not _is_possible(view):
+        return [f"{proxy} loses requests when tasks stop; they linger once all managers are upgraded"]
+    if spec.mode.kind is not ServiceModeKind.REPLICATED or spec.mode.replicas != 1:
+        return []
+    if spec.update.order is UpdateOrder.START_FIRST:
+        return []
+    remedy = "" if writes_files(spec) else "; use --update-order start-first, or more replicas"
+    return [f"the only task does not linger, so {proxy} loses requests when it is replaced{remedy}"]
+
+
+def _is_possible(view: View) -> bool:
+    return cluster_level(view.all(Cluster)) >= LINGERING.level
+
+
+def placement_note(view: View, spec: ServiceSpec) -> str:
+    """Say which nodes new tasks prefer, and which of the named services do not exist; empty without rules."""
+    if (rules := spec.task.placement.rules) is None:
+        return ""
+    missing = [
+        name
+        for name in (*rules.near, *rules.away)
+        if not any(view.find(Service, BY_NAME, each) for each in full_names(spec, name))
+    ]
+    return f"for its new tasks, {describe_rules(rules)}" + "".join(
+        f"; there is no service {name}" for name in missing
+    )
+
+
+def rebalance_notes(view: View, service: Service, spec: ServiceSpec) -> list[str]:
+    """Say which task of a service is being moved, and what the cluster's setting means for the service."""
+    notes = [
+        f"rebalancing is moving {move_text(service.name, task.slot, task.move)}"
+        for task in view.find(Task, BY_SERVICE, service.id)
+        if task.move is not None and not task.move.ended
+    ]
+    after_ns = next((cluster.spec.rebalance_after_ns for cluster in view.all(Cluster)), None)
+    if after_ns and is_rebalanced(spec):
+        moves = f"rebalancing moves its tasks to better nodes once those have been well for {duration_text(after_ns)}"
+        notes.append(f"rebalancing leaves it alone: {why}" if (why := why_never_moved(spec)) else moves)
+    return notes
+
+
+def route_notes(view: View, spec: ServiceSpec) -> list[str]:
+    """Say where the routes of a service lead, which nodes do not serve them, and if updates interrupt them."""
+    settings = route_settings(view.all(Cluster))
+    notes = [
+        f"requests for {route_url(route, settings)} go to port {route.target_port} of its tasks"
+        for route in spec.endpoint.routes
+    ]
+    is_single = spec.mode.kind is ServiceModeKind.REPLICATED and spec.mode.replicas == 1
+    if notes and is_single and spec.update.order is UpdateOrder.STOP_FIRST:
+        remedy = "" if writes_files(spec) else "; use --update-order start-first, or more replicas"
+        notes.append(f"its routes answer 503 while its only task is replaced{remedy}")
+    return [*notes, *unserved_texts(view.all(Node))] if notes else []
+
+
+def schedule_notes(service: Service, spec: ServiceSpec) -> list[str]:
+    """Say when a job runs next, and how its last run stands; nothing if it has no schedule."""
+    if (schedule := spec.schedule) is None:
+        return []
+    state, name = service.schedule or ScheduleState(), service.name
+    if schedule.suspended:
+        when = f"`covey service resume {name}` lets it run again"
+    else:
+        when = (
+            f"the next run is due at {local_text(schedule, state.next_ns)}" if state.next_ns else state.error
+        )
+    notes = ["; ".join(filter(None, (f"it runs on the schedule {schedule_text(schedule)}", when)))]
+    if (run := last_run(service)) is not None:
+        skipped = f", and {run.skipped} more were skipped because of it" if run.skipped else ""
+        logs = f"; `covey service logs --run {run.number} {name}` shows its output" * (
+            run.state is RunState.FAILED
+        )
+        notes.append(f"{run_text(run)} (begun at {local_text(schedule, run.started_at_ns)}){skipped}{logs}")
+    if state.requested_by:
+        notes.append(f"{state.requested_by} has asked for a run, which begins when that one has ended")
+    return notes
+
+
+def service_notes(view: View, service: Service, revision: Revision) -> list[str]:
+    """Return the notes of a service with this current revision."""
+    return list(
+        filter(
+            None,
+            (
+                autoscale_note(revision.spec),
+                canary_note(revision.spec),
+                placement_note(view, revision.spec),
+                *route_notes(view, revision.spec),
+                *schedule_notes(service, revision.spec),
+                *rebalance_notes(view, service, revision.spec),
+            ),
+        )
+    )
+
+
+def dependency_warnings(view: View, spec: ServiceSpec) -> list[str]:
+    """List the dependencies that do not exist, and those that depend on the service themselves."""
+    warnings = list[str]()
+    for name in (each.service for each in spec.depends_on):
+        if cycle := find_cycle(view, spec, name):
+            way = " depends on ".join(cycle)
+            warnings.append(
+                f"depends-on: {way}, so {spec.name} does not wait for {name}; remove one of these"
+            )
+        elif find_named(view, name) is None:
+            warnings.append(
+                f"depends-on: there is no service {name!r}; {spec.name} waits "
+                f"{limits.missing_dependency_ms // 1000} s for it; create it now, or correct the name"
+            )
+    return warnings
+
+
+def port_warnings(view: View, spec: ServiceSpec) -> list[str]:
+    """List what nodes report of their firewalls, if the service publishes ports. Each text names the remedy."""
+    if not spec.endpoint.ports:
+        return []
+    nodes = defaultdict[str, list[str]](list)
+    found = {node.id: node for kind in _FIREWALL for node in view.find(Node, BY_REMARK, kind)}
+    for _, node in sorted(found.items()):
+        for remark in node.description.networking.remarks if node.status.state is NodeState.READY else ():
+            kind, _, text = remark.partition(": ")
+            if kind in _FIREWALL:
+                nodes[text].append(node_name(node))
+    return [f"on {', '.join(names)}: {text}" for text, names in nodes.items()]
+
+
+def volume_warnings(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
+    """Warn if a service has both start-first and a volume that it writes to, and did not `before`."""
+    name = _shared_in_updates(spec)
+    if not name or (before is not None and _shared_in_updates(before)):
+        return []
+    return [
+        f"service {spec.name}: with the order start-first, its old and its new task write to volume {name} at the same "
+        "time, which destroys a database; use stop-first unless the program allows that"
+    ]
+
+
+def _shared_in_updates(spec: ServiceSpec) -> str:
+    replaces = spec.mode.kind in (ServiceModeKind.REPLICATED, ServiceModeKind.GLOBAL)
+    if not replaces or UpdateOrder.START_FIRST not in (spec.update.order, spec.rollback.order):
+        return ""
+    return next((mount.source for mount in local_mounts(spec) if not mount.read_only), "")
