@@ -3,10 +3,10 @@
 from collections.abc import Callable, Mapping
 
 from covey.errors import InvalidArgument
-from covey.model.quantity import size_bytes
+from covey.model.quantity import duration_ns, size_bytes
 from covey.model.specs import Autoscale
 
-from .amounts import duration_ns, nano_cpus
+from .amounts import nano_cpus
 from .pairs import pairs
 
 _EXAMPLE = "write it like min=2,max=10,cpu=70%, or none"

@@ -1,9 +1,9 @@
 """The value of `--update-canary`: `2`, `all,preview=web-next` or `1,promote=5m`."""
 
 from covey.errors import InvalidArgument
+from covey.model.quantity import duration_ns
 from covey.model.specs import Canary
 
-from .amounts import duration_ns
 from .pairs import pairs
 
 _REMEDY = (

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import InvalidArgument
+from covey.model.quantity import duration_ns
 from covey.model.specs import HttpRoute, PlacementRules, Schedule, ServiceSpec
 
-from .amounts import duration_ns
 from .autoscale import autoscale
 from .canary import canary
 from .data_wait import service_wait_ns
