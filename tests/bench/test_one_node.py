@@ -35,6 +35,7 @@ def test_create_and_remove(swarms: Sequence[Swarm], table: Benchmark) -> None:
     )
     table.headlines = {
         f"create {MANY} tasks": f"start {MANY} containers on one node, on an overlay network",
+        "memory, 1 task": "memory of a manager node with 1 task",
         f"memory, {MANY} tasks": f"memory of a manager node with {MANY} tasks",
     }
     for swarm in in_turn(swarms, turns=3):
