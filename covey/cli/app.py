@@ -192,7 +192,8 @@ def print_error(error: object) -> None:
 def print_warnings(messages: Iterable[str]) -> None:
     """Print warnings, which leave the exit code as it is."""
     for message in messages:
-        click.echo(f"Warning: {message}", err=True)
+        # `err=True` alone would bypass a display of progress, whose next redraw would erase the warning.
+        click.echo(f"Warning: {message}", file=sys.stderr, err=True)
 
 
 def print_notes(messages: Iterable[str]) -> None:

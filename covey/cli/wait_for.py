@@ -39,13 +39,13 @@ def stop_target(detail: ServiceDetail) -> WaitTarget:
 def wait_for(host: Host, services: Sequence[WaitTarget], quiet: bool) -> None:
     """Wait for each service in turn. Ctrl-C ends only the waiting, and prints that."""
     from .converge import converge
-    from .show.progress_display import choose_display
+    from .show.progress_display import ProgressDisplay
 
     for service in services:
 
         async def work(service: WaitTarget = service) -> Progress:
             async with connect(host) as cluster:
-                shown = choose_display(quiet)
+                shown = ProgressDisplay(quiet)
                 return await converge(
                     cluster,
                     service.service_id,

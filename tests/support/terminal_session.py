@@ -41,8 +41,8 @@ class TerminalSession:
         if hasattr(self, "process"):
             self.process.send_signal(signal.SIGWINCH)
 
-    def expect(self, text: str) -> None:
-        """Wait until the program has written this since the last time, and forget what came before."""
+    def expect(self, text: str) -> str:
+        """Wait until the program has written this since the last time, and return what came before."""
 
         def written() -> bool:
             if select.select([self._fd], [], [], 0)[0]:
@@ -50,7 +50,8 @@ class TerminalSession:
             return text in self.screen
 
         wait_until(repr(text), written, TIMEOUT_S, lambda: repr(self.screen))
-        self.screen = self.screen.partition(text)[2]
+        before, _, self.screen = self.screen.partition(text)
+        return before
 
     def end(self) -> int:
         """Wait for the program's end; returns its exit code. The terminal is as it was before."""

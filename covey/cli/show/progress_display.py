@@ -1,10 +1,7 @@
 """Shows the progress of a service while it converges."""
 
 import re
-from typing import Protocol
 
-import click
-from rich.console import Console
 from rich.text import Text
 
 from covey import ids
@@ -12,7 +9,7 @@ from covey.model.states import TaskState
 from covey.wording.text import enum_text, first_line
 
 from .convergence import Convergence, SlotProgress
-from .screen import Display, LiveScreen, NoScreen
+from .screen import Screen
 
 _LADDER = [state for state in TaskState if state <= TaskState.RUNNING]
 _BAR_CHARS = 24
@@ -21,65 +18,43 @@ _ERROR_LINES = 50
 _ID = re.compile(rf"\b[{ids.ALPHABET}]{{{ids.LENGTH}}}\b")
 
 
-class ProgressDisplay(Display, Protocol):
+class ProgressDisplay(Screen):
     """Shows the progress of a service."""
 
-    def show(self, state: Convergence, steady_for_s: float) -> None:
-        """Show the current progress. `steady_for_s` counts down while running tasks are observed for a while."""
-        ...
-
-
-def choose_display(quiet: bool) -> ProgressDisplay:
-    """Choose a display: none, lines for a log, or one that is redrawn on a terminal."""
-    if quiet:
-        return SilentDisplay()
-    console = Console()
-    return LiveDisplay(console) if console.is_terminal else LineDisplay()
-
-
-class SilentDisplay(NoScreen):
-    """Shows nothing."""
-
-    def show(self, state: Convergence, steady_for_s: float) -> None:
-        """Print nothing."""
-
-
-class LineDisplay(SilentDisplay):
-    """Prints a line whenever the count changes, and each error once."""
-
-    def __init__(self) -> None:
+    def __init__(self, quiet: bool) -> None:
+        super().__init__(quiet, transient=False)
         self._printed = set[tuple[str, str]]()
         self._last = ""
 
     def show(self, state: Convergence, steady_for_s: float) -> None:
-        """Print only what has changed."""
+        """Show the current progress. `steady_for_s` counts down while running tasks are observed for a while."""
+        if self.redraws:
+            self._draw_tasks(state, steady_for_s)
+        else:
+            self._print_changes(state)
+
+    def _print_changes(self, state: Convergence) -> None:
+        """Print a line whenever the count changes, and each error once."""
         overall = summary_text(state)
         if overall != self._last:
-            click.echo(overall)
+            self.print(overall)
             self._last = overall
         for slot in state.slots:
             # Successive tasks often fail with the same message, except for their ids.
             error = _ID.sub("", slot.error)
             if error and (slot.name, error) not in self._printed and len(self._printed) < _ERROR_LINES:
                 self._printed.add((slot.name, error))
-                click.echo(f"task {slot.name}: {slot.error}")
+                self.print(f"task {slot.name}: {slot.error}")
                 if len(self._printed) == _ERROR_LINES:
-                    click.echo("more errors are not shown; see `covey service ps`")
+                    self.print("more errors are not shown; see `covey service ps`")
 
-
-class LiveDisplay(LiveScreen):
-    """Redraws one line per task, as many as fit on the terminal; tasks that are not ready come first."""
-
-    def __init__(self, console: Console) -> None:
-        super().__init__(console, transient=False)
-
-    def show(self, state: Convergence, steady_for_s: float) -> None:
-        """Redraw the display."""
+    def _draw_tasks(self, state: Convergence, steady_for_s: float) -> None:
+        """Draw one line per task, as many as fit on the terminal; tasks that are not ready come first."""
         room = self.height(_OTHER_LINES)
         shown = state.slots
         if len(shown) > room:
             shown = tuple(sorted(shown, key=lambda slot: slot.ok))[:room]
-        text = Text(summary_text(state) + "\n", no_wrap=True, overflow="ellipsis")
+        text = Text(summary_text(state) + "\n")
         for slot in shown:
             of = f"/{state.desired}" if state.desired else ""
             text.append(f"{slot.name}{of}: ".rjust(9))

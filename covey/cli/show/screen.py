@@ -1,53 +1,44 @@
-"""The output of progress displays: a part of the terminal that is redrawn, or nothing."""
+"""The one place that decides how progress is shown: redrawn on a terminal, as lines for a log, or not at all."""
 
-from types import TracebackType
-from typing import Protocol, Self
+import os
+import time
+from typing import Self
 
+from click import echo
 from rich.console import Console
 from rich.live import Live
 from rich.text import Text
 
+_LINE_EVERY_S = 5.0
+_REDRAW_EVERY_S = 0.1
 
-class Display(Protocol):
-    """Something that is shown for a while."""
+
+class Screen:
+    """Shows progress during a `with` block: by `redraw` if it `redraws`, else by `print`.
+
+    If it is `transient`, what was drawn disappears at the end. With `err` it uses stderr, and leaves stdout to data.
+    Warnings stay above what is redrawn.
+    """
+
+    def __init__(self, quiet: bool = False, *, transient: bool = True, err: bool = False) -> None:
+        self._quiet, self._err = quiet, err
+        self._console = Console(stderr=err, soft_wrap=True)
+        self.redraws = not quiet and self._console.is_terminal and not self._console.is_dumb_terminal
+        self._live = Live(
+            console=self._console,
+            auto_refresh=False,
+            transient=transient,
+            redirect_stdout=not err,
+            redirect_stderr=os.isatty(2),
+        )
+        self._shown_s = time.monotonic()
 
     def __enter__(self) -> Self:
-        """Start the display."""
-        ...
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        """Restore the terminal."""
-        ...
-
-
-class NoScreen:
-    """Leaves the terminal as it is."""
-
-    def __enter__(self) -> Self:
+        if self.redraws:
+            self._live.start()
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        return None
-
-
-class LiveScreen:
-    """Lines that are redrawn. If it is `transient`, they disappear at the end."""
-
-    def __init__(self, console: Console, *, transient: bool) -> None:
-        self._console = console
-        self._live = Live(console=console, auto_refresh=False, transient=transient)
-
-    def __enter__(self) -> Self:
-        self._live.start()
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         self._live.stop()
 
     def height(self, other_lines: int) -> int:
@@ -55,6 +46,22 @@ class LiveScreen:
         return max(1, self._console.height - other_lines)
 
     def redraw(self, text: Text) -> None:
-        """Replace the lines."""
+        """Replace the lines. Each is cut at the width of the terminal."""
         text.rstrip()
+        text.no_wrap, text.overflow = True, "ellipsis"
         self._live.update(text, refresh=True)
+
+    def print(self, line: str) -> None:
+        """Add a line to the log, unless the screen is quiet."""
+        if not self._quiet:
+            echo(line, err=self._err)
+
+    def status(self, line: str, *, at_once: bool) -> None:
+        """Show progress that fits in one line, in either way; only now and then, unless `at_once`."""
+        now_s = time.monotonic()
+        if at_once or now_s >= self._shown_s + (_REDRAW_EVERY_S if self.redraws else _LINE_EVERY_S):
+            self._shown_s = now_s
+            if self.redraws:
+                self.redraw(Text(line))
+            else:
+                self.print(line)

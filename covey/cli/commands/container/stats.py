@@ -5,13 +5,12 @@ from collections.abc import Callable, Sequence
 
 import click
 from msgspec.structs import asdict
-from rich.console import Console
 from rich.text import Text
 
 from covey.cli.app import print_warnings, run
 from covey.cli.find_task import find_task
 from covey.cli.options import example, no_trunc, output_format
-from covey.cli.show.screen import LiveScreen
+from covey.cli.show.screen import Screen
 from covey.cli.show.templates import ListTemplate
 from covey.client.cluster import ClusterClient
 from covey.client.host import Host
@@ -62,16 +61,16 @@ def stats(
 
 async def _follow(watch: UsageWatch, text: Callable[[Sequence[TaskUsage]], str], *, redrawn: bool) -> None:
     """Show the figures each second until somebody interrupts the command, or no task is left."""
-    console = Console()
+    screen = Screen(transient=False)
     reported = list[str]()
-    if redrawn and console.is_terminal:
-        with LiveScreen(console, transient=False) as screen:
+    if redrawn and screen.redraws:
+        with screen:
             while watch.tasks:
                 lines = text(watch.figures()).splitlines()
                 room = screen.height(2 + len(watch.problems()))
                 if len(lines) > room:
                     lines = [*lines[: room - 1], *lines[-1:]]
-                screen.redraw(Text("\n".join([*lines, *watch.problems()]), no_wrap=True, overflow="ellipsis"))
+                screen.redraw(Text("\n".join([*lines, *watch.problems()])))
                 await watch.next()
         return
     while watch.tasks:

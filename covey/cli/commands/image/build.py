@@ -10,7 +10,7 @@ from click import echo
 from covey.cli.app import as_usage_error, print_notes, run
 from covey.cli.options import ParsedType, example
 from covey.cli.service_urls import forwards_or_warning
-from covey.cli.show.image_progress import printing_progress
+from covey.cli.show.transfer_progress import ImageDisplay
 from covey.client.cluster_images import ClusterImages
 from covey.client.host import Host
 from covey.client.image_loads import load_images
@@ -158,9 +158,11 @@ def load_built(
         image_id, digest, sent = built_id, there.id, "the cluster has it already"
         run(lambda: _tag(host, digest, [name for name in names if name not in there.names]))
     else:
-        with work_folder() as folder, printing_progress(quiet=quiet) as progress:
+        with work_folder() as folder, ImageDisplay(quiet) as display:
             builder.save(built_id, folder / "image.tar")
-            (loaded,) = run(lambda: load_images(host, folder / "image.tar", names=names, progress=progress))
+            (loaded,) = run(
+                lambda: load_images(host, folder / "image.tar", names=names, progress=display.show)
+            )
         image_id, digest = f"sha256:{loaded.id}", loaded.digest
         sent = f"sent {data_size(loaded.sent_bytes)} of {data_size(loaded.size_bytes)}"
     if not quiet:

@@ -12,7 +12,7 @@ from click import echo
 from covey.cli.app import as_usage_error, print_notes, run
 from covey.cli.options import example
 from covey.cli.output_file import output_file
-from covey.cli.show.image_progress import printing_progress
+from covey.cli.show.transfer_progress import ImageDisplay
 from covey.client.cluster_images import ClusterImages
 from covey.client.host import Host
 from covey.client.image_exports import image_to_push, images_to_save, not_kept, push_image, save_images
@@ -60,8 +60,8 @@ def load(host: Host, file: Path | None, names: Sequence[str], platform: str, qui
         raise click.UsageError("standard input is a terminal; use -i FILE, or a pipe")
     as_usage_error(lambda: [image_name(name) for name in names])
     source = sys.stdin.fileno() if file is None or from_input else file
-    with printing_progress(quiet=quiet) as progress:
-        loaded = run(lambda: load_images(host, source, names=names, platform=platform, progress=progress))
+    with ImageDisplay(quiet) as display:
+        loaded = run(lambda: load_images(host, source, names=names, platform=platform, progress=display.show))
     if not quiet:
         sent, size = sum(each.sent_bytes for each in loaded), sum(each.size_bytes for each in loaded)
         echo(f"Sent {data_size(sent)} of {data_size(size)}", err=True)
@@ -102,11 +102,11 @@ def save(host: Host, references: Sequence[str], output: Path | None, quiet: bool
         async with open_manager(host) as channel:
             images = await images_to_save(channel, references)
             done, total = 0, sum(blob.size_bytes for blob in {blob for each in images for blob in each.blobs})
-            with output_file(output) as file, printing_progress(quiet=quiet) as progress:
+            with output_file(output) as file, ImageDisplay(quiet) as display:
                 async with aclosing(save_images(channel, images)) as pieces:
                     async for piece in pieces:
                         done += await asyncio.to_thread(file.write, piece)
-                        progress(BlobProgress("Saving", done, total))
+                        display.show(BlobProgress("Saving", done, total))
 
     run(work)
 
@@ -150,11 +150,11 @@ def push(host: Host, reference: str, target: str, quiet: bool) -> None:
         async with open_manager(host) as channel:
             listed, name = await image_to_push(channel, reference, target)
             digest = ""
-            with printing_progress(quiet=quiet) as progress:
+            with ImageDisplay(quiet) as display:
                 async with aclosing(push_image(channel, listed, name)) as steps:
                     async for step in steps:
                         digest = step.digest
-                        progress(BlobProgress("Pushing", step.done_bytes, step.total_bytes))
+                        display.show(BlobProgress("Pushing", step.done_bytes, step.total_bytes))
             echo(f"{name}: digest: {digest}")
 
     run(work)

@@ -8,7 +8,7 @@ from click import echo
 from covey import limits
 from covey.cli.app import run
 from covey.cli.converge import converge
-from covey.cli.show.progress_display import choose_display
+from covey.cli.show.progress_display import ProgressDisplay
 from covey.cli.show.service_convergence import ConvergeGoal
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
@@ -34,7 +34,7 @@ def restore_stack(host: Host, steps: Sequence[StackStep]) -> None:
             await _roll_back_all(cluster, updated)
             await _remove(cluster, [step for step in created if step.kind != "service"])
             for step in updated:
-                goal, display = ConvergeGoal.ROLLBACK, choose_display(quiet=True)
+                goal, display = ConvergeGoal.ROLLBACK, ProgressDisplay(quiet=True)
                 await converge(cluster, step.id, goal, display, limits.converge_timeout_s)
 
     run(work)

@@ -11,7 +11,7 @@ from covey.cli.app import INTERRUPTED, run
 from covey.cli.converge import converge
 from covey.cli.show.data_wait_watch import DataAwaitedError
 from covey.cli.show.service_convergence import ConvergeGoal
-from covey.cli.show.stack_progress import ServiceLine, StackDisplay, choose_stack_display
+from covey.cli.show.stack_progress import ServiceLine, StackDisplay
 from covey.cli.show.stacks import summary_text
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
@@ -50,7 +50,7 @@ async def stack_outcome(
     waited = [step for step in steps if step.kind == "service" and step.action is not StackAction.REMOVE]
     stuck, ids = set[str](), {step.id for step in waited}
     timeouts_s = timeouts_of([item for item in await cluster.services() if item.service.id in ids])
-    with choose_stack_display(quiet) as display:
+    with StackDisplay(quiet) as display:
         errors = await asyncio.gather(
             *(_error_of(cluster, step, display, stuck, timeouts_s) for step in waited)
         )

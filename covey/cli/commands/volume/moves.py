@@ -10,7 +10,7 @@ from covey import limits
 from covey.cli.app import INTERRUPTED, SomeFailedError, print_error, print_notes, run
 from covey.cli.nodes import find_node
 from covey.cli.options import example
-from covey.cli.show.move_progress import choose_display
+from covey.cli.show.transfer_progress import MoveDisplay
 from covey.cli.wait_for import WaitTarget, stop_target, wait_for
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
@@ -129,7 +129,7 @@ def _carry_out(host: Host, move: PlannedMove, disks: Mapping[str, Disk], quiet: 
         async with open_manager(host) as channel:
             waited, stop_s = await _services(ClusterClient(channel), move.service_ids)
             leftovers = [name for name in move.volumes if name in target.volumes]
-            with choose_display(quiet) as display:
+            with MoveDisplay(quiet) as display:
                 nodes = source.node, target.node
                 movers.append(VolumeMover(channel, move, nodes, source.volumes, leftovers, display.show))
                 await movers[0].run(stop_s)
