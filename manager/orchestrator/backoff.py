@@ -7,6 +7,7 @@ is reset after a task that ran for a while, after one that completed, and in a n
 
 from covey import limits
 from covey.model.objects import Task
+from covey.model.quantity import delay_text
 from covey.model.states import TaskState
 
 from .service_context import ServiceContext
@@ -37,12 +38,7 @@ def describe(last: Task, quick: int, delay_ms: int) -> str:
     status = last.status
     code = "" if status.exit_code is None else f"exit code {status.exit_code}"
     how = status.err or code or status.state.name.lower()
-    return f"restarting {_format_duration(delay_ms)} after it ended{times}: {how}"
-
-
-def _format_duration(ms: int) -> str:
-    minutes, seconds = divmod(round(ms / 1000), 60) if ms >= 120_000 else (0, ms / 1000)
-    return " ".join(f"{amount:g} {unit}" for amount, unit in ((minutes, "min"), (seconds, "s")) if amount)
+    return f"restarting {delay_text(delay_ms)} after it ended{times}: {how}"
 
 
 def is_stable(before: Task, after: Task) -> bool:

@@ -20,6 +20,7 @@ from covey.model.constraint import parse_all
 from covey.model.names import node_name
 from covey.model.objects import Endpoint, Network, Node, Revision, Task
 from covey.model.platforms import made_for
+from covey.model.quantity import mebibytes_text
 from covey.model.specs import GenericResource, Resources
 from covey.model.states import Availability, NodeState, TaskState
 from manager.store.view import BY_NODE, BY_TASK, View
@@ -237,5 +238,5 @@ def _amount(what: str, amount: int) -> str:
     if what == "cpus":
         return f"{amount / 1e9:g} cpus"
     if what == "memory":
-        return f"{amount / (1 << 20):.0f} MiB of memory"
+        return f"{mebibytes_text(amount)} of memory"
     return f"{amount} {what.removeprefix('generic ')}"

@@ -13,6 +13,7 @@ from collections.abc import Mapping
 
 from covey import limits
 from covey.model.objects import Task
+from covey.model.quantity import deadline_text
 from covey.model.specs import UpdateConfig
 from covey.model.states import HealthState, RestartCondition, TaskState
 
@@ -122,7 +123,7 @@ def _is_awaited(
     if update.since_ms + deadline_ms > ctx.plan.now_ms:
         ctx.plan.wake_at(update.since_ms + deadline_ms)
         return True
-    why = f"not running within {_format_duration(deadline_ms)}: {_describe_wait(ctx, slot, task)}"
+    why = f"not running within {deadline_text(deadline_ms)}: {_describe_wait(ctx, slot, task)}"
     rollout.failed.setdefault(task.id, why)
     return False  # it goes on, and may run later: see `rollout`
 
@@ -159,7 +160,3 @@ def _describe_wait(ctx: ServiceContext, slot: Slot, task: Task) -> str:
     if status.state in (TaskState.ACCEPTED, TaskState.PREPARING):
         return "its image or networks are not ready"
     return f"it is {status.state.name}"
-
-
-def _format_duration(ms: int) -> str:
-    return f"{ms / 1000:.3g} s" if ms < 120_000 else f"{ms / 60_000:.3g} min"
