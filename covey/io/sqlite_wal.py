@@ -1,4 +1,4 @@
-"""Finds damage in sqlite's write-ahead file that sqlite would take for the end of the file.
+"""Reads sqlite's write-ahead file: how much of it is in use, and damage that sqlite would take for its end.
 
 For sqlite the file ends at the first frame whose checksum is wrong, because a power loss may have left the last
 transaction incomplete. But if a byte changed in an earlier transaction, acknowledged writes would be lost without
@@ -12,6 +12,7 @@ before it, cannot be found: it looks like an incomplete end.
 (The format: sqlite's "Database File Format", section 4, "The Write-Ahead Log".)
 """
 
+import os
 import struct
 import sys
 from array import array
@@ -39,6 +40,21 @@ class _Frame(Struct, frozen=True):
     def continues(self, sums: _Pair, swapped: bool) -> bool:
         """Whether this frame was written after one with these checksums."""
         return _add(self.summed, sums, swapped) == self.sums
+
+
+def has_reached(path: Path, size: int) -> bool:
+    """Tell whether more than `size` bytes were written since the file last began again. Raises `OSError`.
+
+    Its length does not say that: after a checkpoint sqlite writes over the old frames, with new salts.
+    """
+    with path.open("rb", buffering=0) as file:
+        header = file.read(_HEADER.size)
+        if len(header) < _HEADER.size:
+            return False
+        _, _, page_bytes, _, salt, pepper, _, _ = _HEADER.unpack(header)
+        start = size - (size - _HEADER.size) % (_FRAME.size + page_bytes)
+        frame = os.pread(file.fileno(), _FRAME.size, start)
+    return len(frame) == _FRAME.size and _FRAME.unpack(frame)[2:4] == (salt, pepper)
 
 
 def lost_frame(path: Path) -> int | None:

@@ -20,6 +20,7 @@ from msgspec import Struct
 from covey import errors
 from covey.errors import LogFailed
 from covey.io.reserved_room import ReservedRoom
+from covey.io.sqlite_wal import has_reached
 
 from ..entry import EntryKind, HardState, RaftEntry, SnapshotMark
 from .database import FORMAT, SQLITE_ERRORS, connect, format_of, refused_write, unopened
@@ -66,7 +67,8 @@ class SqliteLog:
         """
         self.path = path
         self._key = key
-        self._unchecked_bytes = 0
+        self._ahead = path.with_name(f"{path.name}-wal")
+        self._checkpoint_bytes = LOG_CHECKPOINT_BYTES
         self._written = False  # since the last checkpoint was tried
         self._room: ReservedRoom | None = None
         self._ciphers: dict[int, CounterCipher] = {}
@@ -207,7 +209,7 @@ class SqliteLog:
             self._write(group)
 
     def _write(self, group: Sequence[LogWrite]) -> None:
-        state, rows, size = self.state, list[tuple[object, ...]](), 0
+        state, rows = self.state, list[tuple[object, ...]]()
         with self._transaction() as cipher:
             for write in group:
                 if write.entries:
@@ -219,7 +221,6 @@ class SqliteLog:
                         self.database.execute("DELETE FROM entry WHERE place >= ?", (first,))
                     for place, entry in enumerate(write.entries, first):
                         assert entry.index == place, "entries follow each other without a gap"
-                        size += len(entry.data)
                         about = self._about_entry + _ABOUT.pack(place, entry.term, entry.kind)
                         sealed = cipher.encrypt(entry.data, about)
                         rows.append((place, entry.term, int(entry.kind), self._session, *sealed))
@@ -229,7 +230,6 @@ class SqliteLog:
             self._insert(rows)
             self._write_state(state, cipher)
         self.state = state
-        self._unchecked_bytes += size
 
     def _insert(self, rows: list[tuple[object, ...]]) -> None:
         self.database.executemany("INSERT INTO entry VALUES (?, ?, ?, ?, ?, ?)", rows)
@@ -312,17 +312,22 @@ class SqliteLog:
     # --- sqlite's write-ahead file ---
 
     def checkpoint_if_due(self) -> None:
-        """Copy sqlite's write-ahead file into the database once it is large."""
-        if self._unchecked_bytes >= LOG_CHECKPOINT_BYTES:
+        """Copy sqlite's write-ahead file into the database once it is large. Call it after a write."""
+        try:
+            is_due = has_reached(self._ahead, self._checkpoint_bytes)
+        except OSError as error:  # no descriptor is left, say; sqlite has its own, and reports a failing disk
+            _log.debug("cannot read %s: %s", self._ahead, error)
+            is_due = True
+        if is_due:
             self._checkpoint_if_room()
 
     def _checkpoint_if_room(self) -> None:
-        self._unchecked_bytes = 0
         try:
             self.checkpoint()
         except errors.ResourceExhausted as error:
             # Nothing is lost: the data stays in the write-ahead file until the next checkpoint.
             _log.error("%s", error)
+            self._checkpoint_bytes += LOG_CHECKPOINT_BYTES
 
     def checkpoint(self) -> None:
         """Copy sqlite's write-ahead file into the database, so that its space is used again."""
@@ -332,6 +337,7 @@ class SqliteLog:
         except SQLITE_ERRORS as error:
             raise self._failure(error) from error
         assert not busy, "nobody else has the log open"
+        self._checkpoint_bytes = LOG_CHECKPOINT_BYTES
         self._keep_room()
 
     def close(self) -> None:
