@@ -28,24 +28,36 @@ class LogFiles:
         self._joiner = LineJoiner()
         self._rest = b""
         self._current = _open(path)
-        numbers = sorted(
-            (int(each.suffix[1:]) for each in path.parent.glob(f"{path.name}.[0-9]*")), reverse=True
-        )
-        self._older = [fd for number in numbers if (fd := _open_older(path, number)) >= 0]
-        if self._current >= 0:
-            self._older = [fd for fd in self._older if not _same(fd, self._current)]
-        self._ranges = [(fd, os.fstat(fd).st_size) for fd in (*self._older, self._current) if fd >= 0]
-        self._offset = self._ranges[-1][1] if self._current >= 0 else 0  # in the current file
-        self._place = 0  # the same, in all files
+        self._older = list[int]()
+        self._ranges = list[tuple[int, int]]()  # the files of the history, with their sizes
+        self._place = 0  # how far all files are read
         self._cursors = LogCursors()
-        for fd, size in self._ranges:
-            if size:
-                self._add_file(fd)
-            self._place += size
+        try:
+            self._open_history()
+        except BaseException:
+            self.close()
+            raise
+        self._offset = self._ranges[-1][1] if self._current >= 0 else 0  # the place in the current file
         self._resumes = bool(cursor)
         stdout, stderr = self._cursors.decode(cursor) if cursor else (0, 0)
         self._first = (stdout or 0, stderr or 0)  # the places before which the reader has all lines
         self.has_gap = bool(self._ranges) and None in (stdout, stderr)
+
+    def _open_history(self) -> None:
+        path = self._path
+        numbers = (int(each.suffix[1:]) for each in path.parent.glob(f"{path.name}.[0-9]*"))
+        for number in sorted(numbers, reverse=True):
+            if (fd := _open(path.with_name(f"{path.name}.{number}"))) >= 0:
+                self._older.append(fd)
+        current = [self._current] if self._current >= 0 else []
+        # The current file has a second name, which it keeps after a rotation.
+        older = [fd for fd in self._older if not current or not os.path.sameopenfile(fd, self._current)]
+        for fd in (*older, *current):
+            size = os.fstat(fd).st_size
+            self._ranges.append((fd, size))
+            if size:
+                self._add_file(fd)
+            self._place += size
 
     def _add_file(self, fd: int) -> None:
         self._cursors.add_file(self._place, os.fstat(fd).st_ino, os.pread(fd, FILE_HEAD_BYTES, 0))
@@ -63,10 +75,14 @@ class LogFiles:
 
     def close(self) -> None:
         """Close the files."""
-        for fd in [*self._older, self._current]:
-            if fd >= 0:
-                os.close(fd)
-        self._older, self._current = [], -1
+        self._close_older()
+        if self._current >= 0:
+            os.close(self._current)
+            self._current = -1
+
+    def _close_older(self) -> None:
+        while self._older:
+            os.close(self._older.pop())
 
     def history(self) -> Iterator[OutputLine]:
         """The selected lines that were there when this object was made, oldest first."""
@@ -135,6 +151,7 @@ class LogFiles:
 
         If there is nothing new and `flush` is set, it is what there is of a line whose end has not been written.
         """
+        self._close_older()  # the history is over, and a file that rotation deletes must free its space
         place = self._place - len(self._rest)
         block = self._read()
         if not block and flush:
@@ -179,14 +196,6 @@ def _open(path: Path) -> int:
         return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     except FileNotFoundError:
         return -1
-
-
-def _open_older(path: Path, number: int) -> int:
-    return _open(path.with_name(f"{path.name}.{number}"))
-
-
-def _same(one: int, other: int) -> bool:
-    return os.path.sameopenfile(one, other)
 
 
 def _is_at(path: Path, fd: int) -> bool:

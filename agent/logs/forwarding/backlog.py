@@ -191,8 +191,11 @@ class Backlog:
 
 def _open(path: str) -> list[OpenLogFile]:
     fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-    head = os.pread(fd, FILE_HEAD_BYTES, 0)
-    if len(head) < FILE_HEAD_BYTES:
-        os.close(fd)
-        return []
-    return [OpenLogFile(fd, os.fstat(fd).st_ino, head)]
+    found = list[OpenLogFile]()
+    try:
+        if len(head := os.pread(fd, FILE_HEAD_BYTES, 0)) == FILE_HEAD_BYTES:
+            found.append(OpenLogFile(fd, os.fstat(fd).st_ino, head))
+    finally:
+        if not found:
+            os.close(fd)
+    return found
