@@ -35,7 +35,7 @@ class CopyFailure(NamedTuple):
 
 
 class CopyPlanner:
-    """Keeps the holders of all images as `HolderChoice` wants them. A new leader begins all waits anew."""
+    """Keeps the holders of all images as `HolderChoice` wants them. A new leader restarts all timers."""
 
     def __init__(self) -> None:
         self._unused: dict[str, tuple[int, int]] = {}  # by digest: the version, and since when it is unused
@@ -92,7 +92,7 @@ class CopyPlanner:
         return self._failures.get(digest, {})
 
     def note_failure(self, copy: ImageCopy, reason: str, now_ms: int) -> None:
-        """Have another node get the copy for a while."""
+        """Back off from a node that failed to get a copy. Meanwhile another node is chosen."""
         before = self.failures(copy.digest).get(copy.node_id)
         times = before.times if before else 0
         until_ms = now_ms + doubled(COPY_RETRY_MS, COPY_RETRY_MS_MAX, times)
@@ -107,7 +107,7 @@ class CopyPlanner:
 
 
 def _with_holders(view: View, image: ClusterImage, chosen: list[str]) -> ClusterImage:
-    """Return an image on its way to the `chosen` nodes. No holder is dropped before all of those have it, and are up."""
+    """Make the `chosen` nodes receivers. Old holders are dropped only once all chosen ones hold the image and are up."""
     holders = tuple(id for id in image.holders if view.get(Node, id) is not None)
     available = available_holders(view, image)
     if not available:  # nothing can be copied; the receivers have a part of it, or are getting a load

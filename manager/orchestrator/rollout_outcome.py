@@ -26,7 +26,7 @@ def is_rollback(ctx: ServiceContext) -> bool:
 
 
 def config_of(ctx: ServiceContext) -> UpdateConfig:
-    """The rules of the present rollout: rollbacks have their own."""
+    """Return the config of the current rollout: that for updates, or that for rollbacks."""
     spec = ctx.revision.spec
     return spec.rollback if is_rollback(ctx) else spec.update
 
@@ -46,7 +46,7 @@ def complete(ctx: ServiceContext) -> None:
 
 
 def handle_failures(ctx: ServiceContext, rollout: RolloutTracker) -> bool:
-    """Do what the rules say about the tasks that failed; tells whether the rollout ends or pauses here.
+    """Apply the failure action; tells whether the rollout ends or pauses here.
 
     Up to the failure ratio it continues, and says how many failed. Past it, an update pauses, rolls back or continues. A
     rollback that fails never rolls back again: it pauses.
@@ -61,7 +61,7 @@ def handle_failures(ctx: ServiceContext, rollout: RolloutTracker) -> bool:
 
 
 def fail(ctx: ServiceContext, task_id: str, why: str) -> bool:
-    """Pause or roll back because of a task, unless the rules say to continue. Tells whether it has."""
+    """Pause or roll back because of a task, unless the failure action is to continue. Tells whether it has."""
     config = config_of(ctx)
     if config.failure_action is FailureAction.CONTINUE:
         return False
@@ -88,7 +88,7 @@ def _report_failures(ctx: ServiceContext, rollout: RolloutTracker) -> None:
 
 
 def _pause(ctx: ServiceContext, task: str, obstacle: str = "") -> None:
-    """Pause a rollout because of a task, and say how it goes on or back, or by what `obstacle` it does not."""
+    """Pause a rollout because of a task, and say how to resume or roll back. `obstacle` is why a rollback failed."""
     name, rollback = ctx.service.name, is_rollback(ctx)
     noun, state = ("rollback", UpdateState.ROLLBACK_PAUSED) if rollback else ("update", UpdateState.PAUSED)
     message = (
