@@ -20,7 +20,7 @@ What to know first:
 | a task ends, or is deleted | its service |
 | a task changes in any way | its service, if it is in a rollout or leaves a drained node |
 | a service changes, or one of its tasks does | those that wait for it |
-| a node joins, changes or goes | the services with tasks on it, and global ones, if `node_changes` says so |
+| a node joins, changes or goes | the services with tasks on it, and global ones, unless `_reconcile_node` is enough |
 | a volume comes, goes or is moved | the services with tasks on its node, and those that claim it |
 | a timer expires: a restart's delay, a deadline | the service that set it |
 
@@ -31,12 +31,12 @@ What is done for one service, in this order (`Orchestrator._reconcile`). Each st
 | 1 | whether its tasks may start, or wait for other services | `start_order`, `dependency_graph`, `outage` |
 | | whether a deployed revision may start, or waits for its dependencies in that deploy | `holds` |
 | 2 | where the data of its slots is, and whether they wait for that node | `slot_claims`, `data_wait` |
-| | whether a move of a volume is called off, once for all services | `move_leases` |
+| | whether a move of a volume is called off, once for all services | `manager.volumes.moves` |
 | | what becomes of tasks on nodes that are down | `silent_nodes` |
 | | which tasks must leave their node: it is lost, or they do not fit there any more | `eviction` |
 | | when a task that `rebalancer` moves to a better node hands over | `task_moves` |
 | 3 | how many slots there should be | `wanted_slots` (of a job: `jobs`, `schedules`) |
-| | that a one-off task gets no other task, and when it is removed | `one_offs` |
+| | that a one-off task gets no other task, and when it is removed | `jobs` |
 | 4 | whether a task that ended is restarted, and after which delay | `restart`, `backoff` |
 | 5 | which canaries run, and when they are promoted | `canaries` |
 | | which old tasks are replaced by new ones | `rollout` |

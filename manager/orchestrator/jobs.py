@@ -1,4 +1,4 @@
-"""Jobs: services whose tasks are meant to end, one completed task for each slot.
+"""Jobs and one-off tasks: services whose tasks are meant to end. A job needs one completed task for each slot.
 
 Every revision of a job is an iteration, which runs the whole job again; of a scheduled job, every run is one. Tasks of an
 older iteration are told to stop and count for nothing. In the current iteration a slot is in one of these states:
@@ -11,8 +11,11 @@ older iteration are told to stop and count for nothing. In the current iteration
 A slot whose task is still stopping counts as working, so that the job never exceeds its concurrency limit.
 """
 
+from msgspec.structs import replace
+
 from covey.model.jobs import extent
 from covey.model.objects import Task
+from covey.model.one_offs import starts_once
 from covey.model.states import TaskState
 
 from . import restart
@@ -125,3 +128,31 @@ def _count_stopping(ctx: ServiceContext, slot: Slot) -> int:
             plan.wake_at(until_ms)
             return 1
     return 0
+
+
+# --- one-off tasks ---
+
+
+def is_started_by_hand(ctx: ServiceContext) -> bool:
+    """Tell whether only the control API creates and starts the tasks of a service (`covey.model.one_offs`).
+
+    So a command runs at most once for each request, whatever becomes of nodes and leaders. With a restart policy, a
+    one-off is a job or a replicated service like any other once it has been started.
+    """
+    return ctx.service.unstarted or starts_once(ctx.revision.spec)
+
+
+def note_one_off_ends(ctx: ServiceContext) -> None:
+    """Mark the tasks that have ended as handled. They are not restarted."""
+    for slot in ctx.slots.values():
+        ctx.set_desired(slot, slot.unhandled, TaskState.SHUTDOWN)
+
+
+def remove_ended_one_off(ctx: ServiceContext) -> None:
+    """Remove a one-off task that asks for it, once it has ended and no caller waits to hear how."""
+    one_off = ctx.revision.spec.one_off
+    if one_off is None or not one_off.auto_remove or ctx.service.leased:
+        return
+    if all(task.status.state.terminal for slot in ctx.slots.values() for task in slot.tasks):
+        ctx.service = replace(ctx.service, pending_delete=True)
+        ctx.plan.draft.put(ctx.service)

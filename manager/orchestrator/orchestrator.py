@@ -8,13 +8,14 @@ from msgspec.structs import replace
 from covey import limits
 from covey.feature_level import LINGERING, SILENT_TASKS
 from covey.model.autoscaling import new_scaling
-from covey.model.conditions import for_planners, is_unreachable
+from covey.model.conditions import for_planners, is_ranked_last, is_unreachable
 from covey.model.objects import Cluster, Network, Node, Object, Revision, Service, Task, VolumeLocation
 from covey.model.states import NodeState, TaskState
 from manager.allocator.allocator import differ_in_addresses
 from manager.store.draft import Draft
 from manager.store.transaction import Change
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
+from manager.volumes.moves import MoveLeases
 
 from . import (
     backoff,
@@ -26,7 +27,6 @@ from . import (
     holds,
     jobs,
     lingering,
-    one_offs,
     reaper,
     restart,
     rollout,
@@ -37,14 +37,12 @@ from . import (
     task_moves,
 )
 from .dependency_graph import WaitingServices
-from .move_leases import MoveLeases
-from .node_changes import follow_node
 from .outage import BootIdOf, OutageDetector
 from .plan_context import PlanContext, loses_tasks
 from .service_context import ServiceContext, build_service_context
 from .slots import Slot
 from .trackers import PausingClock, ServiceTracker
-from .wanted_slots import SlotsToOpen, adjust_slots, first_slots, slots_to_open
+from .wanted_slots import SlotsToOpen, adjust_slots, can_run, first_slots, slots_to_open
 
 
 class Orchestrator:
@@ -334,7 +332,7 @@ class Orchestrator:
                 or service.pending_delete
                 or id in self._watched
                 or service.name in self._removed_services
-                or not follow_node(build_service_context(plan, service, tracker, tasks), node_id)
+                or not _reconcile_node(build_service_context(plan, service, tracker, tasks), node_id)
             ):
                 self._dirty[id] = None
 
@@ -391,8 +389,8 @@ class Orchestrator:
             schedules.run_on_schedule(ctx, schedule)
         elif ctx.service.stopped:
             _stop_service(ctx)
-        elif one_offs.is_left_to_people(ctx):
-            one_offs.note_ends(ctx)
+        elif jobs.is_started_by_hand(ctx):
+            jobs.note_one_off_ends(ctx)
         elif ctx.is_job:
             jobs.run_job(ctx)
         else:
@@ -400,9 +398,9 @@ class Orchestrator:
             _run_service(ctx)
             draining = drain.replace_tasks(ctx) or moving
         silent_nodes.stop_replaced(ctx)
-        if not (ctx.service.stopped or one_offs.is_left_to_people(ctx)):
+        if not (ctx.service.stopped or jobs.is_started_by_hand(ctx)):
             _start_ready_tasks(ctx)
-        one_offs.remove_ended(ctx)
+        jobs.remove_ended_one_off(ctx)
         reaper.delete_old(ctx)
         if (to_open := slots_to_open(ctx)) is not None:
             self._to_open[id] = to_open
@@ -492,3 +490,48 @@ def _is_same_for_tasks(before: Node, after: Node) -> bool:
         for_planners(after.description),
         after.role,
     )
+
+
+def _reconcile_node(ctx: ServiceContext, node_id: str) -> bool:
+    """The fast path for a changed node: give a global service its task there. Tells whether nothing else is to be done.
+
+    `ctx` has only the service's tasks on that node. A full reconciliation reads all tasks, and a global service has one
+    on every node. But when a node joins, registers or gets a label, the slots on other nodes stay as they are.
+    """
+    if not _is_steady(ctx):
+        return False
+    node = ctx.plan.node(node_id)
+    if ctx.slots:
+        healthy = node is not None and eviction.is_evictable(node) and not is_ranked_last(node)
+        return healthy and all(_slot_stays(ctx, slot) for slot in ctx.slots.values())
+    if ctx.is_global and node is not None and can_run(node, ctx):
+        if ctx.plan.exhausted:
+            return False
+        ctx.create(Slot((0, node_id)), ctx.revision, TaskState.RUNNING)
+    return True
+
+
+def _is_steady(ctx: ServiceContext) -> bool:
+    """Tell whether the slots of a service are independent of each other, and of anything but their nodes."""
+    service = ctx.service
+    waits = (
+        service.stopped
+        or service.awaited
+        or service.hold
+        or service.trial
+        or service.update_status.state.unfinished
+    )
+    return not (waits or ctx.is_job or ctx.volumes or ctx.removing or ctx.tracker.was_stopped)
+
+
+def _slot_stays(ctx: ServiceContext, slot: Slot) -> bool:
+    """Tell whether the tasks of a slot on a healthy node have ended and were handled, or may go on as they are."""
+    if slot.unhandled or (ctx.is_global and not slot.live):
+        return False
+    return all(task.status.state.terminal or _task_stays(ctx, task) for task in slot.tasks)
+
+
+def _task_stays(ctx: ServiceContext, task: Task) -> bool:
+    if task.desired_state is not TaskState.RUNNING or task.silence or task.missing_data is not None:
+        return False
+    return not (ctx.is_stale(task) or task.id in ctx.plan.evictions or eviction.why_unfit(ctx, task))

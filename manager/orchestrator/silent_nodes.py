@@ -4,7 +4,7 @@
 endpoints on silent nodes unless it has others.
 
 *Is it replaced?* Not in a mass silence, not while it waits for its data (`data_wait`), and not if it starts at most once
-(`one_offs`). Otherwise its slot gets a new task at once.
+(a one-off task). Otherwise its slot gets a new task at once.
 But the old one is only told to stop once that has a node. So if its own node returns first, it goes on
 untouched, and the new task is deleted; unless the node has booted meanwhile.
 

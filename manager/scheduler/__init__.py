@@ -15,13 +15,11 @@ so that every node ends up with as equal a number of the service's tasks as poss
 | `data_placement` | tasks with local volumes: each goes where its data is, or waits |
 | `filters` | which nodes are feasible for a task: one small class for each reason |
 | `preferences` | which of those nodes are filled first: one small class for each reason |
-| `placement` | filters, preferences and spreading together, for one group |
-| `answer_cache` | a cache of what filters and preferences say about all nodes |
-| `change_log` | which nodes have changed since the filters were last asked |
+| `placement` | filters, preferences and spreading together, for one group, with a cache of their results |
 | `spread` | spreading tasks over nodes, and over values of labels |
 | `task_group` | tasks that are alike, and what they ask for |
 | `demand` | what a task needs of a node, and what it reserves there |
-| `node_set` | what every node has, and what of it is reserved |
+| `node_set` | what every node has, what of it is reserved, and which nodes have changed |
 | `recent_failures` | on which nodes tasks keep failing |
 | `feasibility` | the filters on a view of the store, for `covey service why` and for rollouts |
 | `better_node` | whether a running task has a strictly better node, for rebalancing |

@@ -4,6 +4,7 @@ from bisect import bisect
 from collections import Counter, defaultdict
 from collections.abc import Collection, Generator, Iterable
 from contextlib import contextmanager
+from typing import NamedTuple
 
 import numpy as np
 
@@ -13,9 +14,10 @@ from covey.model.objects import Node
 from covey.model.specs import GenericResource
 from covey.model.states import Availability, NodeState, Protocol
 
-from .change_log import ChangeLog
 from .demand import HostPort, Reservation
 from .spread import IntArray
+
+_CHANGES_KEPT = 1_000  # in `ChangeLog`, beyond two for each node
 
 
 class NodeInfo:
@@ -133,6 +135,48 @@ class NodeInfo:
         by_address = self.ports.get((protocol, number), {})
         met = [tasks for other, tasks in by_address.items() if not address or not other or other == address]
         return set[str]().union(*met)
+
+
+class Cursor(NamedTuple):
+    """How far a reader has followed the changes."""
+
+    resets: int
+    changes: int
+
+
+START = Cursor(-1, 0)
+"""The cursor of a reader that has seen nothing yet."""
+
+
+class ChangeLog:
+    """The indexes of changed nodes, newest last. Each reader has a cursor; one that lags too far must read all nodes."""
+
+    __slots__ = ("_dropped", "_indexes", "_resets")
+
+    def __init__(self) -> None:
+        self._resets = 0
+        self._indexes: list[int] = []
+        self._dropped = 0  # how many there were before those
+
+    def reset(self) -> None:
+        """Start again: a node was removed, so others have new indexes."""
+        self._resets += 1
+
+    def note(self, index: int, nodes: int) -> None:
+        """Note that one of so many nodes has changed, or is new."""
+        self._indexes.append(index)
+        if len(self._indexes) > 2 * (nodes + _CHANGES_KEPT):
+            dropped = len(self._indexes) // 2
+            del self._indexes[:dropped]
+            self._dropped += dropped
+
+    def since(self, cursor: Cursor) -> tuple[Iterable[int] | None, Cursor]:
+        """Return the indexes of the nodes that have changed (None if all may have), and the cursor for the next call."""
+        now = Cursor(self._resets, self._dropped + len(self._indexes))
+        first = cursor.changes - self._dropped
+        if cursor.resets != self._resets or first < 0:
+            return None, now
+        return set(self._indexes[first:]), now
 
 
 class NodeSet:

@@ -1,6 +1,6 @@
 """Placement: which nodes can take tasks of a group, and in which order they get them."""
 
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from operator import attrgetter
 from types import MappingProxyType
 from typing import NamedTuple
@@ -10,12 +10,14 @@ from numpy.typing import NDArray
 
 from covey.model.placement_rules import describe_rules
 
-from .answer_cache import AnswerCache
 from .filters import FILTERS, UNLIMITED, Filter, ResourceFilter
-from .node_set import NodeInfo, NodeSet
+from .node_set import START, Cursor, NodeInfo, NodeSet
 from .preferences import PackTightly, Preference, applying_to
 from .spread import Bins, IntArray, label_value, spread_by_label
 from .task_group import TaskGroup
+
+RESULTS_CACHED = 128  # arrays, each for one key, such as a filter with a requirement
+_UNASKED = (START, np.zeros(0, np.int64))
 
 RejectedNodes = Mapping[Filter, Sequence[NodeInfo]]
 """Nodes by the filter that ruled them out, in the order of the filters."""
@@ -52,6 +54,38 @@ class Staying(NamedTuple):
         feasible = feasible[self.allowed[feasible]]
         ranks = [np.where(each == each[self.own], -1, each) for each in labels]
         return feasible[np.argsort(feasible != self.own, kind="stable")], ranks
+
+
+class AnswerCache:
+    """An LRU cache of the results of filters and preferences, as arrays with a number for each node.
+
+    Each is evaluated again only for nodes that have changed. So with 10,000 nodes, placing a task costs a few calls of
+    filters, not 10,000.
+    """
+
+    def __init__(self, nodes: NodeSet) -> None:
+        self._nodes = nodes
+        self._cached: dict[Hashable, tuple[Cursor, IntArray]] = {}
+
+    def get(self, question: Hashable, ask: Callable[[NodeInfo], int]) -> IntArray:
+        """Return what `ask` says about each node of `NodeSet.infos`. Do not change the array: it is the cache's own.
+
+        For the same `question`, `ask` must say the same of a node that has not changed.
+        """
+        infos = self._nodes.infos
+        cursor, answers = self._cached.pop(question, _UNASKED)
+        changed, cursor = self._nodes.changes.since(cursor)
+        if changed is None:
+            answers = np.array([ask(info) for info in infos], np.int64)
+        else:
+            if len(answers) < len(infos):  # nodes have joined, and are among the changed ones
+                answers = np.resize(answers, len(infos))
+            for index in changed:
+                answers[index] = ask(infos[index])
+        self._cached[question] = cursor, answers
+        if len(self._cached) > RESULTS_CACHED:
+            del self._cached[next(iter(self._cached))]
+        return answers
 
 
 class Placer:

@@ -7,7 +7,7 @@ adds a *claim* when it gives a node to a task that writes to a volume there: the
 * `claims`: how claims are made, moved and dropped.
 * `data_notes`: what users are told of a service whose tasks wait for their data, or went on without it.
 * `inventory`: what follows from an agent's report.
-* `moves`: how a move is called off. The rest of it is in `manager.control.volumes`.
+* `moves`: the leases of moves, and how one is called off. The rest is in `manager.control.volumes`.
 
 Which copy a task must use, for each of its volumes:
 

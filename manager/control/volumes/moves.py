@@ -1,7 +1,7 @@
 """The steps of a move in the store. Between them, the command copies and verifies the files.
 
 1. `begin_move` marks the sources and the targets. The planners stop the tasks, and hold their replacements.
-2. `renew_move` keeps the leader from calling it off (`manager.orchestrator.move_leases`), and says when to copy.
+2. `renew_move` keeps the leader from calling it off (`manager.volumes.moves`), and says when to copy.
 3. `end_move` makes the targets the current copies, in one transaction, or calls the move off.
 
 Until then the sources are current. Tasks can only use them again once the marks are gone, and without its marks a move
