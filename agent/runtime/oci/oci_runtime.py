@@ -42,7 +42,7 @@ from .garbage import ContainerPaths, LiveContainer, Rootfs, audit_garbage, find_
 from .host_info import HostInfo, probe_host
 from .io.attach_socket import attached
 from .io.bind_sources import BindSources
-from .io.conmon import conmon_argv, explain, launch, not_created, record_created, start_by_fifo
+from .io.conmon import conmon_argv, explain, launch, not_created, record_created, reopen_log, start_by_fifo
 from .io.container_exit import container_exit, open_process, outlives_conmon
 from .io.container_facts import read_facts
 from .io.container_files import files_of_ended, files_of_running
@@ -139,7 +139,7 @@ class OciRuntime:
             await self._take_over(Bundle(directory))
         await asyncio.to_thread(self._volume_mounts.release_others, self._handles)
         await self.volumes.open()
-        self._log_keeper = asyncio.create_task(rotate_logs(self._running))
+        self._log_keeper = asyncio.create_task(rotate_logs(self._running, reopen_log))
 
     async def _log_host(self) -> None:
         """Log what containers run with. Raises `Unavailable`, which names the package, if a program is missing."""

@@ -17,8 +17,6 @@ from contextlib import suppress
 
 from agent.runtime.oci.bundle import Bundle, ContainerRecord
 
-from .conmon import reopen_log
-
 CONTAINER_LOG_CHECK_MS = 2_000
 
 _log = logging.getLogger(__name__)
@@ -26,8 +24,10 @@ _REOPEN_TRIES = 50
 _REOPEN_PAUSE_S = 0.002
 
 
-async def rotate_logs(running: Callable[[], Iterable[tuple[Bundle, ContainerRecord]]]) -> None:
-    """Check the logs of the running containers periodically, until cancelled."""
+async def rotate_logs(
+    running: Callable[[], Iterable[tuple[Bundle, ContainerRecord]]], reopen_log: Callable[[str], object]
+) -> None:
+    """Check the logs of the running containers periodically, until cancelled. `reopen_log` tells their conmon."""
     while True:
         await asyncio.sleep(CONTAINER_LOG_CHECK_MS / 1000)
         for bundle, record in list(running()):
