@@ -32,7 +32,7 @@ from .daemon_server import DaemonServer
 from .membership import host_config
 from .metrics import read_metrics
 from .processes import Processes
-from .settings import DaemonSettings, load
+from .settings import DaemonSettings, load, setting_flags
 
 log = logging.getLogger("node")
 
@@ -54,133 +54,14 @@ def _config_name(process: str) -> str:
     return "host.json" if process == "gateway" else "node.json"
 
 
-@click.command(context_settings={"help_option_names": ["-h", "--help"]})
-@click.option(
-    "--config", "config", type=click.Path(path_type=Path), help="Configuration file [/etc/covey/coveyd.toml]."
-)
-@click.option("--state-dir", help="Directory for data that survives a reboot [/var/lib/covey].")
-@click.option(
-    "--run-dir",
-    help="Directory for sockets and network namespaces, which do not survive a reboot [/run/covey].",
-)
-@click.option("--node-name", help="Name of this node [the host name].")
-@click.option("--cpus", type=float, help="Number of CPUs available to tasks [all].")
-@click.option("--memory", help="Amount of memory available to tasks, such as 2g [all].")
-@click.option(
-    "--generic-resource",
-    multiple=True,
-    help="Generic resource of this node: gpu=UUID-1 for a named one, gpu=nvidia.com/gpu=0 for one that is passed in, "
-    "or ssd=3 for a number; repeatable.",
-)
-@click.option(
-    "--allow",
-    multiple=True,
-    help="Access to this host that tasks may have: privileged, host-pid, host-ipc, devices (all), or some devices, such "
-    "as /dev/ttyUSB* or nvidia.com/gpu=*; repeatable [none].",
-)
-@click.option(
-    "--cdi-spec-dir",
-    multiple=True,
-    help="Directory with CDI files, which describe devices; repeatable, later ones win [/etc/cdi, /var/run/cdi].",
-)
-@click.option(
-    "--label",
-    multiple=True,
-    help="Engine label, KEY=VALUE, for constraints on engine.labels.KEY; repeatable.",
-)
-@click.option("--cgroup-parent", help="Parent cgroup of all tasks [/covey].")
-@click.option(
-    "--resolv-conf", help="File with the DNS servers for names outside the cluster [/etc/resolv.conf]."
-)
-@click.option(
-    "--gateway-subnet", help="Subnet of the bridge over which tasks reach the outside [a free private one]."
-)
-@click.option(
-    "--docker-socket",
-    help="Socket on which this host serves Docker's clients, such as /run/covey-docker/docker.sock [none].",
-)
-@click.option(
-    "--replace-docker-socket",
-    is_flag=True,
-    default=None,
-    help="Give tasks that bind /var/run/docker.sock Covey's socket, even if Docker runs on this host.",
-)
-@click.option(
-    "--no-routes",
-    is_flag=True,
-    default=None,
-    help="Serve no routes on this node: it runs no proxy, and gets no keys of certificates.",
-)
-@click.option(
-    "--docker-address",
-    help="Address on which a manager serves Docker's clients with client certificates, such as 0.0.0.0:2376 [none].",
-)
-@click.option(
-    "--docker-name",
-    multiple=True,
-    help="Further name or address by which these clients reach this host; repeatable. Its own ones are known.",
-)
-@click.option(
-    "--metrics-address",
-    help="Address on which this host serves its metrics to Prometheus, such as 127.0.0.1:9323 [none].",
-)
-@click.option(
-    "--metrics-certificate",
-    help="PEM file with a certificate and its key, to serve the metrics by TLS [none: without TLS].",
-)
-@click.option(
-    "--insecure-registry",
-    multiple=True,
-    help="Registry, HOST or HOST:PORT, that may use HTTP or an unverified certificate; repeatable.",
-)
-@click.option(
-    "--registry-mirror",
-    multiple=True,
-    help="Mirror to ask before a registry, such as docker.io=mirror.example.com:5000; repeatable.",
-)
-@click.option(
-    "--registry-ca",
-    multiple=True,
-    help="PEM file with the certificate authority of a registry, REGISTRY=FILE; repeatable.",
-)
-@click.option(
-    "--signature-policy",
-    help="File that says which images must be signed, and by whom [/etc/containers/policy.json].",
-)
-@click.option(
-    "--image-gc-high-threshold",
-    type=int,
-    help="Disk use in percent above which unused images are removed; 100 for never [85].",
-)
-@click.option(
-    "--image-gc-low-threshold",
-    type=int,
-    help="Disk use in percent at which no more of them are removed [80].",
-)
-@click.option(
-    "--image-gc-min-age", help="How long an image must have been unused before it can be removed [2m]."
-)
-@click.option(
-    "--image-gc-max-age",
-    help="How long an image can be unused before it is removed even if there is space, such as 720h [no limit].",
-)
-@click.option(
-    "--log-level",
-    help="Log level: debug, info, warning or error; and for parts, as in info,manager.raft=debug [info].",
-)
-@click.option("--log-format", help="Format of the log: text or json [text].")
-@click.option(
-    "--log-driver",
-    help="Log driver for containers whose service names none: journald, syslog, fluentd or gelf [json-file].",
-)
-@click.option("--log-opt", multiple=True, help="Option of that log driver, KEY=VALUE; repeatable.")
-@click.option(
-    "--otlp-endpoint",
-    help="URL of an OpenTelemetry collector for the steps of tasks, such as http://192.0.2.7:4318/v1/traces [none].",
-)
-@click.option(
-    "--unlock-key-file",
-    help="File with unlock keys, one a line, by which a locked manager unlocks itself [none].",
+@click.command(
+    context_settings={"help_option_names": ["-h", "--help"]},
+    params=[
+        click.Option(
+            ["--config"], type=click.Path(path_type=Path), help="Configuration file [/etc/covey/coveyd.toml]."
+        ),
+        *setting_flags(),
+    ],
 )
 @click.option(
     "--stop-tasks",

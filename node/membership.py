@@ -26,6 +26,8 @@ _RECORD = "node.json"
 _INTERFACES = "interfaces.json"
 _IN_INTERFACES = ("advertise_interface", "data_interface", "advertise_is_local")
 _ONLY_IF_SET = ("listen_address", "control_port", "local_data_address")  # earlier releases cannot read them
+# Those of release 0.3.0. Its processes refuse further fields, so these are written only if they are set.
+_CONFIG_FIELDS_ALWAYS_WRITTEN = 42
 _LEAVING = "leaving"
 _ASIDE = "manager.removed"  # see manager/group/bootstrap/archive_state.py
 
@@ -153,39 +155,7 @@ def forget_removed_manager(state: Path) -> None:
 
 def host_config(settings: DaemonSettings) -> NodeConfig:
     """Return the configuration for the gateway. It has nothing about the cluster, which the gateway asks coveyd for."""
-    return NodeConfig(
-        state_dir=settings.state_dir,
-        run_dir=settings.run_dir,
-        node_name=settings.node_name,
-        cgroup_parent=settings.cgroup_parent,
-        nano_cpus=settings.nano_cpus,
-        memory_bytes=settings.memory_bytes,
-        resolv_conf=settings.resolv_conf,
-        insecure_registries=settings.insecure_registry,
-        log_level=settings.log_level,
-        generic_resources=settings.generic_resources,
-        allowed=settings.allow,
-        cdi_spec_dirs=settings.cdi_spec_dir,
-        engine_labels=settings.engine_labels,
-        gateway_subnet=settings.gateway_subnet,
-        docker_socket=settings.docker_socket,
-        replace_docker_socket=settings.replace_docker_socket,
-        no_routes=settings.no_routes,
-        docker_address=settings.docker_address,
-        docker_names=settings.docker_name,
-        log_format=settings.log_format,
-        metrics_address=settings.metrics_address,
-        otlp_endpoint=settings.otlp_endpoint,
-        metrics_certificate=settings.metrics_certificate,
-        registry_mirrors=settings.registry_mirror,
-        signature_policy=settings.signature_policy,
-        container_log=settings.container_log,
-        registry_ca=settings.registry_ca,
-        image_disk_high_percent=settings.image_gc_high_threshold,
-        image_disk_low_percent=settings.image_gc_low_threshold,
-        image_age_min_ns=settings.image_ages_ns[0],
-        image_age_max_ns=settings.image_ages_ns[1],
-    )
+    return NodeConfig(**settings.for_processes())
 
 
 def node_config(settings: DaemonSettings, membership: HostMembership, identity: NodeIdentity) -> NodeConfig:
@@ -209,5 +179,9 @@ def node_config(settings: DaemonSettings, membership: HostMembership, identity: 
 def write_config(config: NodeConfig) -> Path:
     """Write `RUN/node.json`, or `RUN/host.json` for a configuration without a node, and return its path."""
     path = config.run / ("node.json" if config.node_id else "host.json")
-    files.write_atomic(path, msgspec.json.format(msgspec.json.encode(config)))
+    values, fields = msgspec.to_builtins(config), msgspec.structs.fields(config)
+    for field in fields[_CONFIG_FIELDS_ALWAYS_WRITTEN:]:
+        if getattr(config, field.name) == field.default:
+            del values[field.name]
+    files.write_atomic(path, msgspec.json.format(msgspec.json.encode(values)))
     return path

@@ -7,10 +7,11 @@ import tomllib
 from collections.abc import Mapping
 from ipaddress import IPv4Network
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any, NamedTuple, get_args
 
+import click
 import msgspec
-from msgspec.structs import replace
+from msgspec.structs import FieldInfo, replace
 
 from covey import limits
 from covey.errors import InvalidArgument
@@ -28,68 +29,150 @@ _LABEL = re.compile(r"[A-Za-z0-9_.-]+")
 _SLICE = re.compile(r"[^/]+\.slice")
 
 _URL = re.compile(r"https?://[^/@?#\s]+/[^@?#\s]*")  # without credentials
+_FLAG_KINDS: dict[object, dict[str, Any]] = {
+    str: {},
+    int: {"type": int},
+    float: {"type": float},
+    bool: {"is_flag": True, "default": None},
+    tuple[str, ...]: {"multiple": True},
+}
+
+
+class Setting(NamedTuple):
+    """What a setting declares besides its name, type and default. In `help`, `{default}` stands for the default.
+
+    `into` is the field of `NodeConfig` that gives it to the node's processes: "" for the one of the same name, None if
+    only coveyd reads it. A property of `DaemonSettings` with the name of that field converts the value.
+    With `is_path`, values must be absolute paths.
+    """
+
+    help: str
+    into: str | None = ""
+    is_path: bool = False
 
 
 class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, rename="kebab", kw_only=True):
-    """The settings, checked. In the file they are called like the flags (`state-dir = "..."`).
+    """The settings, in the order of the help. Flags, keys of the file and `for_processes` derive from the fields."""
 
-    `cpus` and `memory` are available to tasks; 0 and "" mean all of the host. `generic_resource` has the
-    generic resources of the node, which are known only from here. `label` has engine labels
-    (`engine.labels.KEY`); node labels are set with `covey node update`. `gateway_subnet` is that of the bridge over which
-    tasks reach the outside; "" to choose a free one. `docker_socket` is where this host serves Docker's clients; ""
-    for no such socket. With `replace_docker_socket`, tasks that bind /var/run/docker.sock get Covey's socket even if
-    Docker runs on the host. `docker_address` is where a manager serves them by TCP, with a certificate that has all names
-    and addresses of the host, and those in `docker_name`. `log_level` may have levels for parts, too
-    (`covey.io.logs.parse_levels`). `metrics_address` is where Prometheus gets this host's metrics, by TLS if
-    `metrics_certificate` names a PEM file with a certificate and its key. `otlp_endpoint` is where a manager sends
-    traces. `registry_mirror` and `registry_ca` have mirrors and certificate authorities of registries
-    (`covey.model.registries`). `image_gc_...` say when unused images are removed: above the high threshold of the disk's
-    use, in percent, until it is at the low one, or at the maximum age. With a key in `unlock_key_file`, a locked manager
-    unlocks itself. `allow` is the access to this host that tasks may have (`covey.model.node_access`), and
-    `cdi_spec_dir` where CDI files are; later directories win.
-    `log_driver` and `log_opt` are for containers whose services name no other driver.
-    `signature_policy` is used in place of /etc/containers/policy.json.
-    With `no_routes`, this node runs no proxy for routes, and gets none of their keys.
-    """
+    # fmt: off
+    state_dir: Annotated[str, Setting(
+        "Directory for data that survives a reboot [{default}].", is_path=True,
+    )] = "/var/lib/covey"
+    run_dir: Annotated[str, Setting(
+        "Directory for sockets and network namespaces, which do not survive a reboot [{default}].", is_path=True,
+    )] = "/run/covey"
+    node_name: Annotated[str, Setting("Name of this node [the host name].")] = ""
+    cpus: Annotated[float, Setting("Number of CPUs available to tasks [all].", into="nano_cpus")] = 0
+    memory: Annotated[str, Setting("Amount of memory available to tasks, such as 2g [all].", into="memory_bytes")] = ""
+    generic_resource: Annotated[tuple[str, ...], Setting(
+        "Generic resource of this node: gpu=UUID-1 for a named one, gpu=nvidia.com/gpu=0 for one that is passed in, or"
+        " ssd=3 for a number; repeatable.", into="generic_resources",
+    )] = ()
+    allow: Annotated[tuple[str, ...], Setting(
+        "Access to this host that tasks may have: privileged, host-pid, host-ipc, devices (all), or some devices, such"
+        " as /dev/ttyUSB* or nvidia.com/gpu=*; repeatable [none].", into="allowed",
+    )] = ()
+    cdi_spec_dir: Annotated[tuple[str, ...], Setting(
+        "Directory with CDI files, which describe devices; repeatable, later ones win [/etc/cdi, /var/run/cdi].",
+        into="cdi_spec_dirs", is_path=True,
+    )] = CDI_SPEC_DIRS
+    label: Annotated[tuple[str, ...], Setting(
+        "Engine label, KEY=VALUE, for constraints on engine.labels.KEY; repeatable.", into="engine_labels",
+    )] = ()
+    cgroup_parent: Annotated[str, Setting("Parent cgroup of all tasks [{default}].", is_path=True)] = "/covey"
+    resolv_conf: Annotated[str, Setting(
+        "File with the DNS servers for names outside the cluster [{default}].", is_path=True,
+    )] = "/etc/resolv.conf"
+    gateway_subnet: Annotated[str, Setting(
+        "Subnet of the bridge over which tasks reach the outside [a free private one].",
+    )] = ""
+    docker_socket: Annotated[str, Setting(
+        "Socket on which this host serves Docker's clients, such as /run/covey-docker/docker.sock [none].",
+        is_path=True,
+    )] = ""
+    replace_docker_socket: Annotated[bool, Setting(
+        "Give tasks that bind /var/run/docker.sock Covey's socket, even if Docker runs on this host.",
+    )] = False
+    no_routes: Annotated[bool, Setting(
+        "Serve no routes on this node: it runs no proxy, and gets no keys of certificates.",
+    )] = False
+    docker_address: Annotated[str, Setting(
+        "Address on which a manager serves Docker's clients with client certificates, such as 0.0.0.0:2376 [none].",
+    )] = ""
+    docker_name: Annotated[tuple[str, ...], Setting(
+        "Further name or address by which these clients reach this host; repeatable. Its own ones are known.",
+        into="docker_names",
+    )] = ()
+    metrics_address: Annotated[str, Setting(
+        "Address on which this host serves its metrics to Prometheus, such as 127.0.0.1:9323 [none].",
+    )] = ""
+    metrics_certificate: Annotated[str, Setting(
+        "PEM file with a certificate and its key, to serve the metrics by TLS [none: without TLS].", is_path=True,
+    )] = ""
+    insecure_registry: Annotated[tuple[str, ...], Setting(
+        "Registry, HOST or HOST:PORT, that may use HTTP or an unverified certificate; repeatable.",
+        into="insecure_registries",
+    )] = ()
+    registry_mirror: Annotated[tuple[str, ...], Setting(
+        "Mirror to ask before a registry, such as docker.io=mirror.example.com:5000; repeatable.",
+        into="registry_mirrors",
+    )] = ()
+    registry_ca: Annotated[tuple[str, ...], Setting(
+        "PEM file with the certificate authority of a registry, REGISTRY=FILE; repeatable.",
+    )] = ()
+    signature_policy: Annotated[str, Setting(
+        "File that says which images must be signed, and by whom [/etc/containers/policy.json].", is_path=True,
+    )] = ""
+    image_gc_high_threshold: Annotated[int, Setting(
+        "Disk use in percent above which unused images are removed; 100 for never [{default}].",
+        into="image_disk_high_percent",
+    )] = limits.image_disk_high_percent
+    image_gc_low_threshold: Annotated[int, Setting(
+        "Disk use in percent at which no more of them are removed [{default}].", into="image_disk_low_percent",
+    )] = limits.image_disk_low_percent
+    image_gc_min_age: Annotated[str, Setting(
+        "How long an image must have been unused before it can be removed [2m].", into="image_age_min_ns",
+    )] = f"{limits.image_age_min_ns // 1_000_000_000}s"
+    image_gc_max_age: Annotated[str, Setting(
+        "How long an image can be unused before it is removed even if there is space, such as 720h [no limit].",
+        into="image_age_max_ns",
+    )] = "0"
+    log_level: Annotated[str, Setting(
+        "Log level: debug, info, warning or error; and for parts, as in info,manager.raft=debug [{default}].",
+    )] = "info"
+    log_format: Annotated[str, Setting("Format of the log: text or json [{default}].")] = "text"
+    log_driver: Annotated[str, Setting(
+        "Log driver for containers whose service names none: journald, syslog, fluentd or gelf [json-file].",
+        into="container_log",
+    )] = ""
+    log_opt: Annotated[tuple[str, ...], Setting(
+        "Option of that log driver, KEY=VALUE; repeatable.", into="container_log",
+    )] = ()
+    otlp_endpoint: Annotated[str, Setting(
+        "URL of an OpenTelemetry collector for the steps of tasks, such as http://192.0.2.7:4318/v1/traces [none].",
+    )] = ""
+    unlock_key_file: Annotated[str, Setting(
+        "File with unlock keys, one a line, by which a locked manager unlocks itself [none].", into=None, is_path=True,
+    )] = ""
+    # fmt: on
 
-    state_dir: str = "/var/lib/covey"
-    run_dir: str = "/run/covey"
-    node_name: str = ""
-    cpus: float = 0
-    memory: str = ""
-    cgroup_parent: str = "/covey"
-    resolv_conf: str = "/etc/resolv.conf"
-    insecure_registry: tuple[str, ...] = ()
-    log_level: str = "info"
-    generic_resource: tuple[str, ...] = ()
-    label: tuple[str, ...] = ()
-    gateway_subnet: str = ""
-    docker_socket: str = ""
-    replace_docker_socket: bool = False
-    docker_address: str = ""
-    docker_name: tuple[str, ...] = ()
-    log_format: str = "text"
-    metrics_address: str = ""
-    otlp_endpoint: str = ""
-    metrics_certificate: str = ""
-    registry_mirror: tuple[str, ...] = ()
-    registry_ca: tuple[str, ...] = ()
-    image_gc_high_threshold: int = limits.image_disk_high_percent
-    image_gc_low_threshold: int = limits.image_disk_low_percent
-    image_gc_min_age: str = f"{limits.image_age_min_ns // 1_000_000_000}s"
-    image_gc_max_age: str = "0"
-    unlock_key_file: str = ""
-    allow: tuple[str, ...] = ()
-    cdi_spec_dir: tuple[str, ...] = CDI_SPEC_DIRS
-    signature_policy: str = ""
-    log_driver: str = ""
-    log_opt: tuple[str, ...] = ()
-    no_routes: bool = False
+    def for_processes(self) -> dict[str, Any]:
+        """Return the values for the fields of `NodeConfig`."""
+        names = {each.into or field.name: field.name for field, each in _declared() if each.into is not None}
+        return {
+            into: getattr(self, into if hasattr(DaemonSettings, into) else name)
+            for into, name in names.items()
+        }
 
     @property
-    def image_ages_ns(self) -> tuple[int, int]:
-        """The ages from which unused images can be removed, and are always removed; 0 means never for the second."""
-        return _age("min", self.image_gc_min_age), _age("max", self.image_gc_max_age)
+    def image_age_min_ns(self) -> int:
+        """The age from which unused images can be removed."""
+        return _age("min", self.image_gc_min_age)
+
+    @property
+    def image_age_max_ns(self) -> int:
+        """The age at which unused images are always removed; 0 means never."""
+        return _age("max", self.image_gc_max_age)
 
     @property
     def container_log(self) -> LogConfig:
@@ -130,6 +213,20 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
     def engine_labels(self) -> dict[str, str]:
         """The labels for constraints and preferences on `engine.labels.KEY`. Raises `InvalidArgument`."""
         return _labels(self.label)
+
+
+def _declared() -> list[tuple[FieldInfo, Setting]]:
+    return [(field, get_args(field.type)[1]) for field in msgspec.structs.fields(DaemonSettings)]
+
+
+def setting_flags() -> list[click.Option]:
+    """Return the flag of each setting. Flags have no defaults, so that one that is not given leaves the file's value."""
+    flags = []
+    for field, setting in _declared():
+        kind = get_args(field.type)[0]
+        text = setting.help.replace("{default}", str(field.default))
+        flags.append(click.Option([f"--{field.encode_name}"], help=text, **_FLAG_KINDS[kind]))
+    return flags
 
 
 def load(file: Path | None, flags: Mapping[str, Any]) -> DaemonSettings:
@@ -217,19 +314,12 @@ def _check(settings: DaemonSettings) -> None:
 def _check_paths(settings: DaemonSettings) -> None:
     if settings.unlock_key_file.strip().startswith("SWMKEY"):  # the error below would log it
         raise InvalidArgument("--unlock-key-file takes the path of a file with the key, not the key itself")
-    for flag, path in (
-        ("state-dir", settings.state_dir),
-        ("run-dir", settings.run_dir),
-        ("resolv-conf", settings.resolv_conf),
-        ("cgroup-parent", settings.cgroup_parent),
-        ("docker-socket", settings.docker_socket or "/"),
-        ("metrics-certificate", settings.metrics_certificate or "/"),
-        ("signature-policy", settings.signature_policy or "/"),
-        ("unlock-key-file", settings.unlock_key_file or "/"),
-        *(("cdi-spec-dir", each) for each in settings.cdi_spec_dir),
-    ):
-        if not path.startswith("/") or "\0" in path or ".." in Path(path).parts:
-            raise InvalidArgument(f"--{flag} {path!r} is not an absolute path")
+    for field, setting in _declared():
+        value = getattr(settings, field.name)
+        if setting.is_path and value != field.default:
+            for path in (value,) if isinstance(value, str) else value:
+                if not path.startswith("/") or "\0" in path or ".." in Path(path).parts:
+                    raise InvalidArgument(f"--{field.encode_name} {path!r} is not an absolute path")
     if Path(settings.state_dir) == Path(settings.run_dir):
         raise InvalidArgument(
             f"--state-dir and --run-dir are both {settings.run_dir!r}; use different directories"
@@ -267,7 +357,7 @@ def _check_images(settings: DaemonSettings) -> None:
             f"--image-gc-low-threshold {low} and --image-gc-high-threshold {high} must be percentages, and the first one "
             "the lower one"
         )
-    age_min_ns, age_max_ns = settings.image_ages_ns
+    age_min_ns, age_max_ns = settings.image_age_min_ns, settings.image_age_max_ns
     if 0 < age_max_ns <= age_min_ns:
         raise InvalidArgument(
             f"--image-gc-max-age {settings.image_gc_max_age} is not above --image-gc-min-age {settings.image_gc_min_age}"

@@ -17,6 +17,7 @@ CDI_SPEC_DIRS = ("/etc/cdi", "/var/run/cdi")
 class NodeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The settings of one node. All paths are derived from `state_dir` and `run_dir`.
 
+    `node.settings.DaemonSettings` says what the settings mean. New fields go last: the positions are public.
     Other nodes send overlay traffic to `data_address`. Behind a 1:1 NAT it arrives at `local_data_address`, which is
     empty otherwise. `advertise_is_local`: the advertised address is not a translated one.
     """

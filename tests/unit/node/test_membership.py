@@ -135,3 +135,15 @@ def test_older_versions_can_read_the_record_unless_it_has_a_listen_address(tmp_p
     found = membership.load(state)
     assert found is not None
     assert found[0] == changed
+
+
+class LaterConfig(node_config.NodeConfig, frozen=True):
+    later: int = 3
+
+
+def test_older_processes_can_read_their_configuration_unless_a_later_setting_is_set(tmp_path: Path) -> None:
+    path = membership.write_config(LaterConfig("/state", str(tmp_path)))
+    assert node_config.load(path) == node_config.NodeConfig("/state", str(tmp_path))
+    assert list(json.loads(path.read_text()))[-1] == "container_log", "the last field of release 0.3.0"
+    membership.write_config(LaterConfig("/state", str(tmp_path), later=0))
+    assert json.loads(path.read_text())["later"] == 0

@@ -5,8 +5,9 @@ import pytest
 from click.testing import CliRunner
 
 from covey.errors import InvalidArgument
+from covey.model.node_config import NodeConfig
 from covey.model.reference import parse
-from covey.model.specs import GenericResource
+from covey.model.specs import GenericResource, LogConfig
 from node.__main__ import main
 from node.membership import host_config
 from node.settings import DaemonSettings, load
@@ -174,3 +175,30 @@ def test_systemd_does_not_repeat_a_start_with_a_wrong_setting(monkeypatch: pytes
     done = CliRunner().invoke(main, ["--cpus", "-1"])
     unit = Path(__file__).parents[3] / "deploy" / "coveyd.service"
     assert f"RestartPreventExitStatus={done.exit_code}" in unit.read_text().splitlines()
+
+
+def test_processes_have_the_same_defaults_as_coveyd() -> None:
+    """They go by their own for a setting that an older coveyd does not know."""
+    assert host_config(DaemonSettings()) == NodeConfig("/var/lib/covey", "/run/covey")
+
+
+def test_flags_reach_the_processes_under_their_names_there() -> None:
+    words = (
+        "--node-name n1 --cpus 0.5 --memory 1g --allow host-pid --allow privileged --label disk=ssd --no-routes "
+        "--image-gc-high-threshold 90 --image-gc-max-age 1h --log-opt max-file=2 --unlock-key-file /keys"
+    )
+    flags = main.make_context("coveyd", words.split()).params
+    del flags["config"], flags["stop_tasks"]
+    assert host_config(load(None, flags)) == NodeConfig(
+        "/var/lib/covey",
+        "/run/covey",
+        node_name="n1",
+        nano_cpus=500_000_000,
+        memory_bytes=1 << 30,
+        allowed=("host-pid", "privileged"),
+        engine_labels={"disk": "ssd"},
+        no_routes=True,
+        image_disk_high_percent=90,
+        image_age_max_ns=3_600 * 10**9,
+        container_log=LogConfig("", {"max-file": "2"}),
+    )
