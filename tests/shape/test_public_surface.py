@@ -46,3 +46,14 @@ def test_fields_and_arguments_of_what_is_listed_are_public() -> None:
     everything = set(LIST.read_text().splitlines())
     new = {"python covey.client.views.StoredKind.count", "python covey.client.actions.plan_scaling(replicas)"}
     assert new <= public(everything - new, python_api.items())
+
+
+def test_the_page_of_the_client_names_only_what_is_public() -> None:
+    page = (ROOT / "docs/reference/python-client.md").read_text()
+    names = re.findall(r"`(covey\.\w+\.[\w.]+)`", page)
+    for module, imported in re.findall(r"(?m)^from (covey\S+) import (.+)", page):
+        names += [f"{module}.{name}" for name in imported.split(", ")]
+    methods = re.findall(r"`(\w+)`", page.partition("| Of | Read | Change |")[2].partition("\n\n")[0])
+    assert methods
+    names += [f"covey.client.cluster.ClusterClient.{name}" for name in methods]
+    assert {f"python {name}" for name in names} - set(LIST.read_text().splitlines()) == set()
