@@ -4,8 +4,8 @@
     in that worktree, set `log_entries_between_snapshots = 60` in covey/limits.py, so that there is a snapshot
     .venv/bin/python -m tests.compat.make FOLDER       as root
 
-Add the modules of that release to `log_parts.txt` as well. `volume.tar.gz` is that release's backup of
-`odd_tree.make_volume`, and `volume.json` what `odd_tree.describe_volume` says of the tree.
+`volume.tar.gz` is that release's backup of `odd_tree.make_volume`, and `volume.json` what `odd_tree.describe_volume` says
+of the tree.
 
 The cluster is one of `covey dev`. What it is asked for is as various as what is stored: change it freely for a later
 release, and leave the files of earlier ones as they are. They hold keys and certificates of that cluster alone.
@@ -26,12 +26,14 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from agent.runtime.oci.io import volume_files
+from devcluster.images import oci_layout
 from tests.support import odd_tree
 
 from . import reading
 
 CLUSTER = "golden"
 NODE = "m1"
+ACCESS = ("--allow", "devices", "--allow", "host-pid")
 COMMANDS = """
     network create --label größe=XL --subnet 10.50.0.0/24 shop
     network create --ipv6 both
@@ -55,6 +57,20 @@ COMMANDS = """
         --depends-on web IMAGES/web:1
     stack deploy -c FILES/stack.yml blog
     service create --name plain --replicas 4 IMAGES/web:1
+    cluster ca --rotate
+    cluster update --data-wait 10m --route-trusted-proxies 192.0.2.0/24
+    cluster client-certificate --role viewer --directory FILES/viewer anna
+    service create --name routed --route shop.localhost/cgi-bin=80 --route http://plain.localhost --linger 1s IMAGES/web:1
+    service create --name db --mount source=rows,target=/rows --data-wait forever --constraint node.hostname==m1
+        --device /dev/null:/dev/nothing --pid host --place away=plain IMAGES/web:1
+    service create --name elastic --reserve-cpu 0.01 --autoscale min=1,max=3,connections=100 IMAGES/web:1
+    service create --name nightly --mode replicated-job --schedule '30 2 1 1 * zone=Europe/Berlin' IMAGES/tools:1 true
+    service restart nightly
+    service create --name tried --update-canary 1 --constraint node.hostname==m1 IMAGES/web:1
+    service update --image IMAGES/web:2 tried
+    run --name greeted --constraint node.hostname==m1 IMAGES/tools:1 echo hello
+    image load -i FILES/image --tag own:1
+    service create --name loaded --replicas 0 own:1
 """  # something of every kind; a command goes on where a line is indented further
 FILES = {
     "password": "geheim ✓\n",
@@ -74,7 +90,7 @@ volumes:
 }
 KEPT = (
     "state/node.json", "state/identity", "state/manager", "state/agent/t*", "state/containers/*/record.json",
-    "state/volumes", "run/node.json", "run/dns",
+    "state/volumes", "state/blobs", "state/interfaces.json", "run/node.json", "run/dns",
 )  # fmt: skip
 
 
@@ -92,7 +108,7 @@ def covey(*words: str, **variables: str) -> str:
 
 def main(folder: Path) -> None:
     """Make it all, and remove the cluster again."""
-    covey("dev", "up", "--name", CLUSTER, "--managers", "1", "--workers", "1")
+    covey("dev", "up", "--name", CLUSTER, "--managers", "1", "--workers", "1", *ACCESS)
     try:
         rows = json.loads(covey("dev", "ls", "--name", CLUSTER, "--format", "json"))
         home = Path(next(row["log"] for row in rows if row["name"] == NODE)).parents[1]
@@ -101,6 +117,8 @@ def main(folder: Path) -> None:
         with TemporaryDirectory() as files:
             for name, text in FILES.items():
                 Path(files, name).write_text(text.replace("IMAGES", images))
+            layer = (oci_layout.text("note", "grüß\n"),)
+            oci_layout.write(oci_layout.Image((layer,), {"Cmd": ["/note"]}), Path(files, "image"))
             commands = COMMANDS.replace("IMAGES", images).replace("FILES", files)
             for command in re.split(r"\n {4}(?! )", commands)[1:]:
                 covey(*shlex.split(command), COVEY_HOST=host)

@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 
 from agent.dns.io.persistence import Persistence
+from agent.images.blobs import BlobStore
 from agent.runtime.oci.bundle import Bundle
 from agent.runtime.oci.volumes import Volumes
 from agent.tasks.io.database import Database
@@ -112,6 +113,11 @@ def containers(state: Path) -> Values:
 def volume(state: Path, name: str) -> Path:
     """Return where an agent finds the data of a volume."""
     return Volumes(state / "volumes").named(name)
+
+
+def blobs(state: Path) -> dict[str, int]:
+    """Return the size of each blob of the cluster's images that an agent finds, by digest."""
+    return {each.digest: each.size for each in BlobStore(state / "blobs").list()}
 
 
 def _objects(found: Iterable[msgspec.Struct]) -> Values:

@@ -19,7 +19,7 @@ from tests.support.dev_cluster import SHORT_DELAYS, DevCluster
 from tests.support.docker_command import docker, shown
 from tests.support.loaded_images import blob_file, holders, listed, load, remove_name, until_prints
 from tests.support.managers import MANAGERS, SeveralManagers, several_managers
-from tests.support.released import Release
+from tests.support.released import V0_2, Release
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
@@ -326,7 +326,7 @@ def test_a_host_that_left_and_is_restored_holds_its_images_again(tmp_path: Path)
 
 @pytest.mark.campaign
 def test_released_hosts_are_told_apart(tmp_path: Path) -> None:
-    release = Release(tmp_path / "released")
+    release = Release(tmp_path / "released", V0_2)
     with ExitStack() as stack:
         with release.for_new_nodes():
             dev = stack.enter_context(several_managers("k", managers=1))

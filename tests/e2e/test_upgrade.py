@@ -15,23 +15,25 @@ from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.views import Reachability
 from covey.feature_level import FEATURE_LEVEL
+from covey.version import find_version
 from devcluster import members, namespaces, nodes, queries
 from tests.support import traces
-from tests.support.campaign import in_campaign
 from tests.support.commits import Commits
+from tests.support.dev_cluster import SHORT_DELAYS
 from tests.support.ledger import Writer, numbers
 from tests.support.managers import MANAGERS, SeveralManagers, several_managers
 from tests.support.prober import addresses_of
-from tests.support.released import FIRST, LATEST, Release
+from tests.support.released import EACH_RELEASE, ROOT, Release
 from tests.support.service_under_load import ServiceUnderLoad
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
 PAUSE_MS = 40
-RULE = re.compile(r'comment "(covey [^"]+)" # handle (\d+)')
+RULE = re.compile(r'comment "(coveyd? [^"]+)" # handle (\d+)')
 MODULES = ("node", "manager", "agent", "agent.dns")
 COLUMNS = bytes([2])  # the first byte of a log entry with tasks as columns
 COUNT_STARTS = ("sh", "-c", "echo >>/data/starts; echo start $(wc -l </data/starts); exec idle")
+ROUTE = "http://routed.localhost"
 STACK = """
 services:
   reader:
@@ -44,7 +46,7 @@ secrets:
 """
 
 
-@pytest.fixture(params=[LATEST, in_campaign(FIRST)], ids=lambda commit: commit[:7])
+@pytest.fixture(params=EACH_RELEASE)
 def release(request: pytest.FixtureRequest, tmp_path: Path) -> Release:
     return Release(tmp_path / "released", request.param)
 
@@ -62,8 +64,10 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
     service = ServiceUnderLoad(dev, replicas=5)
     service.begin()
     dev.create("keeper", "--network", "net1", "--mount", "source=kept,target=/data", dev.tools, *COUNT_STARTS)
-    if release.commit == LATEST:
+    if release.level >= 2:
         _deploy_stack(dev, release)
+    if release.level >= 3:
+        _hold_at_a_canary(dev, release)
     assert not any(_is_new(dev, release, node) for node in dev.config.nodes)
     containers = dev.processes("web") | dev.processes("client")
     host = Host(dev.paths.socket("m1"))
@@ -79,14 +83,14 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
         for node in (node for node in MANAGERS if node != last):
             with load.phase(f"upgrade of {node}"):
                 _upgrade(dev, release, node)
-        if release.commit == LATEST:
+        if release.level == 2:
             _read_tasks_as_columns(dev, last)
-        else:
+        elif release.level == 1:
             _refuse_what_is_new(dev, last)  # an old leader, which would not refuse it itself
         _depose(dev, last)
         assert not _is_new(dev, release, last)
         _use(dev)  # a new leader, with a manager and agents of the old version
-        if release.commit == LATEST:
+        if release.level >= 2:
             _change_stack(dev, last, "second-password")
         else:
             _refuse_what_is_new(dev, last)
@@ -105,18 +109,31 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
     listed = json.loads(release.run(*words, COVEY_HOST=f"unix://{dev.paths.socket('m1')}"))
     assert {"web", "client"} <= {service["name"] for service in listed}, "an old program reads it"
     _stay_with_data(dev)
+    if release.level >= 3:
+        _promote_the_canary(dev)
+    else:
+        _follow_the_advice_on_data(dev)
 
 
 def _upgrade(dev: SeveralManagers, release: Release, node: str) -> None:
     rules, containers = _rules(dev, node), traces.containers(dev.paths, node)
     assert rules
+    versions = _versions(dev)
+    assert versions[node] == release.version
+    versions[node] = find_version(ROOT)
     _restart(dev, node)
+    dev.until(f"the new version of {node} alone", lambda: _versions(dev) == versions)
     dev.until(f"{node} to run the new code", lambda: _is_new(dev, release, node))
     dev.until(f"{node} to apply its network tables", lambda: _follows(dev, node))
     assert traces.containers(dev.paths, node) == containers, dev.covey("service", "ps", "web", "client")
     assert _rules(dev, node) == rules, "firewall rules were replaced"
     saved = "flush ruleset\n" + namespaces.run(dev.paths.netns(node), ["nft", "list", "ruleset"])
     namespaces.run(dev.paths.netns(node), ["nft", "--check", "-f", "-"], given=saved)
+
+
+def _versions(dev: SeveralManagers) -> dict[str, str]:
+    listed = dev.covey("node", "ls", "--format", "{{.Hostname}}={{.EngineVersion}}")
+    return dict(each.split("=") for each in listed.split())
 
 
 def _restart(dev: SeveralManagers, node: str) -> None:
@@ -184,9 +201,27 @@ def _use(dev: SeveralManagers) -> None:
 
 def _deploy_stack(dev: SeveralManagers, release: Release) -> None:
     """Deploy a stack with a secret, by the released command."""
-    dev.until("the managers to store secrets", lambda: dev.call(ClusterClient.cluster).feature_level == 2)
+    dev.until("the release's level", lambda: dev.call(ClusterClient.cluster).feature_level == release.level)
     deploy = ("-m", "covey.cli", "stack", "deploy", "-c", str(_stack(dev)), "shop")
     release.run(*deploy, COVEY_HOST=f"unix://{dev.paths.socket('m1')}")
+
+
+def _hold_at_a_canary(dev: SeveralManagers, release: Release) -> None:
+    """Leave a service with a route in the middle of an update, by the released command."""
+    covey = partial(release.run, "-m", "covey.cli", "service", COVEY_HOST=f"unix://{dev.paths.socket('m1')}")
+    options = ("--route", ROUTE, "--update-canary", "1", "--drain-time", "0s", *SHORT_DELAYS)
+    covey("create", "--name", "routed", *options, f"{dev.web}:1")
+    covey("update", "--image", f"{dev.web}:2", "routed")
+
+
+def _promote_the_canary(dev: SeveralManagers) -> None:
+    """The update has held through the upgrade, and the proxies that the release started follow its end."""
+    assert len(dev.running("routed")) == 2
+    dev.covey("service", "promote", "routed")
+    dev.until_ready("routed")
+    for node in dev.config.nodes:
+        ask = partial(dev.exec, node, "curl", "-sS", ROUTE)
+        dev.until(f"the route on {node}", lambda ask=ask: all("version=2" in ask() for _ in range(3)))
 
 
 def _change_stack(dev: SeveralManagers, node: str, password: str) -> None:
@@ -261,6 +296,10 @@ def _stay_with_data(dev: SeveralManagers) -> None:
     dev.until("a task that waits", lambda: any(waits in task.error for task in dev.tasks("keeper")))
     dev.covey("node", "update", "--availability", "active", old.node)
     dev.until("its second start", lambda: "start 2" in dev.covey("service", "logs", "keeper"))
+
+
+def _follow_the_advice_on_data(dev: SeveralManagers) -> None:
+    """A cluster that began before volumes had locations goes on failing over, until it is told to wait."""
     command = "covey cluster update --data-wait auto"
     assert command in dev.covey("cluster", "status")
     dev.covey(*command.split()[1:])

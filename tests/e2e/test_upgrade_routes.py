@@ -8,13 +8,13 @@ import pytest
 from covey.feature_level import ROUTES
 from tests.e2e.test_upgrade import _restart
 from tests.support.managers import MANAGERS, several_managers
-from tests.support.released import LATEST, Release
+from tests.support.released import V0_2, Release
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(500)]
 
 
 def test_routes_wait_for_all_managers_and_reach_tasks_on_older_nodes(tmp_path: Path) -> None:
-    release = Release(tmp_path / "released", LATEST)
+    release = Release(tmp_path / "released", V0_2)
     with ExitStack() as stack:
         with release.for_new_nodes():
             dev = stack.enter_context(several_managers("r", workers=1))

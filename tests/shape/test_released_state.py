@@ -12,6 +12,8 @@ from typing import Any
 
 import pytest
 
+from covey.feature_level import KINDS_SINCE
+from covey.model.states import ClientRole
 from tests.compat import reading
 
 STORED = Path(__file__).parents[1] / "compat" / "stored"
@@ -74,6 +76,39 @@ def test_the_log_of_the_second_release_has_tasks_as_columns_after_its_snapshot(t
     """Nothing writes that format any more, so this log is what proves its decoder."""
     state = shutil.copytree(STORED / "e8c6c04" / "state", tmp_path / "state")
     assert set(asyncio.run(reading.entry_formats(state))) == {1, 2}
+
+
+def test_the_third_release_stored_what_its_level_brought() -> None:
+    objects = json.loads((STORED / "8469a1e3" / "contents.json").read_text())["objects"]
+    assert objects.keys() > {kind.__name__ for kind, level in KINDS_SINCE.items() if level <= 3}
+    services = {each["name"]: each for each in objects["Service"].values()}
+    specs = {name: objects["Revision"][each["revision_id"]]["spec"] for name, each in services.items()}
+    assert [each["host"] for each in specs["routed"]["endpoint"]["routes"]] == [
+        "shop.localhost",
+        "plain.localhost",
+    ]
+    assert "BEGIN CERTIFICATE" in objects["RouteCertificate"]["shop.localhost"]["served"]["chain_pem"]
+    assert specs["loaded"]["task"]["container"]["image_from_cluster"]
+    assert specs["db"]["task"]["container"]["devices"] == [{"source": "/dev/null", "target": "/dev/nothing"}]
+    claims = [claim for each in objects["VolumeLocation"].values() for claim in each.get("claims", ())]
+    assert {claim["service"] for claim in claims} == {"blog_front", "db"}
+    assert [run["number"] for run in services["nightly"]["schedule"]["runs"]] == [1]
+    assert services["tried"]["trial"]["ready"]
+    assert specs["elastic"]["autoscale"] == {"max_replicas": 3, "connections": 100}
+    assert "one_off" in specs["greeted"]
+    (cluster,) = objects["Cluster"].values()
+    assert cluster["feature_level"] == 3
+    assert cluster["root_rotation"]["step"]
+    assert [each["role"] for each in cluster["client_certificates"]] == [ClientRole.VIEWER]
+
+
+def test_the_blobs_of_the_third_release_are_found(tmp_path: Path) -> None:
+    (image,) = json.loads((STORED / "8469a1e3" / "contents.json").read_text())["objects"][
+        "ClusterImage"
+    ].values()
+    parts = (image["manifest"], image["config"], *image["layers"])
+    state = shutil.copytree(STORED / "8469a1e3" / "state", tmp_path / "state")
+    assert reading.blobs(state) == {each["digest"]: each["size_bytes"] for each in parts}
 
 
 @pytest.mark.parametrize("release", RELEASES)

@@ -15,8 +15,17 @@ from devcluster import nodes
 from devcluster.paths import ClusterPaths
 
 ROOT = Path(__file__).parents[2]
-FIRST = "ae3156d0b0017004f05a2f95f8f46728faca170f"  # 0.1.0
-LATEST = "e8c6c04a84b1bed1cb21968fb201e7275cbc6303"  # 0.2.0
+V0_1 = "ae3156d0b0017004f05a2f95f8f46728faca170f"
+V0_2 = "e8c6c04a84b1bed1cb21968fb201e7275cbc6303"
+V0_3 = "8469a1e30c9fd1ffd26aaf08e3f80de44cad556b"
+LATEST = V0_3
+LEVELS = {V0_1: 1, V0_2: 2, V0_3: 3}
+_REPORTED = {V0_1: "0.1.0", V0_2: "0.1.0", V0_3: "0.2.0"}  # these took their versions from the installation
+EACH_RELEASE = [
+    pytest.param(commit, id=commit[:7], marks=() if commit == LATEST else pytest.mark.campaign)
+    for commit in LEVELS
+]
+"""Cases of a test: the latest release in `make test`, the others in `make campaign`."""
 _PACKAGES = ("covey", "manager", "agent", "gateway", "node")  # compiled once, as `make setup` does
 
 
@@ -25,8 +34,8 @@ _settings = nodes.settings
 
 def _known_settings(commit: str, paths: ClusterPaths, node: str) -> dict[str, object]:
     """Leave out the settings that a release does not know."""
-    new = ["allow", "cdi-spec-dir"]
-    if commit == FIRST:
+    new = ["allow", "cdi-spec-dir"] if LEVELS[commit] < 3 else []
+    if commit == V0_1:
         new += ["docker-socket", "replace-docker-socket", "metrics-address"]
     return {name: value for name, value in _settings(paths, node).items() if name not in new}
 
@@ -47,14 +56,6 @@ def _require(commit: str) -> None:
         )
 
 
-def released_file(path: str, commit: str = LATEST) -> bytes:
-    """Return one file of a release; without that commit in the clone, the test is skipped."""
-    _require(commit)
-    return subprocess.run(
-        ["git", "show", f"{commit}:{path}"], cwd=ROOT, capture_output=True, check=True
-    ).stdout
-
-
 class Release:
     """The code of a commit in a folder. Python finds it before the checkout's where `variables` are set."""
 
@@ -65,7 +66,11 @@ class Release:
         folder.mkdir()
         subprocess.run(["tar", "x", "-C", str(folder)], input=archive, check=True)
         self.commit = commit
+        self.level = LEVELS[commit]
+        self.version = _REPORTED[commit]
         self.folder = folder
+        (installed := folder / f"covey-{self.version}.dist-info").mkdir()
+        (installed / "METADATA").write_text(f"Name: covey\nVersion: {self.version}\n")
         self.variables = {"PYTHONPATH": str(folder)}
         self.run("-m", "compileall", "-qq", *(str(folder / package) for package in _PACKAGES))
         used = self.run("-c", "import node; print(node.__file__)")

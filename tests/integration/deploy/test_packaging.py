@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from covey.version import VERSION
+from covey.version import find_version
 from tests.support import repository
 
 pytestmark = pytest.mark.root
@@ -76,7 +76,10 @@ def test_every_module_of_a_wheel_can_be_imported(installed: Path, tmp_path: Path
 
 def test_a_wheel_reports_the_version_of_its_checkout(installed: Path, tmp_path: Path) -> None:
     for program in ("covey", "coveyd"):
-        assert run(installed / program, "--version", cwd=tmp_path) == f"{program}, version {VERSION}\n"
+        assert (
+            run(installed / program, "--version", cwd=tmp_path)
+            == f"{program}, version {find_version(ROOT)}\n"
+        )
 
 
 def test_a_wheel_brings_what_a_host_needs(installed: Path, tmp_path: Path) -> None:
@@ -119,7 +122,7 @@ def test_a_debian_package_works_on_the_release_that_built_it(tmp_path: Path) -> 
         f"{python}, libc6 (>= {libc.split()[1]}), "
     )
     version = run("dpkg-deb", "--field", package, "Version").strip()
-    release, _, commit = VERSION.partition("+")
+    release, _, commit = find_version(ROOT).partition("+")
     assert commit in version
     run("dpkg", "--compare-versions", version, "gt", "0.3.0-99999999")
     if ".dev" in release:

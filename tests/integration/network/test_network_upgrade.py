@@ -9,11 +9,11 @@ import pytest
 
 from tests.support.network_bed import HOST_PORTS, PUBLISHED, ROOT, VIP, Bed, Host, run_in
 from tests.support.network_traffic import ask_tcp, connect, greet, names_of
-from tests.support.released import FIRST, LATEST, Release
+from tests.support.released import EACH_RELEASE, V0_2, Release
 
 pytestmark = pytest.mark.root
 
-RULE = re.compile(r'comment "(covey [^"]+)" # handle (\d+)')
+RULE = re.compile(r'comment "(coveyd? [^"]+)" # handle (\d+)')
 
 
 def rules(host: Host) -> list[tuple[str, str]]:
@@ -29,7 +29,7 @@ def rules(host: Host) -> list[tuple[str, str]]:
     return RULE.findall("".join(listed))
 
 
-@pytest.mark.parametrize("commit", [FIRST, LATEST], ids=lambda commit: commit[:7])
+@pytest.mark.parametrize("commit", EACH_RELEASE)
 def test_an_upgrade_migrates_the_firewall_and_ends_no_connection(
     scratch: Path, tmp_path: Path, commit: str
 ) -> None:
@@ -75,7 +75,7 @@ def test_no_new_connection_fails_while_the_firewall_is_migrated(scratch: Path, t
         return asked
 
     try:
-        release = Release(tmp_path / "released")
+        release = Release(tmp_path / "released", V0_2)
         for host in bed.hosts:
             host.code = release.folder
         bed.build()

@@ -22,7 +22,7 @@ from covey.model.specs import Mount
 from covey.model.states import MountKind
 from tests.support import odd_tree
 from tests.support.container_bed import ContainerBed
-from tests.support.released import released_file
+from tests.support.released import V0_2, V0_3, Release
 
 from .test_oci_inside_container import said
 
@@ -109,22 +109,22 @@ def test_an_archive_there_and_back_is_the_same_to_the_byte(bed: ContainerBed) ->
     asyncio.run(main())
 
 
-def test_the_latest_release_restores_our_backups_and_we_its(tmp_path: Path) -> None:
-    released = tmp_path / "released.py"
-    released.write_bytes(released_file("agent/runtime/oci/io/volume_files.py"))
+@pytest.mark.parametrize("commit", [V0_2, V0_3], ids=lambda commit: commit[:7])
+def test_a_release_restores_our_backups_and_we_its(tmp_path: Path, commit: str) -> None:
+    released = Release(tmp_path / "released", commit).folder / "agent/runtime/oci/io/volume_files.py"
     tree = tmp_path / "tree"
     fill(tree)
     odd_tree.make_volume(tree / "odd")
-    for each in (tree / "odd", tree / "odd/deep"):  # the release's restore passes them on to the files
+    for each in (tree / "odd", tree / "odd/deep"):  # the restore of 0.2.0 passes them on to the files
         os.removexattr(each, "system.posix_acl_default")
     os.setxattr(tree / "out", "trusted.of_link", b"\xff", follow_symlinks=False)
     os.setxattr(tree / "file", "security.capability", bytes([1, 0, 0, 2, 0, 4]).ljust(20, b"\0"))
     python = [sys.executable, "-I", "-S", "-X", "utf8"]
     ours = Path(volume_files.__file__)
-    for packer, unpacker in ((released, ours), (ours, released)):
+    for packer, unpacker, stage in ((released, ours, tmp_path / "up"), (ours, released, tmp_path / "down")):
         archive = subprocess.check_output([*python, packer, "pack", tree])
-        subprocess.run([*python, unpacker, "unpack", tmp_path / packer.stem], input=archive, check=True)
-        assert odd_tree.describe_volume(tmp_path / packer.stem / "new") == odd_tree.describe_volume(tree)
+        subprocess.run([*python, unpacker, "unpack", stage], input=archive, check=True)
+        assert odd_tree.describe_volume(stage / "new") == odd_tree.describe_volume(tree)
 
 
 def test_attributes_that_the_file_system_lacks_are_left_out_with_a_warning(bed: ContainerBed) -> None:

@@ -148,12 +148,13 @@ def test_a_digest_counts_everything_but_whether_zeros_are_holes(small: Path) -> 
         digest(sparse[: members(sparse)[-1].offset])
 
 
-def test_a_backup_of_the_second_release_is_restored_identically(tmp_path: Path) -> None:
-    expected = json.loads((STORED / "e8c6c04" / "volume.json").read_text())
+@pytest.mark.parametrize("release", sorted(path.parent.name for path in STORED.glob("*/volume.tar.gz")))
+def test_a_backup_of_a_release_is_restored_identically(tmp_path: Path, release: str) -> None:
+    expected = json.loads((STORED / release / "volume.json").read_text())
     is_root = os.geteuid() == 0
     if not is_root:
         expected = {name: {**each, "owner": ""} for name, each in expected.items()}
-    copy = restored((STORED / "e8c6c04" / "volume.tar.gz").read_bytes(), tmp_path)
+    copy = restored((STORED / release / "volume.tar.gz").read_bytes(), tmp_path)
     assert describe_volume(copy, owners=is_root) == expected
 
 
