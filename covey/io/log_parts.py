@@ -39,7 +39,7 @@ _MOVED = {
     "manager.control.placement": "covey.validation.placement",
     "manager.control.rollouts": "covey.validation.rollouts",
     "manager.control.validate": "covey.validation.validate",
-    "manager.scheduler.capacities": "manager.scheduler.answer_cache",
+    "manager.scheduler.capacities": "manager.scheduler.placement",
     "manager.control.validation_errors": "covey.validation.errors",
     "manager.diagnostics": "manager.control.diagnostics",
     "manager.dryrun": "manager.control.dryrun",
