@@ -1,11 +1,12 @@
 """What a field of the model declares besides its type and default: its feature level, its label and its bounds.
 
 ```python
-shm_bytes: Annotated[int, Option(since=2, label="shm-size", bounds=not_negative("0 means 64m"))] = 0
+shm_bytes: Annotated[int, Option(since=2, label="shm-size", docker="ShmSize", bounds=not_negative("0 means 64m"))] = 0
 ```
 
 `fields_of` reads the declarations. Feature levels (`covey.feature_level`), histories (`covey.model.difference`), range
-checks (`covey.validation.errors`) and the paths that flags set (`covey.cli.spec.fields`) derive from them.
+checks (`covey.validation.errors`), the paths that flags set (`covey.cli.spec.fields`) and the translation into Docker's
+JSON (`covey.docker_json.plain_fields`) derive from them.
 msgspec ignores an `Option`, so it changes no stored byte, and stored values outside their bounds can still be read.
 """
 
@@ -61,6 +62,8 @@ class Option(Struct, frozen=True, kw_only=True):
     - `bounds`: the values that managers accept.
     - `unset_at_zero`: 0 means that it is not set, so histories do not show it.
     - `in_stack_files`: False if stack files have no key for it. Deploying a stack then keeps the service's value.
+    - `docker`: for a field of the container that Docker's JSON has unchanged, its name there. If services and single
+      containers have different names for it, both, with a space between them.
     """
 
     since: int = 1
@@ -70,6 +73,7 @@ class Option(Struct, frozen=True, kw_only=True):
     bounds: Bounds | None = None
     unset_at_zero: bool = False
     in_stack_files: bool = True
+    docker: str = ""
 
 
 class DeclaredField(Struct, frozen=True):

@@ -40,7 +40,7 @@ from covey.parse.labelled_options import AUTOSCALE, CANARY, DATA_WAIT, LINGER, P
 from .device_options import REPEATED_DEVICE_OPTIONS, SINGLE_DEVICE_OPTIONS
 from .option_rows import RepeatedOption, SingleOption
 from .options import BoundedInt, EnumChoice, ParsedType
-from .spec.fields import bounds_of
+from .spec.fields import bounds_of, is_of_container
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -409,6 +409,9 @@ REPEATED_OPTIONS = (
     ),
 )
 
+_ROWS: tuple[SingleOption | RepeatedOption, ...] = (*SINGLE_OPTIONS, *REPEATED_OPTIONS)
+_BY_FLAG = {each.flags.split()[-1]: each for each in _ROWS}
+
 SHARED_OPTIONS = (
     click.option("--cap-add", multiple=True, metavar="CAP", help="Add a Linux capability."),
     click.option(
@@ -486,17 +489,20 @@ def create_options(command: F) -> F:
     return command
 
 
+def container_flags() -> list[str]:
+    """Return the long flags of the options that set a field of the container."""
+    return [flag for flag in _BY_FLAG if is_of_container(flag.removeprefix("--").replace("-", "_"))]
+
+
 def some_options(wanted: Iterable[str]) -> Callable[[F], F]:
     """Add some options of `service create`. Each is given by its long flag, and then by other flags for it, if any.
 
     With `=` after the long flag, it only has the others: `--host= --add-host`.
     """
-    known: tuple[SingleOption | RepeatedOption, ...] = (*SINGLE_OPTIONS, *REPEATED_OPTIONS)
-    table = {each.flags.split()[-1]: each for each in known}
 
     def add(command: F) -> F:
         for flag, *others in map(str.split, reversed(list(wanted))):
-            option = table[flag.removesuffix("=")]
+            option = _BY_FLAG[flag.removesuffix("=")]
             if isinstance(option, SingleOption) and option.kind is FLAG:
                 command = _scalar(option)(command)
                 continue

@@ -47,8 +47,6 @@ def container_spec(stack: Stack, service: ComposeService, name: str) -> model.Co
     return model.ContainerSpec(
         image=image,
         image_digest=digest,
-        command=service.entrypoint,
-        args=service.command,
         env=tuple(
             sorted(key if value is None else f"{key}={value}" for key, value in service.environment.items())
         ),
@@ -61,17 +59,13 @@ def container_spec(stack: Stack, service: ComposeService, name: str) -> model.Co
         ulimits=tuple(
             model.Ulimit(key, each.soft, each.hard) for key, each in sorted(service.ulimits.items())
         ),
-        hosts=service.extra_hosts,
         dns=None if dns == model.DnsConfig() else dns,
         health=None if health == model.HealthCheck() else health,
         secrets=_references(service.secrets, stack.secrets, name),
         configs=_references(service.configs, stack.configs, name),
         log=model.LogConfig(log.driver, log.options) if log and (log.driver or log.options) else None,
         pull=PullPolicy.__members__.get(service.pull_policy.upper(), PullPolicy.MISSING),
-        devices=tuple({each.target or each.source: each for each in map(device, service.devices)}.values()),
-        privileged=service.privileged,
-        pid_mode=service.pid,
-        ipc_mode=service.ipc,
+        devices=tuple({each.key: each for each in map(device, service.devices)}.values()),
         blkio_weight=service.blkio_config.weight,
         device_read_bps=_rates(service.blkio_config.device_read_bps),
         device_write_bps=_rates(service.blkio_config.device_write_bps),

@@ -40,7 +40,7 @@ class FileMode(int):
 class PassThrough(Struct, frozen=True):
     """Marks a key of a service whose value goes unchanged into `field` of the `ContainerSpec`.
 
-    That is all the code such a key needs: its type chooses its reader.
+    That is all the code such a key needs: its type chooses its reader, unless `read_service` has a special one.
     """
 
     field: str
@@ -265,8 +265,8 @@ class ComposeService(ComposePart, frozen=True):
     """A service. In `environment`, None stands for a variable of the image that is removed."""
 
     image: str = ""
-    command: tuple[str, ...] = ()
-    entrypoint: tuple[str, ...] = ()
+    command: Annotated[tuple[str, ...], PassThrough("args")] = ()
+    entrypoint: Annotated[tuple[str, ...], PassThrough("command")] = ()
     environment: dict[str, str | None] = {}
     labels: dict[str, str] = {}
     hostname: Annotated[str, PassThrough("hostname")] = ""
@@ -301,7 +301,7 @@ class ComposeService(ComposePart, frozen=True):
     dns: tuple[str, ...] = ()
     dns_search: tuple[str, ...] = ()
     dns_opt: tuple[str, ...] = ()
-    extra_hosts: tuple[str, ...] = ()
+    extra_hosts: Annotated[tuple[str, ...], PassThrough("hosts")] = ()
     profiles: tuple[str, ...] = ()
     data_wait: str = field(default="", name=DATA_WAIT.key)
     linger: str = field(default="", name=LINGER.key)
@@ -312,9 +312,9 @@ class ComposeService(ComposePart, frozen=True):
     build: ComposeBuild | None = None
     route: str = field(default="", name=ROUTE.key)
     devices: tuple[str, ...] = ()
-    privileged: bool = False
-    pid: str = ""
-    ipc: str = ""
+    privileged: Annotated[bool, PassThrough("privileged")] = False
+    pid: Annotated[str, PassThrough("pid_mode")] = ""
+    ipc: Annotated[str, PassThrough("ipc_mode")] = ""
     blkio_config: ComposeBlkio = ComposeBlkio()
 
     def labelled_options(self) -> dict[LabelledOption, str]:

@@ -1,4 +1,4 @@
-"""The container of a service's tasks: `ContainerSpec` in Docker's JSON."""
+"""A container in Docker's JSON: `ContainerSpec` of a service, and `Config` and `HostConfig` of a single one."""
 
 from typing import Any
 
@@ -9,9 +9,13 @@ from covey.model.specs import ContainerSpec, FileReference, HealthCheck, Mount, 
 from covey.model.states import MountKind
 
 from .common import DockerDriver, DockerPart, always
+from .container_networks import PortBindings
+from .devices import DockerDevice, DockerDeviceRate, DockerDeviceRequest
+from .plain_fields import to_docker
 
 UNCONFINED = "unconfined"
 EXEC = ("exec",)  # an option of a tmpfs
+_SHM_BYTES = 64 * 1024 * 1024
 
 
 class DockerBindOptions(DockerPart, frozen=True):
@@ -158,24 +162,118 @@ class DockerContainerSpec(DockerPart, frozen=True):
     OomScoreAdj: int = 0
 
 
+class DockerLogConfig(DockerPart, frozen=True):
+    """How the output is kept."""
+
+    Type: str = always("json-file")
+    Config: dict[str, str] = always({})
+
+
+class DockerContainerRestarts(DockerPart, frozen=True):
+    """When a one-off task is restarted. Other containers never are, as their services replace them."""
+
+    Name: str = always("")
+    MaximumRetryCount: int = always(0)
+
+
+class DockerHostConfig(DockerPart, frozen=True):
+    """What a container may do on its host."""
+
+    Binds: None = always(None)
+    ContainerIDFile: str = always("")
+    LogConfig: DockerLogConfig = always(DockerLogConfig())
+    NetworkMode: str = always("default")
+    PortBindings: PortBindings = always({})
+    RestartPolicy: DockerContainerRestarts = always(DockerContainerRestarts())
+    AutoRemove: bool = always(False)
+    VolumeDriver: str = always("")
+    VolumesFrom: None = always(None)
+    ConsoleSize: tuple[int, int] = always((0, 0))
+    CapAdd: tuple[str, ...] | None = always(None)
+    CapDrop: tuple[str, ...] | None = always(None)
+    CgroupnsMode: str = always("private")
+    Dns: tuple[str, ...] | None = always(None)
+    DnsOptions: tuple[str, ...] | None = always(None)
+    DnsSearch: tuple[str, ...] | None = always(None)
+    ExtraHosts: tuple[str, ...] | None = always(None)
+    GroupAdd: tuple[str, ...] | None = always(None)
+    IpcMode: str = always("private")
+    Cgroup: str = always("")
+    Links: None = always(None)
+    OomScoreAdj: int = always(0)
+    PidMode: str = always("")
+    Privileged: bool = always(False)
+    PublishAllPorts: bool = always(False)
+    ReadonlyRootfs: bool = always(False)
+    SecurityOpt: tuple[str, ...] | None = always(None)
+    Tmpfs: dict[str, str] = field(default_factory=dict)
+    UTSMode: str = always("")
+    UsernsMode: str = always("")
+    ShmSize: int = always(_SHM_BYTES)
+    Sysctls: dict[str, str] = field(default_factory=dict)
+    Runtime: str = always("")
+    Isolation: str = always("default")
+    CpuShares: int = always(0)
+    Memory: int = always(0)
+    NanoCpus: int = always(0)
+    CgroupParent: str = always("")
+    BlkioWeight: int = always(0)
+    BlkioDeviceReadBps: tuple[DockerDeviceRate, ...] = ()
+    BlkioDeviceWriteBps: tuple[DockerDeviceRate, ...] = ()
+    BlkioDeviceReadIOps: tuple[DockerDeviceRate, ...] = ()
+    BlkioDeviceWriteIOps: tuple[DockerDeviceRate, ...] = ()
+    CpuPeriod: int = always(0)
+    CpuQuota: int = always(0)
+    CpusetCpus: str = always("")
+    CpusetMems: str = always("")
+    MemoryReservation: int = always(0)
+    MemorySwap: int = always(0)
+    MemorySwappiness: None = always(None)
+    OomKillDisable: bool = always(False)
+    PidsLimit: int | None = always(None)
+    Ulimits: tuple[DockerUlimit, ...] = always(())
+    Devices: tuple[DockerDevice, ...] | None = always(None)
+    DeviceRequests: tuple[DockerDeviceRequest, ...] | None = None
+    Mounts: tuple[DockerMount, ...] = ()
+    MaskedPaths: None = always(None)
+    ReadonlyPaths: None = always(None)
+    Init: bool | None = None
+
+
+class DockerContainerConfig(DockerPart, frozen=True):
+    """What runs in a container."""
+
+    Hostname: str = always("")
+    Domainname: str = always("")
+    User: str = always("")
+    AttachStdin: bool = always(False)
+    AttachStdout: bool = always(False)
+    AttachStderr: bool = always(False)
+    ExposedPorts: dict[str, dict[str, str]] = field(default_factory=dict)
+    Tty: bool = always(False)
+    OpenStdin: bool = always(False)
+    StdinOnce: bool = always(False)
+    Env: tuple[str, ...] = always(())
+    Cmd: tuple[str, ...] | None = always(None)
+    Healthcheck: DockerHealthCheck | None = None
+    Image: str = always("")
+    Volumes: dict[str, dict[str, str]] | None = always(None)
+    WorkingDir: str = always("")
+    Entrypoint: tuple[str, ...] | None = always(None)
+    OnBuild: None = always(None)
+    Labels: dict[str, str] = always({})
+    StopSignal: str = ""
+    StopTimeout: int | None = None
+
+
 def container_spec(spec: ContainerSpec, defaults: bool) -> DockerContainerSpec:
     """Translate a container. With `defaults`, values are also there if nobody chose them."""
     dns = spec.dns
     return DockerContainerSpec(
+        **to_docker(spec, DockerContainerSpec),
         Image=image(spec),
-        Labels=spec.labels,
-        Command=spec.command,
-        Args=spec.args,
-        Hostname=spec.hostname,
-        Env=spec.env,
-        Dir=spec.workdir,
-        User=spec.user,
-        Groups=spec.groups,
         Privileges=_privileges(spec),
         Init=spec.init,
-        StopSignal=spec.stop_signal,
-        TTY=spec.tty,
-        ReadOnly=spec.read_only,
         Mounts=tuple(_mount(mount) for mount in spec.mounts),
         StopGracePeriod=spec.stop_grace_ns
         if defaults or spec.stop_grace_ns != limits.stop_grace_ns
@@ -190,11 +288,9 @@ def container_spec(spec: ContainerSpec, defaults: bool) -> DockerContainerSpec:
             DockerConfigReference(_file(each), each.file, each.name or each.file) for each in spec.configs
         ),
         Isolation="default",
-        Sysctls=spec.sysctls,
         CapabilityAdd=_capabilities(spec.capability_add),
         CapabilityDrop=_capabilities(spec.capability_drop),
         Ulimits=tuple(DockerUlimit(each.name, each.hard, each.soft) for each in spec.ulimits),
-        OomScoreAdj=spec.oom_score_adj,
     )
 
 

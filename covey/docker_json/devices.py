@@ -34,13 +34,7 @@ class DockerDeviceRate(DockerPart, frozen=True):
 def devices(spec: ContainerSpec) -> tuple[DockerDevice, ...] | None:
     """Return the devices that have paths."""
     by_path = [each for each in spec.devices if not is_cdi_name(each.source)]
-    return (
-        tuple(
-            DockerDevice(each.source, each.target or each.source, each.permissions or "rwm")
-            for each in by_path
-        )
-        or None
-    )
+    return tuple(DockerDevice(each.source, each.key, each.permissions or "rwm") for each in by_path) or None
 
 
 def device_requests(spec: ContainerSpec) -> tuple[DockerDeviceRequest, ...] | None:

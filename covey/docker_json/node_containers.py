@@ -1,6 +1,6 @@
 """The containers of a node in Docker's JSON: `GET /containers/json` and `GET /containers/ID/json`."""
 
-from msgspec import field
+from msgspec.structs import replace
 
 from covey.client.node_containers import ContainerHealth, ContainerStage, NodeContainer
 from covey.model import names, predefined
@@ -23,9 +23,18 @@ from .container_networks import (
     port_name,
     published_ports,
 )
-from .containers import DockerHealthCheck, DockerMount, DockerUlimit, container_spec, image
-from .devices import DockerDevice, DockerDeviceRate, DockerDeviceRequest, device_requests, devices, rates
+from .containers import (
+    DockerContainerConfig,
+    DockerContainerRestarts,
+    DockerHealthCheck,
+    DockerHostConfig,
+    DockerLogConfig,
+    container_spec,
+    image,
+)
+from .devices import device_requests, devices, rates
 from .durations import human_duration
+from .plain_fields import to_docker
 
 UNKNOWN_EXIT_CODE = 255
 """What Docker says if nobody saw how a container ended."""
@@ -34,7 +43,6 @@ _RESTARTS = {
     RestartCondition.ON_FAILURE: "on-failure",
     RestartCondition.ANY: "always",
 }
-_SHM_BYTES = 64 * 1024 * 1024
 
 
 class DockerNetworkMode(DockerPart, frozen=True):
@@ -95,110 +103,6 @@ class DockerContainerState(DockerPart, frozen=True):
     StartedAt: str = always(NEVER)
     FinishedAt: str = always(NEVER)
     Health: DockerHealth | None = None
-
-
-class DockerLogConfig(DockerPart, frozen=True):
-    """How the output is kept."""
-
-    Type: str = always("json-file")
-    Config: dict[str, str] = always({})
-
-
-class DockerContainerRestarts(DockerPart, frozen=True):
-    """When a one-off task is restarted. Other containers never are, as their services replace them."""
-
-    Name: str = always("")
-    MaximumRetryCount: int = always(0)
-
-
-class DockerHostConfig(DockerPart, frozen=True):
-    """What a container may do on its host."""
-
-    Binds: None = always(None)
-    ContainerIDFile: str = always("")
-    LogConfig: DockerLogConfig = always(DockerLogConfig())
-    NetworkMode: str = always("default")
-    PortBindings: PortBindings = always({})
-    RestartPolicy: DockerContainerRestarts = always(DockerContainerRestarts())
-    AutoRemove: bool = always(False)
-    VolumeDriver: str = always("")
-    VolumesFrom: None = always(None)
-    ConsoleSize: tuple[int, int] = always((0, 0))
-    CapAdd: tuple[str, ...] | None = always(None)
-    CapDrop: tuple[str, ...] | None = always(None)
-    CgroupnsMode: str = always("private")
-    Dns: tuple[str, ...] | None = always(None)
-    DnsOptions: tuple[str, ...] | None = always(None)
-    DnsSearch: tuple[str, ...] | None = always(None)
-    ExtraHosts: tuple[str, ...] | None = always(None)
-    GroupAdd: tuple[str, ...] | None = always(None)
-    IpcMode: str = always("private")
-    Cgroup: str = always("")
-    Links: None = always(None)
-    OomScoreAdj: int = always(0)
-    PidMode: str = always("")
-    Privileged: bool = always(False)
-    PublishAllPorts: bool = always(False)
-    ReadonlyRootfs: bool = always(False)
-    SecurityOpt: tuple[str, ...] | None = always(None)
-    Tmpfs: dict[str, str] = field(default_factory=dict)
-    UTSMode: str = always("")
-    UsernsMode: str = always("")
-    ShmSize: int = always(_SHM_BYTES)
-    Sysctls: dict[str, str] = field(default_factory=dict)
-    Runtime: str = always("")
-    Isolation: str = always("default")
-    CpuShares: int = always(0)
-    Memory: int = always(0)
-    NanoCpus: int = always(0)
-    CgroupParent: str = always("")
-    BlkioWeight: int = always(0)
-    BlkioDeviceReadBps: tuple[DockerDeviceRate, ...] = ()
-    BlkioDeviceWriteBps: tuple[DockerDeviceRate, ...] = ()
-    BlkioDeviceReadIOps: tuple[DockerDeviceRate, ...] = ()
-    BlkioDeviceWriteIOps: tuple[DockerDeviceRate, ...] = ()
-    CpuPeriod: int = always(0)
-    CpuQuota: int = always(0)
-    CpusetCpus: str = always("")
-    CpusetMems: str = always("")
-    MemoryReservation: int = always(0)
-    MemorySwap: int = always(0)
-    MemorySwappiness: None = always(None)
-    OomKillDisable: bool = always(False)
-    PidsLimit: int | None = always(None)
-    Ulimits: tuple[DockerUlimit, ...] = always(())
-    Devices: tuple[DockerDevice, ...] | None = always(None)
-    DeviceRequests: tuple[DockerDeviceRequest, ...] | None = None
-    Mounts: tuple[DockerMount, ...] = ()
-    MaskedPaths: None = always(None)
-    ReadonlyPaths: None = always(None)
-    Init: bool | None = None
-
-
-class DockerContainerConfig(DockerPart, frozen=True):
-    """What runs in a container."""
-
-    Hostname: str = always("")
-    Domainname: str = always("")
-    User: str = always("")
-    AttachStdin: bool = always(False)
-    AttachStdout: bool = always(False)
-    AttachStderr: bool = always(False)
-    ExposedPorts: dict[str, dict[str, str]] = field(default_factory=dict)
-    Tty: bool = always(False)
-    OpenStdin: bool = always(False)
-    StdinOnce: bool = always(False)
-    Env: tuple[str, ...] = always(())
-    Cmd: tuple[str, ...] | None = always(None)
-    Healthcheck: DockerHealthCheck | None = None
-    Image: str = always("")
-    Volumes: dict[str, dict[str, str]] | None = always(None)
-    WorkingDir: str = always("")
-    Entrypoint: tuple[str, ...] | None = always(None)
-    OnBuild: None = always(None)
-    Labels: dict[str, str] = always({})
-    StopSignal: str = ""
-    StopTimeout: int | None = None
 
 
 class DockerNetworkSettings(DockerPart, frozen=True):
@@ -400,6 +304,7 @@ def _host_config(container: NodeContainer) -> DockerHostConfig:
     }
     log = container.revision.spec.task.container.log
     return DockerHostConfig(
+        **to_docker(own, DockerHostConfig),
         LogConfig=DockerLogConfig(log.driver or "json-file", log.options) if log else DockerLogConfig(),
         NetworkMode=_network_mode(container),
         PortBindings=published,
@@ -411,12 +316,7 @@ def _host_config(container: NodeContainer) -> DockerHostConfig:
         DnsOptions=(dns.Options or None) if dns else None,
         DnsSearch=(dns.Search or None) if dns else None,
         ExtraHosts=own.hosts or None,
-        GroupAdd=spec.Groups or None,
-        OomScoreAdj=spec.OomScoreAdj,
-        ReadonlyRootfs=spec.ReadOnly,
         SecurityOpt=_security(own) or None,
-        ShmSize=own.shm_bytes or _SHM_BYTES,
-        Sysctls=spec.Sysctls,
         Memory=limits.memory_bytes,
         MemorySwap=limits.memory_bytes,
         MemoryReservation=reserved.memory_bytes,
@@ -425,12 +325,8 @@ def _host_config(container: NodeContainer) -> DockerHostConfig:
         Ulimits=spec.Ulimits,
         Mounts=spec.Mounts,
         Init=spec.Init,
-        Privileged=own.privileged,
-        PidMode=own.pid_mode,
-        IpcMode=own.ipc_mode or "private",
         Devices=devices(own),
         DeviceRequests=device_requests(own),
-        BlkioWeight=own.blkio_weight,
         BlkioDeviceReadBps=rates(own.device_read_bps),
         BlkioDeviceWriteBps=rates(own.device_write_bps),
         BlkioDeviceReadIOps=rates(own.device_read_iops),
@@ -462,11 +358,11 @@ def _config(container: NodeContainer) -> DockerContainerConfig:
     command = container.argv[len(entrypoint) :] if begins else container.argv
     ports = (*container.exposed_ports, *(port_name(each) for each in node_ports(container)))
     check = health.check if health is not None else None
-    return DockerContainerConfig(
+    return replace(  # with what the image and the node have made of the spec
+        DockerContainerConfig(**to_docker(spec, DockerContainerConfig)),
         Hostname=container.hostname,
         User=container.user,
         ExposedPorts={each: {} for each in ports},
-        Tty=spec.tty,
         OpenStdin=spec.open_stdin,
         StdinOnce=spec.stdin_once,
         Env=container.env,
@@ -485,6 +381,5 @@ def _config(container: NodeContainer) -> DockerContainerConfig:
         WorkingDir=container.workdir,
         Entrypoint=(entrypoint if begins else ()) or None,
         Labels=container_labels(container),
-        StopSignal=spec.stop_signal,
         StopTimeout=spec.stop_grace_ns // 1_000_000_000,
     )

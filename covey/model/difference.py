@@ -202,7 +202,7 @@ def _ulimit(ulimit: Ulimit) -> tuple[str, str]:
 
 def _device(device: Device) -> tuple[str, str]:
     access = device.permissions or "rwm"
-    return device.target or device.source, f"{device.source} {access}" if device.target else access
+    return device.key, f"{device.source} {access}" if device.target else access
 
 
 def _rate(limit: DeviceRate) -> tuple[str, str]:

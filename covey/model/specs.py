@@ -156,6 +156,11 @@ class Device(Spec, frozen=True):
     target: str = ""
     permissions: str = ""
 
+    @property
+    def key(self) -> str:
+        """What no two devices of a container share: the path in the container, or the CDI name."""
+        return self.target or self.source
+
 
 class DeviceRate(Spec, frozen=True):
     """A limit for a disk of the node: bytes or operations per second."""
@@ -248,45 +253,53 @@ class ContainerSpec(Spec, frozen=True):
     `image` is what the user wrote. `image_digest` is the digest (`sha256:...`) of that image when the service
     was created or updated, empty if the registry did not answer. `command` replaces the entrypoint of the image
     and `args` its command, as in `docker service create`. With `tty`, all output is stdout.
-    `shm_bytes` is the size of /dev/shm, 0 the default of 64 MiB.
+    `shm_bytes` is the size of /dev/shm, 0 the default of 64 MiB. With `host` as `pid_mode` or `ipc_mode`, it shares the
+    processes or the shared memory of its node.
     `seccomp_profile` is the text of a profile (JSON), and `apparmor_profile` the name of one that the node has, or
     `unconfined`; if empty, the default profile is used. Managers set `image_from_cluster` if the cluster keeps the image.
     """
 
     image: str = ""
     image_digest: str = ""
-    command: Annotated[tuple[str, ...], Option(label="entrypoint")] = ()
-    args: tuple[str, ...] = ()
-    env: tuple[str, ...] = ()
-    labels: Annotated[dict[str, str], Option(label="container-label")] = {}
-    user: str = ""
-    groups: Annotated[tuple[str, ...], Option(label="group")] = ()
-    workdir: str = ""
-    hostname: str = ""
-    stop_signal: str = ""
+    command: Annotated[tuple[str, ...], Option(label="entrypoint", docker="Command")] = ()
+    args: Annotated[tuple[str, ...], Option(docker="Args")] = ()
+    env: Annotated[tuple[str, ...], Option(docker="Env")] = ()
+    labels: Annotated[dict[str, str], Option(label="container-label", docker="Labels")] = {}
+    user: Annotated[str, Option(docker="User")] = ""
+    groups: Annotated[tuple[str, ...], Option(label="group", docker="Groups GroupAdd")] = ()
+    workdir: Annotated[str, Option(docker="Dir WorkingDir")] = ""
+    hostname: Annotated[str, Option(docker="Hostname")] = ""
+    stop_signal: Annotated[str, Option(docker="StopSignal")] = ""
     stop_grace_ns: Annotated[
         int, Option(label="stop-grace-period", bounds=not_negative("0 kills the task at once"))
     ] = limits.stop_grace_ns
     mounts: Annotated[tuple[Mount, ...], Option(label="mount")] = ()
-    read_only: bool = False
+    read_only: Annotated[bool, Option(docker="ReadOnly ReadonlyRootfs")] = False
     init: bool = False
     capability_add: Annotated[tuple[str, ...], Option(label="cap-add")] = ()
     capability_drop: Annotated[tuple[str, ...], Option(label="cap-drop")] = ()
     seccomp_unconfined: bool = False
     no_new_privileges: bool = False
-    sysctls: Annotated[dict[str, str], Option(label="sysctl")] = {}
+    sysctls: Annotated[dict[str, str], Option(label="sysctl", docker="Sysctls")] = {}
     ulimits: Annotated[tuple[Ulimit, ...], Option(label="ulimit")] = ()
-    oom_score_adj: Annotated[int, Option(bounds=between(-1000, 1000))] = 0
+    oom_score_adj: Annotated[int, Option(bounds=between(-1000, 1000), docker="OomScoreAdj")] = 0
     hosts: Annotated[tuple[str, ...], Option(label="host")] = ()
     dns: DnsConfig | None = None
     registry_auth: Annotated[RegistryAuth | None, Option(label="with-registry-auth")] = None
     health: HealthCheck | None = None
     secrets: Annotated[tuple[FileReference, ...], Option(since=2, label="secret")] = ()
     configs: Annotated[tuple[FileReference, ...], Option(since=2, label="config")] = ()
-    tty: Annotated[bool, Option(since=2)] = False
+    tty: Annotated[bool, Option(since=2, docker="TTY Tty")] = False
     log: Annotated[LogConfig | None, Option(since=2)] = None
     shm_bytes: Annotated[
-        int, Option(since=2, label="shm-size", unset_at_zero=True, bounds=not_negative("0 means 64m"))
+        int,
+        Option(
+            since=2,
+            label="shm-size",
+            docker="ShmSize",
+            unset_at_zero=True,
+            bounds=not_negative("0 means 64m"),
+        ),
     ] = 0
     seccomp_profile: Annotated[str, Option(since=2)] = ""
     apparmor_profile: Annotated[str, Option(since=2)] = ""
@@ -295,10 +308,12 @@ class ContainerSpec(Spec, frozen=True):
     open_stdin: Annotated[bool, Option(since=3, in_stack_files=False)] = False  # only of one-off tasks
     stdin_once: Annotated[bool, Option(since=3, in_stack_files=False)] = False  # closed after one caller
     devices: Annotated[tuple[Device, ...], Option(since=3, label="device")] = ()
-    privileged: Annotated[bool, Option(since=3)] = False
-    pid_mode: Annotated[str, Option(since=3, label="pid")] = ""  # `host`: it shares the node's processes
-    ipc_mode: Annotated[str, Option(since=3, label="ipc")] = ""  # `host`: and its shared memory
-    blkio_weight: Annotated[int, Option(since=3, unset_at_zero=True, bounds=_BLKIO_WEIGHT)] = 0
+    privileged: Annotated[bool, Option(since=3, docker="Privileged")] = False
+    pid_mode: Annotated[str, Option(since=3, label="pid", docker="PidMode")] = ""
+    ipc_mode: Annotated[str, Option(since=3, label="ipc", docker="IpcMode")] = ""
+    blkio_weight: Annotated[
+        int, Option(since=3, unset_at_zero=True, bounds=_BLKIO_WEIGHT, docker="BlkioWeight")
+    ] = 0
     device_read_bps: Annotated[tuple[DeviceRate, ...], Option(since=3)] = ()
     device_write_bps: Annotated[tuple[DeviceRate, ...], Option(since=3)] = ()
     device_read_iops: Annotated[tuple[DeviceRate, ...], Option(since=3)] = ()

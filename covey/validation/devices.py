@@ -14,7 +14,7 @@ def check_devices(container: ContainerSpec) -> None:
     """Check the form of all of them. Whether a node has a device, only its agent knows."""
     for device in container.devices:
         _check_device(device)
-    targets = [device.target or device.source for device in container.devices]
+    targets = [device.key for device in container.devices]
     check_unique("device", targets, "is given twice; use another target for one of them")
     _check_rates(container)
     for field, mode in (("pid", container.pid_mode), ("ipc", container.ipc_mode)):
@@ -34,7 +34,7 @@ def _check_device(device: Device) -> None:
                 "device", device.source, "is a CDI name, which takes no target or permissions; remove them"
             )
         return
-    for path in (device.source, device.target or device.source):
+    for path in (device.source, device.key):
         if not is_plain_path(path):
             raise invalid("device", path, "is not the absolute path of a device; write it like /dev/fuse")
     letters = device.permissions

@@ -16,7 +16,7 @@ def invalid(field: str, value: object, problem: str) -> InvalidArgument:
 
     `field` is the label of an option. After a space, it may name a part of the option's value: `ulimit nofile`.
     """
-    return InvalidArgument(f"{field}: {value!r} {problem}", field=field.partition(" ")[0])
+    return InvalidArgument(f"{field}: {value!r} {problem}", field=field.partition(" ")[0].lstrip("-"))
 
 
 def check_name(field: str, name: str) -> None:

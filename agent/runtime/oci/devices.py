@@ -50,7 +50,7 @@ def check_cdi_devices(names: Sequence[str], cdi_dirs: Sequence[str]) -> None:
 
 
 def _nodes_of(device: Device) -> list[DeviceNode]:
-    source, target, access = device.source, device.target or device.source, device.permissions or "rwm"
+    source, target, access = device.source, device.key, device.permissions or "rwm"
     status = _status(source)
     if status is None:
         raise InvalidArgument(

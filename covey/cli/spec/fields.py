@@ -11,7 +11,7 @@ from typing import Any
 from covey.errors import Bug
 from covey.model import constraint
 from covey.model.routes import route_key
-from covey.model.specs import Device, FileReference, ServiceSpec
+from covey.model.specs import FileReference, ServiceSpec
 from covey.option import fields_of, leaves
 
 _SET_AS_A_WHOLE = ("autoscale.", "schedule.", "canary.", "task.placement.rules.")
@@ -43,6 +43,11 @@ def bounds_of(option: str) -> tuple[int, int]:
     return int(bounds.least), int(bounds.most)
 
 
+def is_of_container(option: str) -> bool:
+    """Tell whether an option sets a field of the container."""
+    return option in _FIELDS and _FIELDS[option].path.startswith("task.container.")
+
+
 SCALARS = _paths(None) | {"registry_auth": "task.container.registry_auth"}
 MAPS = _paths(dict)
 
@@ -51,12 +56,12 @@ def _itself(entry: Any) -> Any:
     return entry
 
 
+def _own_key(entry: Any) -> Any:
+    return entry.key
+
+
 def _plainest(text: str) -> str:
     return str(constraint.parse(text))
-
-
-def _place(entry: Device) -> str:
-    return entry.target or entry.source
 
 
 def _name_and_target(entry: FileReference) -> str:
@@ -90,7 +95,7 @@ _KEYS: dict[str, dict[str, Callable[[Any], Any]]] = {
     "config": {"key": _name_and_target, "group": lambda entry: entry.name},
     "host": {"group": lambda entry: entry.partition(":")[0]},
     "ulimit": {"key": lambda entry: entry.name},
-    "device": {"key": _place, "key_of_removal": _place, "group": lambda entry: entry.source},
+    "device": {"key": _own_key, "key_of_removal": _own_key, "group": lambda entry: entry.source},
     **{
         f"device_{limit}": {"key": lambda entry: entry.path}
         for limit in ("read_bps", "write_bps", "read_iops", "write_iops")

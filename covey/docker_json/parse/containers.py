@@ -29,6 +29,7 @@ from ..containers import (
     DockerTmpfsOptions,
     DockerVolumeOptions,
 )
+from ..plain_fields import from_docker
 
 _WINDOWS = "this is for Windows, and Covey runs Linux containers; leave it out"
 _DEFAULT = ("", "default")
@@ -41,26 +42,15 @@ def container_spec(spec: DockerContainerSpec, log: DockerDriver | None) -> Conta
     image, digest = _image(spec.Image)
     dns, health = spec.DNSConfig, spec.Healthcheck
     container = ContainerSpec(
+        **from_docker(spec),
         image=image,
         image_digest=digest,
-        command=spec.Command,
-        args=spec.Args,
-        env=spec.Env,
-        labels=spec.Labels,
-        user=spec.User,
-        groups=spec.Groups,
-        workdir=spec.Dir,
-        hostname=spec.Hostname,
-        stop_signal=spec.StopSignal,
         stop_grace_ns=limits.stop_grace_ns if spec.StopGracePeriod is None else spec.StopGracePeriod,
         mounts=tuple(_mount(each) for each in spec.Mounts),
-        read_only=spec.ReadOnly,
         init=bool(spec.Init),
         capability_add=tuple(_capability(name) for name in spec.CapabilityAdd),
         capability_drop=tuple(_capability(name) for name in spec.CapabilityDrop),
-        sysctls=spec.Sysctls,
         ulimits=tuple(Ulimit(each.Name, each.Soft, each.Hard) for each in spec.Ulimits),
-        oom_score_adj=spec.OomScoreAdj,
         hosts=tuple(entry for line in spec.Hosts for entry in _hosts(line)),
         dns=DnsConfig(dns.Nameservers, dns.Search, dns.Options) if dns and dns != type(dns)() else None,
         health=HealthCheck(
@@ -75,7 +65,6 @@ def container_spec(spec: DockerContainerSpec, log: DockerDriver | None) -> Conta
         else None,
         secrets=tuple(_reference(each.SecretID, each.SecretName, each.File) for each in spec.Secrets),
         configs=tuple(_reference(each.ConfigID, each.ConfigName, each.File) for each in spec.Configs),
-        tty=spec.TTY,
         log=LogConfig(log.Name, log.Options) if log and log != DockerDriver() else None,
     )
     return _with_privileges(container, spec.Privileges or DockerPrivileges())

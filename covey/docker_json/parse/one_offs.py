@@ -34,15 +34,26 @@ from covey.parse.security import security_option
 
 from ..common import DockerDriver, DockerPart
 from ..container_networks import DockerPortBinding
-from ..containers import DockerContainerSpec, DockerDns, DockerHealthCheck, DockerMount, DockerUlimit
+from ..containers import (
+    DockerContainerConfig,
+    DockerContainerRestarts,
+    DockerContainerSpec,
+    DockerDns,
+    DockerHealthCheck,
+    DockerHostConfig,
+    DockerLogConfig,
+    DockerMount,
+    DockerUlimit,
+)
 from ..devices import CDI_DRIVER, DockerDevice, DockerDeviceRate, DockerDeviceRequest
-from ..node_containers import DockerContainerRestarts, DockerLogConfig
+from ..plain_fields import from_docker, with_plain_fields
 from .containers import container_spec
 from .decode import decode
 
 
+@with_plain_fields(DockerHostConfig)
 class DockerWantedHostConfig(DockerPart, frozen=True):
-    """The fields of `HostConfig` that Covey honours."""
+    """The fields of `HostConfig` that Covey honours, besides the plain ones."""
 
     AutoRemove: bool = False
     Binds: tuple[str, ...] = ()
@@ -50,7 +61,6 @@ class DockerWantedHostConfig(DockerPart, frozen=True):
     BlkioDeviceReadIOps: tuple[DockerDeviceRate, ...] = ()
     BlkioDeviceWriteBps: tuple[DockerDeviceRate, ...] = ()
     BlkioDeviceWriteIOps: tuple[DockerDeviceRate, ...] = ()
-    BlkioWeight: int = 0
     CapAdd: tuple[str, ...] = ()
     CapDrop: tuple[str, ...] = ()
     ConsoleSize: tuple[int, ...] = ()
@@ -60,9 +70,7 @@ class DockerWantedHostConfig(DockerPart, frozen=True):
     DnsOptions: tuple[str, ...] = ()
     DnsSearch: tuple[str, ...] = ()
     ExtraHosts: tuple[str, ...] = ()
-    GroupAdd: tuple[str, ...] = ()
     Init: bool = False
-    IpcMode: str = ""
     Isolation: str = ""
     LogConfig: DockerLogConfig = DockerLogConfig(Type="")
     Memory: int = 0
@@ -71,17 +79,11 @@ class DockerWantedHostConfig(DockerPart, frozen=True):
     Mounts: tuple[DockerMount, ...] = ()
     NanoCpus: int = 0
     NetworkMode: str = ""
-    OomScoreAdj: int = 0
-    PidMode: str = ""
     PidsLimit: int = 0
     PortBindings: dict[str, Any] = field(default_factory=dict)
-    Privileged: bool = False
     PublishAllPorts: bool = False
-    ReadonlyRootfs: bool = False
     RestartPolicy: DockerContainerRestarts = DockerContainerRestarts()
     SecurityOpt: tuple[str, ...] = ()
-    ShmSize: int = 0
-    Sysctls: dict[str, str] = field(default_factory=dict)
     Tmpfs: dict[str, str] = field(default_factory=dict)
     Ulimits: tuple[DockerUlimit, ...] = ()
 
@@ -98,21 +100,16 @@ class DockerWantedEndpoint(DockerPart, frozen=True):
     Aliases: tuple[str, ...] = ()
 
 
+@with_plain_fields(DockerContainerConfig)
 class DockerContainerCreate(DockerPart, frozen=True):
     """A container that a client wants. `Cmd` and `Entrypoint` can be one word instead of a list."""
 
     Image: str = ""
     Cmd: tuple[str, ...] | str = ()
     Entrypoint: tuple[str, ...] | str = ()
-    Env: tuple[str, ...] = ()
     Labels: dict[str, str] = field(default_factory=dict)
-    Hostname: str = ""
-    User: str = ""
-    WorkingDir: str = ""
-    Tty: bool = False
     OpenStdin: bool = False
     StdinOnce: bool = False
-    StopSignal: str = ""
     StopTimeout: int | None = None
     Healthcheck: DockerHealthCheck | None = None
     ExposedPorts: dict[str, Any] = field(default_factory=dict)
@@ -220,41 +217,29 @@ def _container(wanted: DockerContainerCreate) -> ContainerSpec:
         entrypoint, command = command, ()
     like_of_service = DockerContainerSpec(
         Image=wanted.Image,
-        Labels=wanted.Labels,
         Command=entrypoint,
         Args=command,
-        Hostname=wanted.Hostname,
-        Env=tuple(
-            each for each in wanted.Env if "=" in each
-        ),  # `-e NAME`, which the client's shell does not have
-        Dir=wanted.WorkingDir,
-        User=wanted.User,
-        Groups=config.GroupAdd,
         Init=config.Init,
-        StopSignal=wanted.StopSignal,
-        TTY=wanted.Tty,
-        ReadOnly=config.ReadonlyRootfs,
         Mounts=config.Mounts,
         StopGracePeriod=None if wanted.StopTimeout is None else wanted.StopTimeout * 1_000_000_000,
         Healthcheck=wanted.Healthcheck,
         DNSConfig=DockerDns(config.Dns, config.DnsSearch, config.DnsOptions),
         Isolation=config.Isolation,
-        Sysctls=config.Sysctls,
         CapabilityAdd=config.CapAdd,
         CapabilityDrop=config.CapDrop,
         Ulimits=config.Ulimits,
-        OomScoreAdj=config.OomScoreAdj,
     )
     found = container_spec(like_of_service, DockerDriver(config.LogConfig.Type, config.LogConfig.Config))
+    found = replace(found, **from_docker(wanted), **from_docker(config))
     for option in config.SecurityOpt:
         found = replace(
             found, **security_option(option, read=str)
         )  # clients send a profile's text, not its path
     return replace(
         _with_devices(found, config),
+        env=tuple(each for each in found.env if "=" in each),  # not `-e NAME`, if the client's shell lacks it
         mounts=_mounts(wanted, found.mounts),
         hosts=tuple(addresses.host_entry(each) for each in config.ExtraHosts),
-        shm_bytes=config.ShmSize,
         open_stdin=wanted.OpenStdin,
         stdin_once=wanted.StdinOnce and wanted.OpenStdin,
     )
@@ -271,10 +256,8 @@ def _with_devices(spec: ContainerSpec, config: DockerWantedHostConfig) -> Contai
             *(_device(each) for each in config.Devices),
             *(Device(name) for name in named),
         ),
-        privileged=config.Privileged,
-        pid_mode=_namespace("PidMode (--pid)", config.PidMode),
-        ipc_mode=_namespace("IpcMode (--ipc)", config.IpcMode),
-        blkio_weight=config.BlkioWeight,
+        pid_mode=_namespace("PidMode (--pid)", spec.pid_mode),
+        ipc_mode=_namespace("IpcMode (--ipc)", spec.ipc_mode),
         device_read_bps=rates(config.BlkioDeviceReadBps),
         device_write_bps=rates(config.BlkioDeviceWriteBps),
         device_read_iops=rates(config.BlkioDeviceReadIOps),

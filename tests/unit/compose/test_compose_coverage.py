@@ -107,6 +107,9 @@ SAMPLES: dict[Any, Any] = {
 SAMPLES_OF_KEYS: dict[str, Any] = {
     "working_dir": "/a",
     "stop_signal": "INT",
+    "extra_hosts": ["db:10.0.0.9"],
+    "pid": "host",
+    "ipc": "host",
     "sysctls": {"net.core.somaxconn": "9"},
 }
 

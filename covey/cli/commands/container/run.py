@@ -14,6 +14,7 @@ from covey.cli.options import ParsedType, example, given_options
 from covey.cli.run_task import run_one_off
 from covey.cli.service_options import (
     COUNT,
+    container_flags,
     env_file_option,
     flattened,
     shared_options,
@@ -31,7 +32,7 @@ from covey.model.one_offs import NOT_RUN, generated_name, like
 from covey.model.specs import ServiceSpec
 from covey.parse import container, mounts
 
-_OF_SERVICES = (
+_FIRST = (
     *("--env", "--publish", "--network --net", "--secret", "--config", "--mount", "--constraint"),
     *("--entrypoint", "--user", "--workdir", "--hostname -h", "--container-label= -l --label"),
     *("--limit-memory -m --memory", "--limit-cpu --cpus", "--limit-pids --pids-limit", "--shm-size"),
@@ -43,6 +44,9 @@ _OF_SERVICES = (
     *("--device", "--privileged", "--pid", "--ipc", "--blkio-weight"),
     *("--device-read-bps", "--device-write-bps", "--device-read-iops", "--device-write-iops"),
 )
+"""The options of services that the help lists first, with Docker's names for them. All others of the container follow."""
+_PLACED = {"--tty", "--stop-grace-period", *(each.split()[0].removesuffix("=") for each in _FIRST)}
+_OF_SERVICES = (*_FIRST, *(flag for flag in container_flags() if flag not in _PLACED))
 
 volume_option = click.option(
     "-v",
