@@ -11,6 +11,7 @@ from covey.model.objects import Revision, Service, Task, TaskStatus
 from covey.model.one_offs import as_one_off, exit_code_of, why_ended
 from covey.model.specs import (
     ContainerSpec,
+    Device,
     EndpointSpec,
     FileReference,
     HealthCheck,
@@ -79,6 +80,41 @@ def test_a_task_like_a_service_has_nothing_that_brings_requests() -> None:
     assert spec.labels == {NAMESPACE_LABEL: "shop"}
     assert (spec.endpoint.ports, container.labels, container.mounts) == ((), {}, ())
     assert container.health == HealthCheck(("NONE",))
+
+
+TRUSTED = ServiceSpec(
+    name="probe",
+    task=TaskSpec(
+        container=ContainerSpec(
+            image="a:1", privileged=True, pid_mode="host", ipc_mode="host", devices=(Device("/dev/fuse"),)
+        ),
+        networks=(NetworkAttachmentSpec("host"),),
+    ),
+)
+
+
+@pytest.mark.parametrize(
+    ("typed", "taken"),
+    [
+        ("", "--privileged, --pid host, --ipc host, --device /dev/fuse, --network host"),
+        ("--no-privileged --pid private --ipc private", "--device /dev/fuse, --network host"),
+        ("--privileged --pid host --network host --device /dev/kvm", "--ipc host, --device /dev/fuse"),
+    ],
+)
+def test_access_to_the_node_that_comes_from_the_service_is_named(
+    typed: str, taken: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    container = spec_for(f"--like probe {typed}", TRUSTED).task.container
+    assert (container.privileged, container.devices[0]) == (
+        "--no-privileged" not in typed,
+        Device("/dev/fuse"),
+    )
+    assert capsys.readouterr() == ("", f"Warning: the task takes access to its node from probe: {taken}\n")
+
+
+def test_a_service_without_access_to_its_node_gives_no_warning(capsys: pytest.CaptureFixture[str]) -> None:
+    spec_for("--like shop_web --privileged", WEB)
+    assert capsys.readouterr().err == ""
 
 
 @pytest.mark.parametrize(

@@ -27,7 +27,9 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.views import ServiceDetail
 from covey.errors import CoveyError, InvalidArgument
+from covey.model import predefined
 from covey.model.names import default_name
+from covey.model.node_access import flags_text, needs_of
 from covey.model.one_offs import NOT_RUN, generated_name, like
 from covey.model.specs import ServiceSpec
 from covey.parse import container, mounts
@@ -76,8 +78,9 @@ volume_option = click.option(
 @click.option(
     "--like",
     metavar="SERVICE",
-    help="Take the image, environment, secrets, configs, networks and constraints of a service, but not its volumes, "
-    "ports or traffic. Leave out IMAGE then.",
+    help="Take the container of a service, with its image, environment, secrets, configs, limits, networks and "
+    "constraints, and with its capabilities, devices, --privileged, --pid and --ipc. Not its mounts, ports, labels, "
+    "health check or traffic. Leave out IMAGE then.",
 )
 @click.option(
     "--restart",
@@ -157,10 +160,21 @@ def spec_of(options: dict[str, Any], model: ServiceDetail | None) -> ServiceSpec
         chosen.update(registry_login_option(chosen.get("image", base.task.container.image)))
     del chosen["with_registry_auth"]
     spec = create_spec(chosen, base)
+    if model and (access := _access_taken(spec, create_spec(chosen))):
+        app.print_warnings([f"the task takes access to its node from {model.service.name}: {access}"])
     if (aliases := options["network_alias"]) and not spec.task.networks:
         raise InvalidArgument(f"--network-alias {aliases[0]}: it is on no network; add --network")
     networks = tuple(replace(each, aliases=(*each.aliases, *aliases)) for each in spec.task.networks)
     return replace(spec, task=replace(spec.task, networks=networks))
+
+
+def _access_taken(spec: ServiceSpec, asked: ServiceSpec) -> str:
+    """Return the flags for the access to its node that a task has, although the options have not `asked` for it."""
+    own = needs_of(asked.task.container)
+    flags = [flags_text([need]) for need in needs_of(spec.task.container) if need not in own]
+    if predefined.kind_of(spec.task.networks) == predefined.HOST != predefined.kind_of(asked.task.networks):
+        flags.append("--network host")
+    return ", ".join(flags)
 
 
 def _command(options: dict[str, Any], model: ServiceDetail | None) -> dict[str, Any]:
