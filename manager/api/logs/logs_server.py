@@ -3,7 +3,6 @@
 # shell: passes log lines on from agents' streams to readers' streams
 
 import asyncio
-import contextlib
 import time
 from collections import Counter
 from collections.abc import AsyncIterable, AsyncIterator, Iterable
@@ -14,6 +13,7 @@ from covey.errors import InvalidArgument, NotFound, PeerFault, Unavailable
 from covey.ids import new_id
 from covey.io.call_errors import unless_failed
 from covey.io.clock import now_ms
+from covey.io.waiting import cancel_and_wait, within
 from covey.model.objects import Revision, Service, Task
 from covey.model.quantity import counted
 from covey.model.states import TaskState
@@ -153,9 +153,7 @@ class LogReader:
     async def wait(self) -> None:
         """Wait for news, or until lines have waited long enough for earlier ones."""
         lines_wait = any(source.lines.records for source in self.publishing.values())
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(LOG_ORDER_CHECK_S if lines_wait else LOG_SOURCE_CHECK_S):
-                await self.news.wait()
+        await within(LOG_ORDER_CHECK_S if lines_wait else LOG_SOURCE_CHECK_S, self.news.wait())
         self.news.clear()
 
     def finish(self, source: LogSource, problem: str = "") -> None:
@@ -230,10 +228,7 @@ class LogsServer:
         finally:
             self._readers.remove(reader)
             self._unsubscribe(reader)
-            if following_tasks is not None:
-                following_tasks.cancel()
-                with contextlib.suppress(asyncio.CancelledError):
-                    await following_tasks
+            await cancel_and_wait(following_tasks, reraise=True)
 
     def _begin(self, reader: LogReader, request: ReadLogsRequest, tasks: Iterable[Task]) -> None:
         """Ask for the logs of the tasks that exist."""
