@@ -7,13 +7,13 @@ group is a path relative to the root of the tree, and is created in all of them.
 import errno
 import os
 import signal
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
 from covey.errors import Unavailable
+from covey.io.waiting import Poll
 
 _kill_timeout_s = 15.0
 _poll_s = 0.02
@@ -103,7 +103,7 @@ def kill(group: str) -> None:
 
     This repeats until none is left, because a process may start others before it is killed.
     """
-    deadline = time.monotonic() + _kill_timeout_s
+    poll = Poll(_poll_s, _kill_timeout_s)
     while pids := processes(group):
         for hierarchy in cgroup_trees():
             at_once = hierarchy.root / group / "cgroup.kill"
@@ -114,25 +114,20 @@ def kill(group: str) -> None:
                 os.kill(pid, signal.SIGKILL)
             except ProcessLookupError:
                 continue
-        if time.monotonic() > deadline:
+        if not poll.again_blocking():
             raise Unavailable(
                 f"processes {sorted(pids)} of cgroup {group} still run {_kill_timeout_s:g} s after they were killed"
             )
-        time.sleep(_poll_s)
 
 
 def remove(group: str) -> None:
     """Remove `group` and its subgroups. Their processes must have ended, which the kernel may notice a moment later."""
-    deadline = time.monotonic() + _kill_timeout_s
-    while True:
-        busy = [folder for folder in _folders(group) if not _removed(folder)]
-        if not busy:
-            return
-        if time.monotonic() > deadline:
+    poll = Poll(_poll_s, _kill_timeout_s)
+    while busy := [folder for folder in _folders(group) if not _removed(folder)]:
+        if not poll.again_blocking():
             raise Unavailable(
                 f"cannot remove cgroup {busy[0]}: it still has processes {sorted(processes(group))}"
             )
-        time.sleep(_poll_s)
 
 
 def _removed(folder: Path) -> bool:

@@ -19,6 +19,7 @@ from functools import partial
 from rich.console import Console
 
 from covey.errors import CoveyError, Unavailable
+from covey.io.waiting import Poll
 
 from . import cluster, nodes, queries
 from .cluster_config import DevClusterConfig
@@ -77,11 +78,10 @@ class Demo:
 
     def wait_for(self, what: str, look: Callable[[], bool]) -> None:
         """Wait until `look` returns True. Raises Unavailable with `what` this waited for."""
-        deadline = time.monotonic() + _timeout_s
+        poll = Poll(_poll_s, _timeout_s)
         while not look():
-            if time.monotonic() > deadline:
+            if not poll.again_blocking():
                 raise Unavailable(f"{what}: still not there after {_timeout_s:g} s")
-            time.sleep(_poll_s)
 
     def spread(self, service: str) -> str:
         """Return how many tasks of a service run on each node: `m1: 2, w1: 2`."""

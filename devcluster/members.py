@@ -2,11 +2,11 @@
 
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from covey.errors import Unavailable
+from covey.io.waiting import Poll
 
 from . import cgroups, mounts
 from .paths import CHECKOUT, ClusterPaths
@@ -83,10 +83,9 @@ def wait_until(
 
     Raises Unavailable with `what` this waited for.
     """
-    deadline = time.monotonic() + timeout_s
+    poll = Poll(_poll_s, timeout_s)
     while not ready():
         if not alive():
             raise Unavailable(f"{what}: the process ended")
-        if time.monotonic() > deadline:
+        if not poll.again_blocking():
             raise Unavailable(f"{what}: timed out after {timeout_s:g} s")
-        time.sleep(_poll_s)

@@ -10,6 +10,7 @@ from covey.client.cluster import connect
 from covey.client.daemon import DaemonInfo, connect_daemon
 from covey.client.host import Host
 from covey.errors import FailedPrecondition, Unavailable
+from covey.io.waiting import Poll
 from covey.model.states import NodeRole
 
 from . import queries
@@ -34,15 +35,14 @@ def form_cluster(paths: ClusterPaths, config: DevClusterConfig, say: ReportStep)
 
 def wait_until_ready(paths: ClusterPaths, wanted: Iterable[str], say: ReportStep = lambda _: None) -> None:
     """Wait until the managers report all `wanted` nodes as ready. Raises Unavailable with those that are not."""
-    begun = said = time.monotonic()
+    poll, said = Poll(_poll_s, _ready_timeout_s), time.monotonic()
     while late := set(wanted) - queries.ready(paths):
-        now, names = time.monotonic(), ", ".join(sorted(late))
-        if now > begun + _ready_timeout_s:
+        names = ", ".join(sorted(late))
+        if not poll.again_blocking():
             raise Unavailable(f"{names}: not ready after {_ready_timeout_s:g} s")
-        if now > said + _ready_notice_s:
+        if (now := time.monotonic()) > said + _ready_notice_s:
             said = now
             say(f"{names}: not ready yet")
-        time.sleep(_poll_s)
 
 
 def wait_until_back(paths: ClusterPaths, node: str) -> None:
@@ -95,11 +95,10 @@ async def _tokens(paths: ClusterPaths, manager: str, roles: Iterable[NodeRole]) 
 
 async def _retried(ask: Callable[[], Coroutine[Any, Any, T]], what: str) -> T:
     """Repeat a request until it succeeds, because a manager needs a moment to start."""
-    deadline = time.monotonic() + _manager_timeout_s
+    poll = Poll(_poll_s, _manager_timeout_s)
     while True:
         try:
             return await ask()
         except (Unavailable, FailedPrecondition) as error:
-            if time.monotonic() > deadline:
+            if not await poll.again():
                 raise Unavailable(f"{what}: timed out after {_manager_timeout_s:g} s: {error}") from error
-            await asyncio.sleep(_poll_s)

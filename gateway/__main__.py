@@ -17,6 +17,7 @@ from covey.errors import CoveyError
 from covey.io import logs
 from covey.io.architecture import architecture
 from covey.io.host_description import system_name
+from covey.io.waiting import cancel_and_wait
 from covey.metrics.page_server import serving_metrics
 from covey.model.node_config import NodeConfig
 from covey.model.objects import NodeDescription
@@ -80,9 +81,7 @@ async def _serve(config: NodeConfig, stop: asyncio.Event) -> None:
         for each in ended:
             each.result()
     finally:
-        for each in running:
-            each.cancel()
-        await asyncio.gather(*running, return_exceptions=True)
+        await cancel_and_wait(*running)
         await server.stop()
 
 

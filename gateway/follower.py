@@ -9,12 +9,14 @@ from contextlib import aclosing
 from msgspec.structs import replace
 
 from covey import limits
+from covey.client.change_feed import Changes, follow_changes
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.retry import retry_unavailable
 from covey.client.views import ClusterStatus
 from covey.docker_json import DockerJoinTokens
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
+from covey.io.waiting import Broadcast
 from covey.model.objects import ClusterVersion, StoredFile
 from covey.model.states import FileKind, NodeRole
 
@@ -39,7 +41,8 @@ class Follower:
     def __init__(self, host: Host) -> None:
         self._host = host
         self._model = ReadModel()
-        self._changed = asyncio.Event()  # set after each change, and replaced by a new one
+        self._changed = Broadcast()
+        self._problem = ""  # that was logged last
         self._status = ClusterStatus()  # of the managers, as the leader knew it
         self._status_until_s = 0.0  # when to ask the leader again
         self._asking: asyncio.Task[ClusterStatus] | None = None
@@ -47,28 +50,28 @@ class Follower:
 
     async def run(self) -> None:
         """Follow until cancelled. If the manager is gone for a while, resume where it was."""
-        problem = ""
-        while True:
-            try:
-                async with connect(self._host) as cluster:
-                    if (await cluster.cluster()).id not in self._model.tables.cluster:
-                        self._model = ReadModel()  # this host may have been in another cluster before
-                    self._model.begin_stream()
-                    changes = cluster.watch_changes(self._model.version, objects=True)
-                    async with aclosing(changes) as responses:
-                        async for change in responses:
-                            self._model.apply(change)
-                            self._wake()
-                            problem = ""
-            except FailedPrecondition:
-                self._model = ReadModel()  # a host without a manager keeps nothing of the cluster
-                await self._until_manager()
-                continue
-            except CoveyError as error:
-                if str(error) != problem:
-                    problem = str(error)
-                    log.warning("cannot follow the manager on this host: %s", error)
-            await asyncio.sleep(_RETRY_MS / 1000)
+        async with aclosing(follow_changes(lambda: self._host, self._watch, self._retry)) as changes:
+            async for change in changes:
+                self._model.apply(change)
+                self._changed.notify()
+                self._problem = ""
+
+    async def _watch(self, cluster: ClusterClient, _: ClusterVersion | None) -> Changes:
+        if (await cluster.cluster()).id not in self._model.tables.cluster:
+            self._model = ReadModel()  # this host may have been in another cluster before
+        self._model.begin_stream()
+        return cluster.watch_changes(self._model.version, objects=True)
+
+    async def _retry(self, error: CoveyError | None) -> bool:
+        if isinstance(error, FailedPrecondition):
+            self._model = ReadModel()  # a host without a manager keeps nothing of the cluster
+            await self._until_manager()
+            return True
+        if error is not None and str(error) != self._problem:
+            self._problem = str(error)
+            log.warning("cannot follow the manager on this host: %s", error)
+        await asyncio.sleep(_RETRY_MS / 1000)
+        return True
 
     async def _until_manager(self) -> None:
         """Wait until this host becomes a manager."""
@@ -76,10 +79,6 @@ class Follower:
             await asyncio.sleep(GATEWAY_MANAGER_CHECK_S)
             if self._host.manager_socket.exists():
                 return
-
-    def _wake(self) -> None:
-        changed, self._changed = self._changed, asyncio.Event()
-        changed.set()
 
     @property
     def tables(self) -> StateTables:

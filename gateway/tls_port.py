@@ -6,7 +6,6 @@ clients check them. Its key is only ever in memory. So this works on managers, a
 
 # shell: renews the certificate, and listens
 
-import asyncio
 import logging
 import os
 import socket
@@ -25,6 +24,7 @@ from covey.identity import create_request, new_key
 from covey.identity.certificates import validity_of
 from covey.io.interfaces import addresses_by_interface
 from covey.io.syscalls import memfd_create
+from covey.io.waiting import Poll
 from covey.model.address import is_server_name, parse_listen_address
 from covey.model.node_config import NodeConfig
 
@@ -71,9 +71,8 @@ class TlsPort:
 
     async def _pause(self, pause_s: float) -> None:
         """Wait this long, or until the cluster has another root, whose clients could not connect meanwhile."""
-        until_s = time.monotonic() + pause_s
-        while time.monotonic() < until_s:
-            await asyncio.sleep(SERVER_CERTIFICATE_RETRY_S)
+        poll = Poll(SERVER_CERTIFICATE_RETRY_S, pause_s)
+        while await poll.again():
             clusters = self._follower.tables.cluster.values()
             if any(each.root_ca.certificate_pem.encode() != self._root for each in clusters):
                 return

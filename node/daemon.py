@@ -25,6 +25,7 @@ from covey.model.refused_nodes import CLONE_FILE, clone_text
 from covey.model.specs import ClusterSpec
 from covey.model.states import Availability, NodeRole
 from covey.model.store_access import StoreAccess
+from covey.statemachine.backoff import Backoff
 from manager.store.log.etcd import ping
 
 from . import addresses, autolock, host_addresses, local_manager, manager_client, membership, new_cluster
@@ -391,7 +392,8 @@ class Daemon:
     async def keep_renewing(self) -> None:
         """Renew the certificate before it expires, until cancelled. See `renewal_due`."""
         from_part, to_part = limits.certificate_renewal_from_part, limits.certificate_renewal_to_part
-        part, retry_ms = self._rng.uniform(from_part, to_part), CERTIFICATE_RENEWAL_RETRY_MS_MIN
+        part = self._rng.uniform(from_part, to_part)
+        backoff_ms = Backoff(CERTIFICATE_RENEWAL_RETRY_MS_MIN, CERTIFICATE_RENEWAL_RETRY_MS_MAX)
         while True:
             await asyncio.sleep(CERTIFICATE_RENEWAL_CHECK_S)
             self.read_certificate()
@@ -404,11 +406,10 @@ class Daemon:
             try:
                 await self.exclusively("the certificate renewal", self.renew)
                 part = self._rng.uniform(from_part, to_part)
-                retry_ms = CERTIFICATE_RENEWAL_RETRY_MS_MIN
+                backoff_ms.reset()
             except (CoveyError, OSError) as error:  # no manager responds, or the disk is full
                 log.warning("cannot renew the certificate: %s", error)
-                await asyncio.sleep(retry_ms / 1000)
-                retry_ms = min(2 * retry_ms, CERTIFICATE_RENEWAL_RETRY_MS_MAX)
+                await asyncio.sleep(backoff_ms.take() / 1000)
 
     async def renew(self) -> None:
         """Renew the certificate now. The processes read it for every new connection."""

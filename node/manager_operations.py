@@ -20,6 +20,7 @@ from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.identity import NodeIdentity, node_identity, root_digest
 from covey.identity.certificates import find_issuer, load_root, split_roots, utc_ns
 from covey.io import files
+from covey.io.waiting import Poll
 from covey.model import bootstrap, recovery, store_access
 from covey.model.recovery import RecoveryOrder
 from covey.model.states import NodeRole
@@ -113,17 +114,16 @@ async def _worker_already(known: HostMembership, identity: NodeIdentity) -> Node
 
 async def _until_worker(identity: NodeIdentity, others: tuple[str, ...]) -> NodeIdentity:
     """Wait until the managers issue a worker's certificate to this node, which means that the demotion is complete."""
-    deadline = time.monotonic() + limits.demotion_timeout_s
+    poll = Poll(0.1, limits.demotion_timeout_s)
     while True:
         try:
             return await manager_client.renew(identity, others, NodeRole.WORKER)
         except Unavailable as error:
-            if time.monotonic() > deadline:
+            if not await poll.again():
                 raise Unavailable(
                     f"this node is still a manager after {limits.demotion_timeout_s:g} s "
                     f"({error}); try `covey leave` again"
                 ) from error
-        await asyncio.sleep(0.1)
 
 
 async def force_new_cluster(daemon: Daemon, advertise_address: str) -> None:
@@ -161,7 +161,7 @@ async def _require_no_majority(run: Path) -> None:
 
     A leader needs a moment to notice that it has lost the others.
     """
-    deadline = time.monotonic() + 2 * limits.member_silent_ms_max / 1000
+    poll = Poll(limits.member_silent_ms_max / 10_000, 2 * limits.member_silent_ms_max / 1000)
     while True:
         try:
             status = await local_manager.status(run)
@@ -169,12 +169,11 @@ async def _require_no_majority(run: Path) -> None:
             return  # a manager that does not start has no quorum either
         if not status.has_quorum or sum(manager.voter for manager in status.managers) <= 1:
             return
-        if time.monotonic() > deadline:
+        if not await poll.again():
             raise FailedPrecondition(
                 "the cluster has a quorum, so there is no need for this; `covey cluster status` shows which managers "
                 "are missing. Demote them with `covey node demote`, then remove them with `covey node rm`"
             )
-        await asyncio.sleep(limits.member_silent_ms_max / 10_000)
 
 
 async def restore(

@@ -7,7 +7,6 @@ coveyd does this, because the manager may not be able to start without them.
 
 import asyncio
 import contextlib
-import time
 from collections.abc import Mapping
 
 from msgspec.structs import replace
@@ -17,6 +16,7 @@ from covey.client.daemon import StoreChanged
 from covey.client.views import ClusterStatus
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.identity import NodeIdentity
+from covey.io.waiting import Poll
 from covey.model import store_access
 from covey.model.states import NodeRole
 from covey.model.store_access import StoreAccess
@@ -125,9 +125,8 @@ async def _is_closed(address: str) -> bool:
 
 async def _answers(shared: SharedAccess, revision: int, expected: Mapping[str, str]) -> dict[str, str]:
     """Wait for the answers of these managers, and give those that came in time."""
-    deadline, answers = time.monotonic() + limits.manager_ready_ms / 1000, dict[str, str]()
-    while not expected.keys() <= answers.keys() and time.monotonic() < deadline:
-        await asyncio.sleep(ANSWERS_CHECK_S)
+    poll, answers = Poll(ANSWERS_CHECK_S, limits.manager_ready_ms / 1000), dict[str, str]()
+    while not expected.keys() <= answers.keys() and await poll.again():
         with contextlib.suppress(CoveyError):  # the change is made; who has not answered is named
             answers = await shared.answers(revision)
     return answers

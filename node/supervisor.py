@@ -14,6 +14,7 @@ from enum import Enum
 
 from covey import limits
 from covey.statemachine import StateMachine, Tick
+from covey.statemachine.backoff import Backoff
 
 CHILD_STABLE_MS = 30_000
 
@@ -95,7 +96,9 @@ class Child:
     last_error: str = ""
     since_ms: int = 0
     due_ms: int | None = None
-    delay_ms: int = limits.child_backoff_ms_min
+    backoff_ms: Backoff[int] = field(
+        default_factory=lambda: Backoff(limits.child_backoff_ms_min, limits.child_backoff_ms_max)
+    )
 
 
 @dataclass(slots=True)
@@ -157,7 +160,7 @@ class Supervisor:
         for child in self._ordered():
             if child.name in self.wanted:
                 if child.state is ChildState.ABSENT:
-                    child.delay_ms = limits.child_backoff_ms_min
+                    child.backoff_ms.reset()
                     effects.append(self._start(child))
             elif child.state is ChildState.WAITING:
                 child.state, child.due_ms = ChildState.ABSENT, None
@@ -192,9 +195,8 @@ class Supervisor:
         child.last_error = how
         child.restarts += 1
         if self.now_ms - child.since_ms >= CHILD_STABLE_MS:
-            child.delay_ms = limits.child_backoff_ms_min
-        child.state, child.due_ms = ChildState.WAITING, self.now_ms + child.delay_ms
-        child.delay_ms = min(2 * child.delay_ms, limits.child_backoff_ms_max)
+            child.backoff_ms.reset()
+        child.state, child.due_ms = ChildState.WAITING, self.now_ms + child.backoff_ms.take()
         return []
 
 

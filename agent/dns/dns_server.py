@@ -16,6 +16,7 @@ from random import Random
 
 from covey.errors import CoveyError, FailedPrecondition, PeerFault
 from covey.io import call_errors, netns
+from covey.io.waiting import cancel_and_wait
 from covey.metrics.family import MetricFamily
 from covey.model.tables import NetworkTable, NetworkTableDelta
 
@@ -94,9 +95,7 @@ class DnsServer:
         """Save the state and close everything. The redirect rules in containers stay: the next start needs them."""
         if self._server is not None:
             self._server.close()
-        for feed in list(self._feeds):
-            feed.cancel()
-        await asyncio.gather(*self._feeds, return_exceptions=True)
+        await cancel_and_wait(*self._feeds)
         if self._writing is not None:
             await self._writing
         persistence.write(self._persistence.take_changes())

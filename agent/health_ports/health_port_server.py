@@ -11,6 +11,7 @@ from http import HTTPStatus
 
 from covey import limits
 from covey.io import call_errors
+from covey.io.waiting import within
 
 from .active_tasks import TaskCounts
 
@@ -46,9 +47,7 @@ class HealthPortServer:
             while True:
                 self._changed.clear()
                 await self._open_and_close()
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(self._retry_s if self._errors else None):
-                        await self._changed.wait()
+                await within(self._retry_s if self._errors else None, self._changed.wait())
         finally:
             for port in list(self._listening):
                 self._close(port)

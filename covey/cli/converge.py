@@ -10,6 +10,7 @@ from covey import limits
 from covey.client.cluster import ClusterClient
 from covey.client.views import Progress
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
+from covey.io.waiting import Poll, cancel_and_wait, within
 from covey.model.lingering import rollout_lingering_ns
 
 from .app import print_warnings
@@ -44,8 +45,7 @@ async def converge(
             return await _until_steady(watching, assess, DataWaitWatch(stuck), screen, timeout_s)
     finally:
         print_warnings(() if watching.newest is None else _last_warnings(watching.newest))
-        reader.cancel()
-        await asyncio.gather(reader, return_exceptions=True)
+        await cancel_and_wait(reader)
 
 
 def _last_warnings(moment: Progress) -> list[str]:
@@ -113,21 +113,18 @@ class _Watching:
 
     async def run(self) -> None:
         """Watch the service. If the manager restarts, wait for it for a while."""
-        lost_at: float | None = None
-        loop = asyncio.get_running_loop()
+        lost: Poll | None = None
         while self._ended is None:
             try:
                 async with aclosing(self._cluster.watch_service(self._service_id)) as moments:
                     async for moment in moments:
-                        self.newest, lost_at = moment, None
+                        self.newest, lost = moment, None
                         self._news.set()
                 self._ended = NotFound("the service was removed in the meantime")
             except Unavailable as error:
-                lost_at = loop.time() if lost_at is None else lost_at
-                if loop.time() - lost_at >= limits.converge_reconnect_s:
+                lost = lost or Poll(limits.reconnect_backoff_ms_min / 1000, limits.converge_reconnect_s)
+                if not await lost.again():
                     self._ended = Unavailable(f"{error}; the operation continues in the background")
-                else:
-                    await asyncio.sleep(limits.reconnect_backoff_ms_min / 1000)
             except CoveyError as error:
                 self._ended = error
         self._news.set()
@@ -138,9 +135,5 @@ class _Watching:
         return self.newest
 
     async def news(self, timeout_s: float) -> None:
-        try:
-            async with asyncio.timeout(timeout_s):
-                await self._news.wait()
-        except TimeoutError:
-            return
-        self._news.clear()
+        if await within(timeout_s, self._news.wait()):
+            self._news.clear()

@@ -9,6 +9,7 @@ from typing import Any
 
 from covey.client.node_calls import NodeCall
 from covey.errors import Interrupted
+from covey.io.waiting import cancel_and_wait, within
 from covey.v1.exec_pb2 import Exited
 
 from . import terminal
@@ -41,11 +42,8 @@ async def converse(
                 number = signal.SIGKILL
             elif interrupts == INTERRUPTS_TO_KILL - 1:
                 print_notes(["the command goes on; press Ctrl-C once more to kill it"])
-        try:
-            async with asyncio.timeout(EXEC_SIGNAL_S):
-                await call.signal(number)
-        except TimeoutError:  # the command reads nothing, and the signal waits behind its input
-            talking.cancel()
+        if not await within(EXEC_SIGNAL_S, call.signal(number)):
+            talking.cancel()  # the command reads nothing, and the signal waits behind its input
         if number == signal.SIGHUP:  # our terminal is gone
             await asyncio.sleep(EXEC_SIGNAL_S)
             talking.cancel()
@@ -61,9 +59,7 @@ async def converse(
     except asyncio.CancelledError:
         return None
     finally:
-        if feeding is not None:
-            feeding.cancel()
-            await asyncio.gather(feeding, return_exceptions=True)
+        await cancel_and_wait(feeding)
 
 
 @contextmanager

@@ -13,6 +13,7 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.one_offs import NotStarted, OneOffs
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
+from covey.io.waiting import cancel_and_wait
 from covey.model.objects import Task
 from covey.model.one_offs import NOT_RUN, as_one_off, exit_code_of, why_ended
 from covey.model.specs import RestartPolicy, ServiceSpec
@@ -136,8 +137,7 @@ class TaskRun:
             try:
                 return await self._follow(ending, stdin=stdin)
             finally:
-                ending.cancel()
-                await asyncio.gather(ending, return_exceptions=True)
+                await cancel_and_wait(ending)
 
     @asynccontextmanager
     async def _prepared_task(self) -> AsyncIterator[None]:

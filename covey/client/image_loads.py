@@ -13,6 +13,7 @@ from covey.images.archives.contents import Extent
 from covey.images.archives.reading import ArchivedImage, NamedImages, read_images
 from covey.images.archives.spool import ArchiveSource, open_contents
 from covey.io.own_thread import run_to_end
+from covey.io.waiting import cancel_and_wait
 from covey.model.cluster_images import image_name
 from covey.model.constraint import architecture
 from covey.model.names import listed, node_name
@@ -203,9 +204,7 @@ class _Upload:
         try:
             await asyncio.gather(*senders)
         finally:
-            for sender in senders:
-                sender.cancel()
-            await asyncio.gather(*senders, return_exceptions=True)
+            await cancel_and_wait(*senders)
 
     async def _pieces(self, blob: Extent | bytes) -> AsyncIterator[bytes]:
         most = limits.archive_message_bytes

@@ -1,13 +1,12 @@
 """Reads logs from a manager. A reader who follows them goes on where it was when the manager or the leader changes."""
 
-import asyncio
-import time
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from typing import TYPE_CHECKING
 
 from covey import limits
 from covey.errors import NotFound, Unavailable
+from covey.io.waiting import Poll
 from covey.v1.logs_pb2 import LogPosition, ReadLogsRequest, ReadLogsResponse
 from covey.wire.services import LogsService
 
@@ -22,7 +21,7 @@ async def log_responses(
 ) -> AsyncGenerator[ReadLogsResponse, None]:
     """Yield the responses to a request, each line once. Raises `Unavailable` if no manager goes on with them in time."""
     positions = dict[str, LogPosition]()
-    resumable, give_up_s = False, None
+    resumable, lost = False, None
     while True:
         try:
             async with aclosing(channel.stream(LogsService.read_logs, request)) as responses:
@@ -33,8 +32,8 @@ async def log_responses(
                             "a manager of an older release leads now, which cannot go on where the logs were; run the "
                             "command again"
                         )
-                    if give_up_s is not None:  # the first response has all tasks that still exist
-                        positions, give_up_s = {}, None
+                    if lost is not None:  # the first response has all tasks that still exist
+                        positions, lost = {}, None
                     positions.update((each.task_id, each) for each in response.positions)
                     yield response
             return
@@ -43,9 +42,9 @@ async def log_responses(
                 raise
             return  # it was removed meanwhile
         except Unavailable:
-            if not resumable or (give_up_s is not None and time.monotonic() >= give_up_s):
+            lost = lost or Poll(LOGS_RETRY_S, limits.logs_reconnect_s)
+            if not resumable or not await lost.again():
                 raise
-            give_up_s = give_up_s or time.monotonic() + limits.logs_reconnect_s
         request = ReadLogsRequest(
             service_id=request.service_id,
             task_id=request.task_id,
@@ -53,4 +52,3 @@ async def log_responses(
             resumed=True,
             positions=positions.values(),
         )
-        await asyncio.sleep(LOGS_RETRY_S)

@@ -6,6 +6,7 @@ from contextlib import aclosing, asynccontextmanager
 
 from covey import limits
 from covey.errors import Unavailable
+from covey.io.waiting import cancel_and_wait
 from covey.v1.exec_pb2 import TerminalSize
 from covey.v1.node_calls_pb2 import EndOfInput, NodeCallRequest, NodeCallResponse
 from covey.wire.channel import Channel
@@ -58,9 +59,7 @@ class NodeCall:
                 raise Unavailable("the node ended the call without an answer; run the command again")
             return response
         finally:
-            sending.cancel()
-            receiving.cancel()
-            await asyncio.gather(sending, receiving, return_exceptions=True)
+            await cancel_and_wait(sending, receiving)
 
     async def end_input(self) -> None:
         """Say that no more input comes. The responses go on."""

@@ -12,7 +12,6 @@ code = exit_code_of(await runs.wait_ended(made.service_id, made.task_id))
 import asyncio
 import builtins
 import signal
-import time
 from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import aclosing, asynccontextmanager, suppress
@@ -21,6 +20,7 @@ from typing import NamedTuple
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Refused, Unavailable
 from covey.ids import abbreviates
+from covey.io.waiting import Poll
 from covey.model.objects import Task
 from covey.model.one_offs import (
     NOT_RUN,
@@ -237,22 +237,21 @@ class OneOffs:
 
     async def _watch(self, service_id: str) -> AsyncGenerator[Progress, None]:
         """Yield a service whenever it has changed, and now and then in between, until it is removed."""
-        heard_s = time.monotonic()
+        poll = Poll(RECONNECT_PAUSE_S, limits.one_off_reconnect_s)
         while True:
             try:
                 async with aclosing(self._cluster.watch_service(service_id)) as moments:
                     yield await anext(moments)
                     while True:
-                        heard_s = time.monotonic()
+                        poll.restart()
                         yield await asyncio.wait_for(anext(moments), WATCH_ANEW_S)
             except (NotFound, StopAsyncIteration):
                 return
             except TimeoutError:
                 continue
             except Unavailable:
-                if time.monotonic() - heard_s > limits.one_off_reconnect_s:
+                if not await poll.again():
                     raise
-                await asyncio.sleep(RECONNECT_PAUSE_S)
 
     # --- stopping and removing ---
 

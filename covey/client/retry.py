@@ -1,12 +1,12 @@
 """Retries requests while a new leader is elected, and changes that conflict with another one."""
 
 import asyncio
-import time
 from collections.abc import Awaitable, Callable, Collection
 from typing import TypeVar
 
 from covey import limits
 from covey.errors import AlreadyExists, Conflict, Interrupted, NotLeader, Unavailable, Unreachable
+from covey.io.waiting import Poll
 from covey.model.names import unused_name
 
 _FAILOVER_RETRY_MS = 100
@@ -27,12 +27,12 @@ async def retry_unavailable(
 
     If a manager reports that there is no leader, it has already waited, so the call is not repeated.
     """
-    deadline = time.monotonic() + timeout_s
+    poll = Poll(_FAILOVER_RETRY_MS / 1000, timeout_s)
     while True:
         try:
             return await call()
         except retry_on as error:
-            if time.monotonic() >= deadline:
+            if not await poll.again():
                 # this message was meant for another manager, and has no remedy
                 if isinstance(error, NotLeader):
                     raise Unavailable(
@@ -40,7 +40,6 @@ async def retry_unavailable(
                         "nothing was changed; check `covey cluster status`, then try again"
                     ) from error
                 raise
-        await asyncio.sleep(_FAILOVER_RETRY_MS / 1000)
 
 
 async def change_once(call: Callable[[], Awaitable[_Result]]) -> _Result:

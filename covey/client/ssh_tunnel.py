@@ -15,6 +15,7 @@ from tempfile import TemporaryDirectory
 
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
+from covey.io.waiting import cancel_and_wait
 
 from .remote_address import RemoteAddress
 
@@ -111,9 +112,7 @@ async def join_streams(one: Stream, other: Stream) -> None:
     try:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
     finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_and_wait(*tasks)
         for _, writer in (one, other):
             writer.close()
 

@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from covey import limits
 from covey.errors import CoveyError
+from covey.io.waiting import cancel_and_wait
 from covey.model.objects import Task
 from covey.model.states import TaskState
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -96,10 +97,7 @@ class UsageWatch:
 
     async def stop(self) -> None:
         """End all calls."""
-        readers = [reader for _, reader in self._readers.values()]
-        for each in readers:
-            each.cancel()
-        await asyncio.gather(*readers, return_exceptions=True)
+        await cancel_and_wait(*(reader for _, reader in self._readers.values()))
 
     def figures(self) -> list[TaskUsage]:
         """Return what the tasks use, by name."""

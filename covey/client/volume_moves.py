@@ -12,6 +12,7 @@ from covey import limits
 from covey.archives.entry import ArchivedKind, ArchiveEntry
 from covey.archives.tar_headers import END, header
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
+from covey.io.waiting import Poll, cancel_and_wait
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
 from covey.model.volume_moves import PlannedMove
@@ -126,12 +127,12 @@ class VolumeMover:
             await self._verify(name, await self._copy(name))
 
     async def _wait_until_ready(self, timeout_s: float) -> None:
-        deadline = asyncio.get_running_loop().time() + timeout_s
+        poll = Poll(STOP_POLL_S, timeout_s)
         while waits_for := await self._renew():
-            if asyncio.get_running_loop().time() >= deadline:
+            if poll.expired:
                 raise FailedPrecondition(f"waited {timeout_s:.0f} s for {waits_for}; see `covey service ps`")
             self._show(MoveStep(f"waiting for {waits_for}"))
-            await asyncio.sleep(STOP_POLL_S)
+            await poll.pause()
 
     async def _copy(self, name: str) -> int:
         """Copy a volume, and return the size of its archive."""
@@ -184,7 +185,7 @@ class VolumeMover:
         try:
             original, copy = await asyncio.gather(*both)
         finally:
-            await _cancel(both)
+            await cancel_and_wait(*both)
         if not original or original != copy:
             raise FailedPrecondition(
                 f"the copy of volume {name} on node {node_name(self._target)} differs from the original; check that "
@@ -218,10 +219,4 @@ async def _first_done(*works: Awaitable[None]) -> None:
         for each in done:
             each.result()
     finally:
-        await _cancel(tasks)
-
-
-async def _cancel(tasks: Sequence[asyncio.Future[T]]) -> None:
-    for each in tasks:
-        each.cancel()
-    await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_and_wait(*tasks)

@@ -5,7 +5,7 @@ None of them swallows the cancellation of its caller.
 
 import asyncio
 import time
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 from covey.statemachine.backoff import Backoff
@@ -21,6 +21,16 @@ async def within(timeout_s: float | None, step: Awaitable[object]) -> bool:
     return True
 
 
+async def poll_until(is_done: Callable[[], Awaitable[bool]], period_s: float, timeout_s: float) -> bool:
+    """Check a state until it holds. Returns False after the timeout, which also interrupts a check that hangs."""
+
+    async def poll() -> None:
+        while not await is_done():  # noqa: ASYNC110  it is for states that no event announces
+            await asyncio.sleep(period_s)
+
+    return await within(timeout_s, poll())
+
+
 class Poll:
     """The pauses and the deadline of a loop that checks a state, or retries a call.
 
@@ -29,7 +39,7 @@ class Poll:
             if not await poll.again():
                 raise Unavailable("...")
 
-    The deadline interrupts no check, and one follows each pause. To interrupt a check, use `within`.
+    The deadline interrupts no check, and one follows each pause. To interrupt a check, use `poll_until`.
     """
 
     def __init__(self, period_s: float | Backoff[float], timeout_s: float) -> None:
@@ -42,14 +52,9 @@ class Poll:
         self._began_s = time.monotonic()
 
     @property
-    def waited_s(self) -> float:
-        """The time since the start, or the last restart."""
-        return time.monotonic() - self._began_s
-
-    @property
     def expired(self) -> bool:
         """Whether the deadline has passed."""
-        return self.waited_s >= self._timeout_s
+        return time.monotonic() - self._began_s >= self._timeout_s
 
     async def pause(self) -> None:
         """Pause, whatever the deadline."""

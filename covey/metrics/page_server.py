@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 
 from covey import limits
 from covey.io import call_errors
+from covey.io.waiting import cancel_and_wait
 
 from .family import ReadFamilies
 from .runtime import RuntimeMeter
@@ -67,10 +68,7 @@ class _PageServer:
         if self._server is not None:
             self._server.close()
             _remove(*self._bound)
-        running = [*self._scrapes, *([self._metering] if self._metering else [])]
-        for task in running:
-            task.cancel()
-        await asyncio.gather(*running, return_exceptions=True)
+        await cancel_and_wait(*self._scrapes, self._metering)
 
     async def _serve(self, _: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         task = asyncio.current_task()

@@ -15,6 +15,7 @@ import grpc.aio
 
 from covey import limits
 from covey.errors import Bug, Conflict, FailedPrecondition, InvalidArgument, Refused
+from covey.io.waiting import cancel_and_wait
 from covey.model.host_files import redact
 
 from . import services, tls
@@ -230,8 +231,7 @@ async def _while_valid(
                 yield response
                 upcoming = asyncio.ensure_future(anext(responses, None))
     finally:
-        upcoming.cancel()
-        await asyncio.gather(upcoming, return_exceptions=True)
+        await cancel_and_wait(upcoming)
 
 
 def _set_response_metadata(context: Any, caller: Caller) -> None:

@@ -6,11 +6,12 @@ import logging
 import os
 import socket
 from collections.abc import Mapping, Sequence
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from functools import partial
 
 import msgspec
 
+from covey.client.change_feed import Changes, follow_changes
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.localhost import LocalhostForwards, LocalhostPort
@@ -65,15 +66,20 @@ class LocalhostForwarder:
 
     async def _watch(self) -> None:
         """Note that something has changed, which the feed also says when it begins."""
-        while True:
-            with suppress(CoveyError, TimeoutError):  # `_update` logs why no manager answers
-                async with connect(self._manager()) as cluster, aclosing(cluster.watch_changes()) as feed:
-                    self._changed.set()
-                    while change := await asyncio.wait_for(anext(feed, None), _feed_silence_s):
-                        if change.changes or change.missed:
-                            self._changed.set()
+
+        async def watch(cluster: ClusterClient, _: object) -> Changes:
+            self._changed.set()
+            return cluster.watch_changes()
+
+        async def retry(_: object) -> bool:  # `_update` logs why no manager answers
             self._turn += 1
             await asyncio.sleep(_retry_s)
+            return True
+
+        async with aclosing(follow_changes(self._manager, watch, retry, _feed_silence_s)) as changes:
+            async for change in changes:
+                if change.changes or change.missed:
+                    self._changed.set()
 
     async def _follow(self) -> None:
         while True:

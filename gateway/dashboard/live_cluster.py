@@ -7,10 +7,13 @@ import time
 from contextlib import aclosing
 
 from covey import limits
-from covey.client.cluster import ClusterClient, connect
+from covey.client.change_feed import Changes, follow_changes
+from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.views import ClusterStatus
 from covey.errors import CoveyError, Unavailable
+from covey.io.waiting import Broadcast, cancel_and_wait
+from covey.statemachine.backoff import Backoff
 from covey.wire.metadata import stale_reads
 
 from ..read_model import ReadModel, StateTables
@@ -30,14 +33,14 @@ class LiveCluster:
         self._host = host
         self._model = ReadModel()
         self._client: ClusterClient | None = None
-        self._retry_s = _RETRY_FIRST_S
+        self._backoff_s = Backoff(_RETRY_FIRST_S, _RETRY_MAX_S)
         self.status = ClusterStatus()
         self.lost = ""
         self.heard_ns = 0
         self.loaded = asyncio.Event()
         """Set once all objects have come."""
-        self.changed = asyncio.Event()
-        """Set after each change and each status, and replaced by a new one."""
+        self.changed = Broadcast()
+        """After each change and each status."""
 
     @property
     def tables(self) -> StateTables:
@@ -52,46 +55,51 @@ class LiveCluster:
 
     async def run(self) -> None:
         """Follow until cancelled. Only the errors of the first connection are raised."""
-        while True:
-            try:
-                async with connect(self._host) as client:
-                    await self._follow(client)
-            except CoveyError as error:
-                if not self.loaded.is_set():
-                    raise
-                self._lose(error)
-            await asyncio.sleep(self._retry_s)
-            self._retry_s = min(self._retry_s * 2, _RETRY_MAX_S)
+        async with aclosing(follow_changes(lambda: self._host, self._watch, self._retry)) as changes:
+            async for change in changes:
+                if change.version is not None:
+                    self.changed.notify()
 
-    async def _follow(self, client: ClusterClient) -> None:
+    async def _watch(self, client: ClusterClient, _: object) -> Changes:
         self.status = await client.status()
-        try:
-            async with asyncio.TaskGroup() as group:
-                group.create_task(self._receive(client))
-                group.create_task(self._ask_status(client))
-        except* CoveyError as errors:
-            first = errors.exceptions[0]
-        else:
-            return
-        self._lose(first)  # at once: closing the connection may take a while
-        raise first  # not in `except*`, where Python before 3.11.4 would put it into a group again
+        return self._receive(client)
 
-    async def _receive(self, client: ClusterClient) -> None:
-        """Begin with all objects each time: the host may be in another cluster by now.
+    async def _retry(self, error: CoveyError | None) -> bool:
+        if error is not None:
+            if not self.loaded.is_set():
+                raise error
+            self._lose(error)
+        await asyncio.sleep(self._backoff_s.take())
+        return True
+
+    async def _receive(self, client: ClusterClient) -> Changes:
+        """Apply and yield changes, beginning with all objects each time: the host may be in another cluster by now.
 
         The read may be stale, so that the dashboard also starts without a quorum. Pages then say so.
         """
         model, stale = ReadModel(), ClusterClient(client.channel.with_metadata(stale_reads()))
         async with aclosing(stale.watch_changes(objects=True)) as changes:
-            async for change in changes:
-                model.apply(change)
-                if change.complete:
-                    self._model, self._client, self.lost = model, client, ""
-                    self._retry_s, self.heard_ns = _RETRY_FIRST_S, time.time_ns()
-                    self.loaded.set()
-                if change.version is not None:
-                    self._wake()
-        raise Unavailable("the manager has ended its change feed")
+            asking, coming = asyncio.create_task(self._ask_status(client)), None
+            try:
+                while True:
+                    coming = asyncio.ensure_future(anext(changes, None))
+                    await asyncio.wait([coming, asking], return_when=asyncio.FIRST_COMPLETED)
+                    if asking.done():
+                        asking.result()  # raises its error
+                    if (change := coming.result()) is None:
+                        raise Unavailable("the manager has ended its change feed")
+                    model.apply(change)
+                    if change.complete:
+                        self._model, self._client, self.lost = model, client, ""
+                        self._backoff_s.reset()
+                        self.heard_ns = time.time_ns()
+                        self.loaded.set()
+                    yield change
+            except CoveyError as error:
+                self._lose(error)  # at once: closing the connection may take a while
+                raise
+            finally:
+                await cancel_and_wait(asking, coming)
 
     async def _ask_status(self, client: ClusterClient) -> None:
         """The feed has no word for a lost quorum, and a manager that hangs does not end it."""
@@ -100,12 +108,8 @@ class LiveCluster:
             self.status = await client.status()
             if self._client is not None:
                 self.heard_ns = time.time_ns()
-            self._wake()
+            self.changed.notify()
 
     def _lose(self, error: BaseException) -> None:
         self._client, self.lost = None, str(error)
-        self._wake()
-
-    def _wake(self) -> None:
-        changed, self.changed = self.changed, asyncio.Event()
-        changed.set()
+        self.changed.notify()

@@ -197,7 +197,7 @@ class _Site:
         """Send a text whenever it has changed. One that takes long to make gets half of the time at most."""
         sent = ""
         while True:
-            changed, began_s = self._cluster.changed, time.monotonic()
+            changed, began_s = self._cluster.changed.next, time.monotonic()
             text = await make()
             took_s = time.monotonic() - began_s
             if text and text != sent:

@@ -7,6 +7,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing, asynccontextmanager
 
 from covey import limits
+from covey.io.waiting import cancel_and_wait
 
 from .events import DockerEvent
 
@@ -59,6 +60,4 @@ async def _arriving(sources: Sequence[EventSource]) -> AsyncIterator[_Arrivals]:
     try:
         yield arriving
     finally:
-        for each in readers:
-            each.cancel()
-        await asyncio.gather(*readers, return_exceptions=True)
+        await cancel_and_wait(*readers)

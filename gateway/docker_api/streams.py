@@ -11,12 +11,13 @@ from contextlib import aclosing, suppress
 import msgspec
 
 from covey import limits
-from covey.client.cluster import connect
+from covey.client.change_feed import Changes, follow_changes
+from covey.client.cluster import ClusterClient, connect
 from covey.client.connection import open_socket
 from covey.client.host import Host
 from covey.client.node_calls import call_agent
-from covey.client.views import StateChange
-from covey.errors import FailedPrecondition, Unavailable
+from covey.errors import CoveyError, FailedPrecondition, Unavailable
+from covey.io.waiting import Poll
 from covey.model.objects import ClusterVersion, Revision
 from covey.v1.containers_pb2 import WatchContainers
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -63,9 +64,22 @@ async def events(
 async def _cluster_events(
     host: Host, follower: Follower, since_ns: int, filters: DockerFilters
 ) -> EventSource:
+    """Yield the events of the cluster. If the manager is gone for a while, resume where it was."""
     revisions = dict[str, Revision]()  # of the last update, which the follower may not have yet
-    async with aclosing(_changes(host, since_ns)) as all:
-        async for change in all:
+    poll = Poll(1, limits.events_reconnect_s)
+
+    async def watch(cluster: ClusterClient, after: ClusterVersion | None) -> Changes:
+        return cluster.watch_changes(after, 0 if after else since_ns)
+
+    async def retry(error: CoveyError | None) -> bool:
+        if error is not None and not isinstance(error, Unavailable | FailedPrecondition):
+            raise error
+        await poll.pause()
+        return not poll.expired
+
+    async with aclosing(follow_changes(lambda: host, watch, retry)) as changes:
+        async for change in changes:
+            poll.restart()
             revisions = revisions_in(change) or revisions
             for event in events_of(change, filters, ChainMap(revisions, follower.tables.revision)):
                 yield event
@@ -93,22 +107,6 @@ async def _node_events(host: Host, since_ns: int, filters: DockerFilters) -> Eve
         if not complete:
             complete = True
             yield None
-        await asyncio.sleep(1)
-
-
-async def _changes(host: Host, since_ns: int) -> AsyncGenerator[StateChange, None]:
-    """Yield changes. If the manager is gone for a while, resume where it was."""
-    after: ClusterVersion | None = None
-    given_up_s = time.monotonic() + limits.events_reconnect_s
-    while time.monotonic() < given_up_s:
-        with suppress(Unavailable, FailedPrecondition):
-            async with connect(host) as cluster:
-                changes = cluster.watch_changes(after, 0 if after else since_ns)
-                async with aclosing(changes) as responses:
-                    async for change in responses:
-                        given_up_s = time.monotonic() + limits.events_reconnect_s
-                        after = change.version or after
-                        yield change
         await asyncio.sleep(1)
 
 

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from covey.errors import Conflict, FailedPrecondition, ResourceExhausted
 from covey.feature_level import ROUTE_CERTIFICATES
+from covey.io.waiting import within
 from covey.model.objects import RouteAuthority, RouteCertificate, Service, StoredFile
 from covey.model.route_certificates import AcmeRegistration, minute_text
 from covey.v1 import objects_pb2
@@ -74,9 +75,7 @@ class IssuingLoop:
                     group.create_task(self._make(call), name=f"certificate of {call.host}")
                 pause_s = (self._orders.wake_at_ns(self._store, now_ns) - now_ns) / 1e9
                 await asyncio.sleep(self._plan_s * PLAN_REST_FACTOR)
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(pause_s - (time.time_ns() - now_ns) / 1e9):
-                        await self._due.wait()
+                await within(pause_s - (time.time_ns() - now_ns) / 1e9, self._due.wait())
 
     def _plan(self, draft: Draft) -> None:
         """Plan as much as one commit takes. If there is more, that commit starts the next plan."""

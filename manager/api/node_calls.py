@@ -25,6 +25,7 @@ from covey.errors import (
     Unavailable,
 )
 from covey.ids import new_id
+from covey.io.waiting import cancel_and_wait
 from covey.model.objects import Node, Task
 from covey.model.reference import parse
 from covey.model.states import NodeState
@@ -296,9 +297,7 @@ class NodeCallServer:
                 yield request
                 upcoming = asyncio.ensure_future(anext(call.requests, None))
         finally:
-            upcoming.cancel()
-            over.cancel()
-            await asyncio.gather(upcoming, over, return_exceptions=True)
+            await cancel_and_wait(upcoming, over)
 
 
 async def _with_first(

@@ -9,6 +9,7 @@ from covey import limits
 from covey.model.objects import Task
 from covey.model.quantity import delay_text
 from covey.model.states import TaskState
+from covey.statemachine.backoff import doubled
 
 from .service_context import ServiceContext
 
@@ -26,10 +27,8 @@ def delay_ms(ctx: ServiceContext, quick: int) -> int:
     doublings = quick - limits.restart_backoff_failures
     if doublings <= 0:
         return asked_ms
-    max_ms = limits.restart_backoff_ms_max
-    # The shift is bounded, because after a thousand failures the number would have a thousand bits.
-    doubled_ms = max(asked_ms, limits.restart_backoff_ms_min) << min(doublings, max_ms.bit_length())
-    return max(min(doubled_ms, max_ms), asked_ms)
+    first_ms = max(asked_ms, limits.restart_backoff_ms_min)
+    return max(doubled(first_ms, limits.restart_backoff_ms_max, doublings), asked_ms)
 
 
 def describe(last: Task, quick: int, delay_ms: int) -> str:

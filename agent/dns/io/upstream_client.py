@@ -11,6 +11,7 @@ from random import Random
 
 from covey import limits
 from covey.io import call_errors
+from covey.io.waiting import cancel_and_wait
 from covey.statemachine import Tick
 
 from ..codec import Question
@@ -83,7 +84,7 @@ class UpstreamClient:
         streams = list(self._streams.values())
         for exchange in [*self._datagrams, *self._streams]:
             self._close(exchange)
-        await asyncio.gather(*streams, return_exceptions=True)
+        await cancel_and_wait(*streams)
 
     def _tick(self) -> None:
         # An exchange's timeout starts when it is sent, so the forwarder must know the time before.

@@ -1,17 +1,19 @@
 """`covey events`."""
 
-import asyncio
 import json
 import time
-from contextlib import aclosing, suppress
+from collections.abc import Callable
+from contextlib import aclosing
 
 import click
 
 from covey import gotemplate, limits
-from covey.client.cluster import ClusterClient, connect
+from covey.client.change_feed import Changes, follow_changes
+from covey.client.cluster import ClusterClient
 from covey.client.host import Host
-from covey.errors import InvalidArgument, Unavailable
+from covey.errors import CoveyError, InvalidArgument, Unavailable
 from covey.gotemplate import Template
+from covey.io.waiting import Poll, within
 from covey.model.names import node_name
 from covey.model.objects import ClusterVersion
 from covey.parse import amounts
@@ -75,40 +77,38 @@ def events(
         if matches(event, filters) and not 0 < until_ns < event.at_ns:
             click.echo(_text(event, shown_as))
 
-    async def follow() -> None:
-        """Print events until the time is over. If the manager is gone for a while, go on where it was."""
-        after: ClusterVersion | None = None
-        reader: EventReader | None = None
-        given_up_s = time.monotonic() + limits.events_reconnect_s
-        while True:
-            try:
-                async with connect(host) as cluster:
-                    reader = reader or await _reader(cluster)
-                    async with aclosing(cluster.watch_changes(after, 0 if after else since_ns)) as changes:
-                        async for change in changes:
-                            given_up_s = time.monotonic() + limits.events_reconnect_s
-                            after = change.version or after
-                            if not change.changes and 0 < until_ns <= time.time_ns():
-                                return
-                            if change.missed:
-                                print_warnings(
-                                    ["some events are missing: too much happened to keep them all"]
-                                )
-                            for event in reader.read(change):
-                                show(event)
-                return
-            except Unavailable:
-                if time.monotonic() > given_up_s:
-                    raise
-                await asyncio.sleep(1)
-
     async def bounded() -> None:
         left_s = (until_ns - time.time_ns()) / 1e9
-        with suppress(TimeoutError):
-            async with asyncio.timeout(left_s if left_s > 0 else None):
-                await follow()
+        await within(left_s if left_s > 0 else None, _follow(host, since_ns, until_ns, show))
 
     run(bounded)
+
+
+async def _follow(host: Host, since_ns: int, until_ns: int, show: Callable[[ClusterEvent], None]) -> None:
+    """Show events until the time is over. If the manager is gone for a while, go on where it was."""
+    reader: EventReader | None = None
+    poll = Poll(1, limits.events_reconnect_s)
+
+    async def watch(cluster: ClusterClient, after: ClusterVersion | None) -> Changes:
+        nonlocal reader
+        reader = reader or await _reader(cluster)
+        return cluster.watch_changes(after, 0 if after else since_ns)
+
+    async def retry(error: CoveyError | None) -> bool:
+        if error is not None and not (isinstance(error, Unavailable) and await poll.again()):
+            raise error
+        return error is not None
+
+    async with aclosing(follow_changes(lambda: host, watch, retry)) as changes:
+        async for change in changes:
+            assert reader is not None, "`watch` comes first"
+            poll.restart()
+            if not change.changes and 0 < until_ns <= time.time_ns():
+                return
+            if change.missed:
+                print_warnings(["some events are missing: too much happened to keep them all"])
+            for event in reader.read(change):
+                show(event)
 
 
 def _text(event: ClusterEvent, shown_as: str | Template) -> str:

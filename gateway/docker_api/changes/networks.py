@@ -2,14 +2,13 @@
 
 # shell: asks the manager for changes of networks
 
-import asyncio
-import time
 from collections.abc import Sequence
 
 from covey import limits
 from covey.client.cluster import ClusterClient
 from covey.docker_json.parse.networks import DockerNetworkCreate, network_spec
 from covey.errors import AlreadyExists, FailedPrecondition, NotFound, PermissionDenied
+from covey.io.waiting import Poll
 from covey.model import predefined
 from covey.model.objects import Network
 from covey.model.specs import NetworkSpec
@@ -37,7 +36,7 @@ async def _create_after_removal(cluster: ClusterClient, spec: NetworkSpec) -> st
 
     `docker stack deploy` right after `docker stack rm` needs this: to the `docker` command, the network is gone.
     """
-    deadline_s = time.monotonic() + limits.gateway_network_removal_s
+    poll = Poll(GATEWAY_RETRY_S, limits.gateway_network_removal_s)
     while True:
         try:
             return await cluster.create_network(spec)
@@ -46,9 +45,8 @@ async def _create_after_removal(cluster: ClusterClient, spec: NetworkSpec) -> st
                 not each.pending_delete and each.spec.name.casefold() == spec.name.casefold()
                 for each in await cluster.networks()
             )
-            if exists or time.monotonic() > deadline_s:
+            if exists or not await poll.again():
                 raise
-        await asyncio.sleep(GATEWAY_RETRY_S)
 
 
 async def _remove(request: ChangeRequest, wanted: str) -> DockerAnswer:

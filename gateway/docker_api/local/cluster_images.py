@@ -17,6 +17,7 @@ from covey.client.image_loads import READING, BlobProgress, load_images
 from covey.client.manager_connection import open_manager
 from covey.docker_json.parse.registry import registry_auth
 from covey.errors import Bug, CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.io.waiting import cancel_and_wait
 from covey.model.cluster_images import ListedImage
 from covey.model.reference import parse
 from covey.wire.channel import Channel
@@ -96,8 +97,7 @@ async def _load_lines(request: LocalRequest) -> AsyncGenerator[bytes, None]:
             raise
         yield error_line(error)
     finally:
-        load.cancel()
-        await asyncio.gather(load, return_exceptions=True)
+        await cancel_and_wait(load)
 
 
 def _platform(text: str) -> str:

@@ -13,6 +13,7 @@ from covey.client.node_calls import NodeCall
 from covey.docker_json.parse import decode
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
 from covey.io import call_errors
+from covey.io.waiting import cancel_and_wait
 from covey.v1.containers_pb2 import ContainerPhase
 from covey.v1.exec_pb2 import Attach, Exec, ListProcesses, TerminalSize
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
@@ -158,9 +159,7 @@ async def _converse(
     except Unavailable as error:  # the agent has ended
         await stream.write(f"{error}\r\n".encode(), stderr=True)
     finally:
-        for each in helpers:
-            each.cancel()
-        await asyncio.gather(*helpers, return_exceptions=True)
+        await cancel_and_wait(*helpers)
 
 
 async def _resize(request: LocalRequest) -> web.StreamResponse:

@@ -11,12 +11,12 @@ import fcntl
 import select
 import termios
 from collections import deque
-from contextlib import suppress
 
 from aiohttp import web
 
 from covey import limits
 from covey.client.node_calls import NodeCall
+from covey.io.waiting import Poll
 from covey.v1.node_calls_pb2 import NodeCallResponse
 
 from ..connection import DockerConnection
@@ -139,12 +139,10 @@ async def _wait_read(transport: asyncio.Transport) -> None:
     docker-py reads them through a buffer, and then goes on with the bare socket: output that came with them is lost. A
     unix socket tells whether its peer has read everything (SIOCOUTQ, which has the number of TIOCOUTQ).
     """
-    with suppress(TimeoutError):
-        async with asyncio.timeout(HEADERS_READ_TIMEOUT_S):
-            await asyncio.sleep(HEADERS_PAUSE_S)
-            peer = transport.get_extra_info("socket")
-            while not transport.is_closing() and any(fcntl.ioctl(peer, termios.TIOCOUTQ, bytes(4))):  # noqa: ASYNC110
-                await asyncio.sleep(HEADERS_PAUSE_S)
+    poll = Poll(HEADERS_PAUSE_S, HEADERS_READ_TIMEOUT_S)
+    while await poll.again() and not transport.is_closing():
+        if not any(fcntl.ioctl(transport.get_extra_info("socket"), termios.TIOCOUTQ, bytes(4))):
+            return
 
 
 class Hijacked(web.Response):  # type: ignore[misc]

@@ -17,6 +17,7 @@ from covey.client.node_calls import NodeCall, call_agent
 from covey.errors import InvalidArgument, NotFound, Unavailable
 from covey.ids import is_id
 from covey.io.unix_socket import is_served
+from covey.io.waiting import poll_until
 from covey.model.names import container_name
 from covey.model.objects import Revision, Task
 from covey.v1.containers_pb2 import ContainerDetails, ListContainers
@@ -137,10 +138,11 @@ async def list_containers(
 
 async def until_agent_listens(host: Host) -> None:
     """Wait for an agent that is starting, as after `init`. If it takes too long, the call that follows says so."""
-    with suppress(TimeoutError):
-        async with asyncio.timeout(limits.agent_starting_wait_s):
-            while not is_served(host.agent_socket) and await is_node(host):  # noqa: ASYNC110  it is another process
-                await asyncio.sleep(_AGENT_CHECK_S)
+
+    async def is_over() -> bool:
+        return is_served(host.agent_socket) or not await is_node(host)
+
+    await poll_until(is_over, _AGENT_CHECK_S, limits.agent_starting_wait_s)
 
 
 def name_of(container: ContainerDetails) -> str:

@@ -17,6 +17,7 @@ from covey.client.node_calls import NodeCall
 from covey.client.one_offs import IsService, NotStarted, OneOffs, OneOffTask, attach_request
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import call_errors
+from covey.io.waiting import cancel_and_wait, poll_until
 from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE, OneOffState
 from covey.v1.containers_pb2 import ContainerDetails, ContainerPhase, WatchContainers
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -186,9 +187,7 @@ async def _converse(request: LocalRequest, stream: HijackedStream, call: NodeCal
     except Unavailable as error:  # the agent has ended
         await stream.write(f"{error}\r\n".encode(), stderr=True)
     finally:
-        for each in feeding:
-            each.cancel()
-        await asyncio.gather(*feeding, return_exceptions=True)
+        await cancel_and_wait(*feeding)
 
 
 async def resize_terminal(request: LocalRequest, task_id: str, rows: int, columns: int) -> None:
@@ -213,11 +212,11 @@ async def remove(request: LocalRequest, id: str, name: str, *, force: bool) -> N
             await OneOffs(cluster).remove(id, force=force)
         except FailedPrecondition as error:
             raise WrongState(str(error)) from error
-    try:
-        async with asyncio.timeout(limits.task_action_timeout_s):
-            while any(id_of(each) == id for each in await list_containers(request.host)):  # noqa: ASYNC110
-                await asyncio.sleep(_REMOVAL_CHECK_S)
-    except TimeoutError:
+
+    async def is_gone() -> bool:
+        return id not in map(id_of, await list_containers(request.host))
+
+    if not await poll_until(is_gone, _REMOVAL_CHECK_S, limits.task_action_timeout_s):
         raise Unavailable(
             f"{name} is removed, but this node still has its container; `covey system audit --local` says why"
-        ) from None
+        )

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from covey.errors import NotFound
-from covey.io.waiting import Broadcast, Poll, cancel_and_wait, within
+from covey.io.waiting import Broadcast, Poll, cancel_and_wait, poll_until, within
 from covey.statemachine.backoff import Backoff, doubled
 
 LONG_S = 30
@@ -62,7 +62,6 @@ def test_a_poll_pauses_until_its_deadline_which_a_restart_moves(
     assert [again() for _ in range(3)] == [(True, 2), (True, 4), (False, 4)]
     poll.restart()
     assert [again() for _ in range(3)] == [(True, 6), (True, 8), (False, 8)]
-    assert poll.waited_s == 4
 
 
 def test_a_broadcast_wakes_all_who_wait_and_none_who_come_later() -> None:
@@ -109,6 +108,7 @@ def test_cancelled_tasks_have_all_ended_and_their_error_is_raised_on_request(rer
     [
         lambda task: within(LONG_S, task),
         lambda _: Poll(LONG_S, LONG_S).again(),
+        lambda _: poll_until(lambda: asyncio.sleep(0, False), LONG_S, LONG_S),
         lambda _: Broadcast().wait(),
         cancel_and_wait,
         lambda task: cancel_and_wait(task, reraise=True),
@@ -134,3 +134,13 @@ def test_the_pauses_of_a_poll_may_grow(monkeypatch: pytest.MonkeyPatch) -> None:
     poll = Poll(Backoff(1.0, 3.0), LONG_S)
     assert all(poll.again_blocking() for _ in range(3))
     assert pauses_s == [1, 2, 3]
+
+
+def test_polling_ends_when_the_state_holds_or_a_check_hangs() -> None:
+    async def main() -> None:
+        answers = [False, False, True, False]
+        assert await poll_until(lambda: asyncio.sleep(0, answers.pop(0)), 0.001, LONG_S)
+        assert answers == [False]
+        assert not await poll_until(lambda: asyncio.sleep(LONG_S, True), 0.001, 0.001)
+
+    asyncio.run(main())

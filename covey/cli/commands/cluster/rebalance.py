@@ -1,8 +1,5 @@
 """`covey cluster rebalance`."""
 
-import asyncio
-import time
-
 import click
 from click import echo
 
@@ -14,6 +11,7 @@ from covey.client import rebalancing
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.errors import FailedPrecondition
+from covey.io.waiting import Poll
 from covey.model.objects import RebalanceRun
 from covey.model.quantity import counted
 
@@ -51,22 +49,22 @@ def rebalance(host: Host, planned: bool, detach: bool) -> int:
 
 async def _follow(manager: ClusterClient, begun: RebalanceRun) -> RebalanceRun:
     """Print the moves of a run as they end, and return the run when it has ended."""
-    printed, progress_at = 0, time.monotonic()
+    printed, poll = 0, Poll(POLL_S, limits.rebalance_wait_s)
     while True:
         now = (await manager.cluster()).rebalance
         if now.number != begun.number:
             begun, printed = now, 0  # somebody has asked for the next one already
         if new := now.moved + now.failed - printed:
             echo("\n".join(now.latest[-new:]))
-            printed, progress_at = printed + new, time.monotonic()
+            printed += new
+            poll.restart()
         if not now.in_progress:
             return now
-        if time.monotonic() - progress_at > limits.rebalance_wait_s:
+        if not await poll.again():
             raise FailedPrecondition(
                 f"no move has ended for {limits.rebalance_wait_s} s, and rebalancing goes on; "
                 "`covey service why NAME` shows the task of a service that is being moved"
             )
-        await asyncio.sleep(POLL_S)
 
 
 def _summary(result: RebalanceRun, *, planned: bool) -> str:

@@ -18,6 +18,7 @@ from covey.client.host import Host
 from covey.client.manager_connection import open_manager
 from covey.client.node_calls import NodeCall, call_node
 from covey.errors import CoveyError, InvalidArgument, NotFound, Refused
+from covey.io.waiting import cancel_and_wait
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.port_forwarding_pb2 import ForwardPort
 from covey.wire.channel import Channel
@@ -168,9 +169,7 @@ async def _pass_on(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, c
             await sending
         await receiving
     finally:
-        sending.cancel()
-        receiving.cancel()
-        await asyncio.gather(sending, receiving, return_exceptions=True)
+        await cancel_and_wait(sending, receiving)
 
 
 async def _close(server: asyncio.Server) -> None:

@@ -1,7 +1,5 @@
 """`covey node promote` and `covey node demote`: changes the role of nodes, and waits until it has changed."""
 
-import asyncio
-import time
 from collections.abc import Sequence
 
 from click import echo
@@ -16,6 +14,7 @@ from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.client.views import ClusterStatus, Reachability
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
+from covey.io.waiting import Poll
 from covey.model.names import node_name
 from covey.model.objects import Node
 from covey.model.states import NodeRole
@@ -53,21 +52,17 @@ async def _ask(cluster: ClusterClient, host: Host, name: str, role: NodeRole) ->
 
 async def _wait(host: Host, node: Node, role: NodeRole) -> None:
     """Wait until the node has the role, and print every step. The change continues in any case."""
-    deadline = time.monotonic() + limits.role_change_timeout_s
+    poll = Poll(ROLE_POLL_MS / 1000, limits.role_change_timeout_s)
     name, last_stage = node_name(node), ""
-    while True:
-        stage = await _stage(host, node.id, role)
-        if stage == "":
-            return
+    while (stage := await _stage(host, node.id, role)) != "":
         if stage != last_stage:
             echo(f"{name}: {stage}", err=True)
             last_stage = stage
-        if time.monotonic() > deadline:
+        if not await poll.again():
             raise FailedPrecondition(
                 f"{name} is not a {enum_text(role)} yet after {limits.role_change_timeout_s:g} s ({stage}); "
                 "the change continues in the background; check `covey cluster status`"
             )
-        await asyncio.sleep(ROLE_POLL_MS / 1000)
 
 
 async def _stage(host: Host, node_id: str, role: NodeRole) -> str:

@@ -1,6 +1,5 @@
 """Waits for the drain of a node that has the data of services, and says what has become of their tasks."""
 
-import asyncio
 from collections.abc import Sequence
 
 from click import echo
@@ -11,6 +10,7 @@ from covey.client.cluster import ClusterClient
 from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition
 from covey.feature_level import VOLUME_LOCATIONS
+from covey.io.waiting import poll_until
 from covey.model.missing_data import awaited_data
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Task
@@ -40,14 +40,13 @@ async def wait_for_drain(cluster: ClusterClient, node: Node, services: Sequence[
     stop_s = max(stop_target(each).timeout_s for each in services)
     timeout_s = node.spec.drain_deadline_ns / 1e9 + stop_s
     try:
-        async with asyncio.timeout(timeout_s):
-            while not await _is_drained(cluster, node.id, services):  # noqa: ASYNC110  managers have no watch of a node
-                await asyncio.sleep(DRAIN_POLL_MS / 1000)
-    except TimeoutError:
-        raise FailedPrecondition(
-            f"tasks of {name} have not stopped after {timeout_s:.0f} s; the drain continues in the background, and "
-            f"`covey node ps {name}` shows them"
-        ) from None
+        if not await poll_until(
+            lambda: _is_drained(cluster, node.id, services), DRAIN_POLL_MS / 1000, timeout_s
+        ):
+            raise FailedPrecondition(
+                f"tasks of {name} have not stopped after {timeout_s:.0f} s; the drain continues in the background, "
+                f"and `covey node ps {name}` shows them"
+            )
     finally:
         await _print_missing_data(cluster, node, services)
 

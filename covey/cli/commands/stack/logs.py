@@ -16,6 +16,7 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.views import LogLine, LogOptions, ServiceDetail
 from covey.errors import FailedPrecondition, NotFound
+from covey.io.waiting import cancel_and_wait
 from covey.wording.text import date
 
 from ..service.logs import SourceNames, log_options, same_file, wanted_lines
@@ -83,9 +84,7 @@ class StackLogs:
         try:
             await asyncio.gather(*readers)
         finally:
-            for reader in readers:
-                reader.cancel()
-            await asyncio.gather(*readers, return_exceptions=True)
+            await cancel_and_wait(*readers)
             self._writer.end_lines()
 
     async def follow_during(self, wanted: Mapping[str, LogOptions], work: Coroutine[Any, Any, T]) -> T:
@@ -97,9 +96,7 @@ class StackLogs:
                 following.result()  # raises its error
             outcome = await working
         finally:
-            following.cancel()
-            working.cancel()
-            await asyncio.gather(following, working, return_exceptions=True)
+            await cancel_and_wait(following, working)
         present = await self._cluster.service_names()
         left = {id: options for id, options in wanted.items() if self._names[id] in present}
         await self._print_merged(left, dict(self._printed_ns))

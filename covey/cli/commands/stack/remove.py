@@ -11,6 +11,7 @@ from covey.cli.wait_for import stop_target
 from covey.client.cluster import ClusterClient
 from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition, NotFound
+from covey.io.waiting import Poll
 from covey.model.stacks import stack_of
 from covey.model.states import FileKind
 from covey.wording.text import enum_text
@@ -68,8 +69,7 @@ async def _wait_removed(cluster: ClusterClient, name: str, services: Sequence[Se
 
 async def wait_for_networks(cluster: ClusterClient, names: set[str]) -> None:
     """Wait until networks that are being removed are gone, because their names are taken until then."""
-    loop = asyncio.get_running_loop()
-    deadline, told = loop.time() + limits.converge_stop_margin_s, False
+    poll, told = Poll(NETWORK_POLL_MS / 1000, limits.converge_stop_margin_s), False
     while True:
         left = [
             item.spec.name
@@ -81,9 +81,8 @@ async def wait_for_networks(cluster: ClusterClient, names: set[str]) -> None:
         if not told:
             print_notes([f"waiting for the last tasks on {', '.join(left)}, which is being removed"])
             told = True
-        if loop.time() >= deadline:
+        if not await poll.again():
             raise FailedPrecondition(
                 f"network {left[0]} is still being removed after {limits.converge_stop_margin_s:.0f} s; "
                 f"`covey network inspect {left[0]}` says what it waits for"
             )
-        await asyncio.sleep(NETWORK_POLL_MS / 1000)

@@ -1,9 +1,9 @@
 """Finds out what a restored volume means for the slots that have their data on other nodes."""
 
-import asyncio
 from collections.abc import Collection, Sequence
 
 from covey.client.cluster import ClusterClient
+from covey.io.waiting import Poll
 from covey.model.missing_data import awaited_data
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Task
@@ -23,8 +23,7 @@ async def restore_notes(cluster: ClusterClient, before: VolumeCopies, name: str,
     services = {id: each for id, each in services.items() if any(s.startswith(f"{each}.") for s in slots)}
     if not services:
         return []
-    loop = asyncio.get_running_loop()
-    deadline = loop.time() + TAKEOVER_WAIT_S
+    poll = Poll(TAKEOVER_POLL_S, TAKEOVER_WAIT_S)
     while True:
         tasks = [
             (slot, task)
@@ -35,9 +34,8 @@ async def restore_notes(cluster: ClusterClient, before: VolumeCopies, name: str,
         if arrived := [slot for slot, task in tasks if task.node_id == node.id]:
             return [f"{listed(arrived)} starts on node {node_name(node)} now, with the restored files"]
         waiting = [slot for slot, task in tasks if _waits(task)]
-        if not waiting or loop.time() >= deadline:
+        if not waiting or not await poll.again():
             return [_switch_text(waiting, slots, name, node_name(node))]
-        await asyncio.sleep(TAKEOVER_POLL_S)
 
 
 def _waits(task: Task) -> bool:
