@@ -22,6 +22,7 @@ from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, Unavailable
 from covey.io import host_key, logs, process
 from covey.io.syscalls import forbid_core_dumps
+from covey.io.waiting import cancel_and_wait
 from covey.metrics.page_server import serving_metrics
 from covey.version import VERSION
 from covey.wire.server import serve_unix
@@ -155,9 +156,7 @@ async def _run(
             await _stop_tasks_of_host(daemon)
         else:
             log.info("coveyd is stopping; containers keep running")
-        for task in background:
-            task.cancel()
-        await asyncio.gather(*background, return_exceptions=True)
+        await cancel_and_wait(*background)
 
 
 async def _host_stops() -> bool:
