@@ -54,7 +54,8 @@ def test_a_process_that_exits_is_restarted_after_a_delay_that_doubles() -> None:
 
 def test_the_restart_delay_is_reset_after_a_long_run() -> None:
     supervisor = running()
-    supervisor.children["agent"].delay_ms = 8_000
+    for _ in range(6):
+        supervisor.children["agent"].backoff_ms.take()
     supervisor.step(Tick(CHILD_STABLE_MS))
     supervisor.step(ProcessEnded("agent", 10, "was killed by SIGKILL"))
     assert supervisor.next_due_ms() == CHILD_STABLE_MS + limits.child_backoff_ms_min
