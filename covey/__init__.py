@@ -8,6 +8,8 @@ agents never import each other; they share only the packages here.
   exists), and what managers send to agents (assignments and network tables).
 * `covey.option` and `covey.feature_level`: what the model's fields declare, and which release a value needs.
 * `covey.version`: the version that all programs report.
+* `covey.parse`, `covey.validation` and `covey.limits`: read values as people write them, and check specs.
+* `covey.compose`, `covey.docker_json` and `covey.gotemplate`: stack files, Docker's JSON, and Go's templates.
 * `covey.wire`: gRPC. One codec maps structs to the protobuf messages in `covey.v1` by field name; channels and
   servers enforce the TLS rules.
 * `covey.identity`: certificates, join tokens, and the roles they prove.

@@ -19,6 +19,7 @@ The packages are layers, and each imports only those below it (`pyproject.toml` 
     autoscaler, orchestrator, scheduler, allocator       the planners
     volumes | images              which node has the data of a slot; which nodes hold the cluster's images
     certificates                  which certificate serves the host of a route; orders at an ACME CA
+    timeline                      records when each task reached each step
     store, raft                   the state, and the log that makes it durable
 
 A cluster has one or several managers. Only the leader decides and serves agents. The others have the whole store as

@@ -19,6 +19,7 @@ its configuration is `RUN/host.json`.
   restoring a backup, following a rotation of the root certificate.
 * `rejoin`: `covey join` on a node that cannot reach its managers any more.
 * `autolock`: which files are encrypted, and with what. `lock_operations`: unlocking, and following the cluster's key.
+* `store_operations`: changes the endpoints and credentials of etcd.
 * `manager_client` calls other managers, `local_manager` the one on this host.
 
 Rules:

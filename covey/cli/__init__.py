@@ -7,6 +7,10 @@ A command has four steps, each in its own package:
 3. `commands` calls the API through `covey.client`, and decides as little as possible.
 4. `show` formats the results. Pure, except for the progress display.
 
+The modules here are what several groups of commands share: rows of flags (`*_options`), waiting for a change (`wait_for`,
+`converge`), finding what people name (`nodes`, `find_task`), printing lists (`print_*`), and the hints for commands and
+flags of Docker that Covey lacks (`docker_words`, `compose_words`).
+
 `app` has the command tree, the exit codes, and the one place where errors become messages. Other packages add
 commands (such as `covey dev`) by entry points of the group `covey.commands`; nothing of them is imported here.
 

@@ -12,6 +12,10 @@ and log services of a manager, `daemon` those of coveyd; `views` has the respons
 take and return structs of `covey.model`, never protobuf messages, and raise the errors of `covey.errors`:
 subclasses of `Refused` if the request is refused, `Unavailable` if there is no response.
 
+Operations of several steps, which the command, the dashboard and the gateway share, have modules of their own: `actions`,
+`one_offs`, `volume_moves`, `image_loads` and `image_exports`. `all_nodes` and `volumes` ask many nodes at once.
+`connection` reaches a cluster from another machine.
+
 Calls that are safe to repeat (reads, and changes that were certainly not made) are retried for the few seconds
 that an election may take (`retry`). If a change may or may not have been made, the caller decides. Nothing here
 caches or prints.

@@ -14,6 +14,7 @@ text → `tree` (YAML with places) → `variables` (from `variable_sources`) →
 files) → `read_service` and its neighbours (`stack`, the typed form) → `merge` → `check` → `grants` → `convert` (specs as
 `docker stack deploy` would create them), or `write` (a stack file again).
 
+`manager_checks` runs the managers' validation early, and finds the key for what it refuses.
 For `covey compose`, `project` finds the files, and `load_project` reads them by Compose's rules where these differ.
 
 Nothing here talks to a cluster, and only `files` reads files.

@@ -3,6 +3,9 @@
 Each function takes structs of `covey.model` and `covey.client.views`, and returns a struct whose fields are named as
 in Docker. `encode` turns it into JSON, in which empty fields are left out where Docker leaves them out. Nothing here
 does I/O. What Docker's JSON has no field for is left out.
+
+Each module has one kind of object; `node_containers` is what `docker ps` and `docker inspect` show. `parse` reads the
+bodies of requests, and `wording` lets clients read back what they sent.
 """
 
 import msgspec

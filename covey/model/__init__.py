@@ -12,6 +12,7 @@ Every version of a service's spec is a `Revision`, which is stored once and neve
 ids of its service and revision, and its slot or node.
 
 This package also has pure functions that managers, agents and the command line must share: `constraint`,
-`generic` (generic resources), `template` and `expansion` (templates in containers, filled in for each task) and
-`difference`.
+`generic` (generic resources), `template`, `expansion` and `file_template` (templates, filled in for each task),
+`difference` (between revisions), `task_changes` (which changes need new tasks), `conditions` (of nodes, with their
+effects), and a module for each feature, such as `autoscaling`, `cron`, `lingering`, `log_drivers` and `node_access`.
 """

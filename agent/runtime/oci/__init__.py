@@ -3,15 +3,12 @@
 How a container is created, and where to look:
 
 1. `preparation.py` makes its directory under `STATE/containers` (`bundle.py` names the files). It mounts the overlay of
-the
-   image's layers (`mounts.py`), prepares volumes (`volumes.py`), looks up the user in the image (`users.py`), and
+   the image's layers (`mounts.py`), prepares volumes (`volumes.py`), looks up the user in the image (`users.py`), and
    writes the OCI runtime specification (`spec.py`, with `seccomp.py` and `cgroups.py`).
 2. `io/conmon.py` starts conmon. conmon runs `runc create` and stays as the parent of the container: it writes the log,
-notices
-   OOM kills, and saves the exit code, also while no agent is running.
+   notices OOM kills, and saves the exit code, also while no agent is running.
 3. `oci_runtime.py` implements `Runtime`. It starts, signals and watches containers by pidfd. After a restart of the
-agent it takes
-   them over from the records that it wrote (`bundle.ContainerRecord`).
+   agent it takes them over from the records that it wrote (`bundle.ContainerRecord`).
 
 Also here:
 
@@ -21,6 +18,7 @@ Also here:
 * `stored_volumes.py` creates, removes, backs up and restores volumes for people. `volume_records.py` has what is known of
   each one, and `io/volume_files.py` reads and writes their files in a process of its own.
 * `devices.py` looks up devices and disks on the host, and `cdi.py` reads the files that describe devices.
+* `docker_socket.py` decides what a task gets that binds Docker's socket; `command_spec.py` what commands inherit.
 * `interpreter.py` refuses a command whose interpreter or loader is missing.
 * `garbage.py` finds what containers that are gone left on the host.
 * `io/log_rotation.py` keeps logs within their size limit.

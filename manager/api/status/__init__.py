@@ -8,6 +8,7 @@ All waits are short.
   knows of its peers.
 * `advice`: turns these facts into sentences: what is wrong, and what to do.
 * `status_server`: serves `GetClusterStatus`.
+* `feature_levels` raises the cluster's level once all managers have it; `log_room` keeps room for the log on full disks.
 """
 
 from .status_server import StatusServer, status_client
