@@ -39,4 +39,8 @@ def with_plain_fields(response: type[DockerPart]) -> Callable[[type[P]], type[P]
     """Give the struct of a request the plain fields of a response, with the types and defaults of `ContainerSpec`."""
     types = get_type_hints(ContainerSpec)
     more = [(name, types[field.name], field.default) for name, field in _plain(response)]
-    return lambda request: cast("type[P]", defstruct(request.__name__, more, bases=(request,), frozen=True))
+
+    def extend(request: type[P]) -> type[P]:
+        return cast("type[P]", defstruct(request.__name__, more, bases=(request,), frozen=True))
+
+    return extend
