@@ -9,7 +9,7 @@ import docker as library
 import pytest
 
 from tests.support.dev_cluster import DevCluster
-from tests.support.docker_command import docker, shown
+from tests.support.docker_command import docker, events_so_far, shown
 from tests.support.unix_http import ask, get
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
@@ -69,9 +69,7 @@ def test_the_docker_command_on_a_worker(talk: DevCluster) -> None:
     assert shown(api, "rm", id) == [id]
 
     def happened() -> list[str]:
-        """What has happened to it, up to the last full second."""
-        past = ("--since=10m", "--until=0s", f"--filter=container={id}", "--format={{.Action}}")
-        return docker(api, "events", *past).stdout.splitlines()
+        return events_so_far(api, f"--filter=container={id}", "--format={{.Action}}")
 
     talk.until("its last event", lambda: "destroy" in happened())
     expected = ["create", "start", "health_status: starting", "health_status: healthy"]

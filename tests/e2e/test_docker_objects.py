@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.dev_cluster import DevCluster
-from tests.support.docker_command import docker, shown
+from tests.support.docker_command import docker, events_so_far, shown
 from tests.support.unix_http import UnixConnection, get
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
@@ -108,13 +108,11 @@ def test_images_and_events(dev: DevCluster) -> None:
     dev.covey("service", "update", "-d", "--image", f"{dev.web}:2", "--replicas", "2", "watched")
 
     def updates() -> list[dict[str, str]]:
-        events = shown(
-            api, "events", "--since=5m", "--until=0s", "--filter=service=watched", "--format={{json .}}"
-        )
+        events = events_so_far(api, "--filter=service=watched", "--format={{json .}}")
         found = [json.loads(event)["Actor"]["Attributes"] for event in events]
         assert not any(value == "" for each in found for value in each.values())
         return [each for each in found if f"{dev.web}:2" in each.get("image.new", "")]
 
-    dev.until("the event", updates)  # `--until 0s` is the last full second
+    dev.until("the event", updates)
     (update,) = updates()
     assert (update["replicas.old"], update["replicas.new"]) == ("1", "2")

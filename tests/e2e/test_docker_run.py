@@ -12,7 +12,7 @@ import pytest
 
 from covey import limits
 from tests.support.dev_cluster import DevCluster
-from tests.support.docker_command import docker, environment_for, shown
+from tests.support.docker_command import docker, environment_for, events_so_far, shown
 from tests.support.terminal_session import in_terminal
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
@@ -86,9 +86,7 @@ def test_the_other_commands_find_it_by_id_and_name(dev: DevCluster, api: Path) -
         assert shown(api, verb, "web") == ["web"]
         state = "exited" if verb in ("stop", "kill") else "running"
         assert shown(api, "ps", "-a", "--no-trunc", "--format={{.ID}} {{.State}}") == [f"{id} {state}"]
-    events = shown(
-        api, "events", "--since=1h", "--until=0s", f"--filter=container={id}", "--format={{.Action}}"
-    )
+    events = events_so_far(api, f"--filter=container={id}", "--format={{.Action}}")
     assert events.count("start") == 4
     assert shown(api, "rm", "-f", id) == [id]
     assert not left(dev)

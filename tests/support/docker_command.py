@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+import time
 from pathlib import Path
 
 _COMMANDS = {
@@ -53,3 +54,13 @@ def shown(api: Path, *arguments: str, stdin: str = "", folder: Path | None = Non
     done = docker(api, *arguments, stdin=stdin, folder=folder)
     assert done.returncode == 0, done.stderr
     return sorted(done.stdout.splitlines())
+
+
+def events_so_far(api: Path, *options: str) -> list[str]:
+    """The lines of `docker events` for the last hour, in their order.
+
+    `--until=0s` would miss the newest: the client rounds a duration down to a whole second.
+    """
+    done = docker(api, "events", "--since=1h", f"--until={time.time():.6f}", *options)
+    assert done.returncode == 0, done.stderr
+    return done.stdout.splitlines()
