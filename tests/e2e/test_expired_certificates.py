@@ -52,10 +52,14 @@ def three() -> Iterator[SeveralManagers]:
         yield made
 
 
-def test_a_cluster_with_one_manager_returns(one: SeveralManagers, tmp_path: Path) -> None:
-    dev, root = one, root_of(one, tmp_path)
+def create_db_on_w1(dev: SeveralManagers) -> None:
     dev.covey("node", "update", "--label-add", "disk=ssd", "w1")
     dev.create("db", "--constraint", "node.labels.disk==ssd", "--mount", "src=data,dst=/data", f"{dev.web}:1")
+
+
+def test_a_cluster_with_one_manager_returns(one: SeveralManagers, tmp_path: Path) -> None:
+    dev, root = one, root_of(one, tmp_path)
+    create_db_on_w1(dev)
     before = ids_and_labels(dev)
     off_for_100_days(dev, root, "m1", "w1", "w2")
     boot(dev, "m1", "w1", "w2")
@@ -79,7 +83,12 @@ def test_a_cluster_with_one_manager_returns(one: SeveralManagers, tmp_path: Path
         assert "Socket closed" not in log
         assert not [line for line in log.splitlines() if "SSL" in line and "Handshake failed" not in line]
 
-    # Certificates from the future, while everything runs.
+
+def test_certificates_from_the_future_are_replaced_while_containers_run(
+    one: SeveralManagers, tmp_path: Path
+) -> None:
+    dev, root = one, root_of(one, tmp_path)
+    create_db_on_w1(dev)
     containers = dev.processes("db")
     for node in ("m1", "w1"):
         issue(dev, root, node, 75)
@@ -89,6 +98,11 @@ def test_a_cluster_with_one_manager_returns(one: SeveralManagers, tmp_path: Path
     until_ready(dev, "m1", "w1", "w2")
     assert dev.processes("db") == containers
 
+
+def test_an_expired_node_that_was_removed_must_leave_before_it_joins(
+    one: SeveralManagers, tmp_path: Path
+) -> None:
+    dev, root = one, root_of(one, tmp_path)
     off_for_100_days(dev, root, "w2")
     dev.covey("node", "rm", "--force", "w2")
     boot(dev, "w2")

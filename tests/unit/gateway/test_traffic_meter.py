@@ -16,11 +16,19 @@ def reading(node: str, at_s: int, requests: int, errors: int = 0, ms: int = 0) -
 
 def test_nodes_are_added_up_each_by_its_own_clock() -> None:
     meter = TrafficMeter()
-    meter.add([reading("a", 10, 30, 1, ms=10), reading("b", 500, 10, ms=50)], 100 * S)
-    assert meter.load("a.test") == RouteLoad(40, 0, 1, 20, None, is_failing=False)
-    meter.add([reading("a", 12, 50, 2), reading("b", 504, 30)], 102 * S)
-    assert meter.load("a.test") == RouteLoad(80, 0, 2, 0, 15, is_failing=True)
-    assert meter.load("b.test") == RouteLoad(0, 0, 0, None, None, is_failing=False)
+    meter.add(
+        [reading("a", 10, requests=30, errors=1, ms=10), reading("b", 500, requests=10, ms=50)], 100 * S
+    )
+    assert meter.load("a.test") == RouteLoad(
+        requests=40, client_errors=0, server_errors=1, response_ms=20, requests_per_s=None, is_failing=False
+    )
+    meter.add([reading("a", 12, requests=50, errors=2), reading("b", 504, requests=30)], 102 * S)
+    assert meter.load("a.test") == RouteLoad(
+        requests=80, client_errors=0, server_errors=2, response_ms=0, requests_per_s=15, is_failing=True
+    )
+    assert meter.load("b.test") == RouteLoad(
+        requests=0, client_errors=0, server_errors=0, response_ms=None, requests_per_s=None, is_failing=False
+    )
 
 
 def test_a_proxy_that_restarts_and_a_node_that_returns_make_no_rate() -> None:
@@ -29,7 +37,9 @@ def test_a_proxy_that_restarts_and_a_node_that_returns_make_no_rate() -> None:
         [reading("a", 1, 900), NodeTraffic(Node("b"), 0, {}, Unavailable("")), reading("c", 1, 0)], 100 * S
     )
     meter.add([reading("a", 2, 5), reading("b", 2, 900, 9), reading("c", 2, 3)], 102 * S)
-    assert meter.load("a.test")[-2:] == (3, False)
+    load = meter.load("a.test")
+    assert load.requests_per_s == 3
+    assert not load.is_failing
 
 
 def test_an_error_counts_for_a_while() -> None:
