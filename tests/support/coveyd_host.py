@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
@@ -15,6 +16,7 @@ from google.protobuf.message import Message
 
 from covey.errors import CoveyError, Unavailable
 from covey.io import netns
+from covey.io.syscalls import pidfd_send_signal
 from covey.v1 import node_pb2
 from covey.wire.channel import connect_unix
 from covey.wire.method import Unary
@@ -55,11 +57,14 @@ class Host:
 
     def __exit__(self, *_: object) -> None:
         self.kill()
-        for name in ("agent", "dns", "manager"):
-            (self.run / f"{name}.does").unlink(missing_ok=True)
         if (lock := self.run / "coveyd.lock").exists():
             with lock.open() as handle:
-                orphans.end_orphans(orphans.node_mark(handle.fileno()), self.commands())
+                mark = orphans.node_mark(handle.fileno())
+                for pidfd in orphans.find(mark, self.commands()).values():  # some ignore SIGTERM
+                    with suppress(ProcessLookupError):
+                        pidfd_send_signal(pidfd, signal.SIGKILL)
+                    os.close(pidfd)
+                orphans.end_orphans(mark, self.commands())
         if self._network:
             netns.delete(self._network)
         shutil.rmtree(self.home)

@@ -48,6 +48,8 @@ def main() -> None:
         listener = socket.socket(socket.AF_UNIX)
         listener.bind(str(path))
         listener.listen()
+        while does != "hang":
+            listener.accept()[0].close()  # so calls fail at once, not after their timeout
     time.sleep(3600)
 
 

@@ -53,7 +53,6 @@ def test_init() -> None:
     assert outcomes == {"again", "done"}
 
 
-@pytest.mark.campaign
 def test_leave() -> None:
     outcomes = set()
     for kill_at in count(1):
