@@ -25,7 +25,8 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_sessionstart(session: pytest.Session) -> None:
     is_worker = hasattr(session.config, "workerinput")  # xdist's main process has cleaned up already
-    if os.geteuid() == 0 and not is_worker:
+    is_dry_run = session.config.option.collectonly or session.config.option.setupplan
+    if os.geteuid() == 0 and not is_worker and not is_dry_run:
         for each in leftovers.sweep():
             print(f"removed {each} of an earlier run")
 

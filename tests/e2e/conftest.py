@@ -9,7 +9,7 @@ import pytest
 from devcluster import cluster
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths
-from tests.support import traces
+from tests.support import traces, warm_covey
 from tests.support.dashboard import Dashboard, open_browser, run_dashboard
 from tests.support.dev_cluster import DevCluster
 
@@ -39,6 +39,12 @@ def dev(session_cluster: DevCluster) -> Iterator[DevCluster]:
     """One manager and two workers, all ready and without services."""
     yield session_cluster
     session_cluster.reset()
+
+
+@pytest.fixture
+def quick_commands(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Have `dev.covey` return once all tasks run, without watching for two seconds whether they keep running."""
+    monkeypatch.setenv(warm_covey.STABLE_MS, "100")
 
 
 @pytest.fixture

@@ -50,6 +50,7 @@ def counts(dev: DevCluster, node: str) -> dict[str, int]:
     return {each["kind"]: each["number"] for each in told["counts"]}
 
 
+@pytest.mark.campaign
 def test_normal_use_leaves_no_problems(dev: DevCluster) -> None:
     assert "No problems on 3 nodes" in audit(dev)
     dev.covey("network", "create", "shop")

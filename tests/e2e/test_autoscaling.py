@@ -4,16 +4,18 @@ import time
 
 import pytest
 
+from tests.support.campaign import in_campaign
 from tests.support.dev_cluster import DevCluster
 from tests.support.service_under_load import ServiceUnderLoad
 
-pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
 
 def replicas(dev: DevCluster, service: str) -> int:
     return dev.call(lambda client: client.get_service(service)).desired
 
 
+@pytest.mark.campaign
 def test_replicas_follow_connections_and_no_request_is_lost(dev: DevCluster) -> None:
     web = ServiceUnderLoad(dev, replicas=2)
     web.begin("--autoscale", "min=2,max=6,connections=10,window=10s,warmup=2s")
@@ -35,7 +37,7 @@ def test_replicas_follow_connections_and_no_request_is_lost(dev: DevCluster) -> 
     assert "service autoscale web" in dev.covey("events", "--since", "5m", "--until", "0s")
 
 
-@pytest.mark.parametrize("target", ["cpu=40%", "memory=2m"])
+@pytest.mark.parametrize("target", ["cpu=40%", in_campaign("memory=2m")])
 def test_a_running_service_is_told_to_scale_itself(dev: DevCluster, target: str) -> None:
     busy = "x=$(yes | head -c 8000000); while :; do :; done"
     dev.create("busy", "--limit-cpu", "0.05", "--stop-grace-period", "0s", dev.tools, "sh", "-c", busy)

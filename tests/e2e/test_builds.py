@@ -83,6 +83,14 @@ def test_a_folder_becomes_a_service_that_answers_on_localhost(shop: Workshop) ->
     assert "No changes" in again
 
 
+def test_a_built_image_runs_on_every_node_without_a_registry(shop: Workshop) -> None:
+    shop.site(".", "mine")
+    shop.covey("build", "-t", "site", ".")
+    shop.dev.create("site", "--mode", "global", "site")
+    pages = {task.node: shop.inside(task.id, "cat", "/www/index.html") for task in shop.dev.running("site")}
+    assert pages == dict.fromkeys(shop.dev.config.nodes, "mine")
+
+
 @pytest.mark.campaign
 def test_only_what_changed_restarts_and_a_failed_build_changes_nothing(shop: Workshop) -> None:
     shop.site("a", "a1")

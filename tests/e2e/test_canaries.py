@@ -10,7 +10,7 @@ from tests.support.dev_cluster import DevCluster
 from tests.support.docker_command import shown
 from tests.support.service_under_load import PORT, ServiceUnderLoad
 
-pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
 REQUESTS = 200
 
@@ -48,6 +48,7 @@ def test_a_bad_canary_gets_its_share_and_is_rolled_back(dev: DevCluster) -> None
     web.lose_nothing(load)
 
 
+@pytest.mark.campaign
 def test_previews_get_no_traffic_until_they_are_promoted(dev: DevCluster) -> None:
     web = ServiceUnderLoad(dev, replicas=3)
     web.begin("--update-canary", "all,preview=web-next")

@@ -120,6 +120,7 @@ def test_settings_take_effect_in_the_container(dev: DevCluster, bound: Path) -> 
     assert said().index("told to end") < said().index("ending")
 
 
+@pytest.mark.usefixtures("quick_commands")
 def test_tty_shm_logs_and_seccomp_take_effect_in_the_container(dev: DevCluster, tmp_path: Path) -> None:
     """And an update removes them again."""
     profile = tmp_path / "seccomp.json"

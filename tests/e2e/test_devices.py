@@ -7,10 +7,11 @@ from contextlib import contextmanager
 import pytest
 from msgspec.structs import replace
 
-from tests.support.dev_cluster import DevCluster
+from covey.model.states import TaskState
+from tests.support.dev_cluster import SHORT_DELAYS, DevCluster
 from tests.support.docker_command import docker, shown
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(400), pytest.mark.campaign]
+pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
 
 
 @contextmanager
@@ -26,6 +27,7 @@ def having(dev: DevCluster, node: str, **settings: list[str]) -> Iterator[None]:
         dev.restart_with(node, before)
 
 
+@pytest.mark.usefixtures("quick_commands")
 def test_a_service_runs_where_and_while_it_is_allowed(dev: DevCluster) -> None:
     options = (
         "--device",
@@ -37,10 +39,28 @@ def test_a_service_runs_where_and_while_it_is_allowed(dev: DevCluster) -> None:
         "--stop-grace-period",
         "0s",
     )
-    dev.covey("service", "create", "-d", "--name", "fs", *options, "--health-interval", "1s", dev.tools)
+    dev.covey(
+        "service",
+        "create",
+        "-d",
+        "--name",
+        "fs",
+        *SHORT_DELAYS,
+        *options,
+        "--health-interval",
+        "300ms",
+        dev.tools,
+    )
     why = ("service", "why", "fs")
     dev.until("the reason", lambda: "does not allow --pid host and --device /dev/fuse" in dev.covey(*why))
-    with having(dev, "w2", allow=["host-pid", "/dev/fuse", "/dev/nosuch"]):
+    job = ("--mode", "replicated-job", "--privileged", dev.tools, "mount", "-t", "tmpfs", "none", "/tmp")
+    dev.covey("service", "create", "-d", "--name", "mounts", *job)
+    dev.until("its reason", lambda: "does not allow --privileged" in dev.covey("service", "why", "mounts"))
+    with having(dev, "w2", allow=["privileged", "host-pid", "/dev/fuse", "/dev/nosuch"]):
+        dev.until(
+            "the job to complete",
+            lambda: [(task.node, task.state) for task in dev.tasks("mounts")] == [("w2", TaskState.COMPLETE)],
+        )
         dev.until_ready("fs")
         (old,) = dev.running("fs")
         assert old.node == "w2"
@@ -59,6 +79,7 @@ def test_a_service_runs_where_and_while_it_is_allowed(dev: DevCluster) -> None:
     dev.until("its task to stop", lambda: any(stopped in task.error for task in dev.tasks("fs")))
 
 
+@pytest.mark.campaign
 def test_a_reserved_gpu_is_passed_in_until_its_file_is_stale(dev: DevCluster) -> None:
     file = dev.paths.home("m1") / "cdi" / "gpu.json"
     file.parent.mkdir(exist_ok=True)

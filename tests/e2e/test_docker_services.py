@@ -27,6 +27,7 @@ def images(api: Path) -> set[str]:
     return set(shown(api, "service", "ps", *running, "web"))
 
 
+@pytest.mark.usefixtures("quick_commands")
 def test_docker_changes_services(dev: DevCluster) -> None:
     api = dev.paths.docker_socket("m1")
     options = (

@@ -101,6 +101,7 @@ def checked(session_cluster: DevCluster, tmp_path_factory: pytest.TempPathFactor
     return f"{session_cluster.paths.registry}/demo/checked:1"
 
 
+@pytest.mark.usefixtures("quick_commands")
 def test_the_images_own_check_counts_unless_it_is_left_out(dev: DevCluster, checked: str) -> None:
     dev.covey("service", "create", "--detach", "--name", "web", *SHORT_DELAYS, *HERE, checked)
     it = process(dev)

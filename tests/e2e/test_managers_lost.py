@@ -29,6 +29,7 @@ def dev() -> Iterator[SeveralManagers]:
         yield made
 
 
+@pytest.mark.usefixtures("quick_commands")
 def test_two_of_three_are_lost_and_the_third_forces_a_new_cluster(dev: SeveralManagers) -> None:
     survivor = dev.followers()[0]
     lost = [node for node in MANAGERS if node != survivor]

@@ -21,7 +21,7 @@ from tests.support.expiry import boot
 from tests.support.managers import MANAGERS, SeveralManagers, several_managers
 from tests.support.pages import BLOCK, ROOT
 
-pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
 PAGE = ROOT / "docs/how-to/change-addresses.md"
 SET_ADDRESS, SET_MANAGER, INIT_BEHIND_NAT, INIT_ALONE, OPEN_TO_OTHERS = (
@@ -119,6 +119,7 @@ def test_a_worker_follows_the_address_that_it_chose(one: SeveralManagers) -> Non
     dev.until_audit_is_clean()
 
 
+@pytest.mark.campaign
 def test_a_given_address_that_is_gone_is_a_condition_with_a_remedy(one: SeveralManagers) -> None:
     dev = one
     dev.create("web", "--replicas", "2", "--publish", "8080:80", f"{dev.web}:1")
@@ -142,6 +143,7 @@ def test_a_given_address_that_is_gone_is_a_condition_with_a_remedy(one: SeveralM
     dev.until_audit_is_clean()
 
 
+@pytest.mark.campaign
 def test_a_worker_is_given_the_address_of_the_only_manager(one: SeveralManagers) -> None:
     dev, moved = one, other_address("m1")
     dev.covey("node", "update", "--label-add", "disk=ssd", "w1")
@@ -167,6 +169,7 @@ def test_a_worker_is_given_the_address_of_the_only_manager(one: SeveralManagers)
     dev.until_audit_is_clean()
 
 
+@pytest.mark.campaign
 def test_managers_that_have_all_moved_find_each_other(three: SeveralManagers) -> None:
     dev, before = three, labels_by_id(three)
 
@@ -193,6 +196,7 @@ def test_managers_that_have_all_moved_find_each_other(three: SeveralManagers) ->
     dev.until_audit_is_clean()
 
 
+@pytest.mark.campaign
 def test_the_copy_of_a_manager_does_not_follow_its_own_address(one: SeveralManagers) -> None:
     dev = one
     dev.covey(*SET_ADDRESS, node="m1", timeout_s=120)
@@ -231,6 +235,7 @@ def put_behind_nat(dev: SeveralManagers, node: str, router: Path, private: str) 
     dev.exec(node, "sh", "-ec", own)
 
 
+@pytest.mark.campaign
 def test_hosts_that_meet_only_through_nat_share_networks(one: SeveralManagers, tmp_path: Path) -> None:
     dev = one
     with ExitStack() as routers:
@@ -253,6 +258,7 @@ def test_hosts_that_meet_only_through_nat_share_networks(one: SeveralManagers, t
         dev.until_audit_is_clean()
 
 
+@pytest.mark.campaign
 def test_a_cluster_of_one_on_loopback_and_another_port(one: SeveralManagers) -> None:
     dev = one
     for node in ("w1", "m1"):

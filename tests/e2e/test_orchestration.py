@@ -30,6 +30,7 @@ def test_a_job_completes_just_what_was_asked_and_runs_again(dev: DevCluster) -> 
     dev.until("each slot's output twice", lambda: len(wrote()) == 8)
 
 
+@pytest.mark.usefixtures("quick_commands")
 def test_history_and_rollback(dev: DevCluster) -> None:
     dev.create(
         "hist", "--replicas", "3", "--update-parallelism", "0", "--rollback-parallelism", "0", f"{dev.web}:1"
@@ -56,6 +57,7 @@ def test_history_and_rollback(dev: DevCluster) -> None:
     assert "77 does not exist" in dev.refused("service", "rollback", "--to", "77", "hist")
 
 
+@pytest.mark.usefixtures("quick_commands")
 def test_stop_start_and_restart(dev: DevCluster) -> None:
     dev.create("life", "--replicas", "3", "--publish", "8081:80", "--update-parallelism", "0", f"{dev.web}:1")
     before = {task.id for task in dev.running("life")}
@@ -113,6 +115,7 @@ def test_why_says_what_would_help_and_it_does(dev: DevCluster) -> None:
     dev.covey("node", "update", "--label-rm", "disk", "w2")
 
 
+@pytest.mark.usefixtures("quick_commands")
 def test_services_start_in_order(dev: DevCluster) -> None:
     dev.covey(
         "service",
@@ -164,6 +167,7 @@ def test_the_clusters_settings_are_changed_and_impossible_ones_refused(dev: DevC
     assert "Task history limit: 5" in dev.covey("cluster", "update", "--task-history-limit", "5")
 
 
+@pytest.mark.usefixtures("quick_commands")
 def test_dockers_spellings_and_aliases_work(dev: DevCluster) -> None:
     dev.covey("service", "create", "--name", "habit", "--detach=true", "--read-only=false", f"{dev.web}:1")
     dev.until("it to run", lambda: len(dev.running("habit")) == 1)

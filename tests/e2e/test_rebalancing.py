@@ -6,9 +6,24 @@ from devcluster import nodes
 from tests.support.dev_cluster import DevCluster
 from tests.support.service_under_load import DRAINED, ServiceUnderLoad
 
-pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
 
+def test_tasks_move_on_request_as_the_plan_says(dev: DevCluster) -> None:
+    dev.covey("node", "update", "--availability", "pause", "w2")
+    try:
+        dev.create("web", "--replicas", "3", f"{dev.web}:1")
+    finally:
+        dev.covey("node", "update", "--availability", "active", "w2")
+    plan = dev.covey("cluster", "rebalance", "--plan")
+    assert "1 task would move" in plan
+    assert "w2" not in dev.spread("web")
+    assert dev.covey("cluster", "rebalance").splitlines() == [plan.splitlines()[0], "Moved 1 task."]
+    assert dev.spread("web") == dict.fromkeys(dev.config.nodes, 1)
+    assert "Nothing to move" in dev.covey("cluster", "rebalance")
+
+
+@pytest.mark.campaign
 def test_a_node_that_returns_gets_tasks_and_no_request_is_lost(dev: DevCluster) -> None:
     service = ServiceUnderLoad(dev, 2 * len(dev.config.nodes))
     even = dict.fromkeys(dev.config.nodes, 2)

@@ -1,38 +1,25 @@
-"""Certificates of routes on three managers, with pebble as the CA and curl as the client.
+"""Certificates of routes on three managers, with pebble as the CA and curl as the client."""
 
-The CA and its name server run in the namespace `outside`. Names resolve only to what a test has entered there.
-"""
-
-import json
-import re
 import signal
-import stat
-import subprocess
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, suppress
-from dataclasses import dataclass
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from cryptography import x509
-from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 from covey.client.route_certificates import RouteCertificates
 from covey.model.route_certificates import CertificateStatus
 from covey.model.states import CertificateIssuer
-from devcluster import namespaces, nodes
+from devcluster import nodes
 from devcluster.paths import OUTSIDE, address_of
 from tests.support import load_image
+from tests.support.acme_cluster import HERE, Ca, create, fetch, keys_on_disks, until_all_serve, using_ca
 from tests.support.host_certificates import example_root, host_certificate
 from tests.support.managers import MANAGERS, SeveralManagers, several_managers
-from tests.support.pebble import Pebble, run_pebble, running
 from tests.support.route_clients import RouteClient, posting
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(400)]
-
-HERE = address_of(OUTSIDE)
-KEY_PEM = re.compile(rb"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]*PRIVATE KEY-----", re.DOTALL)
 
 
 @pytest.fixture(scope="module")
@@ -48,122 +35,17 @@ def dev(three: SeveralManagers) -> Iterator[SeveralManagers]:
     three.covey("route", "acme", "disable")
 
 
-@dataclass
-class Ca:
-    """The CA that the cluster uses. `root` is that of what it issues."""
-
-    dev: SeveralManagers
-    pebble: Pebble
-    name_server: subprocess.Popen[bytes]
-    root: Path
-
-    def point(self, host: str, address: str) -> None:
-        for action in ("clear-a", "add-a"):
-            record = json.dumps({"host": host, "addresses": [address]})
-            done = fetch(self.dev, "-d", record, "-w", "%{http_code}", f"http://127.0.0.1:8055/{action}")
-            assert done == "200"
-
-
-def fetch(dev: SeveralManagers, *arguments: str) -> str:
-    return dev.exec(OUTSIDE, "curl", "-q", "-sf", "--noproxy", "*", "--max-time", "10", *arguments)
-
-
 @pytest.fixture
 def start_ca(dev: SeveralManagers, tmp_path: Path) -> Iterator[Callable[[int], Ca]]:
-    """Starts a CA whose certificates last so many seconds, and has the cluster use it."""
-    prefix, stack = namespaces.command(dev.paths.netns(OUTSIDE), ()), ExitStack()
-
-    def start(lifetime_s: int) -> Ca:
-        off = [f"-{each}=" for each in ("defaultIPv4", "defaultIPv6", "https01", "tlsalpn01")]
-        on = ["-dns01=127.0.0.1:8053", "-management=127.0.0.1:8055", f"-http01={HERE}:80"]
-        names = stack.enter_context(
-            running([*prefix, "pebble-challtestsrv", *off, *on], tmp_path / "names.log")
-        )
-        config = {"certificateValidityPeriod": lifetime_s, "managementListenAddress": f"{HERE}:9401"}
-        pebble = stack.enter_context(
-            run_pebble(tmp_path, f"{HERE}:9400", "127.0.0.1:8053", prefix=prefix, variables={}, **config)
-        )
-        root = dev.until(
-            "its root", lambda: fetch(dev, "--cacert", str(pebble.ca_file), f"https://{HERE}:9401/roots/0")
-        )
-        (tmp_path / "issuer.pem").write_text(root)
-        enable = ("route", "acme", "enable", "--directory", pebble.directory)
-        assert "does not trust the CA's server" in dev.refused(*enable, "--agree-tos")
-        assert "then add --agree-tos" in dev.refused(*enable, "--ca-file", str(pebble.ca_file))
-        assert "ACME is off" in dev.covey("route", "acme", "show")
-        dev.covey(
-            *enable,
-            "--ca-file",
-            str(pebble.ca_file),
-            "--agree-tos",
-            "--email",
-            "ops@shop.test",
-            node=dev.followers()[0],
-        )
-        assert dev.rows("route", "acme", "show")[0]["directory"] == pebble.directory
-        return Ca(dev, pebble, names, tmp_path / "issuer.pem")
-
-    with stack:
-        yield start
-
-
-def create(dev: SeveralManagers, *hosts: str, image: str = "") -> None:
-    dev.create("web", "--replicas", "3", *(f"--route={host}=80" for host in hosts), f"{image or dev.web}:1")
+    """Starts a CA whose certificates last so many seconds, and has a follower tell the cluster to use it."""
+    with ExitStack() as stack:
+        yield lambda lifetime_s: stack.enter_context(using_ca(dev, tmp_path, lifetime_s, dev.followers()[0]))
 
 
 def status(dev: SeveralManagers, host: str) -> CertificateStatus:
     return dev.call(lambda client: RouteCertificates(client.channel).statuses()).get(
         host, CertificateStatus()
     )
-
-
-def served(dev: SeveralManagers, node: str, host: str, root: Path) -> x509.Certificate | None:
-    """The certificate with which a node answers curl, if that trusts it and gets the service's page."""
-    where = f"{host}:443:{address_of(node)}"
-    text = fetch(dev, "--cacert", str(root), "--resolve", where, "-w", "%{certs}", f"https://{host}/")
-    return x509.load_pem_x509_certificate(text.encode()) if "task=" in text else None
-
-
-def until_all_serve(dev: SeveralManagers, host: str, root: Path, but: object = None) -> x509.Certificate:
-    def the_same() -> x509.Certificate | None:
-        first, *others = (served(dev, node, host, root) for node in MANAGERS)
-        return first if first != but and all(each == first for each in others) else None
-
-    found = dev.until(f"all nodes to serve {host} with one certificate", the_same)
-    assert found is not None
-    return found
-
-
-def keys_on_disks(dev: SeveralManagers) -> tuple[list[object], bytearray]:
-    """The public keys of all private keys in the nodes' files and logs, and the content of those files."""
-    paths = [path for node in MANAGERS for path in (*dev.paths.home(node).rglob("*"), dev.paths.log(node))]
-    content = bytearray()
-    for path in paths:
-        with suppress(FileNotFoundError):
-            if stat.S_ISREG((found := path.lstat()).st_mode) and found.st_size:  # namespaces are empty files
-                content += path.read_bytes()
-    return [
-        load_pem_private_key(bytes(each), None).public_key() for each in KEY_PEM.findall(content)
-    ], content
-
-
-def test_each_host_gets_one_order_whichever_node_is_asked(
-    dev: SeveralManagers, start_ca: Callable[[int], Ca]
-) -> None:
-    ca, hosts = start_ca(86_400), {f"{node}.shop.test": node for node in MANAGERS}
-    for host, node in hosts.items():
-        ca.point(host, address_of(node))
-    create(dev, *hosts)
-    certificates = [until_all_serve(dev, host, ca.root) for host in hosts]
-    assert dev.covey("route", "ls").count("ACME, until") == 3
-    dev.sweep()
-    create(dev, *hosts)
-    assert [until_all_serve(dev, host, ca.root) for host in hosts] == certificates
-    assert (ca.pebble.orders, ca.pebble.issued) == (3, 3)
-    assert ca.pebble.log.read_text().count("Pulled a task") == 3
-    keys, _ = keys_on_disks(dev)
-    assert keys, "the search finds the keys of the nodes"
-    assert not [each for each in certificates if each.public_key() in keys]
 
 
 def test_the_next_leader_finishes_the_order(dev: SeveralManagers, start_ca: Callable[[int], Ca]) -> None:

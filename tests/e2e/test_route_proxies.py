@@ -67,6 +67,7 @@ def until_more(dev: DevCluster, posts: Posts, number: int = 100) -> None:
     assert not posts.lost
 
 
+@pytest.mark.usefixtures("quick_commands")
 def test_a_route_is_served_by_https_on_every_node(dev: DevCluster, tmp_path: Path) -> None:
     dev.until("no proxy without routes", lambda: not haproxies(dev))
     dev.create("web", "--route", "shop.test=80", f"{dev.web}:1")

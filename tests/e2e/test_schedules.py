@@ -8,7 +8,7 @@ from devcluster import nodes, queries
 from tests.support.dev_cluster import DevCluster
 from tests.support.managers import several_managers
 
-pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
 
 def runs(dev: DevCluster) -> list[dict]:
@@ -50,6 +50,7 @@ def test_deploy_run_now_suspend_and_logs(dev: DevCluster, tmp_path: Path) -> Non
     )
 
 
+@pytest.mark.campaign
 def test_each_instant_runs_once_while_leaders_are_killed(tmp_path: Path) -> None:
     with several_managers("cron") as dev:
         deploy(dev, tmp_path, "*/4 * * * * * overlap=wait", "echo ran")

@@ -7,7 +7,7 @@ from tests.support.dev_cluster import DevCluster
 from tests.support.loaded_images import load, remove_name
 from tests.support.signing import signer
 
-pytestmark = [pytest.mark.root, pytest.mark.campaign]
+pytestmark = pytest.mark.root
 ON_W1 = ("--constraint", "node.hostname==w1")
 REFUSED = "is refused by this node's signature policy: "
 

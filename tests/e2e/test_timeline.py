@@ -20,6 +20,7 @@ def names(steps: list[dict[str, Any]]) -> list[str]:
     return [step["step"] for step in steps]
 
 
+@pytest.mark.usefixtures("quick_commands")
 def test_a_start_an_update_and_a_missing_image(dev: DevCluster) -> None:
     dev.covey("network", "create", "front")
     dev.create("web", *CHECK, dev.web + ":1")

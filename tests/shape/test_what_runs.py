@@ -1,0 +1,66 @@
+"""`make test` meets each feature on the README's first screen, and the tests that it leaves out could still run."""
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+FIRST_SCREEN = (ROOT / "README.md").read_text().partition("\n## ")[0]
+
+CASES = {  # words of the README: the end-to-end test that shows them, without `test_` before file and name
+    "services across hosts": "services_across_nodes tasks_are_spread_and_their_port_opens_and_closes_on_all_nodes",
+    "overlay networks": "paths every_path_leads_where_the_table_says",
+    "replaces them when a host fails": "faults a_worker_loses_power_and_boots",
+    "without losing a request": "no_request_lost no_request_is_lost_whatever_is_done_to_a_service",
+    "stack files": "stacks both_commands_have_the_same_stacks",
+    "commands and clients": "docker_services docker_changes_services",
+    "HTTPS by host name": "route_proxies a_route_is_served_by_https_on_every_node",
+    "ACME": "acme each_host_gets_one_order_whichever_node_is_asked",
+    "a database": "database a_database_keeps_its_rows",
+    "your own images": "builds a_built_image_runs_on_every_node_without_a_registry",
+    "canaries": "canaries a_bad_canary_gets_its_share_and_is_rolled_back",
+    "autoscaling": "autoscaling a_running_service_is_told_to_scale_itself",
+    "schedules": "schedules deploy_run_now_suspend_and_logs",
+    "devices and privileges": "devices a_service_runs_where_and_while_it_is_allowed",
+    "a dashboard": "dashboard a_walk_through_the_pages",
+    "`why`": "orchestration why_says_what_would_help_and_it_does",
+    "`--plan`": "orchestration a_plan_comes_true_and_changes_nothing_itself",
+    "`exec` on any node": "exec commands_by_covey",
+}
+
+
+def dry_run(*arguments: str, campaign: bool) -> str:
+    """What pytest prints. It must succeed."""
+    done = subprocess.run(
+        [sys.executable, "-m", "pytest", "-q", *arguments],
+        cwd=ROOT,
+        env=os.environ | {"COVEY_E2E_LONG": str(int(campaign))},
+        capture_output=True,
+        text=True,
+        timeout=240,
+        check=False,
+    )
+    assert done.returncode == 0, done.stdout[-3000:] + done.stderr
+    return done.stdout
+
+
+def test_the_cases_are_those_of_the_first_screen() -> None:
+    text = " ".join(FIRST_SCREEN.split())
+    assert [words for words in CASES if words not in text] == [], "the README no longer says this"
+    links = re.findall(r"(?<!!)\[([^]]+)\]\(", text)
+    rows = re.findall(r"^\| [^|].*", FIRST_SCREEN, re.MULTILINE)
+    lacking = [each for each in (*links, *rows) if not any(words in each for words in CASES)]
+    assert lacking == [], "write a short end-to-end test for each, and add it to CASES"
+
+
+def test_make_test_runs_each_case() -> None:
+    wanted = {"tests/e2e/test_{}.py::test_{}".format(*case.split()) for case in CASES.values()}
+    listed = dry_run("--collect-only", *{each.partition("::")[0] for each in wanted}, campaign=False)
+    run = {line.partition("[")[0] for line in listed.splitlines()}
+    assert wanted - run == set(), "these are gone, or have the mark `campaign`"
+
+
+def test_the_tests_that_make_test_leaves_out_have_their_fixtures() -> None:
+    dry_run("--setup-plan", *(f"tests/{each}" for each in ("e2e", "clients", "vm", "bench")), campaign=True)
