@@ -24,15 +24,15 @@ python:
 demo: setup  ## a cluster of three nodes on this machine, with services on it (as root)
 	@$(BIN)/python -m devcluster.demo
 
-test: root setup  ## everything: gates and all tests, with real containers (as root)
-	@tests/gates.sh $(PYTEST) -p tests.support.sharing -n 4 --durations=30 --durations-min=10 $(call tests,shape unit properties scenarios sim integration e2e)
+test: root setup  ## gates and the short tests, with real containers and clusters: up to 20 minutes (as root)
+	@tests/gates.sh tests/collect_and_run.sh -p tests.support.sharing -n 4 --durations=30 --durations-min=10 $(call tests,shape unit properties scenarios sim integration e2e)
 
 .PHONY: root
 root:
 	@test "$$(id -u)" = 0 || { echo "make test needs root: it makes namespaces and containers. Without root: make check" >&2; exit 1; }
 
-check: python  ## gates and the tests that need no root
-	@tests/gates.sh $(PYTEST) -n 2 --dist worksteal -m "not root and not programs" $(call tests,shape unit properties scenarios)
+check: python  ## gates, and the shape, unit, property and scenario tests; the others are only collected
+	@tests/gates.sh tests/collect_and_run.sh -n 2 --dist worksteal -m "not root and not programs" $(call tests,shape unit properties scenarios)
 
 gates: python  ## the linters and type checkers alone
 	@tests/gates.sh
@@ -41,7 +41,7 @@ bench: setup  ## measure, and write performance.md and the README's figures (as 
 	@COVEY_BENCH_JSON=docs/reference/performance.json $(PYTEST) -s --tb=short --durations=0 --durations-min=5 tests/bench; \
 		status=$$?; $(BIN)/python docs/reference/generate.py && exit $$status
 
-campaign: setup newest  ## kills and faults at random, for a long time (as root); COVEY_E2E_SEED=n repeats one
+campaign: setup newest  ## the long tests that make test leaves out, and faults at random: hours (as root); COVEY_E2E_SEED=n repeats one
 	@COVEY_E2E_LONG=1 $(PYTEST) -s tests/properties tests/e2e
 	@COVEY_E2E_LONG=1 $(PYTEST) -m campaign $(call tests,unit sim integration)
 
