@@ -73,9 +73,7 @@ async def open_tunnel(address: RemoteAddress, process: str) -> AsyncIterator[Pat
         if ssh.returncode is None:
             with suppress(ProcessLookupError):
                 os.kill(ssh.pid, signal.SIGTERM)  # `terminate` would take the exit code away from asyncio
-        for task in joined:
-            task.cancel()
-        await asyncio.gather(ssh.wait(), listening, *joined, return_exceptions=True)
+        await asyncio.gather(cancel_and_wait(*joined), ssh.wait(), listening, return_exceptions=True)
 
 
 async def _wait_ready(

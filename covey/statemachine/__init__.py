@@ -3,7 +3,8 @@
 A state machine takes an event, changes its own state and returns effects as data. It never waits, and reads no clock:
 the time arrives as `Tick(now_ms)`. Randomness is a seeded `random.Random` that is passed in. The order of the effects is
 part of the contract (persist before send). The code that runs a state machine turns what happens into events and effects
-into actions, and decides nothing. Its files say so in a line `# shell: WHY`.
+into actions, and decides nothing. Its files say so in a line `# shell: WHY`. Pauses that grow
+after failures come from `backoff`.
 """
 
 from collections.abc import Sequence

@@ -10,13 +10,13 @@ import socket
 import ssl
 import sys
 import termios
-import time
 from collections.abc import Sequence
 from concurrent.futures import Executor
 from typing import Any, Protocol, cast
 
 from covey import limits
 from covey.errors import InvalidArgument
+from covey.io.waiting import Poll
 from covey.model.log_drivers import CollectorAddress, is_set
 from covey.model.specs import LogConfig
 from covey.statemachine.backoff import Backoff
@@ -173,14 +173,15 @@ class _Stream(asyncio.Protocol):
     async def send(self, batch: Sequence[Messages]) -> int:
         self._receipts = {each.receipt for each in batch if each.receipt}
         self._transport.write(b"".join(piece for each in batch for piece in each.pieces))
-        least, advanced_s, backoff_s = sys.maxsize, 0.0, Backoff(_POLL_S, _POLL_S_MAX)
+        least, poll = sys.maxsize, Poll(Backoff(_POLL_S, _POLL_S_MAX), limits.log_collector_timeout_s)
         while True:
-            await asyncio.sleep(backoff_s.take())
+            await poll.pause()
             if not (left := self._left()):
                 break
             if left < least:
-                least, advanced_s = left, time.monotonic()
-            elif time.monotonic() - advanced_s > limits.log_collector_timeout_s:
+                least = left
+                poll.restart()
+            elif poll.expired:
                 raise TimeoutError
         if self._is_new:
             await asyncio.sleep(LOG_FIRST_SEND_WAIT_S)
