@@ -13,7 +13,7 @@ field, member of an enumeration, kind of object, or format of the log:
   tasks as columns.
 * 3: release 0.3.0. Besides the fields with `since=3`: the locations of volumes, which agents of this level report,
   the images that the cluster keeps, and the certificates of routes.
-* 4: not released yet.
+* 4: not released yet. From this level on, `storable` keeps new fields out of the store until the cluster has their level.
 """
 
 from collections.abc import Iterable, Sequence
@@ -117,6 +117,15 @@ def without_newer_fields(value: S, level: int) -> S:
     return _reset(value, fields_of(type(value), _is_new), level)
 
 
+def storable(value: S, level: int) -> S:
+    """Return an object as a cluster of `level` may store it. Those who write fields of levels 2 and 3 check them."""
+    return _reset(value, fields_of(type(value), _is_held_back), level)
+
+
+def _is_held_back(option: Option) -> bool:
+    return option.since >= 4
+
+
 def _is_new(option: Option) -> bool:
     return option.since > 1 or bool(option.members_since)
 
@@ -150,6 +159,8 @@ def _reset(value: S, fields: Sequence[DeclaredField], level: int) -> S:
     changed = dict[str, object]()
     for field in fields:
         item = getattr(value, field.name)
+        if item == field.default:
+            continue
         if _level(field, item) > level:
             changed[field.name] = field.default
         elif field.fields and (parts := [_reset(part, field.fields, level) for part in field.values(value)]):

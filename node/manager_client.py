@@ -39,6 +39,7 @@ from covey.wire.services import (
     NodeCaService,
     StoreKeepingService,
 )
+from covey.wire.status import RateLimited
 
 from .addresses import manager_address
 
@@ -198,9 +199,7 @@ async def _ask_in_turn(
         try:
             async with connect_bootstrap(target, trusted_pem) as channel:
                 return await channel.call(method, request())
-        except ResourceExhausted as error:
-            if not str(error).startswith(TOO_MANY_JOINS):
-                raise
+        except RateLimited as error:
             waited_s = time.monotonic() - began_s
             if waited_s >= limits.join_wait_s:
                 raise ResourceExhausted(

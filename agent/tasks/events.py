@@ -18,6 +18,7 @@ from agent.network.networks import Sandbox
 from agent.runtime.runtime import Container, Exit, ObservedContainer
 from covey.model.assignments import Assignments, AssignmentSet, TaskReport
 from covey.model.objects import Network, TaskStatus, Timeline
+from covey.model.reasons import TaskReason
 from covey.model.specs import RegistryAuth
 from covey.model.states import PullPolicy
 
@@ -46,6 +47,8 @@ class SavedTaskState(Struct, frozen=True, omit_defaults=True):
     unhealthy: str = ""  # why it was found unhealthy
     timeline: Timeline = Timeline()
     volumes: VolumeUse | None = None
+    # That of an ended task's status. It is kept apart, because older agents refuse a status with an unknown field.
+    reason: str = ""
 
 
 class FailureKind(Enum):
@@ -62,6 +65,7 @@ class ActionFailure(Struct, frozen=True):
     kind: FailureKind
     text: str
     denied: bool = False  # the registry wants other credentials
+    reason: TaskReason = TaskReason.NOT_STARTED  # of the task, if it ends for this
 
 
 class AttachedNetwork(Struct, frozen=True):

@@ -334,7 +334,7 @@ class NodeTasks:
                 continue
             self._awaiting_volumes.add(task_id)
             if record.status.err != (text := printable(reason)):
-                record.status = replace(record.status, err=text, at_ns=self.now_ns)
+                record.status = replace(record.status, err=text, reason="", at_ns=self.now_ns)
                 self._report(record)
 
     def _set_timer(self, record: TaskRecord, situation: Situation) -> None:
@@ -482,7 +482,7 @@ class NodeTasks:
         record.health, record.unhealthy_reason = HealthState.UNHEALTHY, printable(f"unhealthy: {why}")
         record.drain.begin(self.now_ms, unwell=not serves)
         self.checks.end(record.task.id)
-        record.status = replace(record.status, health=record.health, err=record.unhealthy_reason)
+        record.status = replace(record.status, health=record.health, err=record.unhealthy_reason, reason="")
         self._effects.append(SaveRow("local", record.task.id, record.saved_state))
         self._report(record)
 
@@ -498,7 +498,7 @@ class NodeTasks:
         """Report a problem with the health check, if its `kind` is not the one reported last."""
         if kind != record.reported_problem:
             record.reported_problem = kind
-            record.status = replace(record.status, err=printable(text))
+            record.status = replace(record.status, err=printable(text), reason="")
             self._report(record)
 
     def _retry(self, record: TaskRecord, failure: ActionFailure) -> None:
@@ -506,7 +506,7 @@ class NodeTasks:
         self._wake_at(record, record.retry_at_ms)
         text = printable(f"{failure.text}; trying again")
         if not record.status.state.terminal and record.status.err != text:
-            record.status = replace(record.status, err=text, at_ns=self.now_ns)
+            record.status = replace(record.status, err=text, reason="", at_ns=self.now_ns)
             self._report(record)
 
     # --- timers and queues -----------------------------------------------------------------------------

@@ -2,6 +2,8 @@
 
 from contextlib import suppress
 
+from msgspec.structs import replace
+
 from agent.runtime.runtime import ContainerState, ObservedContainer
 from covey import limits
 from covey.errors import CoveyError
@@ -55,11 +57,15 @@ def _never_saved(task: Task) -> SavedTaskState:
     return SavedTaskState(TaskStatus(state=max(TaskState.ASSIGNED, task.status.state)))
 
 
+def _status(saved: SavedTaskState) -> TaskStatus:
+    return replace(saved.status, reason=saved.reason)
+
+
 def _assigned(
     assignments: AssignmentCache, task: Task, saved: SavedTaskState, container: ObservedContainer | None
 ) -> TaskRecord:
     record = TaskRecord(
-        task, goal_of(task.desired_state), saved.status, netns=saved.netns, timeline=saved.timeline
+        task, goal_of(task.desired_state), _status(saved), netns=saved.netns, timeline=saved.timeline
     )
     record.check, record.health, record.unhealthy_reason = saved.check, saved.status.health, saved.unhealthy
     if record.check is not None and record.health is HealthState.NONE:
@@ -77,7 +83,9 @@ def _assigned(
 
 def _removed(task_id: str, saved: SavedTaskState, container: ObservedContainer | None) -> TaskRecord:
     """A task that the managers have removed, but of which something is left on the host."""
-    record = TaskRecord(Task(id=task_id), Goal.REMOVE, saved.status, netns=saved.netns, volumes=saved.volumes)
+    record = TaskRecord(
+        Task(id=task_id), Goal.REMOVE, _status(saved), netns=saved.netns, volumes=saved.volumes
+    )
     record.grace_ms = saved.grace_ms or grace_period_ms(None)
     if container is not None:
         _take_over(record, container, networks_known=False)

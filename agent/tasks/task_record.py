@@ -3,11 +3,14 @@
 from collections.abc import Collection
 from dataclasses import dataclass, field
 
+from msgspec.structs import replace
+
 from agent.health.check import Check
 from agent.images.images import LocalImage
 from agent.runtime.runtime import Exit
 from covey import limits
 from covey.model.objects import Task, TaskStatus, Timeline
+from covey.model.reasons import TaskReason
 from covey.model.states import HealthState, TaskState
 from covey.model.timeline import Stage
 
@@ -199,23 +202,22 @@ class TaskRecord:
     def saved_state(self) -> SavedTaskState:
         """The part of this that is saved on disk."""
         return SavedTaskState(
-            self.status,
+            replace(self.status, reason="") if self.status.reason else self.status,
             self.netns,
             self.grace_ms,
             self.check,
             self.unhealthy_reason,
             self.timeline,
             self.volumes,
+            self.status.reason,
         )
 
     def status_of(self, state: TaskState, now_ns: int) -> TaskStatus:
         """The task's status in a new `state`, with a message for people."""
-        err, exit_code = "", self.status.exit_code
-        match state:
-            case S.REJECTED | S.FAILED | S.COMPLETE | S.SHUTDOWN:
-                err, exit_code = self._ending(state)
-            case S.STARTING | S.RUNNING:
-                pass
+        err, reason, exit_code = "", "", self.status.exit_code
+        if state.terminal:
+            err, reason = self._ending(state)
+            exit_code = self.exit.code if self.exit is not None else None
         return TaskStatus(
             state=state,
             message=_MESSAGES[state],
@@ -224,20 +226,28 @@ class TaskRecord:
             exit_code=exit_code,
             pid=self.pid if state is S.RUNNING else 0,
             health=self.health if state in _HAS_HEALTH else HealthState.NONE,
+            reason=reason,
         )
 
-    def _ending(self, state: TaskState) -> tuple[str, int | None]:
-        """Why the task ended, in words, and the exit code if it is known."""
-        code = self.exit.code if self.exit is not None else None
+    def _ending(self, state: TaskState) -> tuple[str, str]:
+        """Why the task ended: in words, and as a reason."""
         if self.failure is not None and state is not S.SHUTDOWN:
-            return self.failure.text, code
+            return self.failure.text, self.failure.reason
         if self.unhealthy_reason and state is S.FAILED:
-            return self.unhealthy_reason, code
+            return self.unhealthy_reason, TaskReason.UNHEALTHY
         if self.exit is None:
-            return (LOST if state is S.FAILED else ""), None
+            return (LOST, TaskReason.LOST) if state is S.FAILED else ("", "")
         if state in (S.COMPLETE, S.SHUTDOWN):
-            return "", code
-        return describe_exit(self.exit), code
+            return "", ""
+        return describe_exit(self.exit), _reason_of(self.exit)
+
+
+def _reason_of(exit: Exit) -> str:
+    if exit.oom_killed:
+        return TaskReason.OUT_OF_MEMORY
+    if exit.code is None:
+        return TaskReason.LOST
+    return "" if exit.reason else TaskReason.EXITED
 
 
 def describe_exit(exit: Exit) -> str:

@@ -164,7 +164,7 @@ class Execution:
                     try:
                         value = field(value, name)
                     except GoTemplateFault as fault:
-                        raise GoTemplateFault(str(fault), at) from None
+                        raise type(fault)(str(fault), at) from None
                 return value
 
 
@@ -182,7 +182,7 @@ def _called(run: Any, name: str, at: int, values: Sequence[Any]) -> Any:
     try:
         return run(*values)
     except GoTemplateFault as fault:
-        raise GoTemplateFault(str(fault), at) from None
+        raise type(fault)(str(fault), at) from None
     except TypeError:
         raise GoTemplateFault(f"{name} takes other values", at) from None
 

@@ -15,6 +15,10 @@ class GoTemplateFault(Exception):
         self.at = at
 
 
+class UnknownField(GoTemplateFault):
+    """A template names a field that its value cannot have."""
+
+
 class Literal(Struct, frozen=True):
     """A text, a number, true, false or nil."""
 

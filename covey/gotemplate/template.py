@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from covey.errors import InvalidArgument
 
-from .syntax import GoTemplateFault, Part
+from .syntax import GoTemplateFault, Part, UnknownField
 
 if TYPE_CHECKING:
     from .functions import TemplateFunction
@@ -42,6 +42,17 @@ class Template(Struct, frozen=True):
             return Execution(value, HEADER_FUNCTIONS if headers else FUNCTIONS).run(self.parts)
         except GoTemplateFault as fault:
             raise _error(self.text, fault) from None
+
+    def check_fields(self, example: Any) -> None:
+        """Raise as `render` does for an unknown field. Other faults depend on the values, and are ignored."""
+        from .execute import Execution
+        from .functions import FUNCTIONS
+
+        try:
+            Execution(example, FUNCTIONS).run(self.parts)
+        except GoTemplateFault as fault:
+            if isinstance(fault, UnknownField):
+                raise _error(self.text, fault) from None
 
 
 def parse(text: str, *, backslashes: bool = False) -> Template:

@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from .syntax import GoTemplateFault
+from .syntax import GoTemplateFault, UnknownField
 
 _SHOWN_FIELDS = 30
 _EXPONENTS = range(-4, 6)  # of floats that Go writes without one
@@ -60,7 +60,7 @@ def _names(kind: type[msgspec.Struct]) -> dict[str, str]:
 
 def _unknown(name: str, known: Mapping[str, Any]) -> GoTemplateFault:
     listed = ", ".join(f".{each}" for each in list(known)[:_SHOWN_FIELDS])
-    return GoTemplateFault(
+    return UnknownField(
         f"there is no .{name}; use one of {listed}" if listed else f"there is no .{name}; leave it out"
     )
 

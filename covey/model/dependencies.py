@@ -2,10 +2,9 @@
 
 from collections.abc import Iterable
 
-from msgspec.structs import replace
-
 from .objects import Service, Task
 from .quantity import duration_text
+from .reasons import with_error
 from .specs import Dependency, ServiceSpec
 from .states import DependencyCondition, TaskState
 
@@ -47,4 +46,4 @@ def with_wait(task: Task, service: Service, spec: ServiceSpec) -> Task:
     waits = task.desired_state < TaskState.RUNNING and not task.status.state.terminal
     if not ((service.awaited or service.hold) and waits) or task.status.err or task.quick_ends:
         return task
-    return replace(task, status=replace(task.status, err=describe_wait(service, spec)))
+    return with_error(task, describe_wait(service, spec))

@@ -21,6 +21,10 @@ CallFunction = Callable[[str, str], bytes | None]
 _OWN = ("secret", "config", "env")
 
 
+class InvalidFile(InvalidArgument):
+    """A secret or config is refused, by a message that names it."""
+
+
 class _Labels(dict[str, str]):
     """Labels, as templates see them: one that is missing is an empty text."""
 
@@ -71,7 +75,7 @@ def fill_file_template(noun: str, name: str, data: bytes, facts: Facts, call: Ca
 
 def _parsed(noun: str, name: str, data: bytes) -> Template:
     if (count := data.count(b"{{")) > limits.file_templates_max:
-        raise InvalidArgument(
+        raise InvalidFile(
             f"{noun} {name} has {count} templates, more than the maximum of {limits.file_templates_max}; split it"
         )
     text = _decoded(data)

@@ -45,12 +45,7 @@ def described(origin: LogOrigin, labels: Mapping[str, str], env: Sequence[str]) 
 
 def check_tag(text: str) -> None:
     """Check what can be known of a tag without a container: its syntax, and the names of fields."""
-    parsed, fields = parse(text), _fields(LogOrigin(), {}, ())
-    try:
-        parsed.render(fields)
-    except InvalidArgument as error:
-        if f"use one of .{next(iter(fields))}" in str(error):  # other errors depend on the values
-            raise
+    parse(text).check_fields(_fields(LogOrigin(), {}, ()))
 
 
 def _chosen(values: Mapping[str, str], options: Mapping[str, str], option: str) -> dict[str, str]:

@@ -6,10 +6,10 @@ from .conditions import excluding
 from .jobs import extent
 from .objects import MissingData, Node, Task
 from .quantity import duration_text
+from .reasons import TaskReason
+from .released_texts import task_reason
 from .specs import FOREVER_NS, ClusterSpec, ServiceSpec
 from .states import Availability, DataState, TaskState
-
-_WAITS_FOR_EVER = "waits for its data:"
 
 
 def awaited_data(task: Task) -> MissingData | None:
@@ -21,8 +21,8 @@ def awaited_data(task: Task) -> MissingData | None:
 
 
 def waits_for_ever(task: Task) -> bool:
-    """Tell whether a task waits for its data until somebody acts. Only the leader knows, and says so in the error."""
-    return awaited_data(task) is not None and task.status.err.startswith(_WAITS_FOR_EVER)
+    """Tell whether a task waits for its data until somebody acts. Only the leader knows, and says so in the status."""
+    return awaited_data(task) is not None and task_reason(task.status) == TaskReason.AWAITS_DATA_FOREVER
 
 
 def counted_state(task: Task) -> TaskState:
@@ -61,7 +61,7 @@ def waiting_text(
 ) -> str:
     """Say why a task waits, and the ways out. `obstacle` is what is wrong with the node, and `remedy` mends that."""
     volume, node = missing.volume, missing.node_name
-    begin = _WAITS_FOR_EVER
+    begin = "waits for its data:"
     if wait_ns != FOREVER_NS:
         begin = f"waits for its data, and starts without it after {duration_text(wait_ns)}:"
     move = f"move the volume (covey volume move {volume} --to NODE)"
@@ -74,6 +74,11 @@ def waiting_text(
     later = "" if node_is_up else f"; only once {node} is back can you {move}"
     hint = ", or ".join(filter(None, ways))
     return f"{begin} volume {volume} is on node {node} ({obstacle}); hint: {hint}{later}"
+
+
+def waiting_reason(wait_ns: int) -> TaskReason:
+    """Return the reason that belongs to a `waiting_text`."""
+    return TaskReason.AWAITS_DATA_FOREVER if wait_ns == FOREVER_NS else TaskReason.AWAITS_DATA
 
 
 def waiting_summary(missing: MissingData) -> str:

@@ -270,7 +270,7 @@ class NodeStatus(Part, frozen=True):
 
     `keeps_tasks`: it is down, but so are most others, and its tasks are not replaced for now. `lost_after`: its agent
     has seen entries after this version that the log has lost. `clones` are other hosts with its identity, which are
-    refused.
+    refused. `reason` is the code of `message` (`covey.model.reasons`).
     """
 
     state: NodeState = NodeState.UNKNOWN
@@ -279,6 +279,7 @@ class NodeStatus(Part, frozen=True):
     keeps_tasks: Annotated[bool, Option(since=3)] = False
     lost_after: Annotated[ClusterVersion | None, Option(since=3)] = None
     clones: Annotated[tuple[NodeHost, ...], Option(since=3)] = ()
+    reason: Annotated[str, Option(since=4)] = ""
 
 
 class Node(Part, frozen=True):
@@ -382,7 +383,8 @@ class Service(Part, frozen=True):
     so: a service that has started once does not wait again when it is updated, scaled or restarted.
 
     With a `hold`, `update_status` says what the service waits for, and is paused while one of those has failed.
-    `unstarted` and `leased` are of one-off tasks: see `covey.model.one_offs`.
+    `unstarted` and `leased` are of one-off tasks: see `covey.model.one_offs`. `awaits_port`: the `allocation_error`
+    passes by itself, because the service that has the port is being removed.
     """
 
     id: str = ""
@@ -403,6 +405,7 @@ class Service(Part, frozen=True):
     leased: Annotated[bool, Option(since=3)] = False
     schedule: Annotated[ScheduleState | None, Option(since=3)] = None
     trial: Annotated[Trial | None, Option(since=3)] = None
+    awaits_port: Annotated[bool, Option(since=4)] = False
 
 
 class Scaling(Part, frozen=True):
@@ -441,10 +444,10 @@ class Revision(Part, frozen=True):
 
 
 class TaskStatus(Part, frozen=True):
-    """The state of a task. `err` is the reason for it, as text. `exit_code` is None while it is unknown.
+    """The state of a task. `err` explains it, and `reason` is the code of that (`covey.model.reasons`).
 
     A task with a health check is STARTING until the check passes. If it becomes UNHEALTHY, it gets no more
-    traffic, is stopped, and fails.
+    traffic, is stopped, and fails. `exit_code` is None while it is unknown.
     """
 
     state: TaskState = TaskState.NEW
@@ -454,6 +457,7 @@ class TaskStatus(Part, frozen=True):
     exit_code: int | None = None
     pid: int = 0
     health: HealthState = HealthState.NONE
+    reason: Annotated[str, Option(since=4)] = ""
 
 
 class Timeline(Part, frozen=True):
@@ -498,7 +502,8 @@ class Task(Part, frozen=True):
     `missing_data` is set while it waits for the node of its volume, and if it got another node instead. `silence`
     is set while its node is down and it is still meant to run. A task that `lingers` is to stop, but its node is not
     told yet (`covey.model.lingering`). The tasks of a scheduled job have the number of their `run`. A `canary` runs
-    beside the task of its slot (`covey.model.canaries`). One with a `move` was made by rebalancing.
+    beside the task of its slot (`covey.model.canaries`). One with a `move` was made by rebalancing. `awaited_move`: it
+    has no node yet, and had to wait while its volume was moved. The node of its data takes it even if that is paused.
     """
 
     id: str = ""
@@ -518,6 +523,7 @@ class Task(Part, frozen=True):
     run: Annotated[int, Option(since=3)] = 0
     canary: Annotated[bool, Option(since=3)] = False
     move: Annotated[TaskMove | None, Option(since=3)] = None
+    awaited_move: Annotated[bool, Option(since=4)] = False
 
 
 class Subnet(Part, frozen=True):

@@ -15,6 +15,8 @@ from covey import limits
 from covey.ids import new_id
 
 from .objects import Service, Task
+from .reasons import TaskReason
+from .released_texts import task_reason
 from .specs import (
     HealthCheck,
     OneOff,
@@ -33,9 +35,10 @@ NOT_RUN, NOT_EXECUTABLE, NO_COMMAND = 125, 126, 127
 
 _NEVER = RestartPolicy(RestartCondition.NONE)
 _SUFFIX_CHARS = 6
-# In the errors of runc, crun and the agent.
-_ABOUT_THE_COMMAND = ("exec:", "executable", "needs the ", "is not a regular file")
-_MISSING = ("not found", "no such file", "is not there")
+_EXIT_CODES: dict[str, int] = {
+    TaskReason.COMMAND_NOT_EXECUTABLE: NOT_EXECUTABLE,
+    TaskReason.COMMAND_NOT_FOUND: NO_COMMAND,
+}
 
 
 class OneOffState(StrEnum):
@@ -134,19 +137,14 @@ def has_run(task: Task) -> bool:
 def exit_code_of(task: Task) -> int:
     """Return the exit code of an ended task's command; Docker's code for the reason if there is none."""
     status = task.status
-    if status.exit_code is not None:
-        return status.exit_code
-    text = status.err.lower()
-    if "cannot be created" not in text or not any(each in text for each in _ABOUT_THE_COMMAND):
-        return NOT_RUN
-    return NO_COMMAND if any(each in text for each in _MISSING) else NOT_EXECUTABLE
+    return _EXIT_CODES.get(task_reason(status), NOT_RUN) if status.exit_code is None else status.exit_code
 
 
 def why_ended(task: Task) -> str:
     """Say what an ended task's exit code does not; empty if its command has simply exited."""
     status = task.status
     if status.exit_code is not None:
-        return "" if status.err.startswith("exit code") and ":" not in status.err else status.err
+        return "" if task_reason(status) == TaskReason.EXITED else status.err
     if status.state is TaskState.SHUTDOWN and not status.err:
         return "it was stopped, or its node was drained, lost or restarted"
     return status.err or status.message

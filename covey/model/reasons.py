@@ -1,4 +1,10 @@
-"""Keeps the reason why a task is delayed or stopped when its status changes."""
+"""The reasons in the statuses of tasks and nodes: codes for programs, beside the texts for people.
+
+A status has its reason as a string, so that one from a later release can be read and stored. A released reason keeps its
+meaning. To decide by a reason, ask `released_texts`, which also knows statuses that have only a text.
+"""
+
+from enum import StrEnum
 
 from msgspec.structs import replace
 
@@ -6,11 +12,60 @@ from covey.model.objects import Task, TaskStatus
 from covey.model.states import TaskState
 
 UNTIL_REMOVED = "which is being removed; it is free when the tasks of that service have ended"
-"""The end of an allocation error that passes by itself, so that commands go on waiting."""
+"""The end of the allocation error of a service that `awaits_port`."""
+
+
+class TaskReason(StrEnum):
+    """Why a task waits, or has failed. It belongs to the `err` of the status, and changes with it."""
+
+    NO_ADDRESS = "no-address"
+    """It lacks an address on one of its networks, or its service lacks a port."""
+    NO_NODE = "no-node"
+    """No node can take it."""
+    AWAITS_DATA = "awaits-data"
+    """It waits for the node of its volume, and starts without the data when `--data-wait` is over."""
+    AWAITS_DATA_FOREVER = "awaits-data-forever"
+    """It waits for the node of its volume until that can take it, or somebody acts."""
+    AWAITS_MOVE = "awaits-move"
+    """Its volume is being moved."""
+    COMMAND_NOT_FOUND = "command-not-found"
+    """Its command, or the interpreter or loader of that, is not in the container. `covey run` exits with 127."""
+    COMMAND_NOT_EXECUTABLE = "command-not-executable"
+    """Its command cannot be executed. `covey run` exits with 126."""
+    NOT_STARTED = "not-started"
+    """Something else kept it from starting, such as its image or a mount. `covey run` exits with 125."""
+    EXITED = "exited"
+    """Its command has ended with an exit code other than 0, and no more is known."""
+    OUT_OF_MEMORY = "out-of-memory"
+    """It has failed, and the kernel had killed one of its processes for lack of memory."""
+    UNHEALTHY = "unhealthy"
+    """It was stopped because it was unhealthy."""
+    LOST = "lost"
+    """Its container is gone, and nobody saw its exit code."""
+
+
+class NodeReason(StrEnum):
+    """Why a node is not ready. It belongs to the `message` of the status, and changes with it."""
+
+    NO_HEARTBEAT = "no-heartbeat"
+    """Its heartbeats have stopped."""
+    LEFT = "left"
+    """It has left the cluster."""
+    WRONG_ADDRESS_FAMILY = "wrong-address-family"
+    """Its data address is IPv4 and those of the other nodes are IPv6, or the reverse."""
+    AHEAD = "ahead"
+    """It has seen changes that the managers have lost."""
+    FORMER_MANAGER = "former-manager"
+    """It was a manager until the cluster was recovered without it."""
+
+
+def with_error(task: Task, err: str, reason: str = "") -> Task:
+    """Return a task whose status has another error. The reason of the former one goes with that."""
+    return replace(task, status=replace(task.status, err=err, reason=reason))
 
 
 def with_reason(task: Task, status: TaskStatus) -> TaskStatus:
-    """Return the new status of `task`, with the reasons in its old status that still apply.
+    """Return the new status of `task`, with the explanations in its old status that still apply.
 
     The planner or agent that writes the next status does not know why the task is delayed after
     failures in its slot, or why it was stopped.
@@ -18,5 +73,5 @@ def with_reason(task: Task, status: TaskStatus) -> TaskStatus:
     if task.quick_ends and task.desired_state < TaskState.RUNNING and status.state <= TaskState.READY:
         return replace(status, message=task.status.message)
     if task.status.err and not status.err and not task.desired_state.wants_up:
-        return replace(status, err=task.status.err)
+        return replace(status, err=task.status.err, reason=task.status.reason)
     return status

@@ -7,6 +7,8 @@
 from collections.abc import Iterable
 
 from covey.model.objects import Node, NodeStatus
+from covey.model.reasons import NodeReason
+from covey.model.released_texts import node_reason
 
 AHEAD = "it has seen changes that the managers have lost; its tasks keep running (see `covey cluster status`)"
 """The message in the status of a node that is ahead."""
@@ -29,7 +31,8 @@ def nodes_ahead(nodes: Iterable[Node], epoch: int) -> list[Node]:
 
 
 def _is_ahead(status: NodeStatus, epoch: int) -> bool:
-    return status.message == AHEAD if status.lost_after is None else status.lost_after.epoch >= epoch
+    lost_after = status.lost_after
+    return node_reason(status) == NodeReason.AHEAD if lost_after is None else lost_after.epoch >= epoch
 
 
 def clone_text(name: str, address: str, clone_address: str) -> str:

@@ -260,20 +260,22 @@ class NodeDescription(_message.Message):
     def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[_specs_pb2.Platform, _Mapping]] = ..., resources: _Optional[_Union[_specs_pb2.Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., data_address: _Optional[str] = ..., networking: _Optional[_Union[NodeNetworking, _Mapping]] = ..., audit: _Optional[_Union[AuditSummary, _Mapping]] = ..., feature_level: _Optional[int] = ..., boot_id: _Optional[str] = ..., trust: _Optional[_Union[NodeTrust, _Mapping]] = ..., conditions: _Optional[_Iterable[_Union[NodeCondition, _Mapping]]] = ..., allowed: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
-    __slots__ = ("state", "message", "address", "keeps_tasks", "lost_after", "clones")
+    __slots__ = ("state", "message", "address", "keeps_tasks", "lost_after", "clones", "reason")
     STATE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     KEEPS_TASKS_FIELD_NUMBER: _ClassVar[int]
     LOST_AFTER_FIELD_NUMBER: _ClassVar[int]
     CLONES_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
     state: _types_pb2.NodeState
     message: str
     address: str
     keeps_tasks: bool
     lost_after: ClusterVersion
     clones: _containers.RepeatedCompositeFieldContainer[NodeHost]
-    def __init__(self, state: _Optional[_Union[_types_pb2.NodeState, str]] = ..., message: _Optional[str] = ..., address: _Optional[str] = ..., keeps_tasks: _Optional[bool] = ..., lost_after: _Optional[_Union[ClusterVersion, _Mapping]] = ..., clones: _Optional[_Iterable[_Union[NodeHost, _Mapping]]] = ...) -> None: ...
+    reason: str
+    def __init__(self, state: _Optional[_Union[_types_pb2.NodeState, str]] = ..., message: _Optional[str] = ..., address: _Optional[str] = ..., keeps_tasks: _Optional[bool] = ..., lost_after: _Optional[_Union[ClusterVersion, _Mapping]] = ..., clones: _Optional[_Iterable[_Union[NodeHost, _Mapping]]] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class NodeHost(_message.Message):
     __slots__ = ("address", "boot_id")
@@ -342,7 +344,7 @@ class Hold(_message.Message):
     def __init__(self, dependencies: _Optional[_Iterable[_Union[ChangedDependency, _Mapping]]] = ..., first_revision: _Optional[int] = ..., serving_revision_id: _Optional[str] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial")
+    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -361,6 +363,7 @@ class Service(_message.Message):
     LEASED_FIELD_NUMBER: _ClassVar[int]
     SCHEDULE_FIELD_NUMBER: _ClassVar[int]
     TRIAL_FIELD_NUMBER: _ClassVar[int]
+    AWAITS_PORT_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -379,7 +382,8 @@ class Service(_message.Message):
     leased: bool
     schedule: ScheduleState
     trial: Trial
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ...) -> None: ...
+    awaits_port: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ...) -> None: ...
 
 class Trial(_message.Message):
     __slots__ = ("stable_revision_id", "ready")
@@ -464,7 +468,7 @@ class Scaling(_message.Message):
     def __init__(self, at_ns: _Optional[int] = ..., before: _Optional[int] = ..., after: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class TaskStatus(_message.Message):
-    __slots__ = ("state", "message", "err", "at_ns", "exit_code", "pid", "health")
+    __slots__ = ("state", "message", "err", "at_ns", "exit_code", "pid", "health", "reason")
     STATE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     ERR_FIELD_NUMBER: _ClassVar[int]
@@ -472,6 +476,7 @@ class TaskStatus(_message.Message):
     EXIT_CODE_FIELD_NUMBER: _ClassVar[int]
     PID_FIELD_NUMBER: _ClassVar[int]
     HEALTH_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
     state: _types_pb2.TaskState
     message: str
     err: str
@@ -479,7 +484,8 @@ class TaskStatus(_message.Message):
     exit_code: int
     pid: int
     health: _types_pb2.HealthState
-    def __init__(self, state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., at_ns: _Optional[int] = ..., exit_code: _Optional[int] = ..., pid: _Optional[int] = ..., health: _Optional[_Union[_types_pb2.HealthState, str]] = ...) -> None: ...
+    reason: str
+    def __init__(self, state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., at_ns: _Optional[int] = ..., exit_code: _Optional[int] = ..., pid: _Optional[int] = ..., health: _Optional[_Union[_types_pb2.HealthState, str]] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class Timeline(_message.Message):
     __slots__ = ("reached_ms", "begun_at_ns", "placement")
@@ -511,7 +517,7 @@ class MissingData(_message.Message):
     def __init__(self, volume: _Optional[str] = ..., node_id: _Optional[str] = ..., node_name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.DataState, str]] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ("id", "meta", "service_id", "revision_id", "slot", "node_id", "desired_state", "status", "generic", "quick_ends", "timeline", "missing_data", "silence", "lingers", "run", "canary", "move")
+    __slots__ = ("id", "meta", "service_id", "revision_id", "slot", "node_id", "desired_state", "status", "generic", "quick_ends", "timeline", "missing_data", "silence", "lingers", "run", "canary", "move", "awaited_move")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -529,6 +535,7 @@ class Task(_message.Message):
     RUN_FIELD_NUMBER: _ClassVar[int]
     CANARY_FIELD_NUMBER: _ClassVar[int]
     MOVE_FIELD_NUMBER: _ClassVar[int]
+    AWAITED_MOVE_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     service_id: str
@@ -546,7 +553,8 @@ class Task(_message.Message):
     run: int
     canary: bool
     move: TaskMove
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., revision_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., desired_state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., generic: _Optional[_Iterable[_Union[_specs_pb2.GenericResource, _Mapping]]] = ..., quick_ends: _Optional[int] = ..., timeline: _Optional[_Union[Timeline, _Mapping]] = ..., missing_data: _Optional[_Union[MissingData, _Mapping]] = ..., silence: _Optional[_Union[_types_pb2.SilenceState, str]] = ..., lingers: _Optional[bool] = ..., run: _Optional[int] = ..., canary: _Optional[bool] = ..., move: _Optional[_Union[TaskMove, _Mapping]] = ...) -> None: ...
+    awaited_move: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., revision_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., desired_state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., generic: _Optional[_Iterable[_Union[_specs_pb2.GenericResource, _Mapping]]] = ..., quick_ends: _Optional[int] = ..., timeline: _Optional[_Union[Timeline, _Mapping]] = ..., missing_data: _Optional[_Union[MissingData, _Mapping]] = ..., silence: _Optional[_Union[_types_pb2.SilenceState, str]] = ..., lingers: _Optional[bool] = ..., run: _Optional[int] = ..., canary: _Optional[bool] = ..., move: _Optional[_Union[TaskMove, _Mapping]] = ..., awaited_move: _Optional[bool] = ...) -> None: ...
 
 class TaskMove(_message.Message):
     __slots__ = ("task_id", "from_node", "to_node", "ended", "error")

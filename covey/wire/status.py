@@ -24,11 +24,18 @@ from covey.errors import (
     Unsupported,
 )
 from covey.io import call_errors
+from covey.model.released_texts import is_rate_limit
 
-# Sent with a status that a handler raised, because grpc sends some of its own. If a manager refused a request
-# because it is not the leader, another one may accept it, so this case has its own value.
+
+class RateLimited(ResourceExhausted):
+    """Too many requests have come in a short time. The same one may be granted a little later."""
+
+
+# Sent with a status that a handler raised, because grpc sends some of its own. Errors that callers tell from
+# others of the same status code have a value of their own. To an older caller, that is like any other value.
 RAISED_KEY = "covey-raised"
-_RAISED, _RAISED_NOT_LEADER = "1", "not-leader"
+_RAISED = "1"
+_RAISED_KINDS: dict[str, type[CoveyError]] = {"not-leader": NotLeader, "rate-limited": RateLimited}
 FIELD_KEY = "covey-field"  # of an `InvalidArgument`
 # grpc's words if it could not connect. After any other error, the request may have been carried out.
 _NOT_SENT = "failed to connect to all addresses"
@@ -76,7 +83,8 @@ def to_status(error: BaseException, what: str = "a call") -> tuple[StatusCode, s
 def error_metadata(error: BaseException) -> tuple[tuple[str, str], ...]:
     """Return metadata that shows that a handler raised this error, not grpc, and which field it is about."""
     field = ((FIELD_KEY, error.field),) if isinstance(error, InvalidArgument) and error.field else ()
-    return ((RAISED_KEY, _RAISED_NOT_LEADER if isinstance(error, NotLeader) else _RAISED), *field)
+    raised = next((name for name, kind in _RAISED_KINDS.items() if isinstance(error, kind)), _RAISED)
+    return ((RAISED_KEY, raised), *field)
 
 
 def from_status(
@@ -93,8 +101,12 @@ def from_status(
     `raised` is the value of `RAISED_KEY`. It is empty if the error comes from grpc, not from a handler.
     `own_problem` returns why the caller's certificate is not valid, which then is the reason for a failed connection.
     """
-    if code is StatusCode.UNAVAILABLE and raised:
-        return NotLeader(details) if raised == _RAISED_NOT_LEADER else Unavailable(details)
+    if code is StatusCode.INVALID_ARGUMENT and raised:
+        return InvalidArgument(details, field=field)
+    if code is StatusCode.RESOURCE_EXHAUSTED and raised and is_rate_limit(details):
+        return RateLimited(details)
+    if code in _ERRORS and raised:
+        return _RAISED_KINDS.get(raised, _ERRORS[code])(details)
     if code is StatusCode.UNAVAILABLE:
         reason = own_problem() or _reason(details, address)
         if _NOT_SENT in details:
@@ -108,10 +120,6 @@ def from_status(
         return Unsupported(
             f"{address} does not support this request ({details}); if an older release of Covey runs there, upgrade it"
         )
-    if code is StatusCode.INVALID_ARGUMENT and raised:
-        return InvalidArgument(details, field=field)
-    if code in _ERRORS and raised:
-        return _ERRORS[code](details)
     return Bug(f"{address} answered {code.name}: {details}; its log says more")
 
 

@@ -158,8 +158,33 @@ def states_page() -> str:
             _named(row.step),
         )
         lines.append("| " + " | ".join(cells) + " |")
-    lines += ["", *_TASK_WORDS]
-    return "\n".join(lines) + "\n"
+    lines += ["", *_TASK_WORDS, "", _REASONS_INTRO, *_reason_tables()]
+    return "\n".join(lines).rstrip() + "\n"
+
+
+_REASONS_INTRO = """\
+## Reasons
+
+In `--format json` and the API, `status.reason` is a code for the text in `status.err` of a task, or `status.message` of a
+node. Scripts should use the code. It is empty if none of these applies, while the cluster has a manager of release 0.3.0
+or older, and in what an agent of such a release reports. Later releases may add codes.
+"""
+
+
+def _reason_tables() -> Iterator[str]:
+    """The members of the enumerations in covey/model/reasons.py, each with its docstring."""
+    for kind in ast.parse((ROOT / "covey" / "model" / "reasons.py").read_text()).body:
+        if isinstance(kind, ast.ClassDef):
+            yield from (f"| Reason of a {kind.name.removesuffix('Reason').lower()} | Meaning |", "|---|---|")
+            texts = [
+                ast.literal_eval(each.value)
+                for each in kind.body[1:]
+                if isinstance(each, ast.Assign | ast.Expr)
+            ]
+            yield from (
+                f"| `{code}` | {meaning} |" for code, meaning in zip(texts[::2], texts[1::2], strict=True)
+            )
+            yield ""
 
 
 _TASK_WORDS = (

@@ -20,7 +20,7 @@ from covey.model.objects import (
     TaskStatus,
     VirtualIp,
 )
-from covey.model.reasons import with_reason
+from covey.model.reasons import TaskReason, with_reason
 from covey.model.states import EndpointMode, HealthState, Protocol, TaskState
 from manager.store.draft import Draft
 from manager.store.transaction import Change
@@ -28,7 +28,7 @@ from manager.store.view import BY_NODE, BY_SERVICE
 
 from . import endpoints, subnets
 from .addresses import AddressPools
-from .ports import PublishedPorts, older_revisions, ports_still_used, without_moved_ports
+from .ports import PortNotYetFree, PublishedPorts, older_revisions, ports_still_used, without_moved_ports
 
 # Enum lookups are slow, and these are made for each task.
 _NEW, _PENDING, _ASSIGNED, _RUNNING = TaskState.NEW, TaskState.PENDING, TaskState.ASSIGNED, TaskState.RUNNING
@@ -218,7 +218,8 @@ class Allocator:
         assert revision is not None, f"the current revision of service {service.name} is there"
         self._incomplete_services.discard(service.id)
         reserved = {(Protocol.UDP, _cluster(draft).spec.vxlan_port)}
-        error, ports, wanted = "", service.ports, revision.spec.endpoint.ports
+        error, awaits_port = "", False
+        ports, wanted = service.ports, revision.spec.endpoint.ports
         try:
             ports = self._ports.allocate(service, wanted, reserved)
             if set(service.ports) - set(ports):
@@ -227,7 +228,7 @@ class Allocator:
                 if left:
                     self._incomplete_services.add(service.id)
         except Refused as refusal:
-            error = str(refusal)
+            error, awaits_port = str(refusal), isinstance(refusal, PortNotYetFree)
         vips: tuple[VirtualIp, ...] = ()
         if revision.spec.endpoint.mode is EndpointMode.VIP:
             targets = endpoints.overlay_ids(revision.spec)
@@ -235,7 +236,9 @@ class Allocator:
             error = error or lack
         if error:
             self._incomplete_services.add(service.id)
-        after = replace(service, ports=ports, virtual_ips=vips, allocation_error=error)
+        after = replace(
+            service, ports=ports, virtual_ips=vips, allocation_error=error, awaits_port=awaits_port
+        )
         if after != service:
             draft.put(after)
             self._ports.observe(after.id, after)
@@ -304,7 +307,9 @@ class Allocator:
             self._blocked[task.id] = None
             if task.status.err != reason or task.status.state is TaskState.NEW:
                 message = "waiting for an address or a port"
-                status = TaskStatus(TaskState.PENDING, message, reason, waiting.at_ns)
+                status = TaskStatus(
+                    TaskState.PENDING, message, reason, waiting.at_ns, reason=TaskReason.NO_ADDRESS
+                )
                 draft.put(replace(task, status=with_reason(task, status)))
             return
         freed = task.id in self._blocked
@@ -354,6 +359,7 @@ def differ_in_addresses(before: Service, after: Service) -> bool:
         virtual_ips=after.virtual_ips,
         ports=after.ports,
         allocation_error=after.allocation_error,
+        awaits_port=after.awaits_port,
     )
     return given == after
 

@@ -127,6 +127,10 @@ def _place(port: PortConfig) -> tuple[Protocol, int, PublishMode, str]:
     return port.protocol, port.published_port, port.publish_mode, port.published_address
 
 
+class PortNotYetFree(ResourceExhausted):
+    """The service that has a port is being removed."""
+
+
 class PublishedPorts:
     """Which service publishes which port: a cache of `Service.ports`. Observing the same thing twice changes nothing.
 
@@ -211,8 +215,10 @@ class PublishedPorts:
             raise ResourceExhausted(f"port {text} is {what}; publish another one")
         holder = self._holder(service_id, port, port.published_port)
         if holder is not None:
-            rest = f", {UNTIL_REMOVED}" if holder.pending_delete else "; publish another one"
-            raise ResourceExhausted(f"port {text} is taken by service {holder.name}{rest}")
+            taken = f"port {text} is taken by service {holder.name}"
+            if holder.pending_delete:
+                raise PortNotYetFree(f"{taken}, {UNTIL_REMOVED}")
+            raise ResourceExhausted(f"{taken}; publish another one")
 
     def _holder(self, service_id: str, port: PortConfig, number: int) -> Service | None:
         """Find another service that prevents publishing this number."""

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import Protocol, TypeVar
 
 from covey import limits
-from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, ResourceExhausted
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.identity import Identity, RootAuthority, node_id_of, read_certificate, sign_request
 from covey.io.logs import RepeatFilter
 from covey.model.objects import Cluster, Node
@@ -17,6 +17,7 @@ from covey.model.states import Availability
 from covey.v1 import bootstrap_pb2, ca_pb2, types_pb2
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import TOO_MANY_JOINS, BootstrapService, NodeCaService, StoreKeepingService
+from covey.wire.status import RateLimited
 from manager.store.draft import Draft
 from manager.store.view import View
 
@@ -205,11 +206,11 @@ class AuthorityServer:
             )
 
     def limit_rate(self, caller: Caller) -> None:
-        """Raise `ResourceExhausted` if the caller asks too often."""
+        """Raise `RateLimited` if the caller asks too often."""
         if not self._limit.admits(caller.host, int(self._clock_s() * 1000)):
             if self._refusals.is_new(TOO_MANY_JOINS):
                 log.warning("%s; hosts have to wait, among them %s", TOO_MANY_JOINS, caller.host)
-            raise ResourceExhausted(f"{TOO_MANY_JOINS}; wait a few seconds and try again")
+            raise RateLimited(f"{TOO_MANY_JOINS}; wait a few seconds and try again")
 
 
 def _availability(number: int) -> Availability:

@@ -1,6 +1,7 @@
 """Certificates that users provide: secrets with the label `covey.route-certificate`."""
 
 from covey.errors import InvalidArgument
+from covey.model.file_template import InvalidFile
 from covey.model.objects import FileContent, StoredFile, content_id
 from covey.model.route_certificates import CERTIFICATE_LABEL
 from covey.model.specs import StoredFileSpec
@@ -23,7 +24,7 @@ def check_certificate_label(spec: StoredFileSpec) -> None:
     if value.lower() == _OFF:
         return
     if spec.kind is not FileKind.SECRET:
-        raise InvalidArgument(
+        raise InvalidFile(
             f"config {spec.name} has the label {CERTIFICATE_LABEL}, but viewers can read configs; make it a secret"
         )
     if value.lower() not in _ON:
@@ -43,7 +44,7 @@ def check_own_certificate(spec: StoredFileSpec, data: bytes, now_ns: int) -> Non
         try:
             check_valid_now(read_keyed_certificate(data).keyed, now_ns)
         except InvalidArgument as error:
-            raise InvalidArgument(f"secret {spec.name} {error}") from error
+            raise InvalidFile(f"secret {spec.name} {error}") from error
 
 
 class OwnCertificates:

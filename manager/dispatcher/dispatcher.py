@@ -7,6 +7,7 @@ committed, the state machine gets an event.
 # shell: runs the sessions' state machine: one queue of events in, messages and writes out
 
 import asyncio
+import dataclasses
 import logging
 import time
 from collections.abc import Callable, Sequence
@@ -109,14 +110,11 @@ class PendingWrites:
         elif (before := self._nodes.get(write.node_id)) is None:
             self._nodes[write.node_id] = write
         else:
-            self._nodes[write.node_id] = WriteNode(
-                write.node_id,
-                write.state,
-                write.message,
-                write.address or before.address,
-                before.description if write.description is None else write.description,
-                write.keeps_tasks,
-                write.lost_after or before.lost_after,
+            self._nodes[write.node_id] = dataclasses.replace(
+                write,
+                address=write.address or before.address,
+                description=before.description if write.description is None else write.description,
+                lost_after=write.lost_after or before.lost_after,
             )
         self._not_empty.set()
 

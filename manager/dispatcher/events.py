@@ -249,6 +249,7 @@ class WriteNode:
     description: NodeDescription | None = None
     keeps_tasks: bool = False
     lost_after: ClusterVersion | None = None  # stays until the node is ready
+    reason: str = ""  # the code of `message`
 
 
 @dataclass(frozen=True, slots=True)

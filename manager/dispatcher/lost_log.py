@@ -11,7 +11,9 @@ replaced. No other node is affected: a worker that lies shuts out only itself. A
 from dataclasses import dataclass, field
 
 from covey.model.objects import ClusterVersion, Node
+from covey.model.reasons import NodeReason
 from covey.model.refused_nodes import AHEAD, LOSS_REMEDIES
+from covey.model.released_texts import node_reason
 from covey.model.states import NodeState
 from manager.dispatcher.events import Effect, EndSession, Registered, WriteNode
 
@@ -36,7 +38,9 @@ class LostLog:
             f"{limit.epoch}.{limit.index}"
         )
         # A leader that was deposed and does not know yet meets such agents too. But it cannot commit that.
-        if node.status.message == AHEAD:
+        if node_reason(node.status) == NodeReason.AHEAD:
             reason += f": the managers have lost changes. This node's tasks keep running. {LOSS_REMEDIES}"
-        write = WriteNode(node.id, NodeState.UNKNOWN, AHEAD, event.address, lost_after=limit)
+        write = WriteNode(
+            node.id, NodeState.UNKNOWN, AHEAD, event.address, lost_after=limit, reason=NodeReason.AHEAD
+        )
         return [write, EndSession(event.session_id, reason)]

@@ -18,7 +18,8 @@ from dataclasses import dataclass, field
 from covey import limits
 from covey.feature_level import SILENT_TASKS, cluster_level
 from covey.model.objects import Cluster, Node
-from covey.model.recovery import FORMER_MANAGER
+from covey.model.reasons import NodeReason
+from covey.model.released_texts import node_reason
 from covey.model.states import NodeRole, NodeState
 from manager.dispatcher.events import WriteNode
 from manager.dispatcher.liveness import Liveness
@@ -60,13 +61,16 @@ class MassSilence:
             kept = []
         lost = [*sorted({*down} - {*kept}), *self._release(up, now_ms)]
         return [
-            *(WriteNode(id, NodeState.DOWN, KEEPS_TASKS, keeps_tasks=True) for id in kept),
-            *(WriteNode(id, NodeState.DOWN, NO_HEARTBEAT) for id in lost),
+            *(
+                WriteNode(id, NodeState.DOWN, KEEPS_TASKS, keeps_tasks=True, reason=NodeReason.NO_HEARTBEAT)
+                for id in kept
+            ),
+            *(WriteNode(id, NodeState.DOWN, NO_HEARTBEAT, reason=NodeReason.NO_HEARTBEAT) for id in lost),
         ]
 
     def _was_given_up(self, node_id: str) -> bool:
         node = self.view.get(Node, node_id)
-        return node is not None and node.status.message == FORMER_MANAGER
+        return node is not None and node_reason(node.status) == NodeReason.FORMER_MANAGER
 
     def _went_down(
         self, node_ids: Sequence[str], up: Collection[str], late: Collection[str], now_ms: int

@@ -17,6 +17,7 @@ from manager.volumes.inventory import may_have_run, note_start, write_inventory
 
 REPORTS_PER_COMMIT_MAX = 250  # small enough even if every report has the maximum length
 LOCATIONS_PER_COMMIT_MAX = 250  # of volumes; a log entry has room for far more, but statuses wait meanwhile
+_REASON_CHARS_MAX = 64
 
 
 def write_node(draft: Draft, write: WriteNode) -> None:
@@ -33,6 +34,7 @@ def write_node(draft: Draft, write: WriteNode) -> None:
         keeps_tasks=write.keeps_tasks,
         lost_after=lost_after,
         clones=node.status.clones,
+        reason=write.reason,
     )
     if write.state is NodeState.DOWN and node.status.state is NodeState.DOWN and not node.status.keeps_tasks:
         status = node.status
@@ -81,9 +83,11 @@ def write_statuses(
 def _with_short_texts(status: TaskStatus) -> TaskStatus:
     """Cut the texts of a status, so that it always fits into one log entry."""
     most = limits.task_error_chars_max
-    if len(status.err) <= most and len(status.message) <= most:
+    if len(status.err) <= most and len(status.message) <= most and len(status.reason) <= _REASON_CHARS_MAX:
         return status
-    return replace(status, err=status.err[:most], message=status.message[:most])
+    return replace(
+        status, err=status.err[:most], message=status.message[:most], reason=status.reason[:_REASON_CHARS_MAX]
+    )
 
 
 def split_writes(

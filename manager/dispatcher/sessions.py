@@ -11,7 +11,8 @@ from functools import partial
 from covey import limits
 from covey.model.assignments import TaskReport
 from covey.model.objects import Cluster, ClusterVersion, Endpoint, Node, NodeTrust
-from covey.model.refused_nodes import AHEAD
+from covey.model.reasons import NodeReason
+from covey.model.released_texts import node_reason
 from covey.model.root_rotation import wanted_trust
 from covey.model.states import NodeState
 from covey.model.tables import NetworkTable
@@ -122,7 +123,7 @@ class Sessions:
         # Before the first tick: it takes a time without ticks that is longer than this period for a stall.
         self.liveness.period_ms = max(self.liveness.period_ms, self._period_ms(len(self.ready.ids)))
         for node in self.view.all(Node):
-            if node.status.state is NodeState.READY or node.status.message == AHEAD:
+            if node.status.state is NodeState.READY or node_reason(node.status) == NodeReason.AHEAD:
                 self.liveness.step(NodeExpected(node.id))
 
     def _period_ms(self, nodes: int) -> int:
@@ -299,8 +300,11 @@ class Sessions:
     def _sign_off(self, node_id: str) -> Sequence[Effect]:
         self.liveness.step(NodeForgotten(node_id))
         self.silence.forget(node_id)
-        reason = "the node left the cluster"
-        return [WriteNode(node_id, NodeState.DOWN, reason), *self._end_session(node_id, reason)]
+        why = "the node left the cluster"
+        return [
+            WriteNode(node_id, NodeState.DOWN, why, reason=NodeReason.LEFT),
+            *self._end_session(node_id, why),
+        ]
 
     def _end_session(self, node_id: str, reason: str) -> list[Effect]:
         """End a node's session, if it has one."""
@@ -333,7 +337,8 @@ class Sessions:
             return held
         effects = self._end_session(node.id, "the node opened another session")
         if why := self.ready.family_mismatch(node.id, event.description.data_address):
-            return [*effects, WriteNode(node.id, NodeState.DOWN, why), EndSession(event.session_id, why)]
+            write = WriteNode(node.id, NodeState.DOWN, why, reason=NodeReason.WRONG_ADDRESS_FAMILY)
+            return [*effects, write, EndSession(event.session_id, why)]
         self.silence.returned(node.id, self.now_ms)
         self.liveness.step(NodeHeard(node.id))
         if refusal := self.lost_log.refusal(event, node, self._version().epoch):

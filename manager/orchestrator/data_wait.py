@@ -14,8 +14,15 @@ While a volume is moved, the tasks that have it are stopped. Their replacements 
 
 from msgspec.structs import replace
 
-from covey.model.missing_data import awaited_data, left_data, waiting_text, waits_out_condition
+from covey.model.missing_data import (
+    awaited_data,
+    left_data,
+    waiting_reason,
+    waiting_text,
+    waits_out_condition,
+)
 from covey.model.objects import MissingData, Node, Task
+from covey.model.reasons import with_error
 from covey.model.specs import FOREVER_NS
 from covey.model.states import Availability, DataState, NodeState, TaskState
 
@@ -68,12 +75,13 @@ def _keep_on_silent_node(ctx: ServiceContext, slot: Slot, task: Task) -> None:
     if missing is not None:
         remedy, wait_ns = f"start {missing.node_name} again", _wait_ns(ctx, task, missing)
         text = waiting_text(ctx.service.name, missing, "down", remedy, wait_ns, node_is_up=False)
+        reason: str = waiting_reason(wait_ns)
     elif before is not None and left_data(task) is None:
-        text = ""
+        text = reason = ""
     else:
         return
     if (before, task.status.err) != (missing, text):
-        slot.put(ctx.plan.put(replace(task, missing_data=missing, status=replace(task.status, err=text))))
+        slot.put(ctx.plan.put(with_error(replace(task, missing_data=missing), text, reason)))
 
 
 def _on_silent_node(ctx: ServiceContext, task: Task) -> MissingData | None:
@@ -114,7 +122,7 @@ def released(task: Task) -> Task:
     """Return a task that waits for its data as it is once it waits no longer."""
     assert task.missing_data is not None, "it waits for something"
     missing = replace(task.missing_data, state=DataState.RELEASED)
-    return replace(task, missing_data=missing, status=replace(task.status, err=""))
+    return with_error(replace(task, missing_data=missing), "")
 
 
 def _wait_ns(ctx: ServiceContext, task: Task, missing: MissingData) -> int:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from covey.ids import new_id
 from covey.model.missing_data import awaited_data
 from covey.model.objects import Meta, MissingData, Node, Revision, Task, TaskStatus
+from covey.model.reasons import with_error
 from covey.model.states import Availability, NodeState, SilenceState, TaskState
 from covey.model.timeline import Stage
 from manager.store.draft import Draft
@@ -158,9 +159,9 @@ class PlanContext:
         if told and task.silence:
             after = replace(after, silence=SilenceState.NONE)
         if told and awaited_data(task):
-            after = replace(after, missing_data=None, status=replace(task.status, err=""))
+            after = with_error(replace(after, missing_data=None), "")
         if why:
-            after = replace(after, status=replace(task.status, err=why))
+            after = with_error(after, why)
         if state >= TaskState.SHUTDOWN and task.status.state < TaskState.ASSIGNED:
             ended = TaskStatus(
                 state=TaskState.SHUTDOWN, message="stopped before it had a node", err=why, at_ns=self.now_ns
@@ -176,9 +177,8 @@ class PlanContext:
 
     def orphan(self, task: Task) -> Task:
         """End a task whose node is gone for good."""
-        status = TaskStatus(
-            state=TaskState.ORPHANED, message="its node is gone", err=task.status.err, at_ns=self.now_ns
-        )
+        last = task.status
+        status = TaskStatus(TaskState.ORPHANED, "its node is gone", last.err, self.now_ns, reason=last.reason)
         return self.put(replace(with_stage(self.draft, task, Stage.STOPPED, self.now_ns), status=status))
 
     def delete(self, task: Task) -> None:

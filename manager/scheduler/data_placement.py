@@ -16,9 +16,10 @@ from copy import copy as shallow_copy
 
 from msgspec.structs import replace
 
-from covey.model.missing_data import waiting_text
+from covey.model.missing_data import waiting_reason, waiting_text
 from covey.model.names import listed
 from covey.model.objects import Task, VolumeLocation
+from covey.model.reasons import TaskReason
 from covey.model.states import Availability, DataState, NodeState
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
@@ -30,11 +31,10 @@ from .filters import Reason
 from .node_set import NodeInfo, NodeSet
 from .pending_reason import explain
 from .placement import Placer, describe_choice, reject
-from .plan_writer import PlanWriter
+from .plan_writer import PlanWriter, has_awaited_move
 from .task_group import DataNodes, TaskGroup
 
 _NO_DATA = SlotData((), ())
-_WAITS_FOR_MOVE = "waits while volume"
 
 
 class DataPlacer:
@@ -93,7 +93,7 @@ class DataPlacer:
             text = waiting_text(
                 self._group.service.name, missing, obstacle, remedy, wait_ns, node_is_up=is_up
             )
-            self._writer.explain(task, text, missing)
+            self._writer.explain(task, text, waiting_reason(wait_ns), missing)
         elif not self._waits_for_move(task, other_move):
             self._place_elsewhere(task, data, "it waits for its data no longer")
 
@@ -106,12 +106,13 @@ class DataPlacer:
         if moving is None or moving.move is None:
             return False
         target = name_of_node(self._draft, moving.move.to_node_id)
-        self._writer.explain(task, f"{_WAITS_FOR_MOVE} {moving.name} is moved to node {target}")
+        text = f"waits while volume {moving.name} is moved to node {target}"
+        self._writer.explain(task, text, TaskReason.AWAITS_MOVE)
         return True
 
     def _return_to_paused_node(self, task: Task, data: SlotData) -> bool:
-        """Place a task whose move has just been called off: a paused node keeps what it had."""
-        for node_id in sorted(data.nodes) if task.status.err.startswith(_WAITS_FOR_MOVE) else ():
+        """Place a task whose move was called off: a paused node keeps what it had."""
+        for node_id in sorted(data.nodes) if has_awaited_move(task) else ():
             info = self._nodes.nodes.get(node_id)
             if info is None or info.node.spec.availability is not Availability.PAUSE:
                 continue
@@ -195,7 +196,8 @@ class DataPlacer:
 
     def _assign(self, task: Task, data: SlotData, info: NodeInfo, why: str) -> None:
         missing = claims.assign(self._draft, self._volumes, task, info.node, data)
-        self._writer.assign((replace(task, missing_data=missing),), (info,), self._group, why)
+        placed = replace(task, missing_data=missing, awaited_move=False)
+        self._writer.assign((placed,), (info,), self._group, why)
         self._writer.left -= len(self._volumes.names(task, info.node))
         self._placed.append(task)
 

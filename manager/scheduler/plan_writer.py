@@ -6,7 +6,8 @@ from msgspec.structs import replace
 
 from covey.model.missing_data import awaited_data
 from covey.model.objects import Endpoint, MissingData, Task, TaskStatus, Timeline
-from covey.model.reasons import with_reason
+from covey.model.reasons import TaskReason, with_reason
+from covey.model.released_texts import task_reason
 from covey.model.states import TaskState
 from manager.store.draft import Draft
 from manager.store.view import BY_TASK
@@ -15,6 +16,11 @@ from manager.timeline import can_store, planned_timeline
 from .demand import Reservation
 from .node_set import NodeInfo, NodeSet
 from .task_group import TaskGroup
+
+
+def has_awaited_move(task: Task) -> bool:
+    """Tell whether a pending task had to wait for the move of a volume. Below feature level 4 only its status tells."""
+    return task.awaited_move or task_reason(task.status) == TaskReason.AWAITS_MOVE
 
 
 class PlanWriter:
@@ -53,11 +59,19 @@ class PlanWriter:
             self._node_set.observe_reservation(task.id, reservation)
             self.left -= 1
 
-    def explain(self, task: Task, text: str, missing: MissingData | None = None) -> None:
+    def explain(
+        self,
+        task: Task,
+        text: str,
+        reason: TaskReason = TaskReason.NO_NODE,
+        missing: MissingData | None = None,
+    ) -> None:
         """Have a task say why it waits, if it does not already. `missing` is the data that it waits for."""
         if missing is None and awaited_data(task) is None:
             missing = task.missing_data  # it has been released, and stays so
+        # The reason is not compared: a cluster with older managers does not store it.
         if (task.status.err, task.missing_data) != (text, missing):
-            status = replace(task.status, err=text, at_ns=self._now_ns)
-            self._draft.put(replace(task, status=status, missing_data=missing))
+            status = replace(task.status, err=text, reason=reason, at_ns=self._now_ns)
+            awaited_move = reason is TaskReason.AWAITS_MOVE or has_awaited_move(task)
+            self._draft.put(replace(task, status=status, missing_data=missing, awaited_move=awaited_move))
             self.left -= 1

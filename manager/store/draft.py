@@ -6,7 +6,8 @@ from itertools import chain
 from msgspec.structs import replace
 
 from covey import errors
-from covey.model.objects import KINDS, Object
+from covey.feature_level import FEATURE_LEVEL, storable
+from covey.model.objects import KINDS, Cluster, Object
 
 from .kinds import ObjectKind, T, kind_name
 from .tables import Table
@@ -24,6 +25,8 @@ class Draft:
 
     def __init__(self, base: View) -> None:
         self._base = base
+        # Without a cluster, one is being created or restored, and must lose nothing of its backup.
+        self._level = next((cluster.feature_level for cluster in base.all(Cluster)), FEATURE_LEVEL)
         self._written: dict[ObjectKind, Table] = {kind: Table(kind, lazy=True) for kind in KINDS}
         self._deleted: dict[ObjectKind, dict[str, int]] = {kind: {} for kind in KINDS}  # with their versions
         # A transaction expects the version that the written object was made from. If an object was written twice, from
@@ -68,8 +71,11 @@ class Draft:
     def put(self, obj: Object) -> None:
         """Create an object (`meta.version` 0), or replace the version that `obj` was made from.
 
-        Putting an object that the base has already adds nothing to the transaction.
+        Putting an object that the base has already adds nothing to the transaction. While the cluster may have older
+        managers, the fields that they cannot read are left out (`covey.feature_level.storable`).
         """
+        if self._level < FEATURE_LEVEL:
+            obj = storable(obj, self._level)
         id, kind = obj.id, type(obj)
         assert id, f"a {kind_name(kind)} has an id"
         table, deleted = self._written[kind], self._deleted[kind]

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from agent.runtime.runtime import Container
-from covey.errors import InvalidArgument
+from agent.runtime.runtime import CommandNotStarted, Container
+from covey.model.one_offs import NO_COMMAND
 
 from .open_in_root import open_in_root, read_bytes_in_root
 
@@ -23,7 +23,7 @@ _PT_INTERP = 3
 
 
 def require_interpreter(root: Path, container: Container) -> None:
-    """Raise `InvalidArgument` if what the container's command needs to run is missing below its `root`."""
+    """Raise `CommandNotStarted` if what the container's command needs to run is missing below its `root`."""
     for path in _places(container):
         try:
             head = read_bytes_in_root(root, path, _HEAD_BYTES)
@@ -32,7 +32,9 @@ def require_interpreter(root: Path, container: Container) -> None:
         if head:
             fault = _script_fault(root, head) if head.startswith(b"#!") else _loader_fault(root, head)
             if fault:
-                raise InvalidArgument(f"container {container.id} cannot be created: {path} {fault}")
+                raise CommandNotStarted(
+                    NO_COMMAND, f"container {container.id} cannot be created: {path} {fault}"
+                )
             return
 
 

@@ -32,6 +32,11 @@ def is_missing_program(text: str) -> bool:
     return any(phrase in text.lower() for phrase in _MISSING)
 
 
+def is_about_program(text: str) -> bool:
+    """Whether an error in creating a container is about the program of its command."""
+    return any(phrase in text.lower() for phrase in ("exec:", "executable", "is not a regular file"))
+
+
 def is_bad_directory(text: str) -> bool:
     """Whether the error says that a command's working directory cannot be used."""
     return text.startswith("chdir") or "chdir to cwd" in text  # crun, runc

@@ -12,7 +12,7 @@ from agent.health.health_checks import Probe, ProbeFinished
 from agent.images.images import Images, LocalImage
 from agent.logs.forwarding.forwarder import LogForwarder
 from agent.network.networks import Networks, Sandbox
-from agent.runtime.runtime import HOST_NETNS, ExecResult, Exit, Runtime
+from agent.runtime.runtime import HOST_NETNS, CommandNotStarted, ExecResult, Exit, Runtime
 from agent.tasks.events import (
     Action,
     ActionFailure,
@@ -47,6 +47,8 @@ from covey.errors import (
     Unavailable,
 )
 from covey.io.logs import RepeatFilter
+from covey.model.one_offs import NO_COMMAND
+from covey.model.reasons import TaskReason
 from covey.model.specs import RegistryAuth
 from covey.model.states import PullPolicy
 
@@ -319,6 +321,11 @@ def _to_failure(error: Exception, kind: ActionKind) -> ActionFailure:
         return ActionFailure(FailureKind.NOT_ATTEMPTED, text)  # however long it takes until a manager answers
     if kind is ActionKind.FETCH and isinstance(error, PermissionDenied):
         return ActionFailure(FailureKind.TRANSIENT, text)  # usually because the task is to stop
+    if isinstance(error, CommandNotStarted):
+        reason = (
+            TaskReason.COMMAND_NOT_FOUND if error.code == NO_COMMAND else TaskReason.COMMAND_NOT_EXECUTABLE
+        )
+        return ActionFailure(FailureKind.FATAL, text, reason=reason)
     if isinstance(error, Refused):
         denied = kind is ActionKind.PULL and isinstance(error, PermissionDenied)
         return ActionFailure(FailureKind.FATAL, text, denied=denied)

@@ -6,7 +6,7 @@ from covey import limits
 from covey.client.views import ServiceDetail
 from covey.model.missing_data import awaited_data, waiting_summary
 from covey.model.objects import Task
-from covey.model.reasons import UNTIL_REMOVED
+from covey.model.released_texts import awaits_port
 from covey.model.states import TaskState
 
 
@@ -69,8 +69,7 @@ def removal_text(detail: ServiceDetail) -> str:
 
 def allocation_text(detail: ServiceDetail) -> str:
     """Return a message if the service lacks a port or an address, unless waiting helps."""
-    error = detail.service.allocation_error
-    return "" if error.endswith(UNTIL_REMOVED) else error
+    return "" if awaits_port(detail.service) else detail.service.allocation_error
 
 
 def completing_text(slot: SlotProgress, service: str) -> str:

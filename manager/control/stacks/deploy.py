@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, Refused
 from covey.model.difference import FieldChange, changes
+from covey.model.file_template import InvalidFile
 from covey.model.names import listed
 from covey.model.objects import FileContent, Network, Service, StoredFile, content_id
 from covey.model.specs import FileReference, NetworkSpec, ServiceSpec
@@ -136,7 +137,7 @@ class _StackWriter:
         try:
             yield write()
         except Refused as error:
-            is_named = str(error).startswith(f"{what} has ")
+            is_named = isinstance(error, InvalidFile)
             self._refusals.append(error if is_named else type(error)(f"{what}: {error}"))
 
     def _raise_refusals(self) -> None:

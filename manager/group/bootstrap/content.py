@@ -9,8 +9,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from covey import limits
+from covey.feature_level import storable
 from covey.model.bootstrap import ClusterContent, content_of
 from covey.model.objects import Cluster, Meta, Node, NodeDescription, NodeStatus, Object
+from covey.model.reasons import NodeReason
 from covey.model.recovery import FORMER_MANAGER
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeRole
@@ -25,7 +27,9 @@ def sole_manager(node: Node, node_id: str) -> Node:
     """Give a node as it is once `node_id` is the only manager."""
     role = NodeRole.MANAGER if node.id == node_id else NodeRole.WORKER
     given_up = node.role is NodeRole.MANAGER and role is NodeRole.WORKER
-    status = replace(node.status, message=FORMER_MANAGER) if given_up else node.status
+    status = node.status
+    if given_up:
+        status = replace(status, message=FORMER_MANAGER, reason=NodeReason.FORMER_MANAGER)
     return replace(node, role=role, status=status, spec=replace(node.spec, role=role))
 
 
@@ -48,7 +52,8 @@ def restored_content(
     Objects keep the time they were created at. They lose their versions, which are indexes of the old log.
     """
     kept = [item for item in objects if not isinstance(item, Cluster)]
-    nodes = [sole_manager(item, node_id) for item in kept if isinstance(item, Node)]
+    level = cluster.feature_level
+    nodes = [storable(sole_manager(item, node_id), level) for item in kept if isinstance(item, Node)]
     if node_id not in {node.id for node in nodes}:
         nodes.append(
             Node(

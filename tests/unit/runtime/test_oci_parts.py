@@ -13,6 +13,7 @@ from agent.runtime.oci.io import log_rotation
 from agent.runtime.oci.io.conmon import explain
 from agent.runtime.oci.open_in_root import directory_in_root, read_in_root
 from agent.runtime.oci.users import ContainerUser, resolve_user
+from agent.runtime.runtime import CommandNotStarted
 from covey.errors import InvalidArgument, Unavailable
 
 HYBRID = """\
@@ -122,15 +123,15 @@ def test_unknown_users_are_named(user: str, named: str) -> None:
         (
             'time="x" level=error msg="runc create failed: unable to start container process: exec: \\"no\\": '
             'executable file not found in $PATH"\n',
-            InvalidArgument,
+            CommandNotStarted,
             'container a cannot be created: exec: "no": executable file not found in $PATH',
         ),
-        ("executable file `no` not found in $PATH: No such file or directory", InvalidArgument, "`no`"),
+        ("executable file `no` not found in $PATH: No such file or directory", CommandNotStarted, "`no`"),
         ('level=error msg="write x: no space left on device"', Unavailable, "no space left"),
         ('level=error msg="error during container init: disk quota exceeded"', Unavailable, "quota"),
-        ("open executable: Operation not permitted", InvalidArgument, "open executable"),
-        ("the path `/bin` is not a regular file: Operation not permitted", InvalidArgument, "`/bin`"),
-        ("the path `/x` exists but it is not executable: Operation not permitted", InvalidArgument, "`/x`"),
+        ("open executable: Operation not permitted", CommandNotStarted, "open executable"),
+        ("the path `/bin` is not a regular file: Operation not permitted", CommandNotStarted, "`/bin`"),
+        ("the path `/x` exists but it is not executable: Operation not permitted", CommandNotStarted, "`/x`"),
         ("setrlimit `RLIMIT_NOFILE`: Operation not permitted", Unavailable, "the node cannot"),
         ("error setting rlimit type 7: invalid argument", InvalidArgument, "rlimit"),
         ("", Unavailable, "no error message"),

@@ -369,3 +369,34 @@ def test_a_leftover_is_not_named_as_earlier_data() -> None:
     cluster.remove_volume("c", "data")
     cluster.only("b")
     assert [left_data(task) for task in cluster.running(cluster.deploy())] == [None]
+
+
+SETBACKS: dict[str, Callable[[MovingCluster, bool], None]] = {
+    "down": lambda cluster, on: cluster.set_node("c", NodeState.DOWN if on else NodeState.READY),
+    "full": lambda cluster, on: cluster.describe("c", nano_cpus=10**8 if on else 2 * 10**9),
+}
+
+
+@pytest.mark.parametrize("setback", SETBACKS)
+@pytest.mark.parametrize("new_leader", [False, True])
+def test_a_task_returns_to_its_paused_node_also_if_it_had_to_wait_for_that(
+    setback: str, new_leader: bool
+) -> None:
+    cluster = MovingCluster()
+    id = cluster.deploy_on_c("db", "cpus=1")
+    cluster.set_node("c", availability=Availability.PAUSE)
+    move = cluster.begin("a")
+    cluster.run(1)
+    SETBACKS[setback](cluster, True)
+    cluster.end(move, verified=False)
+    cluster.run(1)
+    (task,) = cluster.waiting(id)
+    assert task.status.err.startswith("waits for its data")
+    if new_leader:
+        cluster.new_leader()
+    SETBACKS[setback](cluster, False)
+    cluster.run(2)
+    assert cluster.where(id) == ["c"]
+    cluster.crash(id)
+    cluster.wait(10)
+    assert cluster.where(id) == [], "a paused node gets no task for any other cause"

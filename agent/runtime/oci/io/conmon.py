@@ -18,12 +18,18 @@ from msgspec import Struct
 from agent.runtime.oci.bundle import Bundle, ContainerRecord, RecordedPhase
 from agent.runtime.oci.host_info import process_start
 from agent.runtime.oci.interpreter import require_interpreter
-from agent.runtime.oci.runtime_errors import ENDED_BEFORE_START, error_message
-from agent.runtime.runtime import Container
+from agent.runtime.oci.runtime_errors import (
+    ENDED_BEFORE_START,
+    error_message,
+    is_about_program,
+    is_missing_program,
+)
+from agent.runtime.runtime import CommandNotStarted, Container
 from covey import limits
 from covey.errors import CoveyError, InvalidArgument, Unavailable
 from covey.io.files import try_writing
 from covey.io.process import wait_ended, wait_readable
+from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE
 
 from .log_rotation import keep_current
 
@@ -140,7 +146,10 @@ def explain(container_id: str, output: str) -> CoveyError:
     if above_the_hosts_limit or any(phrase in lowered for phrase in _OF_THE_HOST):
         return Unavailable(f"container {container_id}: the node cannot create it: {text}")
     if any(phrase in lowered for phrase in _OF_THE_USER):
-        return InvalidArgument(f"container {container_id} cannot be created: {text}")
+        message = f"container {container_id} cannot be created: {text}"
+        if is_about_program(text):
+            return CommandNotStarted(NO_COMMAND if is_missing_program(text) else NOT_EXECUTABLE, message)
+        return InvalidArgument(message)
     return Unavailable(f"container {container_id}: the OCI runtime failed: {text or 'no error message'}")
 
 

@@ -142,7 +142,7 @@ async def _wait(manager: ClusterClient, digest: str, quiet: bool) -> Cluster:
         try:
             found, nodes = await manager.cluster(), await manager.nodes()
         except Unavailable as error:
-            progress = f"waiting for the managers: {error}"
+            progress, answered = f"waiting for the managers: {error}", False
         else:
             if target_root(found).digest != digest:
                 raise FailedPrecondition(
@@ -150,8 +150,9 @@ async def _wait(manager: ClusterClient, digest: str, quiet: bool) -> Cluster:
                 )
             if not (progress := progress_text(found, nodes)):
                 return found
+            answered = True
         if progress != shown:
-            if not progress.startswith("waiting"):
+            if answered:
                 changed_s = time.monotonic()
             shown = progress
             if not quiet:

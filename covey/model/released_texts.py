@@ -1,0 +1,52 @@
+"""Gives the reason of a status or an error, also if that has only a text. No other module decides by Covey's messages.
+
+Releases up to 0.3.0 send and store no reasons, and no release stores any below feature level 4. The texts here are copies
+of what those releases write, so they never change. Only the reasons that something decides by are recognized.
+"""
+
+from .objects import NodeStatus, Service, TaskStatus
+from .reasons import NodeReason, TaskReason
+
+_NODE_MESSAGES = {
+    "it has seen changes that the managers have lost; its tasks keep running (see `covey cluster status`)": (
+        NodeReason.AHEAD
+    ),
+    "a manager until the cluster was recovered without it": NodeReason.FORMER_MANAGER,
+}
+# In the errors of runc, crun and the agent.
+_ABOUT_THE_COMMAND = ("exec:", "executable", "needs the ", "is not a regular file")
+_MISSING = ("not found", "no such file", "is not there")
+
+
+def task_reason(status: TaskStatus) -> str:
+    """Return a `TaskReason`, one of a later release, or an empty string."""
+    if status.reason or not status.err:
+        return status.reason
+    if status.err.startswith("waits for its data:"):
+        return TaskReason.AWAITS_DATA_FOREVER
+    if status.err.startswith("waits while volume"):
+        return TaskReason.AWAITS_MOVE
+    if status.err.startswith("exit code") and ":" not in status.err:
+        return TaskReason.EXITED
+    text = status.err.lower()
+    if "cannot be created" in text and any(each in text for each in _ABOUT_THE_COMMAND):
+        is_missing = any(each in text for each in _MISSING)
+        return TaskReason.COMMAND_NOT_FOUND if is_missing else TaskReason.COMMAND_NOT_EXECUTABLE
+    return ""
+
+
+def node_reason(status: NodeStatus) -> str:
+    """Return a `NodeReason`, one of a later release, or an empty string."""
+    return status.reason or _NODE_MESSAGES.get(status.message, "")
+
+
+def awaits_port(service: Service) -> bool:
+    """Tell whether the allocation error of a service passes by itself."""
+    return service.awaits_port or service.allocation_error.endswith(
+        "which is being removed; it is free when the tasks of that service have ended"
+    )
+
+
+def is_rate_limit(message: str) -> bool:
+    """Tell whether an older manager refused a request to join only because too many have come."""
+    return message.startswith("too many requests to join the cluster")
