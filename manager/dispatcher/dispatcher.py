@@ -17,8 +17,10 @@ from typing import TypeVar
 
 from covey.errors import Conflict, ResourceExhausted
 from covey.io.clock import now_ms
+from covey.io.waiting import Broadcast
 from covey.model.objects import Network
 from covey.statemachine import Tick
+from covey.statemachine.backoff import Backoff
 from covey.v1 import objects_pb2, types_pb2
 from covey.v1.dispatcher_pb2 import (
     Alive,
@@ -160,7 +162,7 @@ class Dispatcher:
         self._events: asyncio.Queue[Event] = asyncio.Queue()
         self._first_posted_ms = 0  # of the events in the queue
         self._admission = asyncio.Semaphore(REGISTRATIONS_PER_TURN)
-        self._turn_ended = asyncio.Event()
+        self._turn_ended = Broadcast()
         self._writes = PendingWrites()
         self._queues: dict[str, SendQueue] = {}
         self._encoder = Encoder()
@@ -275,8 +277,7 @@ class Dispatcher:
                 self._step(LoopLagged(lag_ms))
             self._step(Tick(ticked_ms))
             self._encoder.forget(ticked_ms)
-            self._turn_ended.set()
-            self._turn_ended.clear()
+            self._turn_ended.notify()
 
     async def _wait_for_work(self) -> int:
         """Wait for an event or for the time of a `Tick`. Returns for how many milliseconds there was nothing to do.
@@ -400,13 +401,13 @@ class Dispatcher:
 
     async def _commit(self, write: Callable[[Draft], T]) -> T:
         """Commit some writes. Repeats after conflicts, and while the disk is full."""
-        pause_ms = COMMIT_RETRY_MS
+        backoff_ms = Backoff(COMMIT_RETRY_MS, COMMIT_RETRY_MS_MAX)
         while True:
             try:
                 return await self._store.update(write)
             except Conflict as conflict:
                 log.warning("retrying to commit status updates: %s", conflict)
             except ResourceExhausted as error:
+                pause_ms = backoff_ms.take()
                 log.warning("status updates cannot be committed now: %s; retrying in %d ms", error, pause_ms)
                 await asyncio.sleep(pause_ms / 1000)
-                pause_ms = min(2 * pause_ms, COMMIT_RETRY_MS_MAX)

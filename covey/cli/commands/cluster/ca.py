@@ -1,6 +1,5 @@
 """`covey cluster ca`: shows the root certificate, and rotates it."""
 
-import asyncio
 import codecs
 import time
 from pathlib import Path
@@ -16,6 +15,7 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
+from covey.io.waiting import Poll
 from covey.model.objects import Cluster
 from covey.model.quantity import duration_ns
 from covey.model.root_rotation import progress_text, target_root
@@ -137,8 +137,8 @@ def _consequences(before: Cluster, digest: str) -> list[str]:
 
 async def _wait(manager: ClusterClient, digest: str, quiet: bool) -> Cluster:
     """Show the progress until the cluster has this root, also across elections. Raises if there is none for long."""
-    shown, changed_s = "", time.monotonic()
-    while time.monotonic() - changed_s < limits.root_rotation_stalled_s:
+    shown, poll = "", Poll(ROTATION_POLL_S, limits.root_rotation_stalled_s)
+    while not poll.expired:
         try:
             found, nodes = await manager.cluster(), await manager.nodes()
         except Unavailable as error:
@@ -153,9 +153,9 @@ async def _wait(manager: ClusterClient, digest: str, quiet: bool) -> Cluster:
             answered = True
         if progress != shown:
             if answered:
-                changed_s = time.monotonic()
+                poll.restart()
             shown = progress
             if not quiet:
                 echo(progress, err=True)
-        await asyncio.sleep(ROTATION_POLL_S)
+        await poll.pause()
     raise FailedPrecondition(f"no progress for {limits.root_rotation_stalled_s} s ({shown}); {_CONTINUES}")
