@@ -148,11 +148,12 @@ def requested_spec(draft: Draft, current: Revision, spec: ServiceSpec, *, force:
     name = current.spec.name
     if spec.name != name:
         raise InvalidArgument(
-            f"name: {spec.name!r} cannot replace {name!r}; create a new service with that name"
+            f"name: {spec.name!r} cannot replace {name!r}; create a new service with that name", field="name"
         )
     if spec.mode.kind is not current.spec.mode.kind or spec.one_off != current.spec.one_off:
         raise InvalidArgument(
-            "mode: the mode of a service cannot be changed; remove the service and create it again"
+            "mode: the mode of a service cannot be changed; remove the service and create it again",
+            field="mode",
         )
     spec = _with_networks(draft, _with_credentials(with_kept_replicas(spec, current.spec), current.spec))
     spec = with_files(draft, spec, files_of(current.spec))
@@ -317,7 +318,9 @@ def _with_networks(draft: Draft, spec: ServiceSpec) -> ServiceSpec:
         attachments.append(NetworkAttachmentSpec(target=network.id, aliases=attachment.aliases))
         networks.append(network)
     if len({attachment.target for attachment in attachments}) < len(attachments):
-        raise InvalidArgument("network: the same network is given twice; give it once, with all its aliases")
+        raise InvalidArgument(
+            "network: the same network is given twice; give it once, with all its aliases", field="network"
+        )
     ingress = draft.find(Network, BY_INGRESS, True)
     if uses_ingress(spec.endpoint):
         for network in ingress:

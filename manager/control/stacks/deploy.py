@@ -1,6 +1,7 @@
 """Writes a stack into a draft: creates what is missing, updates what differs, and says what it did."""
 
 from collections.abc import Callable, Iterator
+from copy import copy
 from functools import partial
 from random import Random
 
@@ -93,6 +94,13 @@ def services_of(view: View, stack: str) -> dict[str, Service]:
     }
 
 
+def reworded(error: Refused, message: str) -> Refused:
+    """Return a refusal with another message. What it has besides, such as its field, stays."""
+    other = copy(error)
+    other.args = (message,)
+    return other
+
+
 class _StackWriter:
     def __init__(self, draft: Draft, stack: WantedStack, rng: Random, now_ns: int, author: str) -> None:
         self._draft = draft
@@ -138,7 +146,7 @@ class _StackWriter:
             yield write()
         except Refused as error:
             is_named = isinstance(error, InvalidFile)
-            self._refusals.append(error if is_named else type(error)(f"{what}: {error}"))
+            self._refusals.append(error if is_named else reworded(error, f"{what}: {error}"))
 
     def _raise_refusals(self) -> None:
         if len(self._refusals) == 1:
@@ -173,7 +181,7 @@ class _StackWriter:
                     self._draft, current_revision(self._draft, service).spec, before.get(name), unwritten
                 )
             except Refused as error:
-                self._refusals.append(type(error)(f"service {name}: {error}"))
+                self._refusals.append(reworded(error, f"service {name}: {error}"))
 
     # --- networks ----------------------------------------------------------------------------------
 

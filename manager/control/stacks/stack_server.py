@@ -34,7 +34,7 @@ from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.store import Store
 
-from .deploy import DeployedPart, Deployment, WantedStack, deploy_stack, services_of
+from .deploy import DeployedPart, Deployment, WantedStack, deploy_stack, reworded, services_of
 from .parts import parts_of
 
 # At the same time, so that an unreachable registry delays a deployment only once.
@@ -93,7 +93,7 @@ class StackServer:
             try:
                 self._specs.check(service)
             except Refused as error:
-                raise type(error)(f"service {service.name}: {error}") from error
+                raise reworded(error, f"service {service.name}: {error}") from error
         names = frozenset(service.name for service in services)
         maker = StackMaker.COMPOSE if request.by_compose else StackMaker.STACK
         return with_maker_labels(
@@ -138,7 +138,7 @@ class StackServer:
                 done.append(await self._store.update(partial(self._write, stack=part, author=author)))
             except CoveyError as error:
                 if not done and isinstance(error, Refused):
-                    raise type(error)(f"{error}\nNothing was changed") from error
+                    raise reworded(error, f"{error}\nNothing was changed") from error
                 if not done:
                     raise
                 raise FailedPrecondition(

@@ -185,8 +185,9 @@ def test_all_problems_are_named_and_nothing_is_changed(world: World) -> None:
     assert "service shop_web: mode: the mode of a service cannot be changed" in str(refused.value)
     assert "service shop_api: there is no secret 'nosuch'" in str(refused.value)
     assert world.tables.objects() == before
-    with pytest.raises(InvalidArgument, match="service shop_web: mode"):
+    with pytest.raises(InvalidArgument, match="service shop_web: mode") as invalid:
         world.deploy(stack(job))
+    assert invalid.value.field == "mode"
 
 
 def test_networks_cannot_be_changed_or_taken_over(world: World) -> None:
