@@ -36,7 +36,7 @@ _NO_HEALTH = HealthState.NONE
 
 
 class Allocator:
-    """Gives networks, services, nodes and tasks what they lack, in a draft."""
+    """Allocates what networks, services, nodes and tasks lack, in a draft."""
 
     def __init__(self, rng: Random) -> None:
         self._rng = rng
@@ -46,7 +46,7 @@ class Allocator:
         self._unallocated: set[str] = set()  # networks; they are retried when another one changes
         self._dirty_networks = False
         self._dirty_services: set[str] = set()
-        # Services that lack something, or hold what they will give up.
+        # Services that lack an address or port, or hold one that they release when their old tasks end.
         self._incomplete_services: set[str] = set()
         self._dirty_nodes: set[str] = set()
         # Nodes for which the ingress network had no address left.
@@ -70,7 +70,7 @@ class Allocator:
         return self._blocked
 
     def observe(self, changes: Iterable[Change]) -> None:
-        """Take note of changes. Without `before` there is only more to look at."""
+        """Mark what these changes affect. A change without `before` is fine: it only marks more."""
         for change in changes:
             kind, before, after = change.kind, change.before, change.after
             if kind is Task:
@@ -136,7 +136,7 @@ class Allocator:
         self._dirty_networks = self._retry_blocked = True
 
     def recheck(self, obj: Object) -> None:
-        """Look again at what a refused plan has written: what it gave is free again."""
+        """Requeue an object that a refused plan has written: what it was allocated is free again."""
         if isinstance(obj, Service):
             self._retry_blocked = True
         elif isinstance(obj, Endpoint):
@@ -146,9 +146,9 @@ class Allocator:
                 self._dirty_nodes.add(obj.node_id)
 
     def plan(self, draft: Draft, now_ns: int, objects_max: int) -> None:
-        """Give what is lacking, to about `objects_max` tasks at most; the next pass continues.
+        """Allocate what is missing, for about `objects_max` tasks at most; the next pass continues.
 
-        That includes blocked tasks that are retried, for ten thousand may wait for one freed port. It does not
+        That includes blocked tasks that are retried, because ten thousand may wait for one freed port. It does not
         include tasks that are to stop: their endpoints must drain in the same draft that stops them.
         """
         if self._dirty_networks:
@@ -175,7 +175,7 @@ class Allocator:
                 self._dirty_nodes.update(node.id for node in draft.all(Node))
 
     def differences(self, right: "Allocator") -> Iterator[str]:
-        """Say where this allocator's cache differs from one that is `right`."""
+        """Compare this allocator's cache with a correct one, `right`, and describe each difference."""
         yield from self._addresses.differences(right._addresses)
         yield from self._ports.differences(right._ports)
 
@@ -283,7 +283,7 @@ class Allocator:
                 self._dirty_services |= self._incomplete_services
                 self._dirty_nodes |= self._nodes_without_address
         if self._retry_blocked:
-            self._retries.update(self._blocked)  # behind those whose turn has not come since the last time
+            self._retries.update(self._blocked)  # appended, so that no blocked task starves
         self._retry_blocked = False
         if self._retries:
             again, looked_at = islice(self._retries, max(objects_max - len(dirty), 0)), set(todo)
@@ -320,7 +320,7 @@ class Allocator:
 
 
 class _Needs:
-    """What tasks need of the allocator during one pass: thousands of them have this in common."""
+    """Caches for one pass what the tasks of a revision need: thousands of them share one."""
 
     def __init__(self, draft: Draft, ingress_id: str) -> None:
         self._draft = draft
@@ -328,7 +328,7 @@ class _Needs:
         self._known: dict[str, tuple[str, list[str]]] = {}  # by revision
 
     def of(self, task: Task) -> tuple[str, list[str]]:
-        """Say what keeps a task from getting anything, and on which networks it needs endpoints."""
+        """Return the service's allocation error, if it blocks the task, and the networks on which it needs endpoints."""
         known = self._known.get(task.revision_id)
         if known is None:
             service = self._draft.get(Service, task.service_id)
@@ -365,9 +365,9 @@ def differ_in_addresses(before: Service, after: Service) -> bool:
 
 
 def _may_help_blocked(before: Service, after: Service | None) -> bool:
-    """Tell whether a service has given something up, or its own tasks may now get what they lack.
+    """Tell whether a service has released an address or port, or its own blocked tasks may now be allocated.
 
-    Nothing else helps. Else everything that lacks an address would be looked at again for each new service.
+    Retrying on every change would retry all blocked tasks for each new service.
     """
     if after is None or after.pending_delete or before.revision_id != after.revision_id:
         return True

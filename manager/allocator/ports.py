@@ -1,4 +1,4 @@
-"""Published ports: an ingress port belongs to one service in the whole cluster, TCP and UDP apart.
+"""Published ports: an ingress port belongs to one service in the whole cluster, for each protocol.
 
 Ports of one number that are published on different addresses of the hosts are different ports. A health port is
 taken as an ingress port is.
@@ -98,7 +98,7 @@ def services_naming(view: View, numbers: Iterable[int]) -> list[Service]:
 
 
 def without_moved_ports(view: View, services: Sequence[Service]) -> Iterator[Service]:
-    """Yield those of `services` that give up a port which another of them claims, as they are without it."""
+    """Yield the services that no longer ask for a port which another of them wants, with that port released."""
     claims = {service.id: claimed_ports(view, service) for service in services}
     for service in services:
         own = set(map(_place, claims[service.id]))
@@ -132,7 +132,7 @@ class PortNotYetFree(ResourceExhausted):
 
 
 class PublishedPorts:
-    """Which service publishes which port: a cache of `Service.ports`. Observing the same thing twice changes nothing.
+    """Which service publishes which port: a cache of `Service.ports`. Observing is idempotent.
 
     Any number of services may publish the same port in host mode, since the scheduler keeps them on
     different nodes; but an ingress port is open on every node, so it cannot be shared.
@@ -154,11 +154,11 @@ class PublishedPorts:
             return
         ports = tuple(each for port in ports for each in port.opened())
         for port in self._by_service.pop(id, ()):  # one number may be there twice, on an address each
-            book, key = self._holders_by_number(port), (port.protocol, port.published_port)
-            holders = book.get(key, set())
+            by_number, key = self._holders_by_number(port), (port.protocol, port.published_port)
+            holders = by_number.get(key, set())
             holders.discard(id)
             if not holders:
-                book.pop(key, None)
+                by_number.pop(key, None)
         for port in ports:
             self._holders_by_number(port).setdefault((port.protocol, port.published_port), set()).add(id)
         if service is not None and ports:
@@ -167,7 +167,7 @@ class PublishedPorts:
             self._services.pop(id, None)
 
     def differences(self, right: "PublishedPorts") -> Iterator[str]:
-        """Say where this cache differs from one that is `right`."""
+        """Compare this cache with a correct one, `right`, and describe each difference."""
         for id in sorted(self._by_service.keys() | right._by_service.keys()):
             if self._by_service.get(id) != right._by_service.get(id):
                 yield f"service {id} has other published ports than the allocator believes"

@@ -4,10 +4,9 @@
   when the node returns, it goes on untouched.
 * If the node is full, drained or has changed, the slot's next task stays pending (`manager.scheduler.data_placement`).
 
-In both cases the task says so in `missing_data`. Once the slot has waited for as long as its service allows, or when
-people ask for it, the task is *released*: it, or its replacement, takes another node unless that of the data can take it
-after all. A new leader counts the wait anew, and it pauses while most nodes are silent. The time for which
-the node has a condition does not count either: it begins anew afterwards.
+In both cases the task says so in `missing_data`. Once the slot has waited for as long as its service allows, or when a
+user asks for it, the task is *released*: it, or its replacement, may take another node if that of its data still cannot.
+The timer pauses in a mass silence. It restarts under a new leader, and after a condition of the node has ended.
 
 While a volume is moved, the tasks that have it are stopped. Their replacements wait for the move to end.
 """
@@ -29,7 +28,7 @@ from covey.model.states import Availability, DataState, NodeState, TaskState
 from .service_context import ServiceContext
 from .slots import Slot
 
-PAUSED_CHECK_MS = 1_000  # how often a wait that is nearly over is looked at while it pauses
+PAUSED_CHECK_MS = 1_000  # the shortest interval at which a paused wait is checked
 
 
 def update_waits(ctx: ServiceContext) -> None:
@@ -51,7 +50,7 @@ def data_nodes(ctx: ServiceContext, task: Task) -> frozenset[str] | None:
 
 
 def will_give_up(ctx: ServiceContext, task: Task) -> bool:
-    """Tell whether a task waits for its data, but not for ever."""
+    """Tell whether a task waits for its data with a timeout."""
     missing = awaited_data(task)
     return missing is not None and _wait_ns(ctx, task, missing) < FOREVER_NS
 
@@ -119,7 +118,7 @@ def _release_when_due(ctx: ServiceContext, slot: Slot) -> None:
 
 
 def released(task: Task) -> Task:
-    """Return a task that waits for its data as it is once it waits no longer."""
+    """Return a task that waits for its data, marked as released."""
     assert task.missing_data is not None, "it waits for something"
     missing = replace(task.missing_data, state=DataState.RELEASED)
     return with_error(replace(task, missing_data=missing), "")

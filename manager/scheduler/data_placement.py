@@ -7,7 +7,7 @@ A task whose volumes exist somewhere (`manager.volumes`) is tried on these nodes
 3. Only if it waits no longer (`manager.orchestrator.data_wait`): those with a part of its data, then those with another
    copy, then those on which it starts empty, then any.
 
-Tasks without data are spread as all others are, but each copy that no slot of their service has gets one first.
+Tasks without data first go, one each, to nodes with a copy that no slot of their service claims. The rest are spread.
 """
 
 from collections import defaultdict
@@ -124,7 +124,7 @@ class DataPlacer:
         return False
 
     def _others(self, task: Task, data: SlotData) -> Iterator[frozenset[str]]:
-        """Yield the nodes for a task that leaves its data, the best ones first."""
+        """Yield the sets of fallback nodes for a task that cannot go to its data, the best first."""
         yield frozenset(copy.node_id for copy in self._volumes.claimed(task))
         yield frozenset(copy.node_id for copies in data.copies for copy in copies)
         yield from self._volumes.spare_nodes(task)
@@ -133,7 +133,7 @@ class DataPlacer:
         yield everywhere
 
     def _first_missing(self, data: SlotData) -> VolumeLocation:
-        """Choose the copy to name: one whose node cannot take the task, else one that is apart from the others."""
+        """Choose the copy for the message: one whose node cannot take the task, else one on another node than the rest."""
         firsts = [copies[0] for copies in data.copies]
         if data.nodes:
             return next(copy for copy in data.copies[0] if copy.node_id in data.nodes)

@@ -35,7 +35,7 @@ class PlanWriter:
         self.left = objects_max
 
     def assign(self, tasks: Sequence[Task], infos: Sequence[NodeInfo], group: TaskGroup, why: str) -> None:
-        """Give tasks of a group and their endpoints their nodes, as long as there are any. `why` is for people."""
+        """Assign tasks and their endpoints to `infos`, pairwise; surplus tasks stay pending. `why` is shown to users."""
         service_id, demand = group.service.id, group.demand
         spec = group.revision.spec
         on_networks = spec.task.networks or spec.endpoint.ports or spec.endpoint.routes

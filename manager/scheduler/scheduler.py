@@ -37,9 +37,9 @@ class Scheduler:
         # The tasks that wait for a node, each with the reason that it gives.
         self._pending: dict[GroupKey, dict[str, str]] = {}
         self._bound: dict[str, str] = {}  # pending tasks of global services, and their nodes
-        self._dirty: set[GroupKey] = set()  # to be tried in any case
+        self._dirty: set[GroupKey] = set()  # to be retried even if no node has changed
         self._dirty_bound: set[str] = set()
-        self._with_volumes: set[GroupKey] = set()  # of `_pending`, as far as they have been tried
+        self._with_volumes: set[GroupKey] = set()  # the pending groups that are known to have volumes
         self._tried: dict[GroupKey, int] = {}  # the version of `_nodes` at which a group was last tried
         self._tried_bound = -1
         self._explained_ms: dict[GroupKey, int] = {}  # when the reason was last written
@@ -156,7 +156,7 @@ class Scheduler:
             if key in self._dirty or key in due or self._tried.get(key) != version
         ]
         for key in sorted(
-            keys, key=lambda key: (not self._has_claims(draft, key), _follows_others(draft, key))
+            keys, key=lambda key: (not self._has_claims(draft, key), _has_affinity(draft, key))
         ):
             if writer.left <= 0:
                 self._dirty.add(key)
@@ -180,7 +180,7 @@ class Scheduler:
         return service is not None and bool(draft.find(VolumeLocation, BY_SERVICE, service.name))
 
     def _plan_bound(self, draft: Draft, writer: PlanWriter, blocked: Container[str]) -> None:
-        """Check the nodes of global services' tasks, and of those that rebalancing has made."""
+        """Check the tasks that were created with a node: those of global services, and those of rebalancing."""
         again = self._tried_bound != self._nodes.version
         todo = list(self._bound) if again else [id for id in self._bound if id in self._dirty_bound]
         self._dirty_bound.clear()
@@ -251,9 +251,9 @@ class Scheduler:
     def _explain(
         self, draft: Draft, writer: PlanWriter, group: TaskGroup, now_ms: int, blocked: Container[str]
     ) -> None:
-        """Write why the tasks of a group wait. Those with a reason get a new one only after a while.
+        """Write why the tasks of a group wait. Updates of an existing reason are rate-limited.
 
-        Finding the reason asks about every node, and the group is retried whenever a task ends anywhere.
+        Finding the reason runs the filters on every node, and the group is retried whenever a task ends anywhere.
         """
         key = (group.service.id, group.revision.id)
         reasons = {id: reason for id, reason in self._pending[key].items() if id not in blocked}
@@ -274,7 +274,7 @@ class Scheduler:
                 writer.explain(task, text)
 
 
-def _follows_others(draft: Draft, key: GroupKey) -> bool:
+def _has_affinity(draft: Draft, key: GroupKey) -> bool:
     """Tell whether a group wants to be near other services. It goes last, since they may be waiting too."""
     revision = draft.get(Revision, key[1])
     rules = revision.spec.task.placement.rules if revision is not None else None
