@@ -10,19 +10,17 @@ so that every node ends up with as equal a number of the service's tasks as poss
 
 | file | what it has |
 |---|---|
-| `scheduler` | which groups wait, when they are retried, and in which order |
+| `scheduler` | which groups wait, when they are retried, and in which order; where tasks keep failing |
 | `plan_writer` | what is written |
 | `data_placement` | tasks with local volumes: each goes where its data is, or waits |
 | `filters` | which nodes are feasible for a task: one small class for each reason |
 | `preferences` | which of those nodes are filled first: one small class for each reason |
-| `placement` | filters, preferences and spreading together, for one group, with a cache of their results |
+| `placement` | filters, preferences and spreading together, with their results cached; also for rebalancing |
 | `spread` | spreading tasks over nodes, and over values of labels |
 | `task_group` | tasks that are alike, and what they ask for |
 | `demand` | what a task needs of a node, and what it reserves there |
 | `node_set` | what every node has, what of it is reserved, and which nodes have changed |
-| `recent_failures` | on which nodes tasks keep failing |
 | `feasibility` | the filters on a view of the store, for `covey service why` and for rollouts |
-| `better_node` | whether a running task has a strictly better node, for rebalancing |
 | `pending_reason` | why a task is pending, as a sentence |
 
 What always holds:

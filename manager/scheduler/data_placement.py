@@ -133,7 +133,7 @@ class DataPlacer:
         yield everywhere
 
     def _first_missing(self, data: SlotData) -> VolumeLocation:
-        """Choose the copy for the message: one whose node cannot take the task, else one on another node than the rest."""
+        """Choose the copy for the message: one whose node cannot take the task, else one apart from the rest."""
         firsts = [copies[0] for copies in data.copies]
         if data.nodes:
             return next(copy for copy in data.copies[0] if copy.node_id in data.nodes)

@@ -1,28 +1,74 @@
 """The scheduler: which groups of tasks wait for a node, when they are tried, and what is written."""
 
+from collections import defaultdict, deque
 from collections.abc import Collection, Container, Iterable
 from itertools import islice
 
+from covey import limits
 from covey.model.objects import Cluster, Node, Revision, Service, Task, VolumeLocation
 from covey.model.states import TaskState
 from manager.store.draft import Draft
 from manager.store.transaction import Change
 from manager.store.view import BY_SERVICE, View
 
-from .better_node import find_better_node
 from .data_placement import DataPlacer
 from .demand import Demand, Reservation, demand_of, occupies_node
 from .node_set import NodeSet
 from .pending_reason import explain, explain_bound
-from .placement import Placer, describe_choice, reject
+from .placement import Placer, describe_choice, find_better_node, reject
 from .plan_writer import PlanWriter
-from .recent_failures import RecentFailures
 from .task_group import GroupKey, TaskGroup, read_group
 
 NODES_ASKED_PER_OBJECT = 500  # choosing among this many nodes takes as long as writing one object
 EXPLANATION_REFRESH_MS = 2_000  # how often the reason of a pending task is updated at most
 
 _PENDING = TaskState.PENDING  # enum lookups are slow, and this one is made for each task
+_FAILED = (TaskState.FAILED, TaskState.REJECTED)
+
+
+class RecentFailures:
+    """When tasks of each revision last failed on each node, so that nodes where they keep failing are filled last.
+
+    This is not stored: a new leader begins with none. It rules no node out.
+    """
+
+    def __init__(self) -> None:
+        self._untimed: list[tuple[str, str]] = []  # they get their time in the next pass, which has a clock
+        self._at_ms: defaultdict[str, dict[str, deque[int]]] = defaultdict(dict)
+
+    def observe(self, before: object, after: object) -> None:
+        """Take note of a task that has failed though it was meant to run."""
+        if not isinstance(before, Task) or not isinstance(after, Task):
+            return
+        failed = after.status.state in _FAILED and before.status.state < TaskState.COMPLETE
+        if failed and before.desired_state.wants_up and after.node_id:
+            self._untimed.append((after.revision_id, after.node_id))
+
+    def set_time(self, now_ms: int) -> None:
+        """Set the time of the failures that were observed since the last call."""
+        for revision_id, node_id in self._untimed:
+            times = self._at_ms[revision_id].setdefault(node_id, deque(maxlen=limits.scheduler_failures_max))
+            times.append(now_ms)
+        self._untimed.clear()
+
+    def forget(self, revision_id: str) -> None:
+        """Forget a revision that was deleted."""
+        self._at_ms.pop(revision_id, None)
+
+    def last_failure_ms(self, revision_id: str) -> dict[str, int]:
+        """Return when a task of a revision last failed on each node, for the nodes where one has."""
+        return {node_id: times[-1] for node_id, times in self._at_ms.get(revision_id, {}).items()}
+
+    def failing_nodes(self, revision_id: str, now_ms: int) -> frozenset[str]:
+        """Find the nodes on which many tasks of a revision failed recently."""
+        if revision_id not in self._at_ms:
+            return frozenset()
+        since_ms = now_ms - limits.scheduler_failure_window_ms
+        return frozenset(
+            node_id
+            for node_id, times in self._at_ms[revision_id].items()
+            if len(times) == times.maxlen and times[0] > since_ms
+        )
 
 
 class Scheduler:
