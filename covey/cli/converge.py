@@ -14,8 +14,7 @@ from covey.io.waiting import Poll, cancel_and_wait, within
 from covey.model.lingering import rollout_lingering_ns
 
 from .app import print_warnings
-from .show.convergence import Convergence
-from .show.data_wait_watch import DataWaitWatch
+from .show.convergence import Convergence, DataWaitWatch
 from .show.progress_display import ProgressDisplay
 from .show.service_convergence import ConvergeGoal, assess_service, unconfirmed_stops
 

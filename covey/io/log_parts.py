@@ -1,7 +1,7 @@
 """The parts of Covey that `log-level` can name: its Python modules.
 
-`_MOVED` has the old names that release 0.3.0 took, and gets no more rows: coveyd warns of a part that it does not know,
-and starts. When a module on the right moves again, correct its name there.
+`_MOVED` has the old names that release 0.3.0 took for parts of the manager, and gets no more rows: coveyd warns of a
+part that it does not know, and starts. When a module on the right moves again, correct its name there.
 """
 
 from pathlib import Path
@@ -10,37 +10,14 @@ PACKAGES = ("agent", "covey", "gateway", "manager", "node")
 _ROOT = Path(__file__).parents[2]
 
 _MOVED = {
-    "covey.cli.late_group": "covey.cli.lazy_group",
-    "covey.cli.show.expired_nodes": "covey.wording.expired_nodes",
-    "covey.cli.show.history": "covey.wording.history",
-    "covey.cli.show.networks": "covey.wording.networks",
-    "covey.cli.show.plan": "covey.wording.plan",
-    "covey.cli.show.runs": "covey.wording.runs",
-    "covey.cli.show.sizes": "covey.model.quantity",
-    "covey.cli.show.tasks": "covey.wording.tasks",
-    "covey.cli.show.text": "covey.wording.text",
-    "covey.cli.show.timeline": "covey.wording.timeline",
-    "covey.cli.show.usage": "covey.wording.usage",
-    "covey.cli.show.volumes": "covey.wording.volumes",
-    "covey.cli.show.why": "covey.wording.why",
-    "covey.cli.volume_copies": "covey.wording.volume_copies",
-    "covey.docker_json.parse.overlay": "covey.docker_json.parse.merge",
     "covey.io.tag_digests": "manager.api.registries.tag_digests",
     "manager.audit": "manager.api.audit",
     "manager.backup": "manager.api.backup",
     "manager.bootstrap": "manager.group.bootstrap",
     "manager.ca.client_certificates": "manager.api.remote_access.client_certificates",
     "manager.ca.remote_access_server": "manager.api.remote_access.remote_access_server",
-    "manager.control.containers": "covey.validation.containers",
     "manager.control.lookup": "manager.store.lookup",
-    "manager.control.networks.ipam": "covey.validation.ipam",
-    "manager.control.networks.macvlan": "covey.validation.macvlan",
-    "manager.control.networks.validate": "covey.validation.networks",
-    "manager.control.placement": "covey.validation.placement",
-    "manager.control.rollouts": "covey.validation.rollouts",
-    "manager.control.validate": "covey.validation.validate",
     "manager.scheduler.capacities": "manager.scheduler.placement",
-    "manager.control.validation_errors": "covey.validation.errors",
     "manager.diagnostics": "manager.control.diagnostics",
     "manager.dryrun": "manager.control.dryrun",
     "manager.feed": "manager.api.feed",

@@ -20,7 +20,6 @@ from covey.model.stacks import GRANTS
 from covey.model.states import Affinity, EndpointMode, MeshMode, Protocol, PublishMode
 
 from .autoscale import check_autoscale
-from .canaries import check_canary
 from .containers import check_container
 from .errors import (
     check_alias,
@@ -32,7 +31,7 @@ from .errors import (
 )
 from .one_offs import check_one_off
 from .placement import check_placement, check_rules
-from .rollouts import check_mode, check_rollouts
+from .rollouts import check_canary, check_mode, check_rollouts
 from .routes import check_routes
 from .schedules import check_schedule
 

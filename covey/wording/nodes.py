@@ -1,13 +1,18 @@
-"""Names the states of nodes and managers."""
+"""Names the states of nodes and managers, and says which nodes have an expired certificate."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
+from datetime import UTC, datetime
 
 from covey.client.views import ManagerStatus
+from covey.model.names import node_name
 from covey.model.objects import Node
 from covey.model.quantity import counted
 from covey.model.states import NodeRole, NodeState
 
+from . import text
 from .text import enum_text
+
+_REMEDY = "run there the `covey join` command that `covey join-token worker` prints"
 
 
 def manager_word(manager: ManagerStatus) -> str:
@@ -36,3 +41,32 @@ def availability_text(item: Node, left: Mapping[str, int]) -> str:
         return availability.capitalize()
     down = item.status.state is NodeState.DOWN  # the tasks of a lost node do not count
     return "Drain" if down else drain_text(left[item.id]).capitalize()
+
+
+def expired_warnings(nodes: Iterable[Node], now_ns: int) -> list[str]:
+    """Return at most one sentence for each reason. Managers sign their own certificates, which nobody records."""
+    away = [
+        node for node in nodes if node.role is NodeRole.WORKER and node.status.state is not NodeState.READY
+    ]
+    found = list[str]()
+    if expired := [node for node in away if 0 < node.certificate_expires_at_ns <= now_ns]:
+        names, last = _names(expired), _date(max(node.certificate_expires_at_ns for node in expired))
+        found.append(
+            f"the certificate of {names} expired on {last}"
+            if len(expired) == 1
+            else f"the certificates of {names} have expired, the last on {last}"
+        )
+    if early := [node for node in away if node.certificate_begins_at_ns > now_ns]:
+        first = _date(min(node.certificate_begins_at_ns for node in early))
+        found.append(
+            f"a manager whose clock was ahead gave {_names(early)} a certificate that is not valid before {first}"
+        )
+    return [f"{what}; {_REMEDY}" for what in found]
+
+
+def _names(nodes: Iterable[Node]) -> str:
+    return text.first_few([node_name(node) for node in nodes])
+
+
+def _date(time_ns: int) -> str:
+    return f"{datetime.fromtimestamp(time_ns // 1_000_000_000, UTC):%Y-%m-%d %H:%M} UTC"

@@ -1,7 +1,7 @@
 """Docker's API for clusters (Engine API 1.24 to 1.50).
 
 A request goes through `versions` (`/v1.43/services`), then to `reading`, which answers from the read model with
-`filters` and `lookup`, or to `changes`, which asks the manager for a change. `local` asks the agent about what is on this
+`filters`, or to `changes`, which asks the manager for a change. `local` asks the agent about what is on this
 node, such as its containers. `membership` asks coveyd: what this host is, and `docker swarm init`, `join` and `leave`.
 `registries` asks registries about images and logins. `streams` sends events and logs. `refusals` names the
 command for what is not served, and `read_only` has what viewers and the socket that only reads may get.

@@ -12,8 +12,7 @@ from covey.model.objects import Cluster, Network, Node, NodeDescription, Revisio
 from covey.model.states import FileKind
 
 from ..read_model import StateTables
-from .filters import DockerFilters, parse_filters
-from .lookup import find
+from .filters import DockerFilters, find, parse_filters
 
 TRUE = ("1", "true", "True")
 """How a filter says yes."""

@@ -1,14 +1,17 @@
-"""Docker's filters: how they are written in a query, and what each one matches. Pure."""
+"""Finds objects as Docker does: by id or name, and by the filters of a query. Pure."""
 
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import TypeVar
 
 import msgspec
 
-from covey.errors import InvalidArgument
+from covey.errors import InvalidArgument, NotFound
 
 DockerFilters = Mapping[str, Sequence[str]]
 """The values of each filter."""
+
+T = TypeVar("T")
 
 
 def parse_filters(text: str, allowed: Collection[str]) -> DockerFilters:
@@ -68,3 +71,17 @@ def check_values(filters: DockerFilters, key: str, known: Collection[str]) -> No
     for value in filters.get(key, ()):
         if value not in known:
             raise InvalidArgument(f"invalid filter '{key}={value}'; use {', '.join(sorted(known))}")
+
+
+def find(kind: str, items: Mapping[str, T], name_of: Callable[[T], str], wanted: str) -> T:
+    """Return the object. Raises `NotFound`, or `InvalidArgument` if there are several."""
+    if wanted in items:
+        return items[wanted]
+    found = [item for item in items.values() if name_of(item) == wanted]
+    if not found and wanted:
+        found = [item for each, item in items.items() if each.startswith(wanted)]
+    if not found:
+        raise NotFound(f"{kind} {wanted} not found")
+    if len(found) > 1:
+        raise InvalidArgument(f"{kind} {wanted} is ambiguous ({len(found)} matches found)")
+    return found[0]

@@ -3,7 +3,6 @@
 The root's key and the secrets of the two join tokens are in the `Cluster` object, which only managers have.
 
 * `admission`: which role a token gives, which node and identity a request leads to, and how tokens are rotated.
-* `expiry_record`: stores when a node's certificate expires.
 * `own_certificate`: a manager signs its own certificate anew when that is not valid.
 * `rotation`: the steps by which another root replaces the cluster's.
 * `rate_limit`: how often one address, and all addresses together, may ask on the bootstrap port.

@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, Unauthenticated
-from covey.feature_level import FEATURE_LEVEL, ROOT_ROTATION
-from covey.identity import Identity, JoinToken, make_token, parse_token
+from covey.feature_level import CERTIFICATE_ENDS, FEATURE_LEVEL, ROOT_ROTATION, cluster_level
+from covey.identity import Identity, JoinToken, PeerCertificate, make_token, parse_token
 from covey.identity.validity import clock_problem
 from covey.ids import new_id
 from covey.model.names import node_name
@@ -177,3 +177,16 @@ def next_identity(view: View, node_id: str) -> tuple[Cluster, Identity]:
             f"node {node_id} is not a member of this cluster; if it was removed, join again: covey join"
         )
     return cluster, Identity(node.id, cluster.id, node.role)
+
+
+def record_expiry(draft: Draft, signed: PeerCertificate) -> None:
+    """Write begin and end of a new certificate, unless its node was removed meanwhile or a manager could not read it."""
+    node = draft.get(Node, signed.identity.node_id)
+    if node is not None and cluster_level(draft.all(Cluster)) >= CERTIFICATE_ENDS.level:
+        draft.put(
+            replace(
+                node,
+                certificate_begins_at_ns=signed.not_before_ns,
+                certificate_expires_at_ns=signed.not_after_ns,
+            )
+        )

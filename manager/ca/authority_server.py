@@ -28,9 +28,9 @@ from .admission import (
     get_cluster,
     next_identity,
     readmit,
+    record_expiry,
     role_of_token,
 )
-from .expiry_record import record_expiry
 from .rate_limit import RateLimit
 
 BOOTSTRAP_HOSTS_REMEMBERED = 4096

@@ -1,15 +1,21 @@
-"""What Docker's clients send to create, join and change a cluster."""
+"""What Docker's clients send to create, join and change a cluster, and to update a node."""
 
 from collections.abc import Iterator
+from typing import TypeVar
 
 from msgspec.structs import asdict, replace
 
 from covey.errors import InvalidArgument
-from covey.model.specs import ClusterSpec, DockerSettings
-from covey.model.states import Availability
+from covey.model.names import node_name
+from covey.model.objects import Node
+from covey.model.specs import ClusterSpec, DockerSettings, NodeSpec
+from covey.model.states import Availability, NodeRole
 
 from ..common import DockerPart
+from ..nodes import DockerNodeSpec
 from ..swarm import RAFT, DockerEncryption, DockerSwarmSpec
+
+E = TypeVar("E", Availability, NodeRole)
 
 
 class DockerSwarmInit(DockerPart, frozen=True):
@@ -107,3 +113,25 @@ def _not_offered(wanted: DockerSwarmSpec) -> Iterator[tuple[object, str]]:
         "a cluster has no log driver; set log-driver in coveyd.toml, or use --log-driver for each service",
     )
     yield wanted.Name not in ("", "default"), f"the name of a cluster is always default, not {wanted.Name!r}"
+
+
+def updated_node_spec(node: Node, wanted: DockerNodeSpec) -> NodeSpec:
+    """Return the spec after an update. The drain deadline stays, as Docker has none. Raises `InvalidArgument`."""
+    if wanted.Name not in ("", node_name(node)):
+        raise InvalidArgument(
+            f"invalid Name: {wanted.Name!r}; a node has the name of its host, {node_name(node)!r}, so leave it out"
+        )
+    return replace(
+        node.spec,
+        labels=wanted.Labels,
+        role=_parse("Role", wanted.Role, NodeRole),
+        availability=_parse("Availability", wanted.Availability, Availability),
+    )
+
+
+def _parse(field: str, text: str, kind: type[E]) -> E:
+    for each in kind:
+        if each.name.lower() == text.lower():
+            return each
+    known = ", ".join(each.name.lower() for each in kind)
+    raise InvalidArgument(f'invalid {field}: "{text}"; use one of {known}')

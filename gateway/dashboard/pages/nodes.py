@@ -8,8 +8,7 @@ from covey.model.conditions import in_effect
 from covey.model.names import node_name
 from covey.model.objects import Node
 from covey.model.states import Availability
-from covey.wording.expired_nodes import expired_warnings
-from covey.wording.nodes import availability_text, manager_status, manager_word
+from covey.wording.nodes import availability_text, expired_warnings, manager_status, manager_word
 from covey.wording.tasks import state_text
 from covey.wording.text import enum_text
 

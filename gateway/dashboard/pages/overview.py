@@ -14,8 +14,7 @@ from covey.model.names import node_name
 from covey.model.objects import AuditSummary, Revision
 from covey.model.states import NodeState
 from covey.wording import history
-from covey.wording.expired_nodes import expired_warnings
-from covey.wording.nodes import manager_word
+from covey.wording.nodes import expired_warnings, manager_word
 from covey.wording.text import first_few
 
 from ..page import Html, Visit, url

@@ -6,7 +6,7 @@ manager on this host for the change, as `covey` does.
 Rules:
 
 * An update is a three-way merge, so settings that Docker's JSON cannot express are kept.
-* A request names objects by id, by name or by the beginning of their id (`..lookup`), as the read model has them.
+* A request names objects by id, by name or by the beginning of their id (`..filters`), as the read model has them.
 """
 
 from .request import ChangeRequest, DockerAnswer

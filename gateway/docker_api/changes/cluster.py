@@ -6,8 +6,7 @@ from msgspec.structs import replace
 
 from covey.docker_json import DockerSwarmSpec
 from covey.docker_json.nodes import DockerNodeSpec
-from covey.docker_json.parse.nodes import updated_node_spec
-from covey.docker_json.parse.swarm import cluster_spec
+from covey.docker_json.parse.swarm import cluster_spec, updated_node_spec
 from covey.errors import Conflict
 from covey.feature_level import DOCKER_SETTINGS
 from covey.model.states import NodeRole

@@ -5,7 +5,6 @@
 Nothing is decided here. The scheduler's own filters (`manager.scheduler.feasibility`) say which nodes could take one
 more task. The rest is read from the tasks: their statuses have what planners and agents said of them.
 
-* `target`: which service or task a text means.
 * `task_summary`: one task in a sentence: where it runs, what it waits for, how it ended, and what happened before it.
 * `service_summary`: a service in a sentence, and what to do about it.
 * `explainer`: takes a copy of the store, and explains it in another thread while the manager goes on.

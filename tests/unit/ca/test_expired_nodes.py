@@ -11,9 +11,8 @@ from covey.errors import FailedPrecondition, Unauthenticated
 from covey.identity import NodeIdentity, new_key, node_identity, read_certificate
 from covey.model.objects import Node, NodeStatus
 from covey.model.states import Availability, NodeRole, NodeState
-from covey.wording.expired_nodes import expired_warnings
-from manager.ca.admission import check_clock, join_token, readmit
-from manager.ca.expiry_record import record_expiry
+from covey.wording.nodes import expired_warnings
+from manager.ca.admission import check_clock, join_token, readmit, record_expiry
 from manager.ca.own_certificate import OwnCertificate, sign_own
 from manager.store.draft import Draft
 from manager.store.tables import Tables

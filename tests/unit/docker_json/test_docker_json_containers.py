@@ -14,7 +14,7 @@ from covey.client.node_containers import (
     MountInContainer,
     NodeContainer,
 )
-from covey.docker_json.durations import human_duration
+from covey.docker_json.node_containers import human_duration
 from covey.model.objects import Endpoint, Network, Revision, Subnet, Task
 from covey.model.specs import (
     ContainerSpec,

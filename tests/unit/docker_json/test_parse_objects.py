@@ -10,8 +10,8 @@ from covey.docker_json.nodes import DockerNodeSpec
 from covey.docker_json.parse import decode
 from covey.docker_json.parse.files import DockerFileSpec, file_spec, updated_file_spec
 from covey.docker_json.parse.networks import DockerNetworkCreate, network_spec
-from covey.docker_json.parse.nodes import updated_node_spec
 from covey.docker_json.parse.registry import DockerAuth, registry_auth
+from covey.docker_json.parse.swarm import updated_node_spec
 from covey.errors import InvalidArgument
 from covey.model.objects import Node, NodeDescription, StoredFile
 from covey.model.specs import OAUTH_USER, IpamConfig, NetworkSpec, NodeSpec, RegistryAuth, StoredFileSpec

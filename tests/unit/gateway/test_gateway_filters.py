@@ -1,8 +1,7 @@
 import pytest
 
 from covey.errors import InvalidArgument, NotFound
-from gateway.docker_api.filters import begins, check_values, contains, labelled, one_of, parse_filters
-from gateway.docker_api.lookup import find
+from gateway.docker_api.filters import begins, check_values, contains, find, labelled, one_of, parse_filters
 
 
 @pytest.mark.parametrize("text", ['{"name":{"web":true,"db":true}}', '{"name":["web","db"]}'])

@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from covey.model.objects import Cluster, Network, TunnelTurn
 from covey.model.specs import ClusterSpec, NetworkSpec
-from manager.leader.tunnels.key_generation import next_generation
+from manager.leader.tunnels import next_generation
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 

@@ -8,7 +8,7 @@ from covey.model import generic
 from covey.model.node_access import not_allowed
 from covey.model.specs import ContainerSpec, Device, DeviceRate, ServiceSpec, TaskSpec
 from covey.parse.devices import bytes_rate, device, operations_rate
-from covey.validation.devices import check_devices
+from covey.validation.containers import check_devices
 
 BY_PATH = "/dev/disk/by-path/pci-0000:00:1f.2-ata-1"
 

@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey import docker_json, limits
-from covey.cli.show.data_wait_watch import NOTE_AFTER_S, DataAwaitedError, DataWaitWatch
+from covey.cli.show.convergence import NOTE_AFTER_S, DataAwaitedError, DataWaitWatch
 from covey.cli.show.events import EventReader
 from covey.cli.show.service_convergence import ConvergeGoal, assess_service, unconfirmed_stops
 from covey.client.views import Explanation, ObjectChange, Progress, ServiceDetail, StateChange, StoredObject

@@ -41,9 +41,8 @@ from covey import limits
 from covey.errors import InvalidArgument, Unavailable
 from covey.io.waiting import cancel_and_wait
 
-from .command_beginning import CommandBeginning
 from .command_process import CommandProcess, command_files
-from .command_streams import CommandStreams
+from .command_streams import CommandBeginning, CommandStreams
 from .process_tree import kill_process_tree
 from .programs import OciPrograms
 

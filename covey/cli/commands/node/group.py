@@ -53,8 +53,7 @@ from covey.model.states import Availability, NodeRole, TaskState
 from covey.parse.addresses import manager_address
 from covey.parse.pairs import key_value
 from covey.wording import text
-from covey.wording.expired_nodes import expired_warnings
-from covey.wording.nodes import availability_text, drain_text, manager_status, manager_word
+from covey.wording.nodes import availability_text, drain_text, expired_warnings, manager_status, manager_word
 from covey.wording.text import enum_text
 from covey.wording.volumes import forgotten_lines
 

@@ -9,7 +9,7 @@ from click import echo
 from covey import limits
 from covey.cli.app import INTERRUPTED, run
 from covey.cli.converge import converge
-from covey.cli.show.data_wait_watch import DataAwaitedError
+from covey.cli.show.convergence import DataAwaitedError
 from covey.cli.show.service_convergence import ConvergeGoal
 from covey.cli.show.stack_progress import ServiceLine, StackDisplay
 from covey.cli.show.stacks import summary_text

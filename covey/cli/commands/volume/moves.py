@@ -1,6 +1,7 @@
 """`covey volume move`, `covey volume use`, and the moves of `covey node update --move-volumes`."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 import click
@@ -16,18 +17,91 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
 from covey.client.volume_moves import VolumeMover
+from covey.client.volumes import NodeVolume, find_volumes, volume_from
 from covey.errors import CoveyError, FailedPrecondition, NotFound
 from covey.model.names import listed, node_name
+from covey.model.objects import Node, location_id
 from covey.model.quantity import data_size
 from covey.model.specs import NodeSpec
 from covey.model.volume_moves import PlannedMove
-
-from .move_checks import Disk, check_sources, read_disks, unfit_targets
+from covey.wire.channel import Channel
 
 DRAIN_ROUNDS_MAX = 5  # tasks with new volumes may come to a node while others are moved off it
 
 _quiet = click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
 _detach = click.option("-d", "--detach", is_flag=True, help="Do not wait for the tasks to start on the node.")
+
+
+class Disk(NamedTuple):
+    """A node with its volumes, by name, and the space that is left for them.
+
+    `with_data` names those that must not be overwritten. The managers learn only after a while of files that were copied
+    there by hand.
+    """
+
+    node: Node
+    volumes: Mapping[str, NodeVolume]
+    free_bytes: int
+    with_data: Collection[str] = ()
+
+
+async def read_disks(channel: Channel, nodes: Iterable[Node]) -> dict[str, Disk]:
+    """Ask nodes about their volumes. Raises if one does not answer."""
+    found, disks = await find_volumes(channel, nodes, sizes=True), dict[str, Disk]()
+    for node, error in found.problems:
+        raise FailedPrecondition(f"node {node_name(node)} does not tell its volumes: {error}")
+    for node, answer in found.answers:
+        locations = await ClusterClient(channel).list_volume_locations(node_id=node.id)
+        with_data = set(answer.volumes.used) - {each.name for each in locations if each.leftover}
+        volumes = {each.name: volume_from(each, node) for each in answer.volumes.volumes}
+        disks[node.id] = Disk(node, volumes, answer.volumes.free_bytes, with_data)
+    return disks
+
+
+def check_sources(moves: Sequence[PlannedMove], disks: Mapping[str, Disk]) -> None:
+    """Refuse volumes whose files are not in the node's own directory for volumes."""
+    for move in moves:
+        source = disks[move.from_node_id]
+        for name in move.volumes:
+            if name not in source.volumes:
+                raise NotFound(f"volume {name} has just been removed on node {node_name(source.node)}")
+            if device := source.volumes[name].options.get("device"):
+                raise FailedPrecondition(
+                    f"volume {name} is {device} of node {node_name(source.node)}, so it cannot be moved; create it on "
+                    f"the other node, stop its service, then: covey volume backup --node {node_name(source.node)} {name} "
+                    f"| covey volume restore --node NODE {name} && covey volume use {name} --node NODE"
+                )
+
+
+def unfit_targets(moves: Sequence[PlannedMove], disks: Mapping[str, Disk]) -> dict[str, str]:
+    """Say why targets cannot take their volumes, by the id that the location would have."""
+    unfit, taken = dict[str, str](), Counter[str]()
+    for move in moves:
+        source, target = disks[move.from_node_id], disks[move.to_node_id]
+        node, there = (
+            node_name(target.node),
+            [target.volumes[name] for name in move.volumes if name in target.volumes],
+        )
+        needed = sum(max(source.volumes[name].size_bytes, 0) for name in move.volumes)
+        freed = sum(max(each.size_bytes, 0) for each in there)  # leftovers are deleted first
+        free = target.free_bytes + freed - taken[move.to_node_id]
+        if other := next(
+            (each.name for each in there if each.options or each.name in target.with_data), None
+        ):
+            why = (
+                f"node {node} has a volume {other} already; remove it if you do not need its files: "
+                f"covey volume rm --force --node {node} {other}"
+            )
+        elif needed > free:
+            why = (
+                f"node {node} has {data_size(free)} free, and volume {listed(move.volumes)} needs {data_size(needed)}; "
+                "free some space there (covey system df), or choose another node"
+            )
+        else:
+            taken[move.to_node_id] += needed - freed
+            continue
+        unfit[location_id(move.to_node_id, move.volumes[0])] = why
+    return unfit
 
 
 class _Plan(NamedTuple):
