@@ -98,6 +98,7 @@ def test_manual_changes_are_found_and_repaired(dev: DevCluster) -> None:
     assert dev.answers("w1", 8088)
 
 
+@pytest.mark.campaign
 def test_a_node_without_managers_is_audited_and_repaired_locally(dev: DevCluster) -> None:
     dev.covey("network", "create", "shop")
     made = ("--replicas", "3", "--network", "shop", "--publish", "8089:80")

@@ -18,7 +18,7 @@ from devcluster import members, nodes, queries
 from devcluster.fabric import Fabric
 from devcluster.paths import address_of
 from tests.support import traces
-from tests.support.campaign import LONG, in_campaign
+from tests.support.campaign import in_campaign
 from tests.support.ledger import Writer, numbers
 from tests.support.managers import MANAGERS, SeveralManagers, several_managers
 
@@ -157,10 +157,11 @@ def test_no_status_is_lost_without_a_leader(dev: SeveralManagers) -> None:
     dev.until("another task", lambda: len(dev.running("web")) == 4)
 
 
+@pytest.mark.campaign
 def test_nodes_stay_ready_during_elections(dev: SeveralManagers) -> None:
     create_web(dev)
     before = dev.processes("web")
-    for _ in range(4 if LONG else 2):
+    for _ in range(4):
         leader = dev.leader()
         dev.kill_manager(leader)
         dev.until("a leader that writes", dev.writes)

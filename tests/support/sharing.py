@@ -22,6 +22,7 @@ LONGEST = tuple(
         "upgrade",
         "paths",
         "kills",
+        "managers_lost",
         "no_request_lost",
     )
 )

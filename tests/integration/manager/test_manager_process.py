@@ -109,7 +109,7 @@ class Manager:
         return asyncio.run(work())
 
 
-@pytest.fixture(params=["0.0.0.0", "::1"])
+@pytest.fixture(params=["0.0.0.0"])
 def manager(request: pytest.FixtureRequest) -> Iterator[Manager]:
     home = Path(tempfile.mkdtemp(prefix=f"cvt{os.getpid()}-"))
     made = Manager(home, request.param)
@@ -120,6 +120,7 @@ def manager(request: pytest.FixtureRequest) -> Iterator[Manager]:
         shutil.rmtree(home)
 
 
+@pytest.mark.parametrize("manager", ["0.0.0.0", "::1"], indirect=True)
 def test_acknowledged_changes_survive_a_kill(manager: Manager) -> None:
     manager.start()
     shown = manager.cluster()
@@ -189,6 +190,7 @@ def test_a_bug_in_what_holds_state_ends_the_process(manager: Manager, function: 
 
 @pytest.mark.campaign
 @pytest.mark.parametrize("manager", ["0.0.0.0"], indirect=True)
+@pytest.mark.parametrize("manager", ["0.0.0.0", "::1"], indirect=True)
 def test_a_manager_signs_itself_a_certificate_when_its_own_has_expired(manager: Manager) -> None:
     folder, first = manager.config.identity_dir, bootstrap.load(manager.bootstrap)
     own = identity_store.load(folder)

@@ -53,6 +53,7 @@ def test_init() -> None:
     assert outcomes == {"again", "done"}
 
 
+@pytest.mark.campaign
 def test_leave() -> None:
     outcomes = set()
     for kill_at in count(1):
