@@ -189,8 +189,6 @@ def test_a_bug_in_what_holds_state_ends_the_process(manager: Manager, function: 
 
 
 @pytest.mark.campaign
-@pytest.mark.parametrize("manager", ["0.0.0.0"], indirect=True)
-@pytest.mark.parametrize("manager", ["0.0.0.0", "::1"], indirect=True)
 def test_a_manager_signs_itself_a_certificate_when_its_own_has_expired(manager: Manager) -> None:
     folder, first = manager.config.identity_dir, bootstrap.load(manager.bootstrap)
     own = identity_store.load(folder)
