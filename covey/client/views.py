@@ -28,6 +28,8 @@ class ServiceDetail(Part, frozen=True):
     """A service with its current revision, and the counts of its tasks.
 
     `awaited_data` and `left_data` are sentences: which tasks wait for their data, and which data it went on without.
+    `stable_revision` is only set while the current one is a candidate. `awaited_promotions` names the services that
+    must be promoted before a deploy goes on with this one.
     """
 
     service: Service = Service()
@@ -37,6 +39,13 @@ class ServiceDetail(Part, frozen=True):
     completed: int = 0
     awaited_data: tuple[str, ...] = ()
     left_data: tuple[str, ...] = ()
+    stable_revision: Revision | None = None
+    awaited_promotions: tuple[str, ...] = ()
+
+    @property
+    def stable(self) -> Revision:
+        """The revision that serves."""
+        return self.stable_revision or self.revision
 
 
 class PlanAction(IntEnum):

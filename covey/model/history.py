@@ -27,7 +27,8 @@ def goes_back_to(current: Revision, revisions: Iterable[Revision]) -> Revision |
     """Find the revision that a rollback restores by default: the newest older one with other tasks.
 
     The number of replicas does not count, because a rollback keeps it. After an automatic rollback, the failed
-    revision is skipped: the result is the one before the restored one, also if the service was scaled since.
+    revision is skipped: the result is the one before the restored one, also if the service was scaled since. So are
+    candidates that were never promoted.
     """
     history = {revision.number: revision for revision in revisions}
     since = current
@@ -38,6 +39,8 @@ def goes_back_to(current: Revision, revisions: Iterable[Revision]) -> Revision |
         if number is None:
             return None
         since = history[number]
+        if since.unpromoted:
+            continue
         if other_tasks(since, current) or _restored(since.spec) != _restored(current.spec):
             return since
 

@@ -335,10 +335,19 @@ class Hold(Part, frozen=True):
 
 
 class Trial(Part, frozen=True):
-    """An update that holds at its canaries. Other tasks keep the stable revision. `ready`: all canaries serve."""
+    """An update that holds at its canaries. Read it through `covey.model.canaries.stable_revision`.
+
+    Other tasks keep the stable revision. Ports, routes and the like are those of `settings_revision_id`, and there are
+    `replicas` such tasks; where these are not set, the current revision says. `ready`: all canaries serve. `renews`: the
+    stable tasks are being replaced, after a revocation or a restart. `promoted`: the orchestrator's next pass ends it.
+    """
 
     stable_revision_id: str = ""
     ready: bool = False
+    settings_revision_id: Annotated[str, Option(since=4)] = ""
+    replicas: Annotated[int, Option(since=4)] = 0
+    renews: Annotated[bool, Option(since=4)] = False
+    promoted: Annotated[bool, Option(since=4)] = False
 
 
 class JobRun(Part, frozen=True):
@@ -373,7 +382,7 @@ class ScheduleState(Part, frozen=True):
 
 
 class Service(Part, frozen=True):
-    """A service. Its spec is in its current revision.
+    """A service. What was last asked for is in its current revision; during a `trial`, the stable one serves.
 
     `ports` are the published ports as allocated (every `published_port` is set). With `pending_delete`, the
     service is removed once its tasks have ended. A `stopped` service keeps everything, but has no tasks until
@@ -441,6 +450,8 @@ class Revision(Part, frozen=True):
     scalings: Annotated[tuple[Scaling, ...], Option(since=3)] = ()
     unscaled_version: Annotated[int, Option(since=3)] = 0
     """The version that it had before the autoscaler changed it; 0 if somebody else has changed it last."""
+    unpromoted: Annotated[bool, Option(since=4, managers_only=True)] = False
+    """It was a candidate, and its trial ended without a promotion. Only a rollback that names it restores it."""
 
 
 class TaskStatus(Part, frozen=True):

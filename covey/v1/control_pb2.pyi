@@ -513,7 +513,7 @@ class CreateServiceResponse(_message.Message):
     def __init__(self, service_id: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ServiceDetail(_message.Message):
-    __slots__ = ("service", "revision", "running", "desired", "completed", "awaited_data", "left_data")
+    __slots__ = ("service", "revision", "running", "desired", "completed", "awaited_data", "left_data", "stable_revision", "awaited_promotions")
     SERVICE_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     RUNNING_FIELD_NUMBER: _ClassVar[int]
@@ -521,6 +521,8 @@ class ServiceDetail(_message.Message):
     COMPLETED_FIELD_NUMBER: _ClassVar[int]
     AWAITED_DATA_FIELD_NUMBER: _ClassVar[int]
     LEFT_DATA_FIELD_NUMBER: _ClassVar[int]
+    STABLE_REVISION_FIELD_NUMBER: _ClassVar[int]
+    AWAITED_PROMOTIONS_FIELD_NUMBER: _ClassVar[int]
     service: _objects_pb2.Service
     revision: _objects_pb2.Revision
     running: int
@@ -528,7 +530,9 @@ class ServiceDetail(_message.Message):
     completed: int
     awaited_data: _containers.RepeatedScalarFieldContainer[str]
     left_data: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, service: _Optional[_Union[_objects_pb2.Service, _Mapping]] = ..., revision: _Optional[_Union[_objects_pb2.Revision, _Mapping]] = ..., running: _Optional[int] = ..., desired: _Optional[int] = ..., completed: _Optional[int] = ..., awaited_data: _Optional[_Iterable[str]] = ..., left_data: _Optional[_Iterable[str]] = ...) -> None: ...
+    stable_revision: _objects_pb2.Revision
+    awaited_promotions: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, service: _Optional[_Union[_objects_pb2.Service, _Mapping]] = ..., revision: _Optional[_Union[_objects_pb2.Revision, _Mapping]] = ..., running: _Optional[int] = ..., desired: _Optional[int] = ..., completed: _Optional[int] = ..., awaited_data: _Optional[_Iterable[str]] = ..., left_data: _Optional[_Iterable[str]] = ..., stable_revision: _Optional[_Union[_objects_pb2.Revision, _Mapping]] = ..., awaited_promotions: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListServicesRequest(_message.Message):
     __slots__ = ()
@@ -553,20 +557,22 @@ class GetServiceResponse(_message.Message):
     def __init__(self, detail: _Optional[_Union[ServiceDetail, _Mapping]] = ...) -> None: ...
 
 class UpdateServiceRequest(_message.Message):
-    __slots__ = ("service_id", "version", "spec", "resolve_image", "force", "docker_wording")
+    __slots__ = ("service_id", "version", "spec", "resolve_image", "force", "docker_wording", "scale")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
     RESOLVE_IMAGE_FIELD_NUMBER: _ClassVar[int]
     FORCE_FIELD_NUMBER: _ClassVar[int]
     DOCKER_WORDING_FIELD_NUMBER: _ClassVar[int]
+    SCALE_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     version: int
     spec: _specs_pb2.ServiceSpec
     resolve_image: bool
     force: bool
     docker_wording: str
-    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., force: _Optional[bool] = ..., docker_wording: _Optional[str] = ...) -> None: ...
+    scale: bool
+    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., force: _Optional[bool] = ..., docker_wording: _Optional[str] = ..., scale: _Optional[bool] = ...) -> None: ...
 
 class UpdateServiceResponse(_message.Message):
     __slots__ = ("warnings",)
@@ -721,7 +727,7 @@ class StartServiceEmptyResponse(_message.Message):
     def __init__(self, tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ...) -> None: ...
 
 class PlanServiceRequest(_message.Message):
-    __slots__ = ("service_id", "version", "spec", "resolve_image", "force", "roll_back", "revision", "promote")
+    __slots__ = ("service_id", "version", "spec", "resolve_image", "force", "roll_back", "revision", "promote", "scale")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -730,6 +736,7 @@ class PlanServiceRequest(_message.Message):
     ROLL_BACK_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     PROMOTE_FIELD_NUMBER: _ClassVar[int]
+    SCALE_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     version: int
     spec: _specs_pb2.ServiceSpec
@@ -738,7 +745,8 @@ class PlanServiceRequest(_message.Message):
     roll_back: bool
     revision: int
     promote: bool
-    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., force: _Optional[bool] = ..., roll_back: _Optional[bool] = ..., revision: _Optional[int] = ..., promote: _Optional[bool] = ...) -> None: ...
+    scale: bool
+    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., force: _Optional[bool] = ..., roll_back: _Optional[bool] = ..., revision: _Optional[int] = ..., promote: _Optional[bool] = ..., scale: _Optional[bool] = ...) -> None: ...
 
 class PlanStep(_message.Message):
     __slots__ = ("action", "task_id", "slot", "node_id", "node_name", "revision", "reason", "replaces")

@@ -28,10 +28,10 @@ from manager.certificates.own_certificates import (
     check_own_certificate,
     is_own_certificate,
 )
-from manager.control.services.details import current_revision
 from manager.orchestrator.canaries import with_trial
 from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
+from manager.store.revisions import current_revision
 from manager.store.view import BY_FILE, BY_NAME, BY_SERVICE, View, file_key
 
 

@@ -11,9 +11,9 @@ from covey.model.one_offs import newest_task
 from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
 from manager.control.services.changes import get_service, put_service
-from manager.control.services.details import current_revision
 from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
+from manager.store.revisions import current_revision
 from manager.store.view import BY_SERVICE
 
 

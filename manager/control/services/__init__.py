@@ -15,6 +15,5 @@ from .changes import start_service as start_service
 from .changes import stop_service as stop_service
 from .changes import update_service as update_service
 from .changes import with_credentials as with_credentials
-from .details import current_revision as current_revision
 from .details import list_revisions as list_revisions
 from .details import service_detail as service_detail

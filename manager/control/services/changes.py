@@ -42,9 +42,8 @@ from manager.orchestrator.revisions import (
 )
 from manager.store.draft import Draft
 from manager.store.lookup import find_network
+from manager.store.revisions import current_revision
 from manager.store.view import BY_INGRESS, BY_SERVICE, View
-
-from .details import current_revision
 
 
 def create_service(

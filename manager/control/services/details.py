@@ -4,7 +4,6 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from covey.errors import Bug
 from covey.model.dependencies import with_wait
 from covey.model.names import node_name
 from covey.model.objects import Node, Revision, Service, Task
@@ -19,17 +18,10 @@ from covey.v1.objects_pb2 import Task as TaskMessage
 from covey.wire.codec import to_message
 from covey.wire.method import Caller, Role
 from manager.store.lookup import name_of_node
+from manager.store.revisions import current_revision
 from manager.store.view import BY_SERVICE, BY_STATE, View
 from manager.timeline import with_start_of_traffic
 from manager.volumes.data_notes import awaited_notes, left_notes
-
-
-def current_revision(view: View, service: Service) -> Revision:
-    """Return a service's current revision."""
-    revision = view.get(Revision, service.revision_id)
-    if revision is None:
-        raise Bug(f"service {service.id} has no revision {service.revision_id}")
-    return revision
 
 
 def service_detail(view: View, service: Service) -> ServiceDetail:

@@ -25,6 +25,7 @@ from manager.control.volumes.empty_start import start_empty
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.lookup import find_service, name_of_service
+from manager.store.revisions import current_revision
 from manager.store.store import Store
 from manager.store.view import BY_SERVICE
 from manager.store.watch_queue import Lagged
@@ -108,7 +109,7 @@ class ServiceServer:
             keep_platforms=bool(request.docker_wording),
         )
         if (present := self._store.get(Service, request.service_id)) is not None:
-            check_member(self._store, spec.labels, details.current_revision(self._store, present).spec.labels)
+            check_member(self._store, spec.labels, current_revision(self._store, present).spec.labels)
         await self._store.update(
             lambda draft: changes.update_service(
                 draft,
@@ -122,7 +123,7 @@ class ServiceServer:
             )
         )
         if spec.autoscale is not None and (service := self._store.get(Service, request.service_id)):
-            warnings += kept_replicas_warnings(spec, details.current_revision(self._store, service).spec)
+            warnings += kept_replicas_warnings(spec, current_revision(self._store, service).spec)
         log.info("%s updated service %s", caller, spec.name)
         return pb.UpdateServiceResponse(warnings=warnings)
 
@@ -301,7 +302,7 @@ class ServiceServer:
 
     async def _progress(self, service: Service) -> pb.WatchServiceResponse:
         """Return the current state of a service and its tasks. With many tasks, other work may run in between."""
-        current = details.current_revision(self._store, service)  # which may be gone once the others are read
+        current = current_revision(self._store, service)  # which may be gone once the others are read
         revisions, tasks = await self._store.read(
             lambda: (
                 self._store.find(Revision, BY_SERVICE, service.id),

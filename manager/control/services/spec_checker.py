@@ -20,9 +20,10 @@ from covey.v1 import specs_pb2
 from covey.validation import validate
 from covey.wire.codec import from_message
 from manager.images.catalog import image_meant_by, image_with_digest, image_with_name
+from manager.store.revisions import current_revision
 from manager.store.store import Store
 
-from . import changes, details
+from . import changes
 from .last_image import last_image
 from .notes import dependency_warnings, volume_warnings
 
@@ -73,7 +74,7 @@ class SpecChecker:
         sent = from_message(message, ServiceSpec)
         self.check(sent)
         present = self._store.get(Service, service_id)
-        before = None if present is None else details.current_revision(self._store, present).spec
+        before = None if present is None else current_revision(self._store, present).spec
         known = _known_from_cluster(sent, before)
         spec, warnings = await self.with_digest(
             changes.with_credentials(self._store, service_id, sent), resolve or known is not None, known

@@ -26,9 +26,9 @@ from manager.control.files.changes import create_file, roll_services, update_fil
 from manager.control.networks.changes import create_network
 from manager.control.networks.settings import settings_of
 from manager.control.services.changes import claim_endpoint, create_service, remove_service, update_service
-from manager.control.services.details import current_revision
 from manager.control.services.notes import dependency_warnings, port_warnings, volume_warnings
 from manager.store.draft import Draft
+from manager.store.revisions import current_revision
 from manager.store.view import BY_NAME, View, file_key
 
 from .kept_settings import with_kept_settings

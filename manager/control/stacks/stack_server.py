@@ -27,11 +27,12 @@ from manager.control.dryrun.dry_runner import DryRunner
 from manager.control.files.changes import check_file
 from manager.control.networks.settings import check_settings
 from manager.control.services.changes import with_credentials
-from manager.control.services.details import author_of, current_revision
+from manager.control.services.details import author_of
 from manager.control.services.spec_checker import RequireFeature, SpecChecker
 from manager.images.catalog import image_meant_by
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
+from manager.store.revisions import current_revision
 from manager.store.store import Store
 
 from .deploy import DeployedPart, Deployment, WantedStack, deploy_stack, reworded, services_of
