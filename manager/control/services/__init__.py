@@ -8,6 +8,8 @@
 Every change of a service's spec makes a new revision. Stored revisions never change.
 """
 
+from manager.store.revisions import current_revision as current_revision
+
 from .changes import create_service as create_service
 from .changes import remove_service as remove_service
 from .changes import roll_back_service as roll_back_service
