@@ -7,6 +7,7 @@ import asyncio
 import fcntl
 import gc
 import logging
+import os
 import resource
 import signal
 import socket
@@ -20,6 +21,7 @@ from random import SystemRandom
 
 import covey.wire  # noqa: F401  before grpc is imported by anything: it sets what TLS versions grpc takes
 from agent.agent import Agent, Parts
+from agent.condition_reporter import KnownConditions
 from agent.device_watcher import DeviceWatcher
 from agent.disk_watcher import DiskWatcher
 from agent.dns.feed_client import DnsFeed
@@ -187,7 +189,7 @@ async def _serve(config: NodeConfig) -> None:
             # First: it sets the umask while it makes its socket, and files made in that moment would be root's alone.
             local.serving(config.agent_socket),
             _open_parts(config, networking, tunnels) as (runtime, networks, prober),
-            DnsFeed(config.dns_socket, rng) as names,
+            DnsFeed(config.dns_socket, rng, coveyd=os.getppid()) as names,
         ):
             images = SkopeoImages(
                 config.state / "images", config.run, config.registries, config.signature_policy
@@ -209,7 +211,12 @@ async def _serve(config: NodeConfig) -> None:
                 partial(describe_host, config.run),
                 _collector_settings(config),
                 disks=DiskWatcher(config.state, config.run, lambda: database.error),
-                condition_sources=(AddressWatch(config), DeviceWatcher(config), prober),
+                condition_sources=(
+                    AddressWatch(config),
+                    KnownConditions(names.conditions),
+                    DeviceWatcher(config),
+                    prober,
+                ),
                 read_resources=partial(read_resources, config),
                 note_clone=partial(_note_clone, config.run / CLONE_FILE),
                 blobs=BlobStore(config.state / "blobs"),

@@ -87,7 +87,7 @@ class DnsServer:
             os.umask(umask)
         self._bound = self._socket.stat().st_ino
         if previous is not None:
-            await previous.take_over()
+            await previous.end()
         self._write_soon()
         log.info("serving %d containers on %d networks", len(self._containers), len(self._zones))
 

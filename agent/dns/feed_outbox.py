@@ -150,6 +150,11 @@ class FeedOutbox:
             self._answered_table(body, self._tables_in_flight.pop(reply.seq), reply.error)
         return body
 
+    @property
+    def is_settled(self) -> bool:
+        """Whether everything was sent and answered."""
+        return not self._waiting and not self._in_flight
+
     def resolver_result(self, task_id: str) -> str | None:
         """The result for a task's newest resolver: None if there is none yet, empty for success, else the error."""
         return self._resolver_results.get(task_id)

@@ -161,6 +161,13 @@ def open_pidfd(pid: int) -> int:
         raise
 
 
+def parent_of(pid: int) -> int:
+    """Return the pid of a process's parent (proc(5)); 0 if the process is gone."""
+    with suppress(OSError):
+        return int(Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(")")[2].split()[1])
+    return 0
+
+
 def sockets_of(pid: int) -> Iterator[tuple[str, int]]:
     """Return the sockets of a process: the kernel's name of each, such as `socket:[123]`, and its file descriptor.
 

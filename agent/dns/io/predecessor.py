@@ -2,6 +2,8 @@
 
 Containers keep running when coveyd ends, so their DNS server does, too. The new process opens its sockets beside the
 old ones (SO_REUSEPORT), and only then ends the old process, so that queries are answered all the time.
+
+The agent ends a server of another release in the same way (`feed_client.py`).
 """
 
 import asyncio
@@ -15,7 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from covey import limits
-from covey.io.process import open_pidfd, process_with_socket, wait_readable
+from covey.io.process import open_pidfd, parent_of, process_with_socket, wait_readable
 from covey.io.syscalls import pidfd_send_signal
 
 log = logging.getLogger(__name__)
@@ -31,18 +33,22 @@ class Predecessor:
         self.pid = pid
         self._pidfd = pidfd
 
-    async def take_over(self) -> None:
+    async def end(self) -> None:
         """Ask the process to end, and kill it if it does not."""
         try:
             for number in (signal.SIGTERM, signal.SIGKILL):
                 with suppress(ProcessLookupError):
                     pidfd_send_signal(self._pidfd, number)
                 if await self._ended():
-                    log.info("took over from process %d", self.pid)
+                    log.info("ended the previous DNS server, process %d", self.pid)
                     return
             log.error("the previous DNS server, process %d, does not end, even when killed", self.pid)
         finally:
-            os.close(self._pidfd)
+            self.close()
+
+    def close(self) -> None:
+        """Leave the process alone."""
+        os.close(self._pidfd)
 
     async def _ended(self) -> bool:
         try:
@@ -68,6 +74,21 @@ def find_predecessor(path: Path) -> Predecessor | None:
     return Predecessor(pid, pidfd)
 
 
+def find_child(path: Path, pid: int, parent: int) -> Predecessor | None:
+    """The process `pid`, if it still listens at `path`, and is a child of `parent`."""
+    found = find_predecessor(path)
+    if found is None or (found.pid == pid and parent_of(pid) == parent):
+        return found
+    found.close()
+    return None
+
+
+def peer_pid(sock: socket.socket) -> int:
+    """The pid of the process to which a unix socket is connected; 0 if it cannot be seen."""
+    pid, _, _ = _CREDENTIALS.unpack(sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size))
+    return int(pid)
+
+
 def _listener(path: Path) -> int:
     """The pid of the process that listens there; 0 if there is none, or it cannot be seen."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as sock:
@@ -77,9 +98,7 @@ def _listener(path: Path) -> int:
             return process_with_socket({f"socket:[{inode}]" for inode in _inodes(path)})
         except OSError:
             return 0  # no socket, or its owner is dead
-        credentials = sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
-    pid, _, _ = _CREDENTIALS.unpack(credentials)
-    return int(pid)
+        return peer_pid(sock)
 
 
 def _inodes(path: Path) -> Iterator[str]:

@@ -193,7 +193,7 @@ def test_a_previous_process_that_hangs_is_found(tmp_path: Path) -> None:
             found = predecessor.find_predecessor(place)
             assert found is not None
             assert found.pid == old.pid
-            asyncio.run(found.take_over())
+            asyncio.run(found.end())
             assert old.wait() == -signal.SIGTERM
             assert predecessor.find_predecessor(place) is None
         finally:

@@ -7,10 +7,10 @@ its commands. So children are killed first, and their parents get a moment to wa
 """
 
 import asyncio
-from contextlib import suppress
 from pathlib import Path
 
 from agent.runtime.oci import cgroups
+from covey.io.process import parent_of
 
 _LEVELS_MAX = 8
 _NOTICE_TRIES = 20
@@ -27,7 +27,7 @@ async def kill_process_tree(tree: cgroups.CgroupHierarchy, cgroup: str) -> None:
         cgroups.forbid_forks(tree, cgroup)
     for _ in range(_LEVELS_MAX):
         pids = cgroups.processes((tree,), cgroup)
-        leaves = pids - {_parent(pid) for pid in pids}
+        leaves = pids - {parent_of(pid) for pid in pids}
         if leaves == pids:
             break
         cgroups.kill_processes(leaves)
@@ -36,13 +36,6 @@ async def kill_process_tree(tree: cgroups.CgroupHierarchy, cgroup: str) -> None:
                 break
             await asyncio.sleep(_NOTICE_PAUSE_S)
     cgroups.kill((tree,), cgroup)
-
-
-def _parent(pid: int) -> int:
-    """The pid of a process's parent (proc(5)); 0 if the process is gone."""
-    with suppress(OSError):
-        return int(Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(")")[2].split()[1])
-    return 0
 
 
 def _is_there(pid: int) -> bool:
