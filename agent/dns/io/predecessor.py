@@ -6,7 +6,6 @@ old ones (SO_REUSEPORT), and only then ends the old process, so that queries are
 The agent ends a server of another release in the same way (`feed_client.py`).
 """
 
-import asyncio
 import logging
 import os
 import signal
@@ -19,6 +18,7 @@ from pathlib import Path
 from covey import limits
 from covey.io.process import open_pidfd, parent_of, process_with_socket, wait_readable
 from covey.io.syscalls import pidfd_send_signal
+from covey.io.waiting import within
 
 log = logging.getLogger(__name__)
 
@@ -51,12 +51,7 @@ class Predecessor:
         os.close(self._pidfd)
 
     async def _ended(self) -> bool:
-        try:
-            async with asyncio.timeout(limits.child_stop_ms / 1000):
-                await wait_readable(self._pidfd)
-        except TimeoutError:
-            return False
-        return True
+        return await within(limits.child_stop_ms / 1000, wait_readable(self._pidfd))
 
 
 def find_predecessor(path: Path) -> Predecessor | None:
