@@ -91,11 +91,13 @@ def on_node(spec: ServiceSpec, node_id: str) -> ServiceSpec:
 def like(spec: ServiceSpec, *, mounts: bool = False) -> ServiceSpec:
     """Return a nameless spec whose container is like those of a service, on its networks and in its stack.
 
-    It has nothing by which requests find the service: no aliases, ports or labels, which proxies read. Nor does it
-    reserve what the service's own tasks occupy.
+    It has nothing by which requests find the service: no aliases, ports, or labels, which proxies read, and no
+    host name, which DNS answers. Nor does it reserve what the service's own tasks occupy.
     """
     task, stack = spec.task, stack_of(spec.labels)
-    container = replace(task.container, labels={}, health=None, tty=False, open_stdin=False, stdin_once=False)
+    container = replace(
+        task.container, hostname="", labels={}, health=None, tty=False, open_stdin=False, stdin_once=False
+    )
     return ServiceSpec(
         labels={NAMESPACE_LABEL: stack} if stack else {},
         task=TaskSpec(

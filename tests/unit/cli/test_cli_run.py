@@ -82,6 +82,12 @@ def test_a_task_like_a_service_has_nothing_that_brings_requests() -> None:
     assert container.health == HealthCheck(("NONE",))
 
 
+def test_a_task_like_a_service_does_not_answer_to_its_host_name() -> None:
+    named = ServiceSpec("db", task=TaskSpec(ContainerSpec(image="db:1", hostname="db")))
+    assert spec_for("--like db pg_dump", named).task.container.hostname == ""
+    assert spec_for("--like db --hostname dump pg_dump", named).task.container.hostname == "dump"
+
+
 TRUSTED = ServiceSpec(
     name="probe",
     task=TaskSpec(
