@@ -217,8 +217,8 @@ def _update(kind: FileKind, noun: str) -> click.Command:
         help=f"""Give a {noun} a new version, and update the services that use it.
 
         Their tasks are replaced by the update rules of each service, and `covey service rollback` brings the version
-        before back. Jobs keep the version they have. Without FILE, only the labels change; without labels either,
-        services that have an older version get the newest one.
+        before back. Scheduled jobs get it for their next run; other jobs keep the version they have. Without FILE,
+        only the labels change; without labels either, services that have an older version get the newest one.
         """,
         epilog=example(
             f"covey {noun} update app1 app.conf",
