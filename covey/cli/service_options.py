@@ -35,7 +35,7 @@ from covey.parse import (
     routes,
     security,
 )
-from covey.parse.labelled_options import AUTOSCALE, CANARY, DATA_WAIT, LINGER, PLACE, SCHEDULE
+from covey.parse.labelled_options import AUTOSCALE, CANARY, DATA_WAIT, LINGER, PLACE, SCHEDULE, TIME_LIMIT
 
 from .device_options import REPEATED_DEVICE_OPTIONS, SINGLE_DEVICE_OPTIONS
 from .option_rows import RepeatedOption, SingleOption
@@ -169,6 +169,12 @@ SINGLE_OPTIONS = (
         ParsedType("times", SCHEDULE.checked),
         "Run a job at these times and not at once, as in '30 2 * * * zone=Europe/Berlin'. If the run before has not "
         "ended: overlap=skip (default), wait or replace. none ends it, and runs the job once more.",
+    ),
+    SingleOption(
+        "--time-limit",
+        ParsedType("duration", TIME_LIMIT.checked),
+        "How long a run of a job may take, with all its tasks and restarts. Then it is stopped, and has failed. "
+        "[default: none]",
     ),
     SingleOption(
         "--linger",

@@ -10,7 +10,7 @@ from covey.model.specs import ContainerSpec, NetworkSpec, ServiceSpec
 from covey.option import fields_of
 from covey.parse.labelled_options import LABELLED_OPTIONS
 from covey.validation.networks import check_network
-from covey.validation.validate import check_service
+from covey.validation.validate import check_service, doubts_about
 
 from .problems import Path, Problems
 from .stack import PASS_THROUGH, ComposeBlkio, ComposeHealthCheck, ComposeRestartPolicy, ComposeUpdateConfig
@@ -79,6 +79,9 @@ def check_as_managers(
     for key, spec in services.items():
         with blaming(("services", key), problems):
             check_service(spec, vxlan_port=0)  # clusters choose their own
+            for field, message in doubts_about(spec):
+                at = _path_of(field, ("services", key), problems)
+                problems.warn(problems.place_of(at), at, message)
     for key, network in networks.items():
         with blaming(("networks", key), problems):
             check_network(network)
@@ -93,9 +96,14 @@ def blaming(path: Path, problems: Problems) -> Generator[None]:
         if problems.has_error(path):
             return
         field, message = error.field, str(error)
-        keys = PARTS.get(field) or KEYS[path[0]].get(field) or field.replace("-", "_")
-        paths = ((*path, *key.split("/")) for key in keys.split())
-        at = next((each for each in paths if each in problems.places), path)
+        at = _path_of(field, path, problems)
         if at != path and field not in PARTS:
             message = message.removeprefix(f"{field}: ")  # the key says it
         problems.error(problems.place_of(at), at, message)
+
+
+def _path_of(field: str, path: Path, problems: Problems) -> Path:
+    """Find the key of an option in the service or network at `path`; that itself if the files have none."""
+    keys = PARTS.get(field) or KEYS[path[0]].get(field) or field.replace("-", "_")
+    paths = ((*path, *key.split("/")) for key in keys.split())
+    return next((each for each in paths if each in problems.places), path)

@@ -9,7 +9,16 @@ from msgspec.structs import replace
 from covey.errors import InvalidArgument
 from covey.model import predefined
 from covey.parse import addresses, container
-from covey.parse.labelled_options import AUTOSCALE, CANARY, DATA_WAIT, LINGER, PLACE, ROUTE, SCHEDULE
+from covey.parse.labelled_options import (
+    AUTOSCALE,
+    CANARY,
+    DATA_WAIT,
+    LINGER,
+    PLACE,
+    ROUTE,
+    SCHEDULE,
+    TIME_LIMIT,
+)
 
 from .items import (
     Reader,
@@ -368,6 +377,7 @@ _ELSEWHERE: Mapping[str, Reader] = {
     LINGER.key: checked(LINGER.parse),
     AUTOSCALE.key: checked(AUTOSCALE.parse, settings),
     SCHEDULE.key: checked(SCHEDULE.parse),
+    TIME_LIMIT.key: checked(TIME_LIMIT.parse),
     CANARY.key: checked(CANARY.parse),
     PLACE.key: checked(PLACE.parse),
     ROUTE.key: checked(ROUTE.parse, lambda item: ",".join(texts(item)) or "none"),
@@ -391,6 +401,7 @@ def service(item: StackItem) -> tuple[ComposeService, dict[str, str | None]]:
         linger=found.get(LINGER.key, ""),
         autoscale=found.get(AUTOSCALE.key, ""),
         schedule=found.get(SCHEDULE.key, ""),
+        time_limit=found.get(TIME_LIMIT.key, ""),
         canary=found.get(CANARY.key, ""),
         route=found.get(ROUTE.key, ""),
         place=found.get(PLACE.key, ""),

@@ -19,6 +19,7 @@ from covey.parse.labelled_options import (
     PLACE,
     ROUTE,
     SCHEDULE,
+    TIME_LIMIT,
     LabelledOption,
 )
 
@@ -316,6 +317,7 @@ class ComposeService(ComposePart, frozen=True):
     pid: Annotated[str, PassThrough("pid_mode")] = ""
     ipc: Annotated[str, PassThrough("ipc_mode")] = ""
     blkio_config: ComposeBlkio = ComposeBlkio()
+    time_limit: str = field(default="", name=TIME_LIMIT.key)
 
     def labelled_options(self) -> dict[LabelledOption, str]:
         """Return what the keys of the options that also have labels say; empty for those that are left out."""
@@ -327,6 +329,7 @@ class ComposeService(ComposePart, frozen=True):
             CANARY: self.canary,
             PLACE: self.place,
             ROUTE: self.route,
+            TIME_LIMIT: self.time_limit,
         }
 
 

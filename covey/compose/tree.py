@@ -23,6 +23,7 @@ _MERGE = "<<"
 _RESET, _OVERRIDE = "!reset", "!override"
 _KNOWN_TAGS = ("str", "!", "int", "float", "bool", "null", "timestamp", "seq", "map", _RESET, _OVERRIDE)
 _STANDARD_TAG = "tag:yaml.org,2002:"
+_UNQUOTED_SCHEDULE = re.compile(r"(?:x-|covey\.)schedule: +([*@][^#\s}]*(?: +[^#\s}]+)*)")
 _TYPOGRAPHIC = re.compile("[\u201c\u201d\u201e\u201f\u2018\u2019\u201a\u00ab\u00bb]")
 _LOADER: Any = getattr(yaml, "CLoader", yaml.Loader)  # its events only; nothing is constructed
 
@@ -123,6 +124,8 @@ def _cause(line: str, before: str, problem: str, unclosed: bool) -> str:
         return "``` is Markdown's; leave it out"
     if quote := _TYPOGRAPHIC.search(line):
         return f"{quote[0]} is a typographic quote, which YAML does not know; write \" or '"
+    if schedule := _UNQUOTED_SCHEDULE.search(line):
+        return f'YAML cannot read a value that begins with {schedule[1][0]}; put the schedule in quotes: "{schedule[1]}"'
     if unclosed:
         return "this quote is not closed; write another one at the end of the text"
     return f"this is not YAML: {problem}; check the indentation, the colons and the quotes of this line"

@@ -67,12 +67,14 @@ def with_kept_replicas(spec: ServiceSpec, current: ServiceSpec | None = None) ->
     """Return a new spec with the number of replicas that it is stored with.
 
     If the service goes on scaling itself, that is the present one, within the new bounds: whoever sends a spec cannot
-    know it. As in Kubernetes, 0 replicas suspend autoscaling.
+    know it. If it begins to, no task goes before the load was measured. As in Kubernetes, 0 replicas suspend autoscaling.
     """
     if spec.autoscale is None or not spec.mode.replicas:
         return spec
-    present = current.mode.replicas if current is not None and current.autoscale is not None else 0
-    return with_replicas(spec, within_bounds(spec.autoscale, present or spec.mode.replicas))
+    replicas = spec.mode.replicas
+    if current is not None:
+        replicas = current.mode.replicas if scales_itself(current) else max(current.mode.replicas, replicas)
+    return with_replicas(spec, within_bounds(spec.autoscale, replicas))
 
 
 def within_bounds(autoscale: Autoscale, replicas: int) -> int:

@@ -1,7 +1,9 @@
 """The instants of a schedule. Pure, but for the host's files of time zones."""
 
+from collections.abc import Iterator
 from datetime import UTC, datetime, tzinfo
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+from functools import cache
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
 from cronsim import CronSim, CronSimError
 
@@ -19,6 +21,15 @@ _NICKNAMES = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
 }
+_FIELDS = (
+    ("seconds", "minute", 60),
+    ("minutes", "hour", 60),
+    ("hours", "day", 24),
+    ("days", "month", 31),
+    ("months", "year", 12),
+    ("days", "week", 7),
+)
+"""For each field: its unit, the period in which it begins again, and how many values it has."""
 _REMEDY = "write minute, hour, day, month and weekday, such as '30 2 * * *', or @hourly, @daily, @weekly or @monthly"
 
 
@@ -28,6 +39,8 @@ def next_instant_ns(schedule: Schedule, after_ns: int) -> int:
     As with Debian's cron, a time of day that the clock skips is due when it has been skipped, and one that comes twice
     is due once. In the hour that comes twice, cronsim may begin with the past.
     """
+    if schedule.cron.startswith("@") and schedule.cron not in _NICKNAMES:
+        raise InvalidArgument(f"schedule: {schedule.cron!r} is not known; {_REMEDY}")
     after_s = after_ns // _SECOND_NS
     start = datetime.fromtimestamp(after_s, _zone(schedule.zone))
     try:
@@ -38,6 +51,27 @@ def next_instant_ns(schedule: Schedule, after_ns: int) -> int:
         why = "no month of it has that day" if str(error) == "Bad day-of-month" else str(error).lower()
         raise InvalidArgument(f"schedule: {schedule.cron!r} cannot be used ({why}); {_REMEDY}") from None
     raise InvalidArgument(f"schedule: {schedule.cron!r} is never due; {_REMEDY}")
+
+
+def oversized_steps(cron: str) -> Iterator[tuple[str, int, tuple[str, str, int]]]:
+    """Find terms such as `*/90` for minutes, which match only once in a period. Yields each with its step and field."""
+    for text, field in zip(reversed(cron.split()), reversed(_FIELDS), strict=False):
+        for term in text.split(","):
+            step = term.partition("/")[2]
+            if step.isdecimal() and int(step) > field[2]:
+                yield term, int(step), field
+
+
+def zone_spelling(name: str) -> str:
+    """Return the name of a time zone in the letter case that it has on this host; as it is if there is none."""
+    if name.upper() in ("", "UTC"):
+        return name.upper()
+    return _zones_by_lower_case().get(name.lower(), name)
+
+
+@cache
+def _zones_by_lower_case() -> dict[str, str]:
+    return {name.lower(): name for name in available_timezones()}
 
 
 def local_text(schedule: Schedule, at_ns: int) -> str:

@@ -28,7 +28,7 @@ def goes_back_to(current: Revision, revisions: Iterable[Revision]) -> Revision |
 
     The number of replicas does not count, because a rollback keeps it. After an automatic rollback, the failed
     revision is skipped: the result is the one before the restored one, also if the service was scaled since. So are
-    candidates that were never promoted.
+    candidates that were never promoted. Of a job, only the settings count: running it again is nothing to undo.
     """
     history = {revision.number: revision for revision in revisions}
     since = current
@@ -41,12 +41,21 @@ def goes_back_to(current: Revision, revisions: Iterable[Revision]) -> Revision |
         since = history[number]
         if since.unpromoted:
             continue
-        if other_tasks(since, current) or _restored(since.spec) != _restored(current.spec):
+        replaced_tasks = other_tasks(since, current) and not current.spec.mode.kind.job
+        if replaced_tasks or _restored(since.spec) != _restored(current.spec):
             return since
 
 
+def only_runs_again(before: ServiceSpec, after: ServiceSpec) -> bool:
+    """Tell whether an update does nothing but run a job, as `covey service restart` does."""
+    return after.mode.kind.job and _unforced(before) == _unforced(after)
+
+
+def _unforced(spec: ServiceSpec) -> ServiceSpec:
+    return replace(spec, task=replace(spec.task, force_update=0))
+
+
 def _restored(spec: ServiceSpec) -> ServiceSpec:
-    """Return a spec without what a rollback keeps."""
-    return replace(
-        spec, mode=ServiceMode(), schedule=spec.schedule and replace(spec.schedule, suspended=False)
-    )
+    """Return a spec without what a rollback keeps, and without its count of forced updates."""
+    schedule = spec.schedule and replace(spec.schedule, suspended=False)
+    return replace(_unforced(spec), mode=ServiceMode(), schedule=schedule)

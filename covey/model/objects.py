@@ -353,7 +353,8 @@ class Trial(Part, frozen=True):
 class JobRun(Part, frozen=True):
     """A run of a scheduled job: for the instant `due_ns`, or `requested_by` somebody, or both.
 
-    `skipped` counts the instants that passed because it had not ended.
+    `skipped` counts the instants that passed because it had not ended. If it has failed other than by its tasks, `error`
+    says why, and `reason` is a `RunReason`.
     """
 
     number: int = 0
@@ -364,6 +365,16 @@ class JobRun(Part, frozen=True):
     ended_at_ns: int = 0
     state: RunState = RunState.RUNNING
     skipped: int = 0
+    reason: Annotated[str, Option(since=4)] = ""
+    error: Annotated[str, Option(since=4)] = ""
+
+
+class JobTimer(Part, frozen=True):
+    """Since when a job with a time limit and no schedule runs this revision. If it has `expired`, the job has failed."""
+
+    revision_id: str = ""
+    started_at_ns: int = 0
+    expired: bool = False
 
 
 class ScheduleState(Part, frozen=True):
@@ -415,6 +426,9 @@ class Service(Part, frozen=True):
     schedule: Annotated[ScheduleState | None, Option(since=3)] = None
     trial: Annotated[Trial | None, Option(since=3)] = None
     awaits_port: Annotated[bool, Option(since=4)] = False
+    job_timer: Annotated[JobTimer | None, Option(since=4)] = None
+    suspended_by_deploy: Annotated[bool, Option(since=4)] = False
+    """Its stack's files have suspended its autoscaling, by 0 replicas. So other files may resume it."""
 
 
 class Scaling(Part, frozen=True):

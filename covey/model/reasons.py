@@ -1,4 +1,4 @@
-"""The reasons in the statuses of tasks and nodes: codes for programs, beside the texts for people.
+"""The reasons in the statuses of tasks, nodes and runs: codes for programs, beside the texts for people.
 
 A status has its reason as a string, so that one from a later release can be read and stored. A released reason keeps its
 meaning. To decide by a reason, ask `released_texts`, which also knows statuses that have only a text.
@@ -57,6 +57,15 @@ class NodeReason(StrEnum):
     """It has seen changes that the managers have lost."""
     FORMER_MANAGER = "former-manager"
     """It was a manager until the cluster was recovered without it."""
+
+
+class RunReason(StrEnum):
+    """Why a run of a scheduled job has failed, unless its tasks did. It belongs to the `error` of the run."""
+
+    NO_NODE = "no-node"
+    """No node could run it, or what was left of it still waited for nodes when the next run was due."""
+    TIME_LIMIT = "time-limit"
+    """It took longer than `--time-limit`."""
 
 
 def with_error(task: Task, err: str, reason: str = "") -> Task:

@@ -1,8 +1,8 @@
 """Scheduled jobs as people read them, and which run is the current one. Pure.
 
 An update of such a job starts nothing. The leader begins a *run* when an instant of the schedule has come, or somebody
-has asked for one (`manager.orchestrator.schedules`). A run keeps the revision that it began with, and its tasks have its
-number.
+has asked for one (`manager.orchestrator.schedules`). A run keeps its revision once a node has got a task of it, and
+its tasks have its number.
 """
 
 from .objects import JobRun, Service
@@ -38,6 +38,11 @@ def schedule_text(schedule: Schedule) -> str:
         schedule.suspended and "(suspended)",
     )
     return " ".join(part for part in parts if part)
+
+
+def explained_run_text(run: JobRun) -> str:
+    """Say how a run stands, and why it has failed if its tasks do not tell."""
+    return f"{run_text(run)}: {run.error}" if run.error else run_text(run)
 
 
 def run_text(run: JobRun) -> str:

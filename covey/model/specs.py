@@ -607,6 +607,10 @@ class ServiceSpec(Spec, frozen=True):
     autoscale: Annotated[Autoscale | None, Option(since=3, managers_only=True)] = None
     schedule: Annotated[Schedule | None, Option(since=3, managers_only=True)] = None
     canary: Annotated[Canary | None, Option(since=3, managers_only=True, label="update-canary")] = None
+    time_limit_ns: Annotated[
+        int, Option(since=4, managers_only=True, unset_at_zero=True, bounds=not_negative("0 means no limit"))
+    ] = 0
+    """How long a run of a job may take."""
 
 
 def files_of(spec: ServiceSpec) -> tuple[FileReference, ...]:

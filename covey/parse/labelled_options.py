@@ -66,6 +66,15 @@ def _linger_ns(text: str) -> int | None:
     return ns
 
 
+def _time_limit_ns(text: str) -> int:
+    try:
+        return 0 if text.strip().lower() == "none" else duration_ns(text)
+    except InvalidArgument:
+        raise InvalidArgument(
+            f"{text!r} is not a time limit: write a number and a unit, such as 90s, 30m or 2h, or none"
+        ) from None
+
+
 def _put_data_wait(spec: ServiceSpec, ns: int | None) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, placement=replace(spec.task.placement, data_wait_ns=ns)))
 
@@ -95,7 +104,10 @@ SCHEDULE: Final = LabelledOption("schedule", schedule, _put_schedule)
 CANARY: Final = LabelledOption("update-canary", canary, lambda spec, value: replace(spec, canary=value))
 PLACE: Final = LabelledOption("place", placement_rules, _put_rules)
 ROUTE: Final = LabelledOption("route", routes, _put_routes)
-LABELLED_OPTIONS: Final = (DATA_WAIT, LINGER, AUTOSCALE, SCHEDULE, CANARY, PLACE, ROUTE)
+TIME_LIMIT: Final = LabelledOption(
+    "time-limit", _time_limit_ns, lambda spec, ns: replace(spec, time_limit_ns=ns or 0)
+)
+LABELLED_OPTIONS: Final = (DATA_WAIT, LINGER, AUTOSCALE, SCHEDULE, CANARY, PLACE, ROUTE, TIME_LIMIT)
 
 
 def follow_labels(spec: ServiceSpec, labels_before: Mapping[str, str]) -> ServiceSpec:

@@ -1,6 +1,7 @@
 """The value of `--schedule`: `30 2 * * * zone=Europe/Berlin overlap=wait`."""
 
 from covey.errors import InvalidArgument
+from covey.model.cron import zone_spelling
 from covey.model.specs import Schedule
 from covey.model.states import Overlap
 
@@ -15,13 +16,13 @@ _OVERLAPS = {each.name.lower(): each for each in Overlap}
 
 def schedule(text: str) -> Schedule | None:
     """Parse a schedule; None for `none`. Managers check the times and the zone."""
-    if text.strip() == "none":
+    if text.strip().lower() == "none":
         return None
     fields, settings = list[str](), dict[str, str]()
     for word in text.split():
         key, equals, value = word.partition("=")
         if not equals:
-            fields.append(word)
+            fields.append(word.lower() if word.startswith("@") else word)
         elif (name := _KEYS.get(key.lower())) is None:
             raise InvalidArgument(
                 f"{text!r}: {key!r} is no setting of a schedule; there are zone and overlap"
@@ -34,4 +35,4 @@ def schedule(text: str) -> Schedule | None:
         raise InvalidArgument(
             f"{text!r}: overlap is {settings['overlap']!r}, but a job has one run at a time; use skip, wait or replace"
         )
-    return Schedule(" ".join(fields), settings.get("zone", ""), overlap)
+    return Schedule(" ".join(fields), zone_spelling(settings.get("zone", "")), overlap)

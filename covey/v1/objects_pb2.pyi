@@ -344,7 +344,7 @@ class Hold(_message.Message):
     def __init__(self, dependencies: _Optional[_Iterable[_Union[ChangedDependency, _Mapping]]] = ..., first_revision: _Optional[int] = ..., serving_revision_id: _Optional[str] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port")
+    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -364,6 +364,8 @@ class Service(_message.Message):
     SCHEDULE_FIELD_NUMBER: _ClassVar[int]
     TRIAL_FIELD_NUMBER: _ClassVar[int]
     AWAITS_PORT_FIELD_NUMBER: _ClassVar[int]
+    JOB_TIMER_FIELD_NUMBER: _ClassVar[int]
+    SUSPENDED_BY_DEPLOY_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -383,7 +385,19 @@ class Service(_message.Message):
     schedule: ScheduleState
     trial: Trial
     awaits_port: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ...) -> None: ...
+    job_timer: JobTimer
+    suspended_by_deploy: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ...) -> None: ...
+
+class JobTimer(_message.Message):
+    __slots__ = ("revision_id", "started_at_ns", "expired")
+    REVISION_ID_FIELD_NUMBER: _ClassVar[int]
+    STARTED_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    EXPIRED_FIELD_NUMBER: _ClassVar[int]
+    revision_id: str
+    started_at_ns: int
+    expired: bool
+    def __init__(self, revision_id: _Optional[str] = ..., started_at_ns: _Optional[int] = ..., expired: _Optional[bool] = ...) -> None: ...
 
 class Trial(_message.Message):
     __slots__ = ("stable_revision_id", "ready", "settings_revision_id", "replicas", "renews", "promoted")
@@ -418,7 +432,7 @@ class ScheduleState(_message.Message):
     def __init__(self, times: _Optional[str] = ..., next_ns: _Optional[int] = ..., last_ns: _Optional[int] = ..., error: _Optional[str] = ..., requested_by: _Optional[str] = ..., runs: _Optional[_Iterable[_Union[JobRun, _Mapping]]] = ...) -> None: ...
 
 class JobRun(_message.Message):
-    __slots__ = ("number", "revision_id", "due_ns", "requested_by", "started_at_ns", "ended_at_ns", "state", "skipped")
+    __slots__ = ("number", "revision_id", "due_ns", "requested_by", "started_at_ns", "ended_at_ns", "state", "skipped", "reason", "error")
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     REVISION_ID_FIELD_NUMBER: _ClassVar[int]
     DUE_NS_FIELD_NUMBER: _ClassVar[int]
@@ -427,6 +441,8 @@ class JobRun(_message.Message):
     ENDED_AT_NS_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
     number: int
     revision_id: str
     due_ns: int
@@ -435,7 +451,9 @@ class JobRun(_message.Message):
     ended_at_ns: int
     state: _types_pb2.RunState
     skipped: int
-    def __init__(self, number: _Optional[int] = ..., revision_id: _Optional[str] = ..., due_ns: _Optional[int] = ..., requested_by: _Optional[str] = ..., started_at_ns: _Optional[int] = ..., ended_at_ns: _Optional[int] = ..., state: _Optional[_Union[_types_pb2.RunState, str]] = ..., skipped: _Optional[int] = ...) -> None: ...
+    reason: str
+    error: str
+    def __init__(self, number: _Optional[int] = ..., revision_id: _Optional[str] = ..., due_ns: _Optional[int] = ..., requested_by: _Optional[str] = ..., started_at_ns: _Optional[int] = ..., ended_at_ns: _Optional[int] = ..., state: _Optional[_Union[_types_pb2.RunState, str]] = ..., skipped: _Optional[int] = ..., reason: _Optional[str] = ..., error: _Optional[str] = ...) -> None: ...
 
 class Revision(_message.Message):
     __slots__ = ("id", "meta", "service_id", "number", "restart_generation", "spec", "author", "restores", "docker_wording", "scalings", "unscaled_version", "unpromoted")

@@ -486,7 +486,7 @@ class Dependency(_message.Message):
     def __init__(self, service: _Optional[str] = ..., condition: _Optional[_Union[_types_pb2.DependencyCondition, str]] = ...) -> None: ...
 
 class ServiceSpec(_message.Message):
-    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "grants", "autoscale", "schedule", "canary", "one_off")
+    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "grants", "autoscale", "schedule", "canary", "time_limit_ns", "one_off")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -506,6 +506,7 @@ class ServiceSpec(_message.Message):
     AUTOSCALE_FIELD_NUMBER: _ClassVar[int]
     SCHEDULE_FIELD_NUMBER: _ClassVar[int]
     CANARY_FIELD_NUMBER: _ClassVar[int]
+    TIME_LIMIT_NS_FIELD_NUMBER: _ClassVar[int]
     ONE_OFF_FIELD_NUMBER: _ClassVar[int]
     name: str
     labels: _containers.ScalarMap[str, str]
@@ -519,8 +520,9 @@ class ServiceSpec(_message.Message):
     autoscale: Autoscale
     schedule: Schedule
     canary: Canary
+    time_limit_ns: int
     one_off: OneOff
-    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., grants: _Optional[_Iterable[str]] = ..., autoscale: _Optional[_Union[Autoscale, _Mapping]] = ..., schedule: _Optional[_Union[Schedule, _Mapping]] = ..., canary: _Optional[_Union[Canary, _Mapping]] = ..., one_off: _Optional[_Union[OneOff, _Mapping]] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., grants: _Optional[_Iterable[str]] = ..., autoscale: _Optional[_Union[Autoscale, _Mapping]] = ..., schedule: _Optional[_Union[Schedule, _Mapping]] = ..., canary: _Optional[_Union[Canary, _Mapping]] = ..., time_limit_ns: _Optional[int] = ..., one_off: _Optional[_Union[OneOff, _Mapping]] = ...) -> None: ...
 
 class Canary(_message.Message):
     __slots__ = ("count", "preview", "promote_ns")

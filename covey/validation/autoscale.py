@@ -1,11 +1,15 @@
 """Checks the settings of autoscaling."""
 
 from covey.model import predefined
-from covey.model.autoscaling import autoscale_text, targets_of
+from covey.model.autoscaling import CPU, MEMORY, autoscale_text, targets_of
 from covey.model.specs import ServiceSpec
 from covey.model.states import ServiceModeKind
+from covey.model.volumes import local_mounts
 
 from .errors import invalid
+
+_MEMORY_BYTES_LEAST = 2**16  # no process uses less
+_LIKELY_PERCENT_CPUS = 10  # without a limit, so many CPUs for each task are more likely a percentage
 
 
 def check_autoscale(spec: ServiceSpec) -> None:
@@ -34,3 +38,44 @@ def _problem(spec: ServiceSpec, least: int, most: int) -> str:
             f"(in stack files, resources.reservations), or give an amount such as {name}={amount}"
         )
     return ""
+
+
+def autoscale_doubts(spec: ServiceSpec) -> list[str]:
+    """Say which settings are valid, but hardly what was meant."""
+    if (wanted := spec.autoscale) is None:
+        return []
+    found, limit = list[str](), spec.task.resources.limits
+    cpus, size = wanted.nano_cpus / 1e9, wanted.memory_bytes
+    if 0 < limit.nano_cpus < wanted.nano_cpus:
+        found.append(
+            f"cpu={cpus:g} is {CPU.text(wanted.nano_cpus)} for each task, more than its limit of "
+            f"{CPU.text(limit.nano_cpus)}, so CPU never makes the service grow; {_as_percentage('cpu', cpus)}"
+        )
+    elif not limit.nano_cpus and cpus >= _LIKELY_PERCENT_CPUS:
+        found.append(
+            f"cpu={cpus:g} is {CPU.text(wanted.nano_cpus)} for each task; {_as_percentage('cpu', cpus)}"
+        )
+    if 0 < limit.memory_bytes < size:
+        found.append(
+            f"memory is {MEMORY.text(size)} for each task, more than its limit of {MEMORY.text(limit.memory_bytes)}, "
+            f"so memory never makes the service grow; {_as_percentage('memory', size)}"
+        )
+    elif 0 < size < _MEMORY_BYTES_LEAST:
+        found.append(
+            f"memory={size} is {size} bytes for each task, so the service stays at its maximum; "
+            f"{_as_percentage('memory', size)}, or add a unit, as in 512m"
+        )
+    shared = (
+        each.source for each in local_mounts(spec) if not each.read_only and ".Task." not in each.source
+    )
+    if wanted.max_replicas > 1 and (volume := next(shared, "")):
+        found.append(
+            f"its tasks write to the local volume {volume}, so another replica shares those files on the same node, "
+            "and starts with an empty volume on any other; make the mount read-only, or use a volume that all nodes reach"
+        )
+    return found
+
+
+def _as_percentage(name: str, amount: float) -> str:
+    percent = int(amount) if amount in range(10, 101) else 70
+    return f"for a percentage, write {name}={percent}%"

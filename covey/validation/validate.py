@@ -19,7 +19,7 @@ from covey.model.specs import (
 from covey.model.stacks import GRANTS
 from covey.model.states import Affinity, EndpointMode, MeshMode, Protocol, PublishMode
 
-from .autoscale import check_autoscale
+from .autoscale import autoscale_doubts, check_autoscale
 from .containers import check_container
 from .errors import (
     check_alias,
@@ -33,7 +33,7 @@ from .one_offs import check_one_off
 from .placement import check_placement, check_rules
 from .rollouts import check_canary, check_mode, check_rollouts
 from .routes import check_routes
-from .schedules import check_schedule
+from .schedules import check_schedule, check_time_limit, schedule_doubts
 
 
 def check_service(
@@ -50,6 +50,7 @@ def check_service(
     check_mode(spec.mode)
     check_autoscale(spec)
     check_schedule(spec)
+    check_time_limit(spec)
     check_canary(spec)
     check_rules(spec)
     check_container(spec)
@@ -70,6 +71,14 @@ def check_node(spec: NodeSpec) -> None:
     """Check a node's spec."""
     check_labels("labels", spec.labels)
     check_bounds(spec)
+
+
+def doubts_about(spec: ServiceSpec) -> list[tuple[str, str]]:
+    """Return warnings of what is valid in a checked spec but hardly meant, each with the label of its option."""
+    return [
+        *(("autoscale", text) for text in autoscale_doubts(spec)),
+        *(("schedule", text) for text in schedule_doubts(spec)),
+    ]
 
 
 def _check_task(task: TaskSpec) -> None:

@@ -13,8 +13,12 @@ _HEADERS = ("RUN", "STATE", "BEGUN", "TOOK", "STARTED BY", "SKIPPED")
 
 
 def runs_table(detail: ServiceDetail, schedule: Schedule) -> str:
-    """Format the next run and the last ones, newest first."""
-    return table(_HEADERS, runs_rows(detail, schedule))
+    """Format the next run and the last ones, newest first. If the leader has failed any, a last column says why."""
+    rows = runs_rows(detail, schedule)
+    errors = ["", *(run.error for run in reversed((detail.service.schedule or ScheduleState()).runs))]
+    if not any(errors):
+        return table(_HEADERS, rows)
+    return table((*_HEADERS, "ERROR"), [(*row, error) for row, error in zip(rows, errors, strict=True)])
 
 
 def runs_rows(detail: ServiceDetail, schedule: Schedule) -> list[tuple[str, ...]]:
@@ -52,6 +56,8 @@ def runs_json(detail: ServiceDetail) -> dict[str, object]:
             "ended_at": date(run.ended_at_ns),
             "requested_by": run.requested_by,
             "skipped": run.skipped,
+            "reason": run.reason,
+            "error": run.error,
         }
         for run in reversed(state.runs)
     ]

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from covey.client.views import ServiceDetail
 from covey.model.addressing import is_ipv6
 from covey.model.canaries import canaries_text
-from covey.model.jobs import extent
+from covey.model.jobs import extent, has_timed_out
 from covey.model.missing_data import awaited_data, counted_state, waiting_summary
 from covey.model.names import listed, place_name
 from covey.model.objects import Revision, Task
@@ -156,6 +156,7 @@ def replicas(detail: ServiceDetail) -> str:
         notes += [run_text(run)] if (run := last_run(detail.service)) else []
     elif detail.revision.spec.mode.kind.job:
         notes.append(f"{detail.completed}/{wanted_completions(detail)} completed")
+        notes += ["timed out"] if has_timed_out(detail.service) else []
     if detail.revision.spec.task.placement.max_replicas_per_node:
         notes.append(f"max {detail.revision.spec.task.placement.max_replicas_per_node} per node")
     if note := _NOTES.get(detail.service.update_status.state):

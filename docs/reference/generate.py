@@ -166,8 +166,9 @@ _REASONS_INTRO = """\
 ## Reasons
 
 In `--format json` and the API, `status.reason` is a code for the text in `status.err` of a task, or `status.message` of a
-node. Scripts should use the code. It is empty if none of these applies, while the cluster has a manager of release 0.3.0
-or older, and in what an agent of such a release reports. Later releases may add codes.
+node; in `covey service runs`, `reason` is one for `error`. Scripts should use the code. It is empty if none of these
+applies, while the cluster has a manager of release 0.3.0 or older, and in what an agent of such a release reports.
+Later releases may add codes.
 """
 
 

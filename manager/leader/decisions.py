@@ -13,7 +13,7 @@ from covey.model.names import listed
 from covey.model.objects import Node, Object, Revision, Service, Task
 from covey.model.rebalancing import ended_move, move_text
 from covey.model.refused_nodes import clone_text
-from covey.model.schedules import changed_runs, run_text
+from covey.model.schedules import changed_runs, explained_run_text
 from covey.model.states import NodeState, RunState, TaskState, UpdateState
 from manager.store.lookup import name_of_node, name_of_service
 from manager.store.transaction import Commit
@@ -70,7 +70,7 @@ def describe_decisions(view: View, commit: Commit) -> Iterator[tuple[bool, str]]
                 yield False, f"service {after.spec.name} {scaling_text(scaling)}"
             case Service() as before, Service() as after:
                 for run in changed_runs(before, after):
-                    yield run.state is RunState.FAILED, f"job {after.name}: {run_text(run)}"
+                    yield run.state is RunState.FAILED, f"job {after.name}: {explained_run_text(run)}"
                 state = after.update_status.state
                 if state is not before.update_status.state and state is not UpdateState.NONE:
                     message = f": {after.update_status.message}" if after.update_status.message else ""

@@ -41,19 +41,20 @@ def is_working(ctx: ServiceContext) -> bool:
 
 
 def is_complete(ctx: ServiceContext) -> bool:
-    """Tell whether the iteration has had tasks, and all slots that had one are done."""
+    """Tell whether the iteration has all its completions: of a global job, one on each node that has had a task."""
     used = [slot for slot in ctx.slots.values() if not all(map(ctx.is_stale, slot.tasks))]
-    return bool(used) and all(is_done(ctx, slot) for slot in used)
+    wanted = 1 if ctx.is_global else extent(ctx.revision.spec.mode)[0]
+    return len(used) >= wanted and all(is_done(ctx, slot) for slot in used)
 
 
-def stop_all(ctx: ServiceContext) -> None:
+def stop_all(ctx: ServiceContext, why: str = "") -> None:
     """Stop what is left of a job that is not to run now."""
     for slot in ctx.slots.values():
         if ctx.plan.exhausted:
             return
-        ctx.set_desired(
-            slot, [t for t in (*slot.live, *slot.unhandled) if not proves_done(ctx, t)], TaskState.SHUTDOWN
-        )
+        for task in (*slot.live, *slot.replaceable):
+            slot.put(ctx.plan.set_desired(task, TaskState.SHUTDOWN, why))
+        ctx.set_desired(slot, [t for t in slot.unhandled if not proves_done(ctx, t)], TaskState.SHUTDOWN)
 
 
 def run_job(ctx: ServiceContext) -> None:

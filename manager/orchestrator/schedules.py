@@ -3,6 +3,10 @@
 The next due time is stored in the service, and advances in the transaction that begins its run. So each due time starts
 at most one run, across elections and clock changes. It advances to the first one after *now*, so missed runs are
 coalesced into one. Due times are skipped while the job is suspended or stopped.
+
+No run keeps the schedule from going on once the cause is mended. A run follows updates until a node has got a task of
+it. One that only waits for nodes fails when the next is due (`stalled_runs`). One that hangs ends at its time limit, if
+it has one (`time_limits`).
 """
 
 from msgspec.structs import replace
@@ -10,15 +14,17 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.cron import next_instant_ns
+from covey.model.jobs import time_limit_text
 from covey.model.objects import JobRun, ScheduleState
+from covey.model.reasons import RunReason
 from covey.model.schedules import running_run
 from covey.model.specs import Schedule
-from covey.model.states import Overlap, RunState
+from covey.model.states import Overlap, RunState, TaskState
 
-from . import jobs
+from . import jobs, stalled_runs
 from .service_context import ServiceContext
+from .time_limits import CLOCK_CHECK_MS, is_over
 
-CLOCK_CHECK_MS = 10_000  # timers are monotonic, and the time of day may be set meanwhile
 CLOCK_WAS_WRONG_NS = 86_400 * 10**9  # a last run this far in the future was timed by a wrong clock
 
 _MS = 1_000_000
@@ -27,8 +33,12 @@ _MS = 1_000_000
 def run_on_schedule(ctx: ServiceContext, schedule: Schedule) -> None:
     """Go on with the current run, and begin the next one if it is due."""
     before = ctx.service
-    _advance_run(ctx)
     _update_due_time(ctx, schedule)
+    if (run := running_run(ctx.service)) is not None:
+        _cut_run_short(ctx, run, schedule)
+    if (run := running_run(ctx.service)) is not None:
+        _follow_update(ctx, run)
+    _advance_run(ctx)
     if _begin_due_run(ctx, schedule):
         _advance_run(ctx)
     if (left_ns := _state(ctx).next_ns - ctx.plan.now_ns) > 0:
@@ -45,20 +55,73 @@ def _set(ctx: ServiceContext, state: ScheduleState) -> None:
     ctx.service = replace(ctx.service, schedule=state)
 
 
+def _put_run(ctx: ServiceContext, run: JobRun) -> None:
+    _set(ctx, replace(_state(ctx), runs=(*_state(ctx).runs[:-1], run)))
+
+
 def _end_run(ctx: ServiceContext, run: JobRun, outcome: RunState) -> None:
-    ended = replace(run, state=outcome, ended_at_ns=ctx.plan.now_ns)
-    _set(ctx, replace(_state(ctx), runs=(*_state(ctx).runs[:-1], ended)))
+    _put_run(ctx, replace(run, state=outcome, ended_at_ns=ctx.plan.now_ns))
+
+
+def _fail_run(ctx: ServiceContext, run: JobRun, reason: RunReason, error: str) -> None:
+    jobs.stop_all(ctx, f"stopped: run {run.number} has failed: {error}")
+    _end_run(ctx, replace(run, reason=reason, error=error), RunState.FAILED)
+
+
+def _due_ns(ctx: ServiceContext) -> int:
+    """Return the instant that has come and has not begun a run; 0 if there is none."""
+    next_ns = _state(ctx).next_ns
+    return next_ns if next_ns <= ctx.plan.now_ns else 0
+
+
+def _is_next_wanted(ctx: ServiceContext) -> bool:
+    return bool(_due_ns(ctx) or _state(ctx).requested_by)
+
+
+def _cut_run_short(ctx: ServiceContext, run: JobRun, schedule: Schedule) -> None:
+    """End a run that is out of time, or has to make way for the next one. So it gets no task in its last pass."""
+    limit_ns = ctx.plan.revision(ctx.service.revision_id).spec.time_limit_ns
+    stalled = stalled_runs.find_stalled(ctx) if _is_next_wanted(ctx) else []
+    has_settled = stalled_runs.has_settled(ctx, stalled)
+    if ctx.service.stopped:
+        _end_run(ctx, run, RunState.STOPPED)
+    elif jobs.is_complete(ctx):
+        return
+    elif is_over(ctx, run.started_at_ns, limit_ns):
+        _fail_run(ctx, run, RunReason.TIME_LIMIT, f"it {time_limit_text(limit_ns)}")
+    elif has_settled:
+        _fail_run(ctx, run, RunReason.NO_NODE, stalled_runs.describe(ctx, stalled))
+    elif not stalled and _is_next_wanted(ctx) and schedule.overlap is Overlap.REPLACE:
+        _end_run(ctx, run, RunState.REPLACED)
+
+
+def _follow_update(ctx: ServiceContext, run: JobRun) -> None:
+    """Give a run the current revision if no node has got a task of it. The update may mend what it waits for."""
+    if run.revision_id == ctx.service.revision_id or ctx.tracker.stalled_since_ms is not None:
+        return  # in the latter case the next run takes its place
+    own = [(slot, task) for slot in ctx.slots.values() for task in slot.tasks if task.run == run.number]
+    if any(task.status.state >= TaskState.ASSIGNED for _, task in own):
+        return
+    for slot, task in own:
+        ctx.removing.append(ctx.plan.set_desired(task, TaskState.REMOVE))
+        slot.drop(task)
+    _put_run(ctx, replace(run, revision_id=ctx.service.revision_id))
+    ctx.revision = ctx.plan.revision(ctx.service.revision_id)
 
 
 def _advance_run(ctx: ServiceContext) -> None:
-    if (run := running_run(ctx.service)) is None or ctx.service.stopped:
+    if (run := running_run(ctx.service)) is None:
         jobs.stop_all(ctx)
-        if run is not None:
-            _end_run(ctx, run, RunState.STOPPED)
+        return
+    jobs.run_job(ctx)
+    if ctx.plan.exhausted or jobs.is_working(ctx):
+        return
+    if jobs.is_complete(ctx):
+        _end_run(ctx, run, RunState.COMPLETE)
+    elif any(task.run == run.number for slot in ctx.slots.values() for task in slot.tasks):
+        _end_run(ctx, run, RunState.FAILED)
     else:
-        jobs.run_job(ctx)
-        if not ctx.plan.exhausted and not jobs.is_working(ctx):
-            _end_run(ctx, run, RunState.COMPLETE if jobs.is_complete(ctx) else RunState.FAILED)
+        _fail_run(ctx, run, RunReason.NO_NODE, "no node can run it")
 
 
 def _update_due_time(ctx: ServiceContext, schedule: Schedule) -> None:
@@ -85,20 +148,16 @@ def _with_next(state: ScheduleState, schedule: Schedule, after_ns: int) -> Sched
 
 def _begin_due_run(ctx: ServiceContext, schedule: Schedule) -> bool:
     """Begin a run if one is due and may begin. Tells whether it has."""
-    state, now_ns, running = _state(ctx), ctx.plan.now_ns, running_run(ctx.service)
-    due_ns = state.next_ns if state.next_ns <= now_ns else 0
-    if not (due_ns or state.requested_by) or (running and schedule.overlap is Overlap.WAIT):
+    state, now_ns, running, due_ns = _state(ctx), ctx.plan.now_ns, running_run(ctx.service), _due_ns(ctx)
+    if not _is_next_wanted(ctx):
         return False
+    if running and (schedule.overlap is not Overlap.SKIP or ctx.tracker.stalled_since_ms is not None):
+        return False  # it stays due
     if due_ns:
         _set(ctx, state := _with_next(replace(state, last_ns=now_ns), schedule, now_ns))
-    if running and schedule.overlap is Overlap.SKIP:  # a run that people ask for waits
-        _set(
-            ctx,
-            replace(state, runs=(*state.runs[:-1], replace(running, skipped=running.skipped + bool(due_ns)))),
-        )
+    if running:  # a run that people ask for waits
+        _put_run(ctx, replace(running, skipped=running.skipped + bool(due_ns)))
         return False
-    if running:
-        _end_run(ctx, running, RunState.REPLACED)
     runs = _state(ctx).runs
     number = 1 + max(
         [*(run.number for run in runs), *(t.run for slot in ctx.slots.values() for t in slot.tasks), 0]

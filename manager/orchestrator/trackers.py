@@ -123,6 +123,10 @@ class ServiceTracker:
     """Since when a slot waits for the node that has its data, by `PlanContext.data_clock`."""
     lingering_since_ms: dict[str, int] = field(default_factory=dict[str, int])
     """Since when a task lingers, by its id."""
+    run_seen_ms: tuple[int, int] | None = None
+    """When the run of a job with a time limit began, by the time of day; and when this leader first saw it."""
+    stalled_since_ms: tuple[frozenset[str], int] | None = None
+    """The tasks that keep a run from ending while the next one is due, and since when they are the only ones."""
     stable_tasks: set[str] = field(default_factory=set[str])
     """Tasks that ended after they had run for a while: they reset the back-off."""
     was_stopped: bool = False

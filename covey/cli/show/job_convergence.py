@@ -4,9 +4,10 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.client.views import Progress, ServiceDetail
+from covey.model.jobs import has_timed_out, time_limit_text
 from covey.model.missing_data import counted_state
 from covey.model.objects import ScheduleState, Task
-from covey.model.schedules import last_run, run_text
+from covey.model.schedules import explained_run_text, last_run, run_text
 from covey.model.states import RunState, TaskState
 from covey.wording.tasks import wanted_completions
 from covey.wording.text import short
@@ -45,7 +46,8 @@ def assess_schedule(progress: Progress, *, after_update: bool) -> Convergence:
         return Convergence((), 0, True, "", final=True)
     own = replace(progress, tasks=tuple(task for task in progress.tasks if task.run == run.number))
     slots = _slots(own, progress.detail.revision.spec.mode.kind.everywhere)
-    failure = f"{run_text(run)}; `covey service logs --run {run.number} {service.name}` shows its output"
+    logs = f"`covey service logs --run {run.number} {service.name}` shows its output"
+    failure = f"{explained_run_text(run)}; {logs}"
     failed = run.state not in (RunState.RUNNING, RunState.COMPLETE)
     return Convergence(
         slots, len(slots), run.state is RunState.COMPLETE, failure * failed, summary=run_text(run), final=True
@@ -90,6 +92,11 @@ def _problem(
         return problem
     if problem := allocation_text(detail):
         return problem
+    if has_timed_out(detail.service):
+        return (
+            f"{name} {time_limit_text(detail.revision.spec.time_limit_ns)}, and was stopped; `covey service update "
+            f"--time-limit DURATION {name}` runs it again with another one"
+        )
     looping = [slot for slot in active if slot.crash_loops]
     if looping and len(looping) == len(active):
         return crash_loop_text(looping[0], name)

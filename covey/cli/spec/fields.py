@@ -23,7 +23,17 @@ _FIELDS = {
     and not field.path.startswith(_SET_AS_A_WHOLE)
 }
 _COMMANDS = ("entrypoint", "args", "health_cmd")  # lists that one option sets as a whole
-_OWN_RULES = ("force", "log_driver", "log_opt", "publish", "cap_add", "cap_drop", "data_wait", "linger")
+_OWN_RULES = (
+    "force",
+    "log_driver",
+    "log_opt",
+    "publish",
+    "cap_add",
+    "cap_drop",
+    "data_wait",
+    "linger",
+    "time_limit",
+)
 
 
 def _paths(container: type | None) -> dict[str, str]:

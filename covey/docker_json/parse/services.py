@@ -7,6 +7,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
+from covey.model.autoscaling import with_replicas
 from covey.model.specs import (
     EndpointSpec,
     GenericResource,
@@ -94,6 +95,10 @@ def updated_service(
     base = new_service(shown or service_spec(current), own)
     wanted = new_service(spec, networks)
     result = follow_labels(three_way_merge(current, base, wanted), base.labels)
+    replicated = spec.Mode.Replicated if spec.Mode else None
+    names_number = replicated is not None and replicated.Replicas is not None  # stack files need not
+    if result.autoscale and not names_number and (current.autoscale or current.mode.replicas):
+        result = with_replicas(result, current.mode.replicas)
     asked, before = wanted.task.container, base.task.container
     if (asked.image, asked.image_digest) == (before.image, before.image_digest):
         return result

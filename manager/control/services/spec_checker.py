@@ -83,6 +83,8 @@ class SpecChecker:
             spec = replace(spec, task=replace(spec.task, placement=sent.task.placement))
         if spec.depends_on != (() if before is None else before.depends_on):
             warnings += dependency_warnings(self._store, spec)
+        known_doubts = [] if before is None else validate.doubts_about(before)
+        warnings += [": ".join(each) for each in validate.doubts_about(spec) if each not in known_doubts]
         return spec, warnings + volume_warnings(spec, before)
 
     async def with_digest(

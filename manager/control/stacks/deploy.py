@@ -9,6 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, Refused
+from covey.model.autoscaling import scales_itself
 from covey.model.difference import FieldChange, changes
 from covey.model.file_template import InvalidFile
 from covey.model.names import listed
@@ -26,12 +27,13 @@ from manager.control.files.changes import create_file, roll_services, update_fil
 from manager.control.networks.changes import create_network
 from manager.control.networks.settings import settings_of
 from manager.control.services.changes import claim_endpoint, create_service, remove_service, update_service
-from manager.control.services.notes import dependency_warnings, port_warnings, volume_warnings
+from manager.control.services.notes import autoscale_note, dependency_warnings, port_warnings, volume_warnings
+from manager.orchestrator.dependency_graph import find_named
 from manager.store.draft import Draft
 from manager.store.revisions import current_revision
 from manager.store.view import BY_NAME, View, file_key
 
-from .kept_settings import with_kept_settings
+from .kept_settings import with_kept_replicas_of, with_kept_settings
 from .makers import check_maker, take_over
 from .order import DeployOrder
 
@@ -138,7 +140,18 @@ class _StackWriter:
                 self._warnings += port_warnings(self._draft, spec)
             self._warnings += dependency_warnings(self._draft, spec)
             self._warnings += volume_warnings(spec, None)
+            self._note_suspension(spec)
         return Deployment(tuple(parts), tuple(dict.fromkeys(self._warnings)))
+
+    def _note_suspension(self, spec: ServiceSpec) -> None:
+        """Remember whether the files suspend the autoscaling of a service, and say so if it stays suspended without."""
+        service = find_named(self._draft, spec.name)
+        assert service is not None, "the deploy has written it"
+        by_files = spec.autoscale is not None and not scales_itself(spec)
+        if service.suspended_by_deploy != by_files:
+            self._draft.put(replace(service, suspended_by_deploy=by_files))
+        if scales_itself(spec) and not scales_itself(stored := current_revision(self._draft, service).spec):
+            self._warnings.append(f"service {spec.name}: {autoscale_note(stored)}")
 
     def _try(self, what: str, write: Callable[[], DeployedPart]) -> Iterator[DeployedPart]:
         """Write a part. If it is refused, go on, so that people see all problems at once."""
@@ -250,7 +263,8 @@ class _StackWriter:
             service = create_service(self._draft, spec, self._rng, self._author, together=self._stack.members)
             return DeployedPart(STACK_ACTION_CREATE, "service", service.id, spec.name)
         before = current_revision(self._draft, service)
-        spec = self._with_present_versions(with_kept_settings(spec, before.spec), before.spec)
+        spec = with_kept_replicas_of(service, with_kept_settings(spec, before.spec), before.spec)
+        spec = self._with_present_versions(spec, before.spec)
         update_service(
             self._draft,
             service.id,

@@ -2,6 +2,7 @@
 
 As with `docker stack deploy`, the files decide what they can say: a service that was scaled by hand gets the number of
 replicas of its file again, or 1 if that has none. Fields with `Option(in_stack_files=False)` stay as somebody set them.
+A service that scales itself keeps its number, also the 0 by which somebody has suspended that.
 """
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
@@ -10,6 +11,8 @@ from typing import Any, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from covey.model.autoscaling import scales_itself, with_replicas
+from covey.model.objects import Service
 from covey.model.specs import Mount, PortConfig, ServiceSpec
 from covey.option import DeclaredField, Option, fields_of
 
@@ -25,6 +28,17 @@ _KEYS: Mapping[type, Callable[[Any], Hashable]] = {
 def with_kept_settings(wanted: ServiceSpec, present: ServiceSpec) -> ServiceSpec:
     """Return the wanted spec with the settings of the present one for which stack files have no key."""
     return _merged(wanted, present, fields_of(ServiceSpec, _is_kept))
+
+
+def with_kept_replicas_of(service: Service, wanted: ServiceSpec, present: ServiceSpec) -> ServiceSpec:
+    """Return a wanted spec that scales itself with the present number of replicas.
+
+    The files' own number only counts if it is 0, or if the service has 0 that is no suspension by hand.
+    """
+    suspended_by_hand = present.autoscale is not None and not service.suspended_by_deploy
+    if scales_itself(wanted) and (present.mode.replicas or suspended_by_hand):
+        return with_replicas(wanted, present.mode.replicas)
+    return wanted
 
 
 def _is_kept(option: Option) -> bool:

@@ -5,22 +5,25 @@ from msgspec.structs import replace
 
 from covey.cli.spec.apply_options import update_spec
 from covey.docker_json.parse.services import updated_service
-from covey.docker_json.services import service_spec
+from covey.docker_json.services import DockerMode, service_spec
 from covey.errors import InvalidArgument
-from covey.model.autoscaling import autoscale_text, with_replicas
+from covey.model.autoscaling import autoscale_text, with_kept_replicas, with_replicas
 from covey.model.difference import FieldChange, changes
 from covey.model.replicas import scale_spec
 from covey.model.specs import (
     Autoscale,
     ContainerSpec,
+    Mount,
     NetworkAttachmentSpec,
+    ResourceRequirements,
+    Resources,
     ServiceMode,
     ServiceSpec,
     TaskSpec,
 )
-from covey.model.states import ServiceModeKind
+from covey.model.states import MountKind, ServiceModeKind
 from covey.parse.autoscale import autoscale
-from covey.validation.validate import check_service
+from covey.validation.validate import check_service, doubts_about
 
 WEB = ServiceSpec("web", task=TaskSpec(ContainerSpec(image="web:1")))
 SCALED = replace(WEB, autoscale=Autoscale(max_replicas=5, connections=10))
@@ -92,3 +95,49 @@ def test_differences_have_the_settings_and_not_what_the_autoscaler_did() -> None
         FieldChange("autoscale", "", "min=1,max=5,connections=10")
     ]
     assert changes(SCALED, with_replicas(SCALED, 0)) == [FieldChange("replicas", "1", "0")]
+
+
+@pytest.mark.parametrize(
+    ("present", "asked", "kept"), [(4, 1, 4), (4, 5, 5), (9, 1, 5), (0, 2, 2), (4, 0, 0)]
+)
+def test_turning_it_on_takes_no_task_away_within_the_bounds(present: int, asked: int, kept: int) -> None:
+    assert with_kept_replicas(with_replicas(SCALED, asked), with_replicas(WEB, present)).mode.replicas == kept
+
+
+@pytest.mark.parametrize("current", [with_replicas(WEB, 4), with_replicas(SCALED, 0)])
+def test_a_docker_client_that_names_no_number_keeps_the_present_one(current: ServiceSpec) -> None:
+    sent = replace(service_spec(WEB), Mode=DockerMode(), Labels={"covey.autoscale": "max=5,connections=10"})
+    assert updated_service(current, sent, {}).mode == current.mode
+
+
+_LIMITS = Resources(nano_cpus=10**9, memory_bytes=512 * 2**20)
+
+
+@pytest.mark.parametrize(
+    ("target", "limits", "said"),
+    [
+        ("cpu=70", _LIMITS, "never makes the service grow; for a percentage, write cpu=70%"),
+        ("cpu=60", Resources(), "is 60 CPUs for each task; for a percentage, write cpu=60%"),
+        ("memory=80", Resources(), "stays at its maximum; for a percentage, write memory=80%"),
+        ("memory=1g", _LIMITS, "more than its limit of 512 MiB"),
+        ("cpu=70%,memory=80%", _LIMITS, ""),
+        ("cpu=2,memory=256m", Resources(), ""),
+    ],
+)
+def test_a_forgotten_percent_sign_is_taken_with_a_warning(target: str, limits: Resources, said: str) -> None:
+    task = replace(WEB.task, resources=ResourceRequirements(limits=limits))
+    spec = replace(WEB, task=task, autoscale=autoscale(f"max=4,{target}"))
+    check_service(spec)
+    assert [said in doubt for _, doubt in doubts_about(spec)] == [True] * bool(said)
+
+
+@pytest.mark.parametrize(
+    ("source", "read_only", "warns"),
+    [("d", False, True), ("d", True, False), ("d{{.Task.Slot}}", False, False)],
+)
+def test_a_local_volume_that_all_replicas_write_gets_a_warning(
+    source: str, read_only: bool, warns: bool
+) -> None:
+    mount = Mount(kind=MountKind.VOLUME, source=source, target="/d", read_only=read_only)
+    spec = replace(SCALED, task=TaskSpec(ContainerSpec(image="web:1", mounts=(mount,))))
+    assert ["local volume d" in doubt for _, doubt in doubts_about(spec)] == [True] * warns

@@ -73,6 +73,7 @@ services:
     security_opt: [seccomp=unconfined]
     network_mode: host
     x-schedule: "@daily zone=UTC overlap=wait"
+    x-time-limit: 30m
     deploy: {mode: replicated-job}
   scaled:
     image: web:1

@@ -155,3 +155,19 @@ def test_an_error_without_a_field_is_that_of_the_whole_service() -> None:
     assert list(map(str, problems.errors)) == [
         "1.yml:2:3: services.a: user: this only looks like an error of the option"
     ]
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ("x-autoscale: {max: 4, cpu: 70}\n    cpus: 1", "4:5: services.a.x-autoscale: cpu=70 is 70 CPUs"),
+        (
+            "x-schedule: '*/90 * * * *'\n    deploy: {mode: global-job}",
+            "4:5: services.a.x-schedule: the step of '*/90'",
+        ),
+    ],
+)
+def test_what_is_valid_but_hardly_meant_gets_a_warning_at_its_key(text: str, said: str) -> None:
+    loaded = load(f"services:\n  a:\n    image: a\n    {text}")
+    check_convertible(loaded)
+    assert [said in str(each) for each in loaded.warnings] == [True]

@@ -477,6 +477,7 @@ BAD: dict[str, object] = {
     "canary.count": -1,
     "canary.preview": "a b",
     "canary.promote_ns": -1,
+    "time_limit_ns": -1,
     **{f"task.placement.rules.{name}": ("a b",) for name in ("near", "away")},
     "task.placement.rules.pack": True,  # without reservations
     "endpoint.routes[].host": "a;b",

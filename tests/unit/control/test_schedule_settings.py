@@ -7,10 +7,11 @@ from covey.cli.spec.apply_options import update_spec
 from covey.docker_json.parse.services import updated_service
 from covey.docker_json.services import service_spec
 from covey.errors import InvalidArgument
+from covey.feature_level import Feature, needed_by_agents, needed_by_managers
 from covey.model.specs import ContainerSpec, Schedule, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import Overlap, ServiceModeKind
 from covey.parse.schedule import schedule
-from covey.validation.validate import check_service
+from covey.validation.validate import check_service, doubts_about
 from manager.control.stacks.kept_settings import with_kept_settings
 
 JOB = ServiceSpec(
@@ -24,6 +25,8 @@ JOB = ServiceSpec(
         ("30  2\t* * * \r\n", Schedule("30 2 * * *")),
         ("CRON_TZ=Europe/Berlin 0 30 2 ? * MON-FRI", Schedule("0 30 2 ? * MON-FRI", "Europe/Berlin")),
         ("@daily zone=UTC overlap=Replace", Schedule("@daily", "UTC", Overlap.REPLACE)),
+        ("@Daily zone=utc", Schedule("@daily", "UTC")),
+        ("@HOURLY zone=europe/berlin", Schedule("@hourly", "Europe/Berlin")),
         ("0,30 0 29 2 *", Schedule("0,30 0 29 2 *")),
     ],
 )
@@ -41,6 +44,7 @@ def test_valid_schedules(text: str, wanted: Schedule) -> None:
         ("61 * * * *", "bad minute"),
         ("* * *", "write minute, hour, day, month and weekday"),
         ("@every 5m", "or @hourly"),
+        ("@reboot", "'@reboot' is not known"),
         ("*/0 * * * *", "bad minute"),
         ("\u00b2 * * * *", "cannot be used"),
         ("@daily zone=Europe/Berln", "the time zone 'Europe/Berln' is not known; use a name such as"),
@@ -72,3 +76,36 @@ def test_flags_labels_and_deploys_leave_a_schedule_suspended() -> None:
     assert updated_service(suspended, service_spec(suspended), {}) == suspended
     assert update_spec(suspended, {"schedule": "@hourly"}).schedule == wanted
     assert with_kept_settings(replace(JOB, schedule=Schedule("@hourly")), suspended).schedule == wanted
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ("*/90 * * * *", "not every 90 minutes"),
+        ("0 */36 * * *", "not every 36 hours"),
+        ("5,0-59/120 * * * * *", "not every 120 seconds"),
+        ("0 0 */45 * *", "not every 45 days"),
+        ("*/60 */24 * */12 *", ""),
+        ("@daily", ""),
+    ],
+)
+def test_a_step_beyond_its_field_is_taken_with_a_warning(text: str, said: str) -> None:
+    spec = replace(JOB, schedule=schedule(text))
+    check_service(spec)
+    assert [said in doubt for _, doubt in doubts_about(spec)] == [True] * bool(said)
+
+
+def test_flags_and_labels_set_and_remove_a_time_limit() -> None:
+    limited = update_spec(JOB, {"time_limit": "1m30s"})
+    assert limited.time_limit_ns == 90 * 10**9
+    assert needed_by_managers(limited) == Feature(4, "time-limit")
+    assert needed_by_agents(limited).level == 1
+    assert update_spec(limited, {"time_limit": "None"}) == update_spec(limited, {"time_limit": "0"}) == JOB
+    assert updated_service(limited, service_spec(limited), {}) == limited
+    labelled = updated_service(JOB, replace(service_spec(JOB), Labels={"covey.time-limit": "90s"}), {})
+    assert labelled.time_limit_ns == limited.time_limit_ns
+    assert updated_service(labelled, service_spec(JOB), {}) == JOB
+    with pytest.raises(InvalidArgument, match="'90' is not a time limit: write a number and a unit"):
+        update_spec(JOB, {"time_limit": "90"})
+    with pytest.raises(InvalidArgument, match=r"time-limit: '1m30s' is only for jobs"):
+        check_service(replace(limited, mode=ServiceMode()))

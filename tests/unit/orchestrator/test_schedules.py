@@ -1,5 +1,6 @@
 """Scheduled jobs, with the real planners."""
 
+from collections.abc import Callable
 from datetime import UTC, datetime
 
 import pytest
@@ -7,9 +8,19 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.model.objects import JobRun, Revision
+from covey.model.reasons import RunReason
 from covey.model.service_counts import count_tasks
-from covey.model.specs import ContainerSpec, Dependency, ServiceMode, ServiceSpec, TaskSpec
-from covey.model.states import DependencyCondition, ServiceModeKind, TaskState
+from covey.model.specs import (
+    ContainerSpec,
+    Dependency,
+    Placement,
+    ResourceRequirements,
+    Resources,
+    ServiceMode,
+    ServiceSpec,
+    TaskSpec,
+)
+from covey.model.states import Availability, DependencyCondition, NodeState, ServiceModeKind, TaskState
 from covey.parse.schedule import schedule
 from manager.control.services import changes
 from manager.store.view import BY_SERVICE
@@ -255,3 +266,161 @@ def test_a_leader_that_lacks_the_zone_says_so_and_runs_nothing() -> None:
     cluster = Scheduled(job(f"{EACH_MINUTE} zone=Mars/Olympus"))
     assert cluster.go(120) == []
     assert "install the package tzdata" in cluster.service(cluster.id).schedule.error
+
+
+# --- runs that cannot go on ---
+
+
+def constrained(spec: ServiceSpec, *constraints: str) -> ServiceSpec:
+    return replace(spec, task=replace(spec.task, placement=Placement(constraints=constraints)))
+
+
+@pytest.mark.parametrize("overlap", ["skip", "wait", "replace"])
+def test_an_update_reaches_a_run_that_has_found_no_node(overlap: str) -> None:
+    spec = job(f"{EACH_MINUTE} overlap={overlap}")
+    cluster = Scheduled(constrained(spec, "node.hostname==w7"))
+    assert cluster.go(60) == ["running"]
+    cluster.change(spec)
+    assert cluster.go(15) == ["complete"]
+    current = cluster.service(cluster.id).revision_id
+    assert (
+        [task.revision_id for task in cluster.tasks(cluster.id)] == [cluster.runs[0].revision_id] == [current]
+    )
+
+
+@pytest.mark.parametrize("overlap", ["skip", "wait", "replace"])
+def test_a_run_that_has_found_no_node_fails_when_the_next_is_due(overlap: str) -> None:
+    cluster = Scheduled(constrained(job(f"{EACH_MINUTE} overlap={overlap}"), "node.labels.db==yes"))
+    assert cluster.go(180) == ["failed", "failed", "running"]
+    assert cluster.due() == ["01 00:01", "01 00:02", "01 00:03"]
+    assert cluster.runs[0].reason == RunReason.NO_NODE
+    assert "it still waited for a node when the next run was due: no suitable node" in cluster.runs[0].error
+    cluster.set_node("a", db="yes")
+    assert cluster.go(15) == ["failed", "failed", "complete"]
+
+
+def test_a_run_by_hand_does_not_wait_for_one_that_has_no_node() -> None:
+    cluster = Scheduled(constrained(job("@yearly"), "node.hostname==w7"))
+    cluster.change(cluster.revision(cluster.id).spec, force=True)
+    assert cluster.go(10) == ["running"]
+    cluster.change(job("@yearly"), force=True)
+    assert cluster.go(15) == ["failed", "complete"]
+
+
+def test_tasks_that_wait_for_the_room_of_their_siblings_fail_no_run() -> None:
+    spec = job(f"{EACH_MINUTE} overlap=wait")
+    spec = replace(
+        spec,
+        mode=replace(spec.mode, total_completions=3),
+        task=replace(spec.task, placement=Placement(max_replicas_per_node=1)),
+    )
+    cluster = Scheduled(spec)
+    cluster.finishes = lambda task: False
+    assert cluster.go(130) == ["running"]
+    cluster.finishes = lambda task: True
+    assert cluster.go(35)[0] == "complete"
+
+
+def _too_small(cluster: Scheduled) -> None:
+    cluster.describe("b", nano_cpus=1)
+    assert cluster.go(60) == ["running"]
+
+
+def _paused_after_a_failure(cluster: Scheduled) -> None:
+    cluster.finishes = lambda task: task.node_id == "a"
+    cluster.go(60)
+    cluster.set_node("b", availability=Availability.PAUSE)
+    cluster.report(*cluster.running(cluster.id), TaskState.FAILED)
+
+
+def _silent(cluster: Scheduled) -> None:
+    cluster.finishes = lambda task: task.node_id == "a"
+    cluster.go(60)
+    cluster.set_node("b", NodeState.DOWN, keeps_tasks=True)
+
+
+@pytest.mark.parametrize("trouble", [_too_small, _paused_after_a_failure, _silent])
+def test_one_node_that_cannot_run_a_global_job_does_not_stop_the_others(
+    trouble: Callable[[Scheduled], None],
+) -> None:
+    spec = job(EACH_MINUTE, kind=ServiceModeKind.GLOBAL_JOB)
+    reserves = ResourceRequirements(reservations=Resources(nano_cpus=S))
+    cluster = Scheduled(replace(spec, task=replace(spec.task, resources=reserves)))
+    for name in "ab":
+        cluster.describe(name, nano_cpus=2 * S)
+    trouble(cluster)
+    assert cluster.go(125)[0] == "failed"
+    assert "waited for node b" in cluster.runs[0].error
+    done = [task for task in cluster.tasks(cluster.id) if task.status.state is TaskState.COMPLETE]
+    assert sorted((task.node_id, task.run) for task in done) == [("a", 1), ("a", 2), ("a", 3)]
+
+
+def test_a_global_run_for_which_no_node_fits_says_so() -> None:
+    cluster = Scheduled(constrained(job(EACH_MINUTE, kind=ServiceModeKind.GLOBAL_JOB), "node.hostname==w7"))
+    assert cluster.go(60) == ["failed"]
+    assert (cluster.runs[0].reason, cluster.runs[0].error) == (RunReason.NO_NODE, "no node can run it")
+
+
+def test_a_run_gets_no_task_in_the_pass_that_replaces_it() -> None:
+    cluster = Scheduled(job(f"{EACH_MINUTE} overlap=replace"))
+    cluster.finishes = lambda task: False
+    cluster.go(60)
+    cluster.report(*cluster.running(cluster.id), TaskState.FAILED)
+    cluster.set_clock("2030-01-01T00:02:00+00:00")
+    assert cluster.go(10) == ["replaced", "running"]
+    assert sorted(task.run for task in cluster.tasks(cluster.id)) == [1, 2]
+
+
+# --- time limits ---
+
+
+def hanging(times: str, kind: ServiceModeKind = ServiceModeKind.REPLICATED_JOB) -> Scheduled:
+    """A job with a limit of 30 s whose tasks do not end."""
+    cluster = Scheduled(replace(job(times, kind=kind), time_limit_ns=30 * S))
+    cluster.finishes = lambda task: False
+    return cluster
+
+
+def test_a_run_fails_at_its_time_limit_however_often_the_leader_changes() -> None:
+    cluster = hanging(EACH_MINUTE)
+    for _ in range(15):
+        cluster.new_leader()
+        cluster.go(5)
+    assert cluster.running(cluster.id)
+    assert cluster.go(8) == ["failed"]
+    (run,) = cluster.runs
+    assert (run.reason, run.error) == (RunReason.TIME_LIMIT, "it exceeded its time limit of 30s")
+    assert (run.ended_at_ns - run.started_at_ns) // S == 30
+    (task,) = cluster.tasks(cluster.id)
+    assert (task.status.state, "time limit of 30s" in task.status.err) == (TaskState.SHUTDOWN, True)
+    cluster.finishes = lambda task: True
+    assert cluster.go(40) == ["failed", "complete"]
+
+
+def test_a_clock_that_is_set_back_lifts_no_time_limit() -> None:
+    cluster = hanging(EACH_MINUTE)
+    assert cluster.go(60) == ["running"]
+    cluster.set_clock("2029-12-31T20:00:00+00:00")
+    assert cluster.go(25) == ["failed"]
+
+
+def test_a_new_time_limit_ends_a_run_that_already_hangs() -> None:
+    cluster = Scheduled(job("0 * * * *"), "2030-01-01T00:59:50+00:00")
+    cluster.finishes = lambda task: False
+    assert cluster.go(120) == ["running"]
+    cluster.change(replace(job("0 * * * *"), time_limit_ns=60 * S))
+    assert cluster.go(1) == ["failed"]
+
+
+# --- rollbacks ---
+
+
+@pytest.mark.parametrize("times", ["@yearly", "none"])
+def test_a_rollback_passes_over_runs_by_hand(times: str) -> None:
+    cluster = Scheduled(job(times))
+    cluster.change(job(times, "job:broken"))
+    for _ in range(limits.revisions_kept_per_service + 2):
+        cluster.change(cluster.revision(cluster.id).spec, force=True)
+        cluster.run(10, 1_000)
+    cluster.roll_back(cluster.id)
+    assert cluster.revision(cluster.id).spec.task.container.image == "job:1"

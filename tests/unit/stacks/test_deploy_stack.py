@@ -6,8 +6,11 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.autoscaling import with_replicas
 from covey.model.objects import Cluster, FileContent, Network, Revision, Service
 from covey.model.specs import (
+    Autoscale,
     ContainerSpec,
     EndpointSpec,
     FileReference,
@@ -210,3 +213,32 @@ def test_a_large_stack_is_divided(world: World) -> None:
         world.deploy(part)
     assert len(list(world.tables.all(Service))) == 20
     assert len(list(world.tables.all(FileContent))) == 1
+
+
+SCALES = replace(service("web"), autoscale=Autoscale(max_replicas=10, connections=100))
+
+
+@pytest.mark.parametrize("in_file", [1, 8])
+def test_turning_autoscaling_on_keeps_the_number_of_tasks(world: World, in_file: int) -> None:
+    world.deploy(stack(with_replicas(service("web"), 5)))
+    world.deploy(stack(with_replicas(SCALES, in_file)))
+    assert world.spec("web").mode.replicas == 5
+
+
+def test_a_suspension_by_hand_outlasts_deploys(world: World) -> None:
+    world.deploy(stack(SCALES))
+    world.update("web", with_replicas(world.spec("web"), 0))
+    index = world.tables.index
+    assert world.deploy(stack(SCALES)).warnings == (
+        "service shop_web: autoscaling is suspended at 0 replicas; `covey service scale shop_web=1` resumes it",
+    )
+    assert world.tables.index == index, "nothing was written"
+    world.deploy(stack(replace(SCALES, task=service("web", "web:2").task)))
+    assert world.spec("web").mode.replicas == 0
+
+
+def test_files_end_the_suspension_that_files_began(world: World) -> None:
+    change(world.tables, replace(world.tables.get(Cluster, "c"), feature_level=FEATURE_LEVEL))
+    for in_file, stored in ((2, 2), (0, 0), (0, 0), (3, 3)):
+        assert not world.deploy(stack(with_replicas(SCALES, in_file))).warnings
+        assert world.spec("web").mode.replicas == stored
