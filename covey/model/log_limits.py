@@ -67,4 +67,4 @@ def _max_file(value: str) -> int:
     most = limits.container_log_files_max
     if not (value.isascii() and value.isdecimal() and 0 < int(value[:9]) <= most):
         raise InvalidArgument(f"log-opt max-file: {value!r} is not a number from 1 to {most}")
-    return int(value)
+    return min(int(value.lstrip("0")[:9]), most)  # stored specs can have more, after leading zeros

@@ -16,8 +16,13 @@ _NAME = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9_-]*[a-zA-Z0-9])?")
 
 def name_fault(name: str) -> str:
     """Return what is wrong with the name of a service or network, if anything. Such a name becomes a DNS name."""
-    if len(name) <= limits.name_length_chars_max and _NAME.fullmatch(name):
-        return ""
+    if _NAME.fullmatch(name):
+        most = limits.name_length_chars_max
+        return (
+            ""
+            if len(name) <= most
+            else f"is not a valid name: it has {len(name)} characters; use up to {most}"
+        )
     return (
         f"is not a valid name; use up to {limits.name_length_chars_max} letters, digits, - and _, "
         "starting and ending with a letter or digit"

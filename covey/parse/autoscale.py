@@ -33,7 +33,7 @@ _TARGETS = ("cpu", "memory", "connections")
 
 def autoscale(text: str) -> Autoscale | None:
     """Parse the settings; None for `none`. Managers check whether they fit each other and the service."""
-    if text.strip() == "none":
+    if text.strip().lower() == "none":
         return None
     seen, fields = set[str](), dict[str, int]()
     for key, given in pairs(text):

@@ -14,7 +14,7 @@ _DIGITS_MAX = 9
 
 def canary(text: str) -> Canary | None:
     """Parse the settings; None for `0` and `none`."""
-    if text.strip() in ("0", "none"):
+    if text.strip().lower() in ("0", "none"):
         return None
     (count, given), *rest = pairs(text) or [("", None)]
     is_number = count.isascii() and count.isdecimal() and len(count) <= _DIGITS_MAX and int(count) > 0

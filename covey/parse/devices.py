@@ -17,7 +17,7 @@ def device(text: str) -> Device:
     """Parse `PATH[:TARGET][:PERMISSIONS]`, or a CDI name."""
     if is_cdi_name(text):
         return Device(text)
-    form = _DEVICE.fullmatch(text)
+    form = None if "\n" in text else _DEVICE.fullmatch(text)  # failing at a late one takes quadratic time
     if form is None or any(_WORD_AT_END.search(path or "") for path in form.group(1, 2)):
         raise InvalidArgument(
             f"{text!r} is not a device: write PATH[:TARGET][:rwm], such as /dev/fuse or /dev/sdb:/dev/data:r, "

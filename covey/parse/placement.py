@@ -44,7 +44,7 @@ def generic_resource(text: str) -> GenericResource:
 
 def placement_rules(text: str) -> PlacementRules | None:
     """Parse the rules; None for `spread` and `none`."""
-    if text.strip() in ("spread", "none"):
+    if text.strip().lower() in ("spread", "none"):
         return None
     pack, names = False, {"near": list[str](), "away": list[str]()}
     for key, value in pairs(text) or [("", None)]:

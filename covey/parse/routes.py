@@ -3,6 +3,7 @@
 import re
 import unicodedata
 
+from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.routes import route_key
 from covey.model.specs import HttpRoute
@@ -44,13 +45,13 @@ def route_to_remove(text: str) -> str:
 
 
 def routes(text: str) -> tuple[HttpRoute, ...]:
-    """Parse routes with commas or spaces between them; `none` has none."""
-    return () if text.strip() == "none" else tuple(map(route, _words(text)))
+    """Parse routes with commas or spaces between them; `none` has none, and so has `off`."""
+    return () if text.strip().lower() in ("none", "off") else tuple(map(route, _words(text)))
 
 
 def trusted_proxies(text: str) -> tuple[str, ...]:
     """Parse addresses and subnets with commas between them; `none` has none."""
-    return () if text.strip() == "none" else tuple(dict.fromkeys(map(subnet, _words(text))))
+    return () if text.strip().lower() == "none" else tuple(dict.fromkeys(map(subnet, _words(text))))
 
 
 def _words(text: str) -> list[str]:
@@ -61,6 +62,12 @@ def _in_ascii(label: str) -> str:
     """Encode a label by IDNA. Python has the rules of 2003, which turn a few names into others (ß into ss)."""
     if label.isascii():
         return label
+    if (
+        len(unicodedata.normalize("NFC", label)) > limits.name_length_chars_max
+    ):  # encoding takes quadratic time
+        raise InvalidArgument(
+            f"{label[:20]!r}... is too long for a part of a host name; the maximum is {limits.name_length_chars_max}"
+        )
     try:
         encoded = label.encode("idna")
         if encoded.decode("idna") == unicodedata.normalize("NFC", label):

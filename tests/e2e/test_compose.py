@@ -21,7 +21,7 @@ _QUICK = (
     "stop_grace_period: 1s, deploy: {{update_config: {{monitor: 100ms}}, placement: {{constraints: [{on}]}}}}"
 )
 DB = (
-    "db: {{image: '{tools}', command: [sh, -c, 'echo db is up; exec idle'], volumes: ['data:/data'], "
+    "db: {{image: '{tools}', command: [sh, -c, 'echo db is up >&2; exec idle'], volumes: ['data:/data'], "
     + _QUICK
     + "}}"
 )
@@ -72,7 +72,7 @@ def test_a_project_goes_up_and_down(shop: Folder) -> None:
     assert "made the folder" in shop.compose("up", "-d")
     shop.compose("exec", "db", "sh", "-c", "echo a > /x/a; exit 3", code=3)
     assert (shop.path / "html/a").read_text() == "a\n"
-    assert "| db is up" in shop.compose("logs")
+    assert "| db is up" in shop.covey("compose", "logs").stdout
     assert "Removing volume shop_data" in shop.compose("down", "-v", "--yes")
     assert (shop.services(), shop.volumes()) == ([], [])
 
@@ -114,7 +114,7 @@ def test_a_folder_leaves_the_stack_of_its_name_alone(shop: Folder) -> None:
     assert by_docker.returncode == 1
     assert "made by `covey compose`" in by_docker.stderr
     shop.covey(*deploy, "--take-over")
-    assert "| db is up" in shop.covey("stack", "logs", "shop").stdout
+    assert "| db is up" in shop.covey("stack", "logs", "shop").stderr
     shop.covey("stack", "rm", "shop")
     assert "has not made stays" in shop.compose("down", "-vy")
     assert shop.volumes() == ["shop_data"]

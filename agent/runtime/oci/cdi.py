@@ -16,6 +16,8 @@ from covey.errors import InvalidArgument
 from covey.model.names import listed
 
 _LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+_DEPTH_MAX = 32  # the specification needs 7; libyaml's recursion has no limit, and would end the process
+_TEXT_TAG = "tag:yaml.org,2002:str"
 WRITE_AGAIN = "write the file again with the vendor's tool, such as `nvidia-ctk cdi generate`"
 
 
@@ -71,8 +73,7 @@ class CdiEdits(_Part, frozen=True):
 
 class _Device(_Part, frozen=True):
     name: str | int
-    container_edits: CdiEdits = CdiEdits()
-    annotations: Any = None
+    container_edits: CdiEdits | None = None
 
 
 class _File(_Part, frozen=True):
@@ -80,13 +81,12 @@ class _File(_Part, frozen=True):
     kind: str
     devices: tuple[_Device, ...]
     container_edits: CdiEdits = CdiEdits()
-    annotations: Any = None
 
 
 class _Definition(NamedTuple):
     path: Path
     common: CdiEdits
-    own: CdiEdits
+    own: CdiEdits | None
 
 
 def find_edits(names: Sequence[str], directories: Sequence[str]) -> Iterator[tuple[Path, CdiEdits]]:
@@ -106,6 +106,10 @@ def find_edits(names: Sequence[str], directories: Sequence[str]) -> Iterator[tup
             raise InvalidArgument(
                 f"CDI device {name} is in both {found.path} and {others[0].path} on this node; remove the outdated one"
             )
+        if found.own is None:
+            raise InvalidArgument(
+                f"CDI device {name} has no containerEdits in {found.path}, which may be cut; {WRITE_AGAIN}"
+            )
         if found.path not in begun:
             begun.add(found.path)
             yield found.path, found.common
@@ -116,10 +120,8 @@ def _definitions(directory: Path, unreadable: list[str]) -> dict[str, list[_Defi
     found = dict[str, list[_Definition]]()
     for path in sorted((*directory.glob("*.json"), *directory.glob("*.yaml"))):
         try:
-            data = path.read_bytes()
-            tree = msgspec.json.decode(data) if path.suffix == ".json" else yaml.load(data, _LOADER)  # noqa: S506  safe
-            file = msgspec.convert(tree, _File)
-        except (OSError, ValueError, msgspec.MsgspecError, yaml.YAMLError) as error:
+            file = _read(path)
+        except (OSError, ValueError, RecursionError, msgspec.MsgspecError, yaml.YAMLError) as error:
             unreadable.append(f"{path} cannot be read ({' '.join(str(error).split())})")
             continue
         for device in file.devices:
@@ -128,9 +130,49 @@ def _definitions(directory: Path, unreadable: list[str]) -> dict[str, list[_Defi
     return found
 
 
+def _read(path: Path) -> _File:
+    data = path.read_bytes()
+    tree = msgspec.json.decode(data) if path.suffix == ".json" else _from_yaml(data)
+    return msgspec.convert(_without_nulls(tree), _File)
+
+
+def _from_yaml(data: bytes) -> Any:
+    depth = 0
+    for event in yaml.parse(data, _LOADER):
+        depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
+        if depth > _DEPTH_MAX:
+            raise ValueError(f"it is nested more than {_DEPTH_MAX} times")
+    root = yaml.compose(data, _LOADER)
+    for devices in _values_of(root, "devices"):
+        for name in (name for device in devices.value for name in _values_of(device, "name")):
+            name.tag = _TEXT_TAG  # 1:0 would be read as 60, and 010 as 8
+    try:
+        return root and yaml.constructor.SafeConstructor().construct_document(root)
+    except (LookupError, AttributeError) as error:  # pyyaml does not check values against their tags
+        raise ValueError("a value does not fit its tag") from error
+
+
+def _values_of(node: Any, key: str) -> list[Any]:
+    return (
+        [value for name, value in node.value if name.value == key]
+        if isinstance(node, yaml.MappingNode)
+        else []
+    )
+
+
+def _without_nulls(value: Any) -> Any:
+    """Leave out keys without a value, which are as good as none for Go, and annotations, which nobody reads."""
+    if isinstance(value, dict):
+        kept = ((key, each) for key, each in value.items() if each is not None and key != "annotations")
+        return {key: _without_nulls(each) for key, each in kept}
+    return list(map(_without_nulls, value)) if isinstance(value, list) else value
+
+
 def _unknown(name: str, known: Sequence[str], directories: Sequence[str], unreadable: Sequence[str]) -> str:
     if unreadable:
         return f"CDI device {name} is not known on this node, where {unreadable[0]}; {WRITE_AGAIN}"
+    if misnamed := [path for directory in directories for path in sorted(Path(directory).glob("*.yml"))]:
+        return f"CDI device {name} is not known on this node, where {misnamed[0]} is not read; rename it to end in .yaml"
     if known:
         return f"CDI device {name} is not known on this node, which has {listed(known)}; use one, or {WRITE_AGAIN}"
     return (

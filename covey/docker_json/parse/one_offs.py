@@ -309,6 +309,11 @@ def _networks(wanted: DockerContainerCreate) -> tuple[NetworkAttachmentSpec, ...
     )
 
 
+def _in_brackets(address: str) -> str:
+    """Return an address as flags have it. Docker's API has those of IPv6 without brackets."""
+    return f"[{address}]" if ":" in address and not address.startswith("[") else address
+
+
 def _ports(wanted: DockerContainerCreate, exposed: Sequence[str]) -> tuple[PortConfig, ...]:
     config = wanted.HostConfig
     bound = dict[str, Any](config.PortBindings)
@@ -322,7 +327,7 @@ def _ports(wanted: DockerContainerCreate, exposed: Sequence[str]) -> tuple[PortC
                 "target": target,
                 "protocol": protocol,
                 "published": "" if each.HostPort == "0" else each.HostPort,
-                "published-address": each.HostIp,
+                "published-address": _in_brackets(each.HostIp),
             }
             found += ports.publish_fields(
                 [pair for pair in given.items() if pair[1]], f"{each.HostPort}:{port}"

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from covey import limits
+from covey.archives.compression import is_compressed
 from covey.archives.entry import BLOCK_BYTES, ArchivedKind, ArchiveEntry, padding, shown
 from covey.archives.tar_reader import ArchiveInput, TarReader
 from covey.errors import InvalidArgument
@@ -15,9 +16,14 @@ from covey.errors import InvalidArgument
 _FILES_MAX = 20_000  # an image has three for each layer at most
 _LINKS_MAX = 8  # that lead to each other
 
+_ZIP_HEADS = (b"PK\x03\x04", b"PK\x05\x06")
+
+_EXPORTED = (
+    "If it has a container's files (`docker export`), build an image from it: FROM scratch, then ADD FILE /"
+)
 NO_IMAGES = (
-    "this is no archive of images: it has neither manifest.json nor index.json. Make one with `docker save`; if it has a "
-    "container's files (`docker export`), build an image from it: FROM scratch, then ADD FILE /"
+    "this is no archive of images: it has neither manifest.json nor index.json. Make one with `docker save`. "
+    + _EXPORTED
 )
 
 
@@ -77,9 +83,13 @@ class TarContents:
 
     def __init__(self, archive: Extent) -> None:
         self._files = dict[str, Extent | str]()  # a link is the name to which it leads
+        _refuse_other_formats(archive.read(0, BLOCK_BYTES))
         for number, (entry, offset) in enumerate(_entries(archive)):
             if number > _FILES_MAX:
-                raise InvalidArgument(NO_IMAGES)
+                raise InvalidArgument(
+                    f"the archive has more than {_FILES_MAX} files, and no more are read; save fewer images at "
+                    f"once. {_EXPORTED}"
+                )
             name, target = _inside(shown(entry.name).lstrip("/")), shown(entry.target)
             if entry.pieces is not None:
                 raise InvalidArgument(f"{name} is a sparse file; make the archive without tar's --sparse")
@@ -98,6 +108,14 @@ class TarContents:
                 return found
             name = found
         return None
+
+
+def _refuse_other_formats(head: bytes) -> None:
+    """Name what people take for a tar archive. A small one would seem to be cut."""
+    if head.startswith(_ZIP_HEADS):
+        raise InvalidArgument("this is a zip archive, and no tar archive; unzip it, and load what it has")
+    if is_compressed(head):
+        raise InvalidArgument("the archive is compressed twice; unpack it once, and load the result")
 
 
 def _inside(name: str) -> str:

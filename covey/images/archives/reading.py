@@ -9,7 +9,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TypeVar
+from functools import cache
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -63,7 +64,7 @@ def read_images(contents: Contents) -> list[NamedImages]:
         # Some versions of Docker leave images without a name out of the index.
         indexed = {each.image.config.digest: each for named in found.values() for each in named.variants}
         for saved in _decode(listed, list[SavedImage], documents.LIST_FILE) if listed else ():
-            known = indexed.get(digest_of(_whole(reader.file(saved.config), saved.config)))
+            known = indexed.get(reader.document(reader.file(saved.config), saved.config).digest)
             image = known or reader.saved(saved)
             for name in [_name(tag) for tag in saved.repo_tags or ()] or ([] if known else [""]):
                 found.setdefault(name or image.image.id, NamedImages(name, [image]))
@@ -74,12 +75,45 @@ def read_images(contents: Contents) -> list[NamedImages]:
     return list(found.values())
 
 
+@dataclass(frozen=True, slots=True, eq=False)
+class _Document:
+    """A manifest or a configuration."""
+
+    raw: bytes
+    digest: str
+
+    def verify(self, digest: str) -> None:
+        if self.digest != digest:
+            raise InvalidArgument(
+                f"the bytes of blob {digest} have the digest {self.digest}, so they are damaged; {_AGAIN}"
+            )
+
+
 class _Reader:
-    """Reads single images. A file that is missing raises `NotFound`."""
+    """Reads single images. A file that is missing raises `NotFound`.
+
+    Many images can share a file, so each one is read, hashed and decoded only once.
+    """
 
     def __init__(self, contents: Contents) -> None:
         self._contents = contents
         self._manifests = 0
+        self._documents = dict[Extent, _Document]()
+        self._decoded = dict[tuple[_Document, type], Any]()
+        self._images = dict[tuple[_Document, str], list[ArchivedImage]]()
+        self._hashed = cache(_hashed)
+
+    def document(self, file: Extent, what: str) -> _Document:
+        if file not in self._documents:
+            raw = _whole(file, what)
+            self._documents[file] = _Document(raw, digest_of(raw))
+        return self._documents[file]
+
+    def _decode(self, document: _Document, kind: type[T], what: str) -> T:
+        if (document, kind) not in self._decoded:
+            self._decoded[document, kind] = _decode(document.raw, kind, what)
+        found: T = self._decoded[document, kind]
+        return found
 
     def file(self, name: str) -> Extent:
         if (found := self._contents.find(name)) is None:
@@ -93,10 +127,12 @@ class _Reader:
             raise InvalidArgument(
                 f"the archive has more than {_MANIFESTS_MAX} manifests, or nests them; {_AGAIN}"
             )
-        raw = self._document(entry)
-        manifest = _decode(raw, Manifest, f"manifest {entry.digest}")
+        document = self._verified(entry)
+        manifest = self._decode(document, Manifest, f"manifest {entry.digest}")
         if manifest.manifests is None:
-            return list(self._image(raw, manifest, entry.media_type))
+            if (key := (document, entry.media_type)) not in self._images:
+                self._images[key] = list(self._image(document.raw, manifest, entry.media_type))
+            return self._images[key]
         found, lacks = list[ArchivedImage](), list[NotFound]()
         for each in manifest.manifests:
             try:
@@ -109,20 +145,20 @@ class _Reader:
 
     def saved(self, saved: SavedImage) -> ArchivedImage:
         """Return an image of `manifest.json`, with the manifest that Docker 25 would write for it."""
-        raw = _whole(self.file(saved.config), saved.config)
+        document = self.document(self.file(saved.config), saved.config)
         named = "sha256:" + saved.config.rpartition("/")[2].removeprefix("sha256:").removesuffix(".json")
-        config = Descriptor(media_type=documents.OCI_CONFIG, digest=digest_of(raw), size=len(raw))
+        config = Descriptor(media_type=documents.OCI_CONFIG, digest=document.digest, size=len(document.raw))
         if is_digest(named):
-            _verify(raw, named)
+            document.verify(named)
         settings, files = (
-            _decode(raw, Configuration, saved.config),
+            self._decode(document, Configuration, saved.config),
             [self.file(n) for n in saved.layers or ()],
         )
         _check_layer_count(settings, len(files))
-        layers = [_describe_layer(*pair) for pair in zip(files, settings.diff_ids, strict=True)]
+        layers = [self._describe_layer(*pair) for pair in zip(files, settings.diff_ids, strict=True)]
         manifest = Manifest(2, documents.OCI_MANIFEST, config, layers)
         blobs: dict[str, Extent | bytes] = {
-            config.digest: raw,
+            config.digest: document.raw,
             **{each.digest: file for each, file in zip(layers, files, strict=True)},
         }
         return _archived(msgspec.json.encode(manifest), manifest, documents.OCI_MANIFEST, settings, blobs)
@@ -134,15 +170,15 @@ class _Reader:
             documents.DOCKER_CONFIG,
         ):
             return
-        config = self._document(manifest.config)
+        config = self._verified(manifest.config)
         settings, layers = (
-            _decode(config, Configuration, f"configuration {manifest.config.digest}"),
+            self._decode(config, Configuration, f"configuration {manifest.config.digest}"),
             manifest.layers or [],
         )
         if settings.os == "unknown" or any(".tar" not in each.media_type for each in layers):
             return
         _check_layer_count(settings, len(layers))
-        blobs: dict[str, Extent | bytes] = {manifest.config.digest: config}
+        blobs: dict[str, Extent | bytes] = {manifest.config.digest: config.raw}
         for layer, diff_id in zip(layers, settings.diff_ids, strict=True):
             blobs[layer.digest] = file = self._blob(layer)
             if layer.media_type.endswith(".tar") and layer.digest != diff_id and not _compression(file):
@@ -161,10 +197,18 @@ class _Reader:
             )
         return file
 
-    def _document(self, entry: Descriptor) -> bytes:
-        raw = _whole(self._blob(entry), entry.digest)
-        _verify(raw, entry.digest)
-        return raw
+    def _verified(self, entry: Descriptor) -> _Document:
+        document = self.document(self._blob(entry), entry.digest)
+        document.verify(entry.digest)
+        return document
+
+    def _describe_layer(self, file: Extent, diff_id: str) -> Descriptor:
+        digest, compression = _digest(diff_id), _compression(file)
+        return Descriptor(
+            media_type=documents.OCI_LAYER + compression,
+            digest=self._hashed(file) if compression else digest,
+            size=file.size,
+        )
 
 
 def _archived(
@@ -193,14 +237,11 @@ def _archived(
     return ArchivedImage(image, {**blobs, digest: raw})
 
 
-def _describe_layer(file: Extent, diff_id: str) -> Descriptor:
-    digest, compression = _digest(diff_id), _compression(file)
-    if compression:
-        hashed = hashlib.sha256()
-        for piece in file.pieces():
-            hashed.update(piece)
-        digest = f"sha256:{hashed.hexdigest()}"
-    return Descriptor(media_type=documents.OCI_LAYER + compression, digest=digest, size=file.size)
+def _hashed(file: Extent) -> str:
+    hashed = hashlib.sha256()
+    for piece in file.pieces():
+        hashed.update(piece)
+    return f"sha256:{hashed.hexdigest()}"
 
 
 def _compression(layer: Extent) -> str:
@@ -231,13 +272,6 @@ def _digest(text: str) -> str:
     if not is_digest(text):
         raise InvalidArgument(f"the archive has the digest {text[:140]!r}, and only sha256 is read; {_AGAIN}")
     return text
-
-
-def _verify(raw: bytes, digest: str) -> None:
-    if (found := digest_of(raw)) != digest:
-        raise InvalidArgument(
-            f"the bytes of blob {digest} have the digest {found}, so they are damaged; {_AGAIN}"
-        )
 
 
 def _whole(file: Extent, what: str) -> bytes:

@@ -121,3 +121,9 @@ def test_ports_and_restarts() -> None:
         ("", 0, 53, Protocol.UDP),
     ]
     assert (spec.task.restart.condition, spec.task.restart.max_attempts) == (RestartCondition.ON_FAILURE, 3)
+
+
+@pytest.mark.parametrize("address", ["::1", "[::1]"])
+def test_an_address_of_ipv6_needs_no_brackets(address: str) -> None:
+    spec = spec_of(HostConfig={"PortBindings": {"80/tcp": [{"HostIp": address, "HostPort": "8080"}]}})
+    assert spec.endpoint.ports[0].published_address == "::1"

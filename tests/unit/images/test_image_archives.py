@@ -16,7 +16,7 @@ import pytest
 
 from covey import limits
 from covey.errors import InvalidArgument, ResourceExhausted
-from covey.images.archives.contents import Extent
+from covey.images.archives.contents import Extent, TarContents
 from covey.images.archives.reading import NamedImages, read_images
 from covey.images.archives.spool import open_contents
 from covey.images.archives.writing import archive_parts
@@ -158,6 +158,8 @@ BAD = {
     ),
     "no tar": (b"FROM scratch\n" * 100, "no tar archive"),
     "zstd": (b"\x28\xb5\x2f\xfd" + bytes(600), "zstd -d"),
+    "a small zip": (b"PK\x03\x04" + bytes(100), "a zip archive"),
+    "compressed twice": (gzip.compress(gzip.compress(tar({"a": b""}))), "compressed twice"),
     "two joined": (tar(oci(WEB)) * 2, "several were joined"),
     "zeros": (bytes(2 << 20), "nothing but zeros"),
     "another manifest.json": (tar({"manifest.json": b'{"name":"app"}'}), "not that of an image"),
@@ -192,3 +194,27 @@ def test_the_copy_of_a_stream_leaves_room_on_its_disk(monkeypatch: pytest.Monkey
     monkeypatch.setattr(limits, "blob_disk_free_bytes", 1 << 60)
     with pytest.raises(ResourceExhausted, match="TMPDIR"):
         read(tar(oci(WEB)))
+
+
+def test_too_many_files_are_named_as_the_reason(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("covey.images.archives.contents._FILES_MAX", 3)
+    with pytest.raises(InvalidArgument, match="more than 3 files"):
+        read(tar(oci(WEB)))
+
+
+@pytest.mark.parametrize("form", FORMATS)
+def test_what_images_share_is_read_once(
+    form: Callable[..., Files], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    layer, sizes, pread = gzip.compress(os.urandom(100_000)), list[int](), os.pread
+    files = form(SampleImage([layer], [f"web:{number}" for number in range(40)]))
+    if isinstance(saved := files.get("manifest.json"), bytes):
+        files["manifest.json"] = made.encoded(json.loads(saved) * 40)
+    (tmp_path / "file").write_bytes(tar(files))
+    monkeypatch.setattr(os, "pread", lambda fd, size, at: sizes.append(size) or pread(fd, size, at))
+    with (tmp_path / "file").open("rb") as file:
+        size = os.fstat(file.fileno()).st_size
+        found = read_images(TarContents(Extent(file.fileno(), 0, size)))
+    assert len(found) == 40
+    assert sum(sizes) < 2 * size
+    assert len({id(each.blobs[each.image.config.digest]) for named in found for each in named.variants}) == 1

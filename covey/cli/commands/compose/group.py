@@ -146,9 +146,8 @@ def logs(
 
     async def work() -> None:
         async with connect(project.host) as cluster:
-            await StackLogs(cluster, project.name, await project.to_read(cluster, keys), **looks).print(
-                wanted
-            )
+            services = await project.to_read(cluster, keys)
+            await StackLogs(cluster, project.name, services, all_to_stdout=True, **looks).print(wanted)
 
     run(work)
 

@@ -291,7 +291,7 @@ def _attach(
 
     async def follow() -> bool:
         async with connect(project.host) as cluster:
-            logs = StackLogs(cluster, project.name, await own(cluster), **looks)
+            logs = StackLogs(cluster, project.name, await own(cluster), all_to_stdout=True, **looks)
             return await logs.follow_during(wanted, until_ended(cluster))
 
     async def stop() -> list[ServiceDetail]:

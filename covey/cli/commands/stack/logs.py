@@ -45,7 +45,10 @@ def logs(
 
 
 class StackLogs:
-    """Prints the logs of services, each line after the name of its task in the stack: `web.1@node1`."""
+    """Prints the logs of services, each line after the name of its task in the stack: `web.1@node1`.
+
+    With `all_to_stdout`, also what containers write to stderr goes to stdout, as in Compose.
+    """
 
     def __init__(
         self,
@@ -55,6 +58,7 @@ class StackLogs:
         *,
         timestamps: bool = False,
         raw: bool = False,
+        all_to_stdout: bool = False,
     ) -> None:
         self._cluster = cluster
         self._prefix = f"{stack}_"
@@ -62,7 +66,8 @@ class StackLogs:
         self._sources = {id: SourceNames(cluster, id, False, True, False) for id in self._names}
         self._timestamps = timestamps
         self._raw = raw
-        self._writer = LogWriter(sys.stdout.buffer, sys.stderr.buffer, same_file())
+        errors = sys.stdout if all_to_stdout else sys.stderr
+        self._writer = LogWriter(sys.stdout.buffer, errors.buffer, all_to_stdout or same_file())
         self._longest_name = max(map(len, self._names.values()), default=0)
         self._width = 0
         self._printed_ns = dict[str, int]()  # the time of the last line, by task
