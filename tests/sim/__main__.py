@@ -1,7 +1,7 @@
 """Runs the simulation from the command line.
 
 python -m tests.sim SEED [PROFILE] [--trace [SERVICE]]    # one run, optionally with its last events
-python -m tests.sim --many COUNT [FIRST]                  # many seeds, on all cores
+python -m tests.sim --many COUNT [FIRST] [PROFILE]        # many seeds, on all cores
 """
 
 import logging
@@ -13,6 +13,7 @@ from concurrent.futures import ProcessPoolExecutor, as_completed
 from contextlib import nullcontext
 from functools import partial
 
+from tests.sim.operations.world import OperatorWorld
 from tests.sim.transcript import transcript
 from tests.sim.world import World
 
@@ -36,9 +37,14 @@ def profile_of(seed: int) -> str:
     return PROFILES[seed % 10]
 
 
+def world_of(seed: int, profile: str = "") -> World:
+    """Make the world of a run. No seed has the profile "operator" unless that is asked for."""
+    return OperatorWorld(seed) if profile == "operator" else World(seed, profile or profile_of(seed))
+
+
 def run_seed(seed: int, profile: str = "") -> str:
     """Run one seed. Return the failure with the command that reproduces it, or "" if the run passed."""
-    world = World(seed, profile or profile_of(seed))
+    world = world_of(seed, profile)
     try:
         world.run()
     except Exception as error:  # noqa: BLE001  any error is a failure, reported with its seed
@@ -50,17 +56,19 @@ def run_seed(seed: int, profile: str = "") -> str:
     return ""
 
 
-def run_seeds(first: int, count: int) -> list[str]:
+def run_seeds(first: int, count: int, profile: str = "") -> list[str]:
     """Run consecutive seeds, and return their failures."""
-    return [failure for seed in range(first, first + count) if (failure := run_seed(seed))]
+    return [failure for seed in range(first, first + count) if (failure := run_seed(seed, profile))]
 
 
-def run_parallel(count: int, first: int) -> int:
+def run_parallel(count: int, first: int, profile: str) -> int:
     """Run seeds on all cores, print progress, and return the number of failures."""
     began, done, failures = time.monotonic(), 0, list[str]()
-    with ProcessPoolExecutor(os.cpu_count(), initializer=partial(logging.disable, logging.CRITICAL)) as pool:
+    with ProcessPoolExecutor(
+        len(os.sched_getaffinity(0)), initializer=partial(logging.disable, logging.CRITICAL)
+    ) as pool:
         runs = [
-            pool.submit(run_seeds, start, min(_BATCH, first + count - start))
+            pool.submit(run_seeds, start, min(_BATCH, first + count - start), profile)
             for start in range(first, first + count, _BATCH)
         ]
         for number, run in enumerate(as_completed(runs), 1):
@@ -82,10 +90,12 @@ def run_parallel(count: int, first: int) -> int:
 def main() -> int:
     """Run what the command line asks for."""
     if sys.argv[1] == "--many":
-        return min(1, run_parallel(int(sys.argv[2]), int(sys.argv[3]) if len(sys.argv) > 3 else 1))
+        rest = sys.argv[3:]
+        first = int(rest.pop(0)) if rest and rest[0].isdigit() else 1
+        return min(1, run_parallel(int(sys.argv[2]), first, rest[0] if rest else ""))
     seed = int(sys.argv[1])
     rest = sys.argv[2:]
-    world = World(seed, rest.pop(0) if rest and rest[0] != "--trace" else profile_of(seed))
+    world = world_of(seed, rest.pop(0) if rest and rest[0] != "--trace" else "")
     began = time.monotonic()
     with transcript(world, rest[1] if len(rest) > 1 else "") if "--trace" in rest else nullcontext():
         world.run()

@@ -34,7 +34,6 @@ if TYPE_CHECKING:
     from tests.sim.manager import Manager
     from tests.sim.world import World
 
-_TICK_MS = 20
 _TABLE_MS = (1.0, 40.0)  # time for the kernel and the DNS server to apply a network table
 
 
@@ -160,12 +159,13 @@ class Agent:
         self._advance_time()
         self._restore(tables)  # type: ignore[arg-type]
         self._tick(self.incarnation)
-        if self.world.profile == "data":
+        if self.world.profile in ("data", "operator"):
             self.list_volumes()
 
     def list_volumes(self) -> None:
         """List the host's volumes now, and report them later: on a node that has thousands, much later."""
-        report = VolumeReport(tuple(ReportedVolume(name, used=True) for name in sorted(self.host.volumes)))
+        used = {name: self.world.holds_data(self.name, name) for name in sorted(self.host.volumes)}
+        report = VolumeReport(tuple(ReportedVolume(name, used=is_used) for name, is_used in used.items()))
         deliver, now_ms = self._callback(), self.world.clock.now_ms
         self._listed_ms = max(self._listed_ms + 1, now_ms + self.rng.choice((5.0, 5.0, 3_000.0)))
         self.world.clock.after(
@@ -208,7 +208,7 @@ class Agent:
         wake_ms = self.machines.wake_ms
         if wake_ms is not None and wake_ms <= self.world.clock.now_ms:
             self._advance_time()
-        self.world.clock.after(_TICK_MS, lambda: self._tick(incarnation))
+        self.world.clock.after(self.world.periods.agent_ms, lambda: self._tick(incarnation))
 
     def _advance_time(self) -> None:
         now_ms = self.world.clock.now_ms

@@ -3,10 +3,20 @@
 import heapq
 from collections.abc import Callable
 from itertools import count
+from typing import NamedTuple
 
 EPOCH_MS = 1e12  # the true time of day when a run begins
 _SIMULTANEOUS_MAX = 20_000  # more events than this at one instant are a livelock
 _INSTANT_MS = 0.001
+
+
+class Periods(NamedTuple):
+    """How often the parts of a cluster look at the time. Longer periods make a run cheaper."""
+
+    agent_ms: float = 20
+    dispatcher_ms: float = 25
+    roles_ms: float = 200
+    exit_poll_ms: tuple[float, float] = (1.0, 10.0)
 
 
 class Clock:

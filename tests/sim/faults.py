@@ -9,7 +9,7 @@ from agent.session.events import ConditionsChanged
 from covey import errors
 from covey.model import conditions
 from covey.model.objects import NodeCondition
-from tests.sim.profiles import ORCHESTRATION, configure_orchestration
+from tests.sim.profiles import ORCHESTRATION, configure_operator, configure_orchestration
 
 if TYPE_CHECKING:
     from tests.sim.agent import Agent
@@ -59,6 +59,8 @@ class Faults:
 
         if world.profile in ORCHESTRATION:
             configure_orchestration(self)
+        if world.profile == "operator":
+            configure_operator(self)
         self._conditions_rng = Random(f"{world.seed} conditions")
         self._has_conditions = world.profile in ORCHESTRATION and self._conditions_rng.random() < 0.25
 

@@ -44,6 +44,7 @@ class ImageBehavior:
     healthy_after_ms: tuple[float, float] = (0.0, 700.0)  # from start to healthy
     turns_unhealthy: float = 0.0
     unhealthy_after_ms: tuple[float, float] = (1_000.0, 6_000.0)  # from start to unhealthy
+    volumes: tuple[str, ...] = ()  # the paths that it declares as volumes
 
 
 BEHAVIORS = {
@@ -56,6 +57,7 @@ BEHAVIORS = {
     "unhealthy": ImageBehavior(has_health_check=True, healthy_after_ms=(1e9, 1e9)),
     "degrading": ImageBehavior(has_health_check=True, turns_unhealthy=0.3),
     "slow-stop": ImageBehavior(ignores_signal=0.5, stops_ms=(200.0, 1_500.0)),
+    "with-volume": ImageBehavior(volumes=("/files",)),
     "job": ImageBehavior(exits_after_ms=(100.0, 3_000.0)),
     "flaky-job": ImageBehavior(exits_after_ms=(100.0, 2_000.0), fails=0.3),
 }
@@ -89,7 +91,9 @@ def _config(behavior: ImageBehavior) -> ImageConfig:
         start_interval_ns=100_000_000,
         retries=2,
     )
-    return ImageConfig(cmd=("run",), healthcheck=check if behavior.has_health_check else None)
+    return ImageConfig(
+        cmd=("run",), healthcheck=check if behavior.has_health_check else None, volumes=behavior.volumes
+    )
 
 
 class Host:
@@ -270,7 +274,7 @@ class Host:
             if monitored and not container.has_conmon:
                 monitored = False
                 report(task_events.MonitorEnded(task_id))
-            self._after((1.0, 10.0), poll)
+            self._after(self.world.periods.exit_poll_ms, poll)
 
         self._after((0.0, 1.0), poll)
 

@@ -26,8 +26,6 @@ if TYPE_CHECKING:
     from tests.sim.manager import Manager
 from manager.group.leadership.leader_term import LEADERSHIP_CHECK_MS
 
-_ROLES_MS = 200
-
 
 class SimulatedLeader:
     """One term of leadership, from when its first entry is applied until the term ends."""
@@ -131,7 +129,7 @@ class SimulatedLeader:
     def _tick_dispatcher(self) -> None:
         if not self.ended:
             self.perform(self.sessions.step(Tick(self._now())))
-            self.world.clock.after(25, self._tick_dispatcher)
+            self.world.clock.after(self.world.periods.dispatcher_ms, self._tick_dispatcher)
 
     def perform(self, effects: object) -> None:
         """Carry out the dispatcher's effects, in order."""
@@ -239,4 +237,4 @@ class SimulatedLeader:
         except (errors.FailedPrecondition, errors.NotLeader):
             pass
         self.manager.work()
-        self.world.clock.after(_ROLES_MS, self._reconcile_roles)
+        self.world.clock.after(self.world.periods.roles_ms, self._reconcile_roles)

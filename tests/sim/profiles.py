@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from tests.sim.faults import Faults
 
 ORCHESTRATION = ("rollout", "drain", "jobs", "secrets", "data", "automatic")
-WITH_AGENTS = ("cluster", *ORCHESTRATION)
+WITH_AGENTS = ("cluster", "operator", *ORCHESTRATION)
 
 Request = Callable[[Client], None]
 
@@ -120,3 +120,15 @@ def configure_orchestration(faults: "Faults") -> None:
         "automatic": [*leaders, *nodes, *partitions[:2]],
     }
     faults.kinds = mixed[profile] + [faults.heal] * 3 + [faults.kill_conmon, faults.skew_clock]
+
+
+def configure_operator(faults: "Faults") -> None:
+    """Configure a run of the profile "operator": few hosts, and calm times between the faults."""
+    rng = faults.rng
+    faults.affect_agents, faults.nodes, faults.role_change_weight = True, rng.choice((2, 3, 3)), 0
+    faults.managers = rng.choice((1, 1, 1, 1, 3))
+    faults.duration_ms = 45_000 if faults.managers == 1 else 25_000
+    faults.interval_ms, faults.entries_between_snapshots = rng.choice((6_000, 15_000, 60_000)), 200
+    faults.world.network.stream_delay_ms_max = 300.0
+    faults.kinds = [faults.crash] * 3 + [faults.crash_node] * 2
+    faults.kinds += [faults.restart_agent, faults.partition_agent, faults.transfer_leadership]

@@ -5,14 +5,17 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from covey.model.canaries import canary_text
 from covey.model.objects import Node, Object, Revision, Service, Task, VolumeLocation
+from covey.model.schedules import schedule_text
+from covey.model.specs import ServiceSpec
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
 
 if TYPE_CHECKING:
     from tests.sim.world import World
 
-_LINES_MAX = 150
+_LINES_MAX = 300
 
 
 @contextmanager
@@ -63,10 +66,10 @@ def _describe_change(world: "World", before: Object | None, after: Object | None
             how = " is being removed" if service.pending_delete else " is stopped" if service.stopped else ""
             status = service.update_status
             gone = "is gone" if after is None else f"{status.state.name} {status.message}"
-            yield f"SERVICE {service.name}{how}: {gone}"
+            yield f"SERVICE {service.name}{how}{' holds' * bool(service.trial)}: {gone}"
         case Revision() as revision if before is None:
             spec = revision.spec
-            yield f"REVISION {revision.number} of generation {revision.restart_generation}: {spec.mode}"
+            yield f"REVISION {revision.number} of generation {revision.restart_generation}: {_outline(spec)}"
             yield f"    {spec.task.container.image} {spec.update} {spec.task.placement} {spec.task.restart}"
         case Node() as node if not isinstance(before, Node) or _describe_node(node) != _describe_node(before):
             yield f"NODE {node.id}: {_describe_node(node)}"
@@ -76,6 +79,21 @@ def _describe_change(world: "World", before: Object | None, after: Object | None
             yield f"VOLUME {location.id}: {'is gone' if after is None else ' '.join(facts + slots)}"
         case _:
             pass
+
+
+def _outline(spec: ServiceSpec) -> str:
+    mode, ports = spec.mode, [f"{port.published_port}:{port.target_port}" for port in spec.endpoint.ports]
+    parts = (
+        f"{spec.task.container.image} {mode.kind.name} {mode.total_completions or mode.replicas}",
+        mode.max_concurrent and f"at most {mode.max_concurrent}",
+        f"{spec.update.order.name}/{spec.update.parallelism}",
+        spec.canary and f"canary={canary_text(spec.canary)}",
+        spec.autoscale and "autoscaled",
+        spec.schedule and schedule_text(spec.schedule),
+        *ports,
+        *spec.task.placement.constraints,
+    )
+    return " ".join(part for part in parts if part)
 
 
 def _describe_node(node: Node) -> str:
@@ -88,7 +106,9 @@ def _describe_task(world: "World", before: Object | None, after: Object | None) 
     was = before if isinstance(before, Task) else Task()
     new = before is None
     revision = world.history.revisions.get(after.revision_id, Revision())
-    words = [f"new, of revision {revision.number}"] if new else []
+    words = [f"new{' canary' * after.canary}, of revision {revision.number}"] if new else []
+    if was.canary and not after.canary:
+        words.append("promoted")
     if new or after.desired_state is not was.desired_state:
         words.append(f"desired {after.desired_state.name}")
     if after.node_id != was.node_id:

@@ -8,7 +8,7 @@ election, and "members" adds and removes managers all the time. "cluster" adds a
 
 Orchestration profiles: "rollout" updates services while nodes crash, "drain" drains and labels nodes during partitions,
 "jobs" runs jobs while leaders crash, "secrets" updates the secrets that services use, and "data" does all sorts of
-things to services with volumes.
+things to services with volumes. The profile "operator" has a world of its own: `tests.sim.operations`.
 """
 
 from collections.abc import Callable
@@ -36,7 +36,7 @@ from tests.sim.autoscaling import Autoscaling
 from tests.sim.canaries import CanaryChecker
 from tests.sim.checkers import InvariantViolation, Register, SafetyChecker, digest_of
 from tests.sim.client import REGISTERS, Client
-from tests.sim.clock import Clock
+from tests.sim.clock import Clock, Periods
 from tests.sim.containers import ContainerChecker
 from tests.sim.convergence import CONVERGENCE_TIMEOUT_MS, why_not_converged
 from tests.sim.faults import Faults
@@ -56,6 +56,7 @@ class World:
     """One run. All randomness comes from `seed`. `core` creates the Raft core of each member."""
 
     core: Callable[[PersistentState, Random, RaftMembership | None], Raft] = staticmethod(Raft)
+    periods = Periods()
 
     def __init__(self, seed: int, profile: str = "raft") -> None:
         self.seed, self.profile = seed, profile
@@ -112,6 +113,10 @@ class World:
         """Return the leader of the highest term."""
         leading = [manager for manager in self.managers.values() if manager.leads]
         return max(leading, key=lambda m: m.core.soft_state.term if m.core else 0, default=None)
+
+    def holds_data(self, node: str, volume: str) -> bool:
+        """Whether a volume that a node has is not empty."""
+        return True
 
     def on_power_off(self, manager: Manager) -> None:
         """Half of the time, let agents and peers notice at once that their connections to a crashed manager broke."""

@@ -1,0 +1,212 @@
+"""The operator's commands about stacks, services, nodes and secrets.
+
+Each does in a draft what the command line and the managers' server do, and returns what was typed; None if there is
+nothing to type it for. A refusal is an answer like any other.
+"""
+
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from covey.model import one_offs
+from covey.model.objects import Node, Revision, Service, StoredFile
+from covey.model.replicas import scale_spec
+from covey.model.specs import ServiceSpec
+from covey.model.states import Availability, ServiceModeKind
+from covey.validation.validate import check_service
+from manager.control import nodes, services
+from manager.control.files.changes import update_file
+from manager.control.one_offs import changes as one_off_changes
+from manager.control.rebalancing import request_rebalance
+from manager.control.services.changes import promote_service
+from manager.control.stacks.deploy import WantedStack, deploy_stack
+from manager.store.draft import Draft
+from manager.store.view import BY_SERVICE
+from tests.sim.operations import stack
+from tests.sim.operations.told import Typed, inspect
+
+if TYPE_CHECKING:
+    from tests.sim.operations.operator import Operator
+
+_AUTHOR = "operator"
+
+
+def _checked(spec: ServiceSpec) -> ServiceSpec:
+    check_service(spec, 4789, 2377)
+    return spec
+
+
+# --- stacks ---
+
+
+def deploy(operator: "Operator", draft: Draft) -> Typed:
+    """Edit the stack file, and deploy it."""
+    for name, spec in operator.file.items():
+        if operator.rng.random() < 0.75:
+            operator.file[name] = stack.edited(operator.rng, spec)
+    return deploy_again(operator, draft)
+
+
+def deploy_again(operator: "Operator", draft: Draft) -> Typed:
+    """Deploy the stack file as it is."""
+    specs = dict(operator.file)
+    wanted = WantedStack(stack.STACK, services=tuple(map(_checked, specs.values())), members=frozenset(specs))
+    deploy_stack(draft, wanted, operator.rng, operator.now_ns, _AUTHOR)
+    return Typed("deploy", specs=specs)
+
+
+# --- services ---
+
+
+def _update(
+    operator: "Operator", draft: Draft, service: Service, spec: ServiceSpec, force: bool = False
+) -> None:
+    version = service.meta.version
+    services.update_service(
+        draft, service.id, version, _checked(spec), operator.rng, force=force, author=_AUTHOR
+    )
+
+
+def update(operator: "Operator", draft: Draft) -> Typed | None:
+    if (service := operator.choose(draft)) is None:
+        return None
+    spec = stack.edited(operator.rng, inspect(draft, service).spec)
+    _update(operator, draft, service, spec)
+    return Typed("update", service.name, {service.name: spec})
+
+
+def restart(operator: "Operator", draft: Draft) -> Typed | None:
+    """Replace all tasks, or run a job by hand."""
+    if (service := operator.choose(draft, lambda service, _: not service.stopped)) is None:
+        return None
+    _update(operator, draft, service, inspect(draft, service).spec, force=True)
+    return Typed("restart", service.name)
+
+
+def scale(operator: "Operator", draft: Draft) -> Typed | None:
+    service = operator.choose(draft, lambda _, spec: spec.mode.kind is ServiceModeKind.REPLICATED)
+    if service is None:
+        return None
+    present = inspect(draft, service).spec
+    number = operator.rng.choice((0, 1, 1) if stack.volume_of(present) else (0, 1, 2, 2, 3, 4))
+    if (spec := scale_spec(present, number)) != present or service.hold is None:
+        _update(operator, draft, service, spec)
+    return Typed("scale", service.name, number=number)
+
+
+def promote(operator: "Operator", draft: Draft) -> Typed | None:
+    if (service := operator.choose(draft, lambda service, _: service.trial is not None)) is None:
+        return None
+    force = operator.world.faults_stopped or operator.rng.random() < 0.1
+    promote_service(draft, service.id, operator.now_ns, force=force)
+    return Typed("promote", service.name)
+
+
+def roll_back(operator: "Operator", draft: Draft) -> Typed | None:
+    """Roll back; now and then `--to` a revision."""
+    if (service := operator.choose(draft)) is None:
+        return None
+    rng, numbers = operator.rng, sorted(each.number for each in draft.find(Revision, BY_SERVICE, service.id))
+    to = rng.choice(numbers) if rng.random() < 0.15 else 0
+    version, now_ns = service.meta.version, operator.now_ns
+    services.roll_back_service(draft, service.id, version, to, rng, now_ns=now_ns, author=_AUTHOR)
+    return Typed("rollback", service.name, number=to)
+
+
+def stop(operator: "Operator", draft: Draft) -> Typed | None:
+    """Stop a service, and mostly start it again soon."""
+    if (service := operator.choose(draft)) is None:
+        return None
+    services.stop_service(draft, service.id)
+    return Typed("stop", service.name, then=lambda: operator.follow_up(start, chance=0.8))
+
+
+def start(operator: "Operator", draft: Draft) -> Typed | None:
+    if (service := operator.choose(draft, lambda service, _: service.stopped)) is None:
+        return None
+    services.start_service(draft, service.id)
+    return Typed("start", service.name)
+
+
+def suspend_or_resume(operator: "Operator", draft: Draft) -> Typed | None:
+    if (service := operator.choose(draft, lambda _, spec: spec.schedule is not None)) is None:
+        return None
+    spec = inspect(draft, service).spec
+    schedule = replace(spec.schedule, suspended=not spec.schedule.suspended)
+    _update(operator, draft, service, replace(spec, schedule=schedule))
+    return Typed("suspend or resume", service.name)
+
+
+def run(operator: "Operator", draft: Draft) -> Typed | None:
+    """`covey run --rm --like`, perhaps with the service's volume, and perhaps on a certain node."""
+    if (service := operator.choose(draft)) is None:
+        return None
+    rng = operator.rng
+    spec = one_offs.like(inspect(draft, service).spec, mounts=rng.random() < 0.8)
+    spec = replace(stack.with_container(spec, image="job:run"), name=operator.world.new_name("run"))
+    if rng.random() < 0.6:
+        spec = one_offs.on_node(spec, rng.choice(operator.world.agents).name)
+    spec = _checked(one_offs.as_one_off(spec, auto_remove=True))
+    task = one_off_changes.create(draft, spec, rng, operator.now_ns, _AUTHOR)
+
+    def start_it(_operator: "Operator", draft: Draft) -> Typed:
+        one_off_changes.start(draft, task.id)
+        return Typed("start one-off", spec.name)
+
+    return Typed("run", spec.name, then=lambda: operator.type_after(200, start_it))
+
+
+# --- nodes ---
+
+
+def _set_availability(draft: Draft, node: Node, availability: Availability) -> None:
+    spec = replace(node.spec, availability=availability, drain_deadline_ns=600 * 10**9)
+    nodes.update_node(draft, node.id, node.meta.version, spec)
+
+
+def drain(operator: "Operator", draft: Draft) -> Typed | None:
+    """Drain a node, unless it is the last active one, and mostly activate it again soon."""
+    if len(active := operator.workers(draft, Availability.ACTIVE)) < 2:
+        return None
+    _set_availability(draft, node := operator.rng.choice(active), Availability.DRAIN)
+    return Typed("drain", node.id, then=lambda: operator.follow_up(activate, chance=0.7))
+
+
+def activate(operator: "Operator", draft: Draft) -> Typed | None:
+    if not (drained := operator.workers(draft, Availability.DRAIN)):
+        return None
+    _set_availability(draft, node := operator.rng.choice(drained), Availability.ACTIVE)
+    return Typed("activate", node.id)
+
+
+def rebalance(operator: "Operator", draft: Draft) -> Typed:
+    request_rebalance(draft)
+    return Typed("rebalance")
+
+
+# --- secrets ---
+
+
+def update_secret(operator: "Operator", draft: Draft) -> Typed:
+    """Give the secret a new version, mostly with `--revoke`."""
+    file, revoke = next(iter(draft.all(StoredFile))), operator.rng.random() < 0.7
+    number = file.versions[-1].number + 1
+    data, version = f"{stack.SECRET} {number}".encode(), file.meta.version
+    update_file(draft, file.id, version, file.spec, data, operator.rng, operator.now_ns, revoke=revoke)
+    return Typed("revoke" if revoke else "secret update", number=number)
+
+
+# --- at the end of a run ---
+
+
+def mend(operator: "Operator", draft: Draft) -> Typed | None:
+    """Give a service whose update has failed a version that runs."""
+
+    def has_failed(service: Service, spec: ServiceSpec) -> bool:
+        return stack.is_bad(spec) or (service.update_status.state.paused and not service.hold)
+
+    if (service := operator.choose(draft, has_failed)) is None:
+        return None
+    spec = stack.with_constraints(stack.good_image(operator.rng, inspect(draft, service).spec))
+    _update(operator, draft, service, spec)
+    return Typed("update", service.name, {service.name: spec})

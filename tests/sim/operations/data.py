@@ -1,0 +1,69 @@
+"""Promises about data. Each task with a named volume stands for a database: when it starts, it commits a row."""
+
+from collections import defaultdict
+
+from covey.model.objects import Task
+from manager.store.transaction import Commit
+from tests.sim.checkers import InvariantViolation
+from tests.sim.containers import RunningContainer
+from tests.sim.host import behavior_of
+from tests.sim.operations.promise import Promise
+from tests.sim.operations.stack import image_of, volume_of
+from tests.sim.operations.told import Typed
+
+
+class Disks:
+    """The rows in each copy of each volume, and those that the volume's service has committed."""
+
+    def __init__(self) -> None:
+        self.rows: dict[tuple[str, str], frozenset[str]] = defaultdict(frozenset)  # by node and volume
+        self.committed: dict[str, frozenset[str]] = defaultdict(frozenset)
+
+    def newest(self, volume: str) -> list[str]:
+        """List the nodes that have all rows of a volume."""
+        copies = ((node, rows) for (node, name), rows in self.rows.items() if name == volume)
+        return [node for node, rows in copies if rows and rows >= self.committed[volume]]
+
+
+class DataHasOneHistory(Promise):
+    """No task of a service or job starts on an older or empty copy of its volume, unless somebody has said so."""
+
+    def __init__(self, world) -> None:
+        super().__init__(world)
+        self._may_leave: set[str] = set()  # services
+
+    def on_command(self, typed: Typed, commit: Commit) -> None:
+        if typed.verb == "start --empty":
+            self._may_leave.add(typed.name)
+
+    def on_start(self, container: RunningContainer) -> None:
+        spec, disks, task = container.revision.spec, self.world.disks, self.world.current(container.task)
+        volume = volume_of(spec)
+        if not volume or task is None or not task.desired_state.wants_up:
+            return  # it was told to stop, and its agent does not know yet. No client reaches it
+        copy = container.node, volume
+        was_empty = not disks.rows[copy]
+        if spec.one_off is None and (lost := disks.committed[volume] - disks.rows[copy]):
+            if spec.name not in self._may_leave:
+                raise InvariantViolation(
+                    f"{spec.name} starts on {'an empty' if was_empty else 'an old'} copy of {volume} on "
+                    f"{container.node}, without {len(lost)} rows that {disks.newest(volume)} have"
+                )
+            self._may_leave.discard(spec.name)
+        disks.rows[copy] |= {self.world.new_name("row")}
+        if spec.one_off is None:
+            disks.committed[volume] = disks.rows[copy]
+        if was_empty:
+            self.world.agent(container.node).list_volumes()
+
+
+class RebalancingLeavesFiles(Promise):
+    """Rebalancing moves no task with a volume, also if only its image declares one."""
+
+    def on_commit(self, commit: Commit) -> None:
+        for change in commit.changes:
+            if isinstance(task := change.after, Task) and task.move is not None and change.before is None:
+                old = self.world.history.tasks[task.move.task_id]
+                spec = self.world.history.revisions[old.revision_id].spec
+                if volume_of(spec) or behavior_of(image_of(spec)).volumes:
+                    raise InvariantViolation(f"rebalancing moves {spec.name}.{old.slot}, which has a volume")

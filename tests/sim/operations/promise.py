@@ -1,0 +1,41 @@
+"""The base of the checkers of the profile "operator"."""
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from manager.store.transaction import Commit
+from tests.sim.containers import RunningContainer
+from tests.sim.operations.told import Told, Typed
+
+if TYPE_CHECKING:
+    from tests.sim.operations.world import OperatorWorld
+
+
+class Promise:
+    """Something that the docs promise. The `on_` methods raise `InvariantViolation`; the others yield what is wrong."""
+
+    def __init__(self, world: "OperatorWorld") -> None:
+        self.world = world
+
+    def on_command(self, typed: Typed, commit: Commit) -> None:
+        """A command has taken effect. `world.told` is not yet updated."""
+
+    def on_change(self, before: Told, now: Told, typed: Typed) -> None:
+        """A command, or the leader, has changed a service."""
+
+    def on_commit(self, commit: Commit) -> None:
+        """Anything was committed."""
+
+    def on_start(self, container: RunningContainer) -> None:
+        """A container starts."""
+
+    def on_restore(self) -> None:
+        """The cluster was restored from a backup, and `world.told` with it."""
+
+    def soon(self, told: Told) -> Iterator[str]:
+        """Yield what must not stay wrong for more than a moment, unless there are faults."""
+        return iter(())
+
+    def eventually(self, told: Told) -> Iterator[str]:
+        """Yield what must come right by itself once commands and faults have stopped."""
+        return iter(())

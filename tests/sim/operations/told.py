@@ -1,0 +1,130 @@
+"""What the operator believes of each service. It follows from what was typed and answered, by the rules of the docs."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from dataclasses import replace as replace_told
+
+from msgspec.structs import replace
+
+from covey.model.objects import Revision, Service, Task
+from covey.model.specs import ServiceSpec
+from covey.model.states import HealthState, TaskState
+from manager.store.view import BY_NAME, BY_SERVICE, View
+from tests.sim.operations.stack import image_of
+
+
+@dataclass
+class Typed:
+    """A command that the managers have accepted.
+
+    `specs` are those that it sent, by name. `number` is its number, if it has one: of replicas, a revision or a
+    version. `then` is called when it has taken effect.
+    """
+
+    verb: str
+    name: str = ""
+    specs: dict[str, ServiceSpec] = field(default_factory=dict)
+    number: int = 0
+    then: Callable[[], None] = lambda: None
+
+
+AUTOMATIC = Typed("nothing")
+"""Stands for the command if the leader has changed a service by itself."""
+
+
+@dataclass(frozen=True)
+class Told:
+    """One service.
+
+    `asked` is what `inspect` shows. While an update `holds` at its canaries, `stable` is the service; it is None if
+    the hold began amid another rollout. `replicas` is None while the autoscaler chooses. `at_promotion` is the number
+    that a promotion brings. `accepted` are the images that have been the service's own.
+    """
+
+    id: str
+    asked: ServiceSpec
+    revision: int = 0
+    holds: bool = False
+    stable: ServiceSpec | None = None
+    replicas: int | None = None
+    at_promotion: int | None = None
+    stopped: bool = False
+    accepted: frozenset[str] = frozenset()
+
+    @property
+    def name(self) -> str:
+        return self.asked.name
+
+    @property
+    def serving(self) -> ServiceSpec | None:
+        """The spec whose ports, routes and names count."""
+        return self.stable if self.holds else self.asked
+
+
+def find_service(view: View, name: str) -> Service | None:
+    """Find a service that is not being removed."""
+    return next((each for each in view.find(Service, BY_NAME, name) if not each.pending_delete), None)
+
+
+def inspect(view: View, service: Service) -> Revision:
+    """Return the revision that was last asked for."""
+    return view.get(Revision, service.revision_id)
+
+
+def wanted_tasks(view: View, told: Told) -> list[Task]:
+    """List the tasks of a service that are meant to run."""
+    return [task for task in view.find(Task, BY_SERVICE, told.id) if task.desired_state.wants_up]
+
+
+def serves(view: View, task: Task) -> bool:
+    """Whether a task gets requests of its service. A preview gets none."""
+    if task.status.state is not TaskState.RUNNING or task.status.health is HealthState.UNHEALTHY:
+        return False
+    canary = view.get(Revision, task.revision_id).spec.canary if task.canary else None
+    return task.desired_state.wants_up and not task.silence and not (canary and canary.preview)
+
+
+def after(before: Told | None, typed: Typed, view: View, service: Service) -> Told:
+    """Return what the operator believes after a command, or after the leader has changed a service."""
+    revision, holds = inspect(view, service), service.trial is not None
+    asked = revision.spec
+    if before is None:
+        number = None if asked.autoscale else asked.mode.replicas
+        before = Told(service.id, asked, replicas=number)
+    now = replace_told(before, asked=asked, revision=revision.number, holds=holds)
+    if holds and not before.holds:
+        shown = view.get(Revision, service.trial.stable_revision_id).spec
+        is_last = shown.task.container == before.asked.task.container
+        now = replace_told(now, stable=before.asked if is_last else None, at_promotion=before.replicas)
+    if not holds:
+        now = replace_told(now, stable=None, accepted=now.accepted | {image_of(asked)})
+    if typed.verb in ("stop", "start") and typed.name == now.name:
+        now = replace_told(now, stopped=typed.verb == "stop")
+    return _with_replicas(before, now, typed)
+
+
+def _with_replicas(before: Told, now: Told, typed: Typed) -> Told:
+    """Apply the rules for the number of replicas."""
+    sent, number, later = typed.specs.get(now.name), now.replicas, now.at_promotion
+    scales_itself = any(spec.autoscale for spec in (now.asked, now.stable) if spec is not None)
+    if typed.verb == "scale" and typed.name == now.name:
+        number = later = typed.number
+    elif sent is not None and sent.autoscale and before.asked.autoscale and before.replicas == 0:
+        pass  # only `scale` ends a suspension of autoscaling
+    elif sent is not None and not now.holds:
+        number = sent.mode.replicas
+    elif sent is not None and before.holds and _differ_in_number_only(before.asked, now.asked):
+        number = later = sent.mode.replicas
+    elif sent is not None:
+        later = sent.mode.replicas
+    elif before.holds and not now.holds and now.revision == before.revision:
+        number = later
+    if (scales_itself and number != 0) or (now.holds and now.stable is None and before.replicas is None):
+        number = None
+    elif number is None and not now.holds:
+        number = now.asked.mode.replicas  # where the autoscaler has left it
+    return replace_told(now, replicas=number, at_promotion=later)
+
+
+def _differ_in_number_only(one: ServiceSpec, other: ServiceSpec) -> bool:
+    return one != other and replace(one, mode=other.mode) == other

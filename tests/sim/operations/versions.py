@@ -1,0 +1,151 @@
+"""Promises about which version of a service runs, and by which ports and names it is reached."""
+
+from collections.abc import Iterator
+
+from covey.model.objects import FileContent, Service
+from covey.model.specs import ServiceSpec
+from covey.model.tables import NetworkTable
+from manager.store.transaction import Commit
+from tests.sim.checkers import InvariantViolation
+from tests.sim.containers import RunningContainer
+from tests.sim.operations.promise import Promise
+from tests.sim.operations.stack import SECRET, image_of
+from tests.sim.operations.told import AUTOMATIC, Told, Typed, inspect
+
+
+class OnlyPromotionsPromote(Promise):
+    """A candidate becomes the service only by a promotion, by a further update, or by `rollback --to`."""
+
+    def on_change(self, before: Told, now: Told, typed: Typed) -> None:
+        image, sent = image_of(now.asked), typed.specs.get(now.name)
+        if sent is not None and image != image_of(sent):
+            raise InvariantViolation(f"{typed.verb} asks for {image_of(sent)}, and {now.name} has {image}")
+        if now.holds or image in before.accepted or (sent is not None and sent != before.asked):
+            return
+        restores = inspect(self.world.tables, self.world.service(now)).restores
+        if now.revision != before.revision and restores:
+            if not (typed.verb == "rollback" and typed.number):
+                raise InvariantViolation(f"a rollback of {now.name} lands on {image}, which nobody promoted")
+            return
+        by_time = typed is AUTOMATIC and before.asked.canary and before.asked.canary.promote_ns
+        if typed.verb != "promote" and not by_time:
+            raise InvariantViolation(f"{typed.verb} promotes {image} of {now.name}")
+
+    def on_start(self, container: RunningContainer) -> None:
+        told, image = self.world.told.get(container.revision.spec.name), image_of(container.revision.spec)
+        task = self.world.current(container.task)
+        if told and task and task.desired_state.wants_up and not task.canary and image not in told.accepted:
+            raise InvariantViolation(f"{told.name}.{task.slot} starts with {image}, which nobody promoted")
+
+
+class StableIsReached(Promise):
+    """Nodes have the ports, routes and names of the stable revision, and send nothing of that to other tasks."""
+
+    def soon(self, told: Told) -> Iterator[str]:
+        spec = told.serving
+        if spec is None or spec.mode.kind.job:
+            return
+        for agent in self.world.agents:
+            for table in agent.applied_tables.values():
+                if (found := _reached_by(table, told)) != (wanted := _promised(table.network_id, spec)):
+                    when = " while it holds" * told.holds
+                    yield f"is reached{when} by {found} in {table.network_id}, not by {wanted}"
+                yield from self._strangers(table, told)
+
+    def _strangers(self, table: NetworkTable, told: Told) -> Iterator[str]:
+        for row in table.endpoints:
+            task = self.world.history.tasks.get(row.task_id)
+            if task is not None and task.service_id != told.id and row.hostname == told.name:
+                yield "shares its name with a one-off task"
+
+
+def _reached_by(table: NetworkTable, told: Told) -> list[str]:
+    row = next((each for each in table.services if each.service_id == told.id), None)
+    if row is None:
+        return []
+    return _ways(row.ports, row.routes) if table.network_id == "net-ingress" else [row.name, *row.aliases]
+
+
+def _promised(network_id: str, spec: ServiceSpec) -> list[str]:
+    if network_id == "net-ingress":
+        return _ways(spec.endpoint.ports, spec.endpoint.routes)
+    attached = (each for each in spec.task.networks if each.target == network_id)
+    return [name for each in attached for name in (spec.name, *each.aliases)]
+
+
+def _ways(ports: tuple, routes: tuple) -> list[str]:
+    return [
+        *(f"{port.published_port}:{port.target_port}" for port in ports),
+        *(f"{route.host}:{route.target_port}" for route in routes),
+    ]
+
+
+class SameDeployChangesNothing(Promise):
+    """Deploying the files of the last deploy changes no service that nothing has changed since."""
+
+    def __init__(self, world) -> None:
+        super().__init__(world)
+        self._deployed: dict[str, tuple[ServiceSpec, int]] = {}  # with the revision that it led to
+
+    def on_command(self, typed: Typed, commit: Commit) -> None:
+        tables = self.world.tables
+        if typed.verb != "deploy":
+            for name in [typed.name] if typed.name in self._deployed else []:
+                del self._deployed[name]
+            if typed.verb in ("secret update", "revoke"):
+                self._deployed.clear()
+            return
+        changed = {each.after.name: each for each in commit.changes if isinstance(each.after, Service)}
+        for name, spec in typed.specs.items():
+            number = inspect(tables, self.world.service_named(name)).number
+            told, change = self.world.told.get(name), changed.get(name)
+            is_same = told is not None and self._deployed.get(name) == (spec, told.revision)
+            self._deployed[name] = spec, number
+            if not is_same or change is None or (spec.mode.kind.job and not spec.schedule):
+                continue  # a job that has failed may run again
+            if number != told.revision or (change.before.trial is None) != (change.after.trial is None):
+                raise InvariantViolation(f"the same deploy again changes {name}")
+
+    def on_restore(self) -> None:
+        self._deployed.clear()
+
+
+class RevokedDataGoes(Promise):
+    """`secret update --revoke` deletes the old data, and no task of a service that can be updated keeps it."""
+
+    def __init__(self, world) -> None:
+        super().__init__(world)
+        self._oldest = 0  # the oldest version that is not revoked
+
+    def on_command(self, typed: Typed, commit: Commit) -> None:
+        if typed.verb == "revoke":
+            self._oldest = typed.number
+            if kept := [each.version for each in self.world.tables.all(FileContent)][:-1]:
+                raise InvariantViolation(f"versions {kept} of {SECRET} are kept after --revoke")
+
+    def on_restore(self) -> None:
+        self._oldest = 0
+
+    def eventually(self, told: Told) -> Iterator[str]:
+        service = self.world.service(told)
+        if told.asked.mode.kind.job or self.world.is_stuck(told) or service.update_status.state.paused:
+            return  # the command names such tasks, and exits with 1
+        for container in self.world.running(told):
+            version = self.world.containers.secret_versions.get(container.task.id, self._oldest)
+            if version < self._oldest:
+                yield f"still runs with version {version} of {SECRET}, which is revoked"
+
+
+class AskedVersionRuns(Promise):
+    """Unless an update holds or has failed, all tasks get the version that was asked for."""
+
+    def eventually(self, told: Told) -> Iterator[str]:
+        service = self.world.service(told)
+        if told.asked.mode.kind.job or told.holds or told.stopped or self.world.is_stuck(told):
+            return
+        if not service.update_status.state.paused:
+            for container in self.world.running(told):
+                if (image := image_of(container.revision.spec)) != image_of(told.asked):
+                    yield f"still runs {image}, not {image_of(told.asked)}"
+            if service.update_status.state.in_progress:
+                yield f"is still updating: {service.update_status.message}"

@@ -1,0 +1,305 @@
+"""A run of the profile "operator". `PROMISES` lists its checkers.
+
+1. The operator types commands while nodes and managers fail.
+2. Faults and commands stop. What the docs promise must come true, while updates still hold and nodes are still drained.
+3. The operator mends, promotes and activates whatever waits for that. Then every service must run as it was asked for.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from random import Random
+
+from msgspec.structs import replace
+
+from covey.model.objects import Cluster, Network, Node, Object, Revision, Service, StoredFile, Task
+from covey.model.specs import DataWait, NetworkSpec, StoredFileSpec
+from covey.model.states import Availability, NodeState
+from manager.control.files.changes import create_file
+from manager.group.bootstrap.content import restored_content
+from manager.store.draft import Draft
+from manager.store.tables import Tables
+from manager.store.transaction import Commit
+from tests.sim.checkers import InvariantViolation, SafetyChecker, check_valid
+from tests.sim.clock import Periods
+from tests.sim.containers import ContainerChecker, RunningContainer
+from tests.sim.logs import LogChecker
+from tests.sim.manager import Manager
+from tests.sim.operations import commands, data, jobs, replicas, versions
+from tests.sim.operations.operator import Operator
+from tests.sim.operations.promise import Promise
+from tests.sim.operations.stack import NETWORKS, SECRET, image_of, is_bad, volume_of
+from tests.sim.operations.told import AUTOMATIC, Told, Typed, after, find_service, wanted_tasks
+from tests.sim.world import World
+
+PROMISES: tuple[type[Promise], ...] = (
+    versions.OnlyPromotionsPromote,
+    versions.StableIsReached,
+    versions.SameDeployChangesNothing,
+    versions.RevokedDataGoes,
+    versions.AskedVersionRuns,
+    replicas.NumberIsKept,
+    replicas.EnoughTasksServe,
+    replicas.LoadIsCarried,
+    data.DataHasOneHistory,
+    data.RebalancingLeavesFiles,
+    jobs.SchedulesGoOn,
+    jobs.RollbackPassesRuns,
+)
+
+_LOOK_MS = 400
+_SOON_MS = 1_100
+_EVENTUALLY_MS = 90_000
+
+
+class _Containers(ContainerChecker):
+    """Records the containers. The checks of the other profiles know neither one-off tasks nor restores."""
+
+    def __init__(self, world: "OperatorWorld") -> None:
+        super().__init__(world)
+        self.secret_versions: dict[str, int] = {}  # by task
+        self.last_ms: dict[str, float] = defaultdict(float)  # by service: its last start or exit
+
+    def on_start(self, node: str, id: str, secrets: Sequence[bytes]) -> None:
+        self.trace("is started", node, id, "")
+        task = self.history.tasks[id]
+        container = self.running[id] = RunningContainer(task, node, self.history.revisions[task.revision_id])
+        self.last_ms[task.service_id] = self.world.clock.now_ms
+        for secret in secrets:
+            self.secret_versions[id] = int(secret.split()[1])
+        for promise in self.world.promises:
+            promise.on_start(container)
+
+    def on_exit(self, node: str, id: str, code: int | None) -> None:
+        self.trace("exits with", node, id, str(code))
+        self.last_ms[self.running.pop(id).task.service_id] = self.world.clock.now_ms
+
+    def on_stop_signal(self, node: str, id: str) -> None:
+        self.trace("gets its stop signal", node, id, "")
+
+    def on_withdrawn(self, task_ids: tuple[str, ...], tables: Tables) -> None:
+        pass
+
+
+class OperatorWorld(World):
+    """One run. `tables` are the newest that any manager has, and `told` is by the names of the stack's services."""
+
+    periods = Periods(agent_ms=100, dispatcher_ms=125, roles_ms=2_000, exit_poll_ms=(100.0, 400.0))
+
+    def __init__(self, seed: int) -> None:
+        self.tables = Tables()
+        super().__init__(seed, "operator")
+        self.containers, self.disks = _Containers(self), data.Disks()
+        self.load_rng = Random(f"{seed} load")
+        self.operator = Operator(self)
+        self.told: dict[str, Told] = {}
+        self.promises = [kind(self) for kind in PROMISES]
+        self.typed: list[str] = []  # the verbs of all commands that took effect
+        self.backup: tuple[list[Object], dict[str, Told]] | None = None
+        self.restoring = False
+        self.disturbed_ms = 0.0  # when a fault was last seen
+        self.quiet_ms = 0.0  # when the operator was last done
+        self._leading: object = None
+        self._wrong_ms: dict[str, float] = {}
+
+    # --- the phases of a run ---
+
+    def _run(self) -> None:
+        self.clock.run(2_000)
+        self._bootstrap()
+        self.clock.run(3_000)
+        self.leader().update(self._prepare, lambda _: None)
+        self.clock.run(4_000)
+        if self.operator.rng.random() < 0.5:  # so that tasks share a node
+            self.operator.type_after(0, commands.drain)
+        self.operator.type_after(100, commands.deploy_again)
+        self.clock.after(2_500, self.operator.work)
+        self.clock.after(self.faults.rng.uniform(3_000, 15_000), self.faults.inject)
+        self._look()
+        self.clock.run(4_000 + self.faults.duration_ms)
+        self.faults_stopped = True
+        self.faults.heal_all()
+        self._await(lambda: "", "after the last command")
+        self._await(self._mend, "after the operator began to mend everything")
+        check_valid(self.tables, at_rest=False)
+
+    def _prepare(self, draft: Draft) -> None:
+        cluster = next(iter(draft.all(Cluster)))
+        draft.put(replace(cluster, spec=replace(cluster.spec, data_wait=DataWait())))
+        draft.put(Network(id=NETWORKS[1], spec=NetworkSpec(name="b")))
+        create_file(draft, StoredFileSpec(name=SECRET), f"{SECRET} 1".encode(), self.rng, 1)
+
+    def _admit_managers(self) -> None:
+        if len(self.managers) > 1:
+            super()._admit_managers()
+
+    def _mend(self) -> str:
+        if self.operator.mend():
+            self.quiet_ms = self.clock.now_ms
+            return "the operator is not done"
+        stuck = (f"{name} still waits" for name, told in self.told.items() if self.is_stuck(told))
+        return next(stuck, "")
+
+    def _await(self, step: Callable[[], str], since: str) -> None:
+        """Wait until `step` and all promises have nothing to complain of, in two looks in a row."""
+        until_ms, good = self.clock.now_ms + _EVENTUALLY_MS, 0
+        self.quiet_ms = self.quiet_ms or self.clock.now_ms
+        while good < 2:
+            self.clock.run(self.clock.now_ms + _LOOK_MS)
+            problems = [step()] if self._is_calm() else ["the cluster has not recovered"]
+            problem = problems[0] or next(iter([*self._wrong_ms, *self._problems("eventually")]), "")
+            good = 0 if problem else good + 1
+            if problem and self.clock.now_ms > until_ms:
+                raise InvariantViolation(f"{_EVENTUALLY_MS // 1000} s {since}, {problem}")
+
+    def _problems(self, when: str) -> list[str]:
+        found = (
+            (name, getattr(each, when)(told)) for name, told in self.told.items() for each in self.promises
+        )
+        return [f"{name} {problem}" for name, problems in found for problem in problems]
+
+    def _look(self) -> None:
+        """Check what must hold soon, now and from now on."""
+        now_ms, calm = self.clock.now_ms, self._is_calm()
+        if not calm:
+            self.disturbed_ms = now_ms
+        if self.network.cut and self.rng.random() < 0.08:
+            self.faults.heal()
+        problems = self._problems("soon") if calm else []
+        self._wrong_ms = {problem: self._wrong_ms.get(problem, now_ms) for problem in problems}
+        for problem, since_ms in self._wrong_ms.items():
+            if now_ms - since_ms > _SOON_MS:
+                raise InvariantViolation(problem)
+        self.clock.after(_LOOK_MS, self._look)
+
+    def _is_calm(self) -> bool:
+        """Whether the same leader as before has a session with every node."""
+        leader, before = self.leader(), self._leading
+        self._leading = leader and leader.leading
+        if self._leading is None or self._leading is not before or self.network.cut or self.restoring:
+            return False
+        if 2 * sum(manager.core is not None for manager in self.managers.values()) <= len(self.managers):
+            return False
+        return all(
+            agent.stream is not None
+            and agent.stream.leading is self._leading
+            and not agent.stream.connection.broken
+            and self.tables.get(Node, agent.name).status.state is NodeState.READY
+            for agent in self.agents
+        )
+
+    # --- commits ---
+
+    def on_commit(self, commit: Commit, tables: Tables) -> None:
+        if not self.history.committed(commit, tables, self.clock.now_ms):
+            return
+        self.tables = tables
+        if self.restoring:
+            return
+        if (typed := self.operator.typed_in(commit)) is not None:
+            self.took_effect(typed, commit)
+        elif any(change.kind in (Service, Revision) for change in commit.changes):
+            self._update_told(AUTOMATIC)
+        for promise in self.promises:
+            promise.on_commit(commit)
+
+    def took_effect(self, typed: Typed, commit: Commit) -> None:
+        """Tell the model and the checkers of a command."""
+        sent = " ".join(f"{name}={image_of(spec)}*{spec.mode.replicas}" for name, spec in typed.specs.items())
+        self.trace(f"$ {typed.verb} {sent or typed.name} {typed.number or ''}")
+        self.typed.append(typed.verb)
+        for promise in self.promises:
+            promise.on_command(typed, commit)
+        self._update_told(typed)
+        self.clock.after(0, typed.then)
+
+    def _update_told(self, typed: Typed) -> None:
+        for name in self.operator.file:
+            if (service := find_service(self.tables, name)) is None:
+                continue
+            before = self.told.get(name)
+            now = self.told[name] = after(before, typed, self.tables, service)
+            if before is not None and (now != before or name == typed.name or name in typed.specs):
+                for promise in self.promises:
+                    promise.on_change(before, now, typed)
+
+    # --- backups ---
+
+    def back_up(self) -> None:
+        """Note the state of the cluster, and what the operator believes of it."""
+        objects = [item for rows in self.tables.objects().values() for item in rows.values()]
+        self.backup = objects, dict(self.told)
+
+    def restore(self) -> None:
+        """Replace all managers by one that has the backup, as `manager/group/bootstrap` does."""
+        objects, told = self.backup
+        self.restoring = True
+        for old in self.managers.values():
+            old.power_off()
+        for stream in self.streams:
+            stream.connection.end()
+        self.safety, self.logs, self.history.index = SafetyChecker(), LogChecker(), 0
+        self.managers.clear()
+        kinds, self.faults.kinds = self.faults.kinds, [self.faults.heal]
+        manager = Manager(self, "m1", first=True)  # agents find it once it has the content
+        cluster = next(item for item in objects if isinstance(item, Cluster))
+        content = restored_content(cluster, objects, "m1", "m1", manager.wall_ns())
+
+        def write(draft: Draft) -> None:
+            for item in content.objects():
+                draft.put(item)
+
+        def begin(result: Commit | Exception) -> None:
+            assert isinstance(result, Commit), result
+            self.managers["m1"], self.told, self.restoring = manager, dict(told), False
+            self.faults.kinds = kinds
+            manager.stop_leading()  # its components start anew, on the whole state
+            for promise in self.promises:
+                promise.on_restore()
+
+        self.clock.after(1_500, lambda: manager.update(write, begin))
+
+    # --- what checkers and commands look up ---
+
+    def holds_data(self, node: str, volume: str) -> bool:
+        return bool(self.disks.rows[node, volume])
+
+    def service(self, told: Told) -> Service:
+        return self.tables.get(Service, told.id)
+
+    def service_named(self, name: str) -> Service:
+        return find_service(self.tables, name)
+
+    def current(self, task: Task) -> Task | None:
+        """Return a task as the managers have it now."""
+        return None if self.restoring else self.tables.get(Task, task.id)
+
+    def running(self, told: Told) -> list[RunningContainer]:
+        return [each for each in self.containers.running.values() if each.task.service_id == told.id]
+
+    def availability(self, node_id: str) -> Availability | None:
+        node = self.tables.get(Node, node_id)
+        return node and node.spec.availability
+
+    def waits_for_data(self, told: Told) -> bool:
+        """Whether a task of a service says that it waits for its data."""
+        return any(task.missing_data and not task.node_id for task in wanted_tasks(self.tables, told))
+
+    def awaits_secret(self, told: Told) -> bool:
+        """Whether a task of a service runs with a version of the secret that is revoked."""
+        oldest = next(iter(self.tables.all(StoredFile))).versions[0].number
+        found = (self.containers.secret_versions.get(each.task.id, oldest) for each in self.running(told))
+        return any(version < oldest for version in found)
+
+    def is_stuck(self, told: Told) -> bool:
+        """Whether a service cannot go on, for a reason that the operator is shown and has to mend."""
+        tasks = wanted_tasks(self.tables, told)
+        specs = [told.asked, *(self.history.revisions[task.revision_id].spec for task in tasks)]
+        has_bad_version = any(map(is_bad, specs if told.holds else specs[:1]))
+        volume = volume_of(told.asked)
+        drained = (self.availability(node) is Availability.DRAIN for node in self.disks.newest(volume))
+        return (
+            has_bad_version
+            or self.service(told).hold is not None
+            or self.waits_for_data(told)
+            or any(drained)
+        )
