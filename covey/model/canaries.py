@@ -73,3 +73,8 @@ def canaries_text(spec: ServiceSpec) -> str:
     """Name the canaries of a revision: `2 canaries`, `1 preview`."""
     count, previews = canary_count(spec), spec.canary is not None and bool(spec.canary.preview)
     return counted(count, "preview") if previews else counted(count, "canary", "canaries")
+
+
+def until_trial_ends(service: Service) -> str:
+    """Add to a refusal that a service has the ports and routes of both its revisions; empty without a trial."""
+    return ", at least until its canaries are promoted or rolled back" if service.trial is not None else ""

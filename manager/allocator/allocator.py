@@ -23,12 +23,20 @@ from covey.model.objects import (
 from covey.model.reasons import TaskReason, with_reason
 from covey.model.states import EndpointMode, HealthState, Protocol, TaskState
 from manager.store.draft import Draft
+from manager.store.revisions import stable_revision
 from manager.store.transaction import Change
 from manager.store.view import BY_NODE, BY_SERVICE
 
 from . import endpoints, subnets
 from .addresses import AddressPools
-from .ports import PortNotYetFree, PublishedPorts, older_revisions, ports_still_used, without_moved_ports
+from .ports import (
+    PortNotYetFree,
+    PublishedPorts,
+    older_revisions,
+    ports_still_used,
+    wanted_ports,
+    without_moved_ports,
+)
 
 # Enum lookups are slow, and these are made for each task.
 _NEW, _PENDING, _ASSIGNED, _RUNNING = TaskState.NEW, TaskState.PENDING, TaskState.ASSIGNED, TaskState.RUNNING
@@ -214,12 +222,11 @@ class Allocator:
         self._dirty_services.clear()
 
     def _plan_service(self, draft: Draft, service: Service) -> None:
-        revision = draft.get(Revision, service.revision_id)
-        assert revision is not None, f"the current revision of service {service.name} is there"
+        revision = stable_revision(draft, service)
         self._incomplete_services.discard(service.id)
         reserved = {(Protocol.UDP, _cluster(draft).spec.vxlan_port)}
         error, awaits_port = "", False
-        ports, wanted = service.ports, revision.spec.endpoint.ports
+        ports, wanted = service.ports, wanted_ports(draft, service)
         try:
             ports = self._ports.allocate(service, wanted, reserved)
             if set(service.ports) - set(ports):

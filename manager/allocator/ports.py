@@ -17,6 +17,7 @@ from covey.model.objects import Revision, Service, Task
 from covey.model.reasons import UNTIL_REMOVED
 from covey.model.specs import PortConfig
 from covey.model.states import Protocol, PublishMode
+from manager.store.revisions import current_revision, stable_revision
 from manager.store.view import BY_PORT, BY_SERVICE, View
 
 PortNumber = tuple[Protocol, int]
@@ -77,14 +78,30 @@ def older_revisions(view: View, service: Service) -> list[Revision]:
     return [revision for id in sorted(ids) if (revision := view.get(Revision, id))]
 
 
+def wanted_ports(view: View, service: Service) -> tuple[PortConfig, ...]:
+    """List the ports to allocate: those of the stable revision, and those that canaries open on their hosts."""
+    stable = stable_revision(view, service).spec.endpoint.ports
+    if service.trial is None:
+        return stable
+    known = {(_identity(port), port.published_port) for port in stable}
+    on_hosts = (
+        port
+        for port in current_revision(view, service).spec.endpoint.ports
+        if port.publish_mode is PublishMode.HOST
+    )
+    return (*stable, *(port for port in on_hosts if (_identity(port), port.published_port) not in known))
+
+
 def claimed_ports(view: View, service: Service) -> list[PortConfig]:
-    """List the ports that a service asks for or keeps, with its health ports. It gives up all others."""
-    revision = view.get(Revision, service.revision_id)
-    assert revision is not None, f"the current revision of service {service.name} is there"
-    wanted = revision.spec.endpoint.ports
+    """List the ports that a service asks for or keeps, with its health ports. It gives up all others.
+
+    Those of a candidate are among them, so that nothing stands in the way of its promotion.
+    """
+    wanted = wanted_ports(view, service)
     ports = with_numbers(wanted, service)
     if set(service.ports) - set(ports):
         ports += ports_still_used(service, wanted, ports, older_revisions(view, service))
+    ports += tuple(port for port in current_revision(view, service).spec.endpoint.ports if port not in wanted)
     return [each for port in ports for each in port.opened() if each.published_port]
 
 

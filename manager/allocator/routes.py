@@ -8,12 +8,13 @@ from collections.abc import Container, Iterable, Mapping
 
 from covey import limits
 from covey.errors import AlreadyExists, ResourceExhausted
+from covey.model.canaries import until_trial_ends
 from covey.model.objects import Cluster, Service
 from covey.model.routes import route_key, route_settings
 from covey.model.specs import PortConfig, RouteSettings, ServiceSpec
 from covey.model.states import Protocol
 from manager.store.draft import Draft
-from manager.store.routes import current_routes
+from manager.store.routes import claimed_routes
 from manager.store.view import View
 
 from .ports import claimed_ports, services_naming
@@ -36,8 +37,10 @@ def claim_routes(
     def counts(other: Service) -> bool:
         return other.name != spec.name and other.name not in together
 
-    taken = {route_key(route): other.name for other, route in current_routes(draft) if counts(other)}
-    if port and (name := spec.name if spec.endpoint.routes else next(iter(taken.values()), "")):
+    taken = {route_key(route): other for other, route in claimed_routes(draft) if counts(other)}
+    if port and (
+        name := spec.name if spec.endpoint.routes else next((each.name for each in taken.values()), "")
+    ):
         raise ResourceExhausted(
             f"port {port}/tcp serves the routes of the cluster, such as those of {name}; use a route instead, "
             f"publish another port, or move routes with {_MOVE}"
@@ -54,13 +57,13 @@ def claim_routes(
         draft.touch(cluster)
 
 
-def _check_free(spec: ServiceSpec, new: Iterable[str], taken: Mapping[str, str]) -> None:
-    """Refuse routes that others have, and too many. `taken` has the names of the others by route."""
+def _check_free(spec: ServiceSpec, new: Iterable[str], taken: Mapping[str, Service]) -> None:
+    """Refuse routes that others have, and too many. `taken` has the others by route."""
     for key in new:
         if key in taken:
             raise AlreadyExists(
-                f"route {key} is taken by service {taken[key]}; use another host or path, or take it from there with "
-                f"`covey service update --route-rm {key} {taken[key]}`"
+                f"route {key} is taken by service {taken[key].name}{until_trial_ends(taken[key])}; use another host or "
+                f"path, or take it from there with `covey service update --route-rm {key} {taken[key].name}`"
             )
     if (count := len(taken) + len(spec.endpoint.routes)) > limits.routes_max:
         raise ResourceExhausted(
@@ -70,7 +73,7 @@ def _check_free(spec: ServiceSpec, new: Iterable[str], taken: Mapping[str, str])
 
 def check_proxy_ports(view: View, settings: RouteSettings) -> None:
     """Refuse to move the routes that a cluster has to a port that a service publishes."""
-    if any(current_routes(view)):
+    if any(claimed_routes(view)):
         for other, number in _publishers(view, settings):
             raise ResourceExhausted(
                 f"routes cannot move to port {number}/tcp, which service {other.name} publishes; choose another port"

@@ -8,10 +8,12 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.model.autoscaling import requested_version, scales_itself, with_replicas, within_bounds
+from covey.model.canaries import preview_name
 from covey.model.objects import Node, Revision, Scaling, Service, Task
 from covey.model.quantity import duration_text
 from covey.model.specs import Autoscale
 from manager.store.draft import Draft
+from manager.store.revisions import current_revision, stable_revision
 from manager.store.transaction import Change
 from manager.store.view import BY_SERVICE, View
 
@@ -98,16 +100,14 @@ class Autoscaler:
                 reason = "; ".join(
                     filter(None, (decision.recommendations[0].arithmetic(), decision.limited_by))
                 )
-                scalings = (*revision.scalings, Scaling(now_ns, before, decision.replicas, reason))
-                spec = with_replicas(revision.spec, decision.replicas)
-                kept, version = scalings[-limits.scalings_kept :], requested_version(revision)
-                draft.put(replace(revision, spec=spec, scalings=kept, unscaled_version=version))
+                _scale(draft, service_id, Scaling(now_ns, before, decision.replicas, reason))
 
     def _decide(self, view: View, revision: Revision, now_ms: int) -> _Decision:
         spec, replicas = revision.spec, revision.spec.mode.replicas
         assert spec.autoscale is not None, "it scales itself"
         tasks = view.find(Task, BY_SERVICE, revision.service_id)
-        recommendations = recommend(spec, measure(spec, tasks, lambda task: self._samples.of(task, now_ms)))
+        served = [task for task in tasks if not (task.canary and _is_preview(view, task))]
+        recommendations = recommend(spec, measure(spec, served, lambda task: self._samples.of(task, now_ms)))
         recommended = recommendations[0].replicas
         history = self._histories.setdefault(revision.service_id, _ScaleHistory(deque([(now_ms, replicas)])))
         history.note(recommended, spec.autoscale.window_ns // 1_000_000, now_ms)
@@ -131,12 +131,31 @@ class Autoscaler:
 
 
 def _scaled_revision(view: View, service_id: str) -> Revision | None:
-    """Return the current revision of a service, if that is to be scaled now."""
+    """Return the stable revision of a service, if that is to be scaled now."""
     service = view.get(Service, service_id)
     if service is None or service.stopped or service.pending_delete:
         return None
-    revision = view.get(Revision, service.revision_id)
-    return revision if revision is not None and scales_itself(revision.spec) else None
+    revision = stable_revision(view, service)
+    return revision if scales_itself(revision.spec) else None
+
+
+def _scale(draft: Draft, service_id: str, scaling: Scaling) -> None:
+    """Write a number of replicas into the current revision. During a trial, it is that of both sides from now on."""
+    service = draft.get(Service, service_id)
+    assert service is not None, "it was just evaluated"
+    revision = current_revision(draft, service)
+    spec, kept = (
+        with_replicas(revision.spec, scaling.after),
+        (*revision.scalings, scaling)[-limits.scalings_kept :],
+    )
+    draft.put(replace(revision, spec=spec, scalings=kept, unscaled_version=requested_version(revision)))
+    if service.trial is not None:
+        draft.put(replace(service, trial=replace(service.trial, replicas=0)))
+
+
+def _is_preview(view: View, task: Task) -> bool:
+    revision = view.get(Revision, task.revision_id)
+    return revision is not None and bool(preview_name(revision.spec, task))
 
 
 def _describe_limit(autoscale: Autoscale, recommended: int, decided: int, peak_age_ms: int) -> str:

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable
 from math import ceil
 from typing import NamedTuple
 
-from covey.model.autoscaling import UsageSample, UsageTarget, targets_of
+from covey.model.autoscaling import MEMORY, UsageSample, UsageTarget, targets_of
 from covey.model.objects import Task
 from covey.model.quantity import counted
 from covey.model.specs import ServiceSpec
@@ -14,11 +14,15 @@ TOLERANCE = 0.1  # usage this close to the target changes nothing
 
 
 class Measured(NamedTuple):
-    """The replicas of a service: those with samples, those that run without one, and those that are starting."""
+    """The replicas of a service: those with samples, those that run without one, and those that are starting.
+
+    `canaries` has the sample of each running canary; None if it has none that counts yet.
+    """
 
     samples: list[UsageSample]
     missing: int
     starting: int
+    canaries: tuple[UsageSample | None, ...] = ()
 
     @property
     def replicas(self) -> int:
@@ -39,20 +43,21 @@ def measure(
     """Classify the replicas of a service. Each slot counts once, so the extra tasks of a rollout add no replicas."""
     assert spec.autoscale is not None, "only such services are measured"
     by_slot: dict[int, UsageSample | None] = {}
+    canaries = list[UsageSample | None]()
     for task in tasks:
-        if (
-            task.status.state is TaskState.RUNNING
-            and task.desired_state is TaskState.RUNNING
-            and not task.canary
-        ):
-            sample = sample_of(task)
-            if sample is None:
-                by_slot.setdefault(task.slot, None)
-            elif sample.running_ms * 1_000_000 >= spec.autoscale.warmup_ns:
-                by_slot[task.slot] = sample
+        if task.status.state is not TaskState.RUNNING or task.desired_state is not TaskState.RUNNING:
+            continue
+        sample = sample_of(task)
+        is_warm = sample is not None and sample.running_ms * 1_000_000 >= spec.autoscale.warmup_ns
+        if task.canary:
+            canaries.append(sample if is_warm else None)
+        elif sample is None:
+            by_slot.setdefault(task.slot, None)
+        elif is_warm:
+            by_slot[task.slot] = sample
     first = [by_slot[slot] for slot in sorted(by_slot)][: spec.mode.replicas]
     samples = [each for each in first if each is not None]
-    return Measured(samples, len(first) - len(samples), spec.mode.replicas - len(first))
+    return Measured(samples, len(first) - len(samples), spec.mode.replicas - len(first), tuple(canaries))
 
 
 def recommend(spec: ServiceSpec, measured: Measured) -> list[Recommendation]:
@@ -62,21 +67,30 @@ def recommend(spec: ServiceSpec, measured: Measured) -> list[Recommendation]:
 
 
 def _for_target(target: UsageTarget, measured: Measured) -> Recommendation:
-    """Divide the usage by the target. Tasks without a sample count as idle for scaling up, and as busy for down."""
-    metric, (samples, missing, starting) = target.metric, measured
+    """Divide the usage by the target. Tasks without a sample count as idle for scaling up, and as busy for down.
+
+    The replicas must be enough for the load of the canaries too, which a rollback gives them. Memory is no such load:
+    each task needs its own.
+    """
+    metric, (samples, missing, starting, canaries) = target.metric, measured
+    canaries = () if metric is MEMORY else canaries
     if not samples:
         return Recommendation(measured.replicas, lambda: f"{metric.name}: no task has a sample yet")
     used = sum(getattr(each, metric.field) for each in samples)
-    grows = used > len(samples) * target.amount
+    taken = sum(getattr(each, metric.field) for each in canaries if each is not None)
+    grows = used + taken > len(samples) * target.amount
     assumed = 0.0 if grows else max(target.amount, target.whole)
     tasks = len(samples) + missing + (starting if grows else 0)
-    needed = (used + missing * assumed) / target.amount
+    taken += canaries.count(None) * assumed
+    needed = (used + taken + missing * assumed) / target.amount
     ratio = needed / tasks
     holds = round(abs(ratio - 1), 9) <= TOLERANCE or (ratio > 1) is not grows
     replicas = measured.replicas if holds else ceil(round(needed, 9))
 
     def arithmetic() -> str:
         parts = [f"{counted(len(samples), 'task uses', 'tasks use')} {metric.text(used)}"]
+        if canaries:
+            parts.append(f"{counted(len(canaries), 'canary', 'canaries')} {metric.text(taken)}")
         if missing:
             parts.append(f"{missing} without a sample taken as {metric.text(missing * assumed)}")
         if starting:

@@ -12,6 +12,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from covey.model.assignments import Assignments, AssignmentSet
+from covey.model.canaries import settings_revision_id
 from covey.model.changes import changes
 from covey.model.lingering import desired_on_node
 from covey.model.objects import (
@@ -101,10 +102,10 @@ def _with_current_settings(revision: Revision, view: View) -> Revision:
     """Return a revision with the settings that its service can change without new tasks, as agents know no services.
 
     These are the published port numbers, once they are allocated, the drain time, autoscaling, and whether new tasks
-    start before old ones stop: the service's current values count, not those from when the task was created.
+    start before old ones stop: the values of the stable revision count, not those from when the task was created.
     """
     service = view.get(Service, revision.service_id)
-    current = view.get(Revision, service.revision_id) if service is not None else None
+    current = view.get(Revision, settings_revision_id(service)) if service is not None else None
     if current is not None and _orders(current) != _orders(revision):
         spec, (update, rollback) = revision.spec, _orders(current)
         spec = replace(

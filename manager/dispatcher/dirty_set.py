@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from covey.model import network_options
+from covey.model.canaries import revision_ids_in_force, settings_revision_id
 from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Service, Task
 from covey.model.states import TaskState
 from manager.dispatcher.network_table import awaits_health, is_probed
@@ -103,7 +104,7 @@ class DirtySet:
 
 
 def _autoscale(view: View, item: object) -> object:
-    revision = view.get(Revision, item.revision_id) if isinstance(item, Service) else None
+    revision = view.get(Revision, settings_revision_id(item)) if isinstance(item, Service) else None
     return revision and revision.spec.autoscale
 
 
@@ -149,9 +150,10 @@ def _route_settings(item: object) -> object:
 def _networks_of(view: View, service: Service) -> set[str]:
     """Return the ids of the networks whose tables have, or had, a row for `service`."""
     found = {vip.network_id for vip in service.virtual_ips}
-    revision = view.get(Revision, service.revision_id)
-    if revision is not None:
-        found.update(attachment.target for attachment in revision.spec.task.networks)
-    if service.ports or (revision is not None and revision.spec.endpoint.routes):
+    specs = [
+        each.spec for id in revision_ids_in_force(service) if (each := view.get(Revision, id)) is not None
+    ]
+    found.update(attachment.target for spec in specs for attachment in spec.task.networks)
+    if service.ports or any(spec.endpoint.routes for spec in specs):
         found.update(network.id for network in view.all(Network) if network.spec.ingress)
     return found

@@ -14,6 +14,7 @@ from covey.model.specs import PortConfig, ServiceSpec
 from covey.model.states import EndpointMode, EndpointState, HealthState, NodeState, PublishMode, TaskState
 from covey.model.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
 from covey.model.tunnels import tunnel_address
+from manager.store.revisions import stable_revision
 from manager.store.view import BY_NETWORK, BY_ROUTED, View
 
 
@@ -74,15 +75,14 @@ class RowBuilder:
         return {each.service_id for each in self._view.find(Revision, BY_NETWORK, self._network.id)}
 
     def service_row(self, service_id: str) -> ServiceRow | None:
-        """Describe a service, if it is reached through this network.
+        """Describe a service as its stable revision has it, if it is reached through this network.
 
         One that is being removed is not: another service may already have its name and ports.
         """
         service, network = self._view.get(Service, service_id), self._network
         if service is None or service.pending_delete:
             return None
-        revision = self._view.get(Revision, service.revision_id)
-        assert revision is not None, f"service {service.id} has no revision {service.revision_id}"
+        revision = stable_revision(self._view, service)
         if network.spec.ingress and (routes := revision.spec.endpoint.routes):
             row = _service_row(service, revision.spec, network)
             return replace(row, routes=routes, route_settings=route_settings(self._view.all(Cluster)))

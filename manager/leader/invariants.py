@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
 
 from covey.model.addressing import addresses_of, number_of
+from covey.model.canaries import revision_ids_in_force
 from covey.model.cluster_images import cluster_image_of
 from covey.model.jobs import extent
 from covey.model.objects import (
@@ -69,8 +70,9 @@ def validate(view: View, *, at_rest: bool = True) -> list[str]:
 def _references(view: View) -> Iterator[str]:
     """Every object that another refers to exists."""
     for service in view.all(Service):
-        if view.get(Revision, service.revision_id) is None:
-            yield f"service {service.id} has no revision {service.revision_id}"
+        for id in revision_ids_in_force(service):
+            if view.get(Revision, id) is None:
+                yield f"service {service.id} has no revision {id}"
     for task in view.all(Task):
         if view.get(Service, task.service_id) is None:
             yield f"task {task.id} has no service {task.service_id}"

@@ -7,7 +7,7 @@ from typing import Any, cast
 
 from covey import limits
 from covey.metrics.family import MetricFamily, gauge
-from covey.model.canaries import canary_count
+from covey.model.canaries import canary_count, stable_revision
 from covey.model.conditions import in_effect
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import node_name
@@ -131,7 +131,7 @@ def _service_families(objects: ObjectsByKind, tasks: Iterable[Task]) -> Iterator
     for service in shown:
         own = by_service[service.id]
         running[service.name], desired[service.name], _ = count_tasks(
-            revisions[service.revision_id], own, revisions
+            stable_revision(service, revisions.__getitem__), own, revisions
         )
         if service.stopped or service.pending_delete:
             desired[service.name] = 0
@@ -154,7 +154,7 @@ def _service_families(objects: ObjectsByKind, tasks: Iterable[Task]) -> Iterator
         rollouts,
         ("service", "state"),
     )
-    yield from _automatic_families([(each, revisions[each.revision_id]) for each in shown])
+    yield from _automatic_families(shown, revisions)
     yield from _data_families(objects, {service.name: by_service[service.id] for service in shown})
     yield gauge(
         "covey_services_without_metrics",
@@ -163,8 +163,11 @@ def _service_families(objects: ObjectsByKind, tasks: Iterable[Task]) -> Iterator
     )
 
 
-def _automatic_families(services: Sequence[tuple[Service, Revision]]) -> Iterator[MetricFamily]:
-    """Return the metrics of what services do by themselves. Each comes with its current revision."""
+def _automatic_families(
+    shown: Sequence[Service], revisions: Mapping[str, Revision]
+) -> Iterator[MetricFamily]:
+    """Return the metrics of what services do by themselves."""
+    services = [(each, stable_revision(each, revisions.__getitem__)) for each in shown]
     yield gauge(
         "covey_service_autoscale_replicas",
         "The bounds (min, max) between which a service scales itself.",
@@ -180,8 +183,10 @@ def _automatic_families(services: Sequence[tuple[Service, Revision]]) -> Iterato
         "covey_service_canaries",
         "The canaries at which the update of a service holds, while they are starting and once all are ready.",
         {
-            (service.name, "ready" if service.trial.ready else "starting"): canary_count(revision.spec)
-            for service, revision in services
+            (service.name, "ready" if service.trial.ready else "starting"): canary_count(
+                revisions[service.revision_id].spec
+            )
+            for service in shown
             if service.trial is not None
         },
         ("service", "state"),

@@ -51,7 +51,8 @@ stopped once the new one is ready; then the next slots follow. `rollout` has the
 
 What they all share: `slots` (the tasks of a slot), `service_context` (one service during a pass), `plan_context` (the
 pass: draft, time, how much may still be written), `trackers` (timers and failures, which are not in the store).
-`revisions` has the rules for versions of a service's spec, `deletion` removes services and networks.
+`revisions` has the rules for versions of a service's spec, and `trials` those for updates with canaries. `deletion`
+removes services and networks.
 
 What always holds:
 

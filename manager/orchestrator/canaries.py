@@ -4,61 +4,26 @@ During such a *trial* no rollout replaces anything. A canary has the number of o
 a slot of its own (`slots.slot_key`). So restarts, drains and lost nodes treat each of the two by itself, and an old task
 that ends comes back as an old one.
 
-Ending a trial only removes `Service.trial`. The next pass then moves the canaries of the current revision into the
-slots with their numbers, where the rollout finds them half way done, and removes all others.
+The other steps see the service as its stable revision has it (`ServiceContext.revision`). Only here is it the candidate.
+
+Ending a trial (`trials`) only removes `Service.trial`. The next pass then moves the canaries of the current revision
+into the slots with their numbers, where the rollout finds them half way done, and removes all others.
 """
 
-from collections import Counter
+from itertools import count, islice
 
 from msgspec.structs import replace
 
-from covey.model.canaries import canaries_text, canary_count, preview_name
-from covey.model.objects import Revision, Service, Task, Trial, UpdateStatus
-from covey.model.quantity import duration_text
-from covey.model.specs import Canary
+from covey.model.canaries import canaries_text, canary_count, preview_name, stable_revision
+from covey.model.names import listed
+from covey.model.objects import Service, Task, UpdateStatus
+from covey.model.quantity import counted, duration_text
+from covey.model.specs import Canary, ServiceSpec
 from covey.model.states import UpdateState
-from covey.model.task_changes import needs_new_tasks
-from manager.store.view import BY_SERVICE, View
 
-from . import drain, restart, rollout_outcome
+from . import drain, eviction, restart, rollout, rollout_outcome, trials
 from .service_context import ServiceContext
-from .slots import Slot, SlotKey, is_live
-
-# --- what requests do ---
-
-
-def with_trial(
-    view: View, service: Service, current: Revision, revision: Revision
-) -> tuple[Service, Revision]:
-    """Return a service and its next revision, with the trial that this begins, continues or ends.
-
-    A further revision during a trial replaces the canaries, and the stable revision stays. One that has the tasks of the
-    stable revision ends the trial.
-    """
-    trial = service.trial
-    if revision.restart_generation == current.restart_generation:
-        return replace(service, trial=trial if revision.spec.canary else None), revision
-    stable = view.get(Revision, trial.stable_revision_id) if trial else _majority_revision(view, service)
-    if trial and stable and not needs_new_tasks(stable.spec, revision.spec):
-        return replace(service, trial=None), replace(revision, restart_generation=stable.restart_generation)
-    return replace(service, trial=Trial(stable.id) if stable and revision.spec.canary else None), revision
-
-
-def _majority_revision(view: View, service: Service) -> Revision | None:
-    """Find the revision that most running tasks have. Without any, there is nothing for canaries to protect."""
-    tasks = view.find(Task, BY_SERVICE, service.id)
-    counts = Counter(task.revision_id for task in tasks if is_live(task) and drain.is_serving(task))
-    revisions = (revision for id in counts if (revision := view.get(Revision, id)) is not None)
-    return max(revisions, key=lambda each: (counts[each.id], -each.number), default=None)
-
-
-def promoted(service: Service, now_ns: int) -> Service:
-    """Return a service with its canaries promoted: the trial is over, and the rollout may begin."""
-    status = UpdateStatus(UpdateState.UPDATING, now_ns, 0, "update in progress")
-    return replace(service, trial=None, update_status=status)
-
-
-# --- what the orchestrator does ---
+from .slots import Slot, SlotKey
 
 
 def set_aside(ctx: ServiceContext) -> dict[SlotKey, Slot]:
@@ -74,9 +39,9 @@ def set_aside(ctx: ServiceContext) -> dict[SlotKey, Slot]:
 
 
 def _is_outdated(ctx: ServiceContext, task: Task) -> bool:
-    own = ctx.plan.revision(task.revision_id)
-    other_name = preview_name(own.spec, task) != preview_name(ctx.revision.spec, task)
-    return own.restart_generation != ctx.revision.restart_generation or bool(ctx.service.trial and other_name)
+    own, current = ctx.plan.revision(task.revision_id), ctx.plan.revision(ctx.service.revision_id)
+    other_name = preview_name(own.spec, task) != preview_name(current.spec, task)
+    return own.restart_generation != current.restart_generation or bool(ctx.service.trial and other_name)
 
 
 def _promote_slot(ctx: ServiceContext, slot: Slot) -> None:
@@ -88,27 +53,59 @@ def _promote_slot(ctx: ServiceContext, slot: Slot) -> None:
         own.put(moved)
 
 
-def run_trial(ctx: ServiceContext, present: dict[SlotKey, Slot]) -> None:
+def run_trial(ctx: ServiceContext, stable: list[Slot], present: dict[SlotKey, Slot]) -> None:
+    """Advance both sides of a trial. `stable` are the slots of the replicas, and `present` those of the canaries."""
+    _renew_stable(ctx, stable)
+    tried = ctx.of_candidate(present)
+    _run_canaries(tried, _canary_keys(tried, [slot.key[0] for slot in stable]))
+    for slot in tried.slots.values():
+        rollout.keep_one(tried, slot, slot.live)
+    ctx.service = tried.service
+    ctx.slots.update(tried.slots)
+
+
+def _renew_stable(ctx: ServiceContext, slots: list[Slot]) -> None:
+    """Roll out a renewed stable revision; otherwise replace nothing. The update status is the rollout's meanwhile."""
+    trial = ctx.service.trial
+    if trial is None or not trial.renews:
+        rollout.hold(ctx)
+        return
+    rollout.step(ctx, slots)
+    if not (ctx.service.update_status.state.unfinished or ctx.plan.exhausted):
+        _write(ctx, replace(ctx.service, trial=replace(trial, renews=False)))
+
+
+def _canary_keys(ctx: ServiceContext, numbers: list[int]) -> list[SlotKey]:
+    """Choose the slots of the canaries: beside replicas, and further ones if the candidate has more replicas."""
+    wanted, taken = canary_count(ctx.revision.spec), set(numbers)
+    further = islice((number for number in count(1) if number not in taken), max(wanted - len(taken), 0))
+    keys = [(-number, "") for number in (*numbers, *further)]
+    return sorted(keys, key=lambda key: (key not in ctx.slots, -key[0]))[:wanted]
+
+
+def _run_canaries(ctx: ServiceContext, wanted: list[SlotKey]) -> None:
     """Keep the canaries running, report their status, and promote them once they have been healthy for long enough."""
-    numbers = sorted((key[0] for key in ctx.slots), key=lambda number: ((-number, "") not in present, number))
-    ctx.slots.update(present)
-    settings = ctx.revision.spec.canary
-    if ctx.service.hold or settings is None:
+    settings, trial = ctx.revision.spec.canary, ctx.service.trial
+    if ctx.service.hold or settings is None or trial is None:
         ctx.tracker.trial_since_ms = None
         return
-    wanted = [(-number, "") for number in numbers[: canary_count(ctx.revision.spec)]]
-    for key in sorted(present.keys() - wanted):
-        ctx.remove_slot(present[key])
+    for key in sorted(ctx.slots.keys() - wanted):
+        ctx.remove_slot(ctx.slots[key])
+    eviction.stop_unfit_tasks(ctx)
+    eviction.stop_unplaced_tasks(ctx)
     slots = [ctx.slots.setdefault(key, Slot(key)) for key in wanted]
+    judged = not (trial.renews or ctx.service.update_status.state.paused)
     failed = [task for slot in slots for task in slot.unhandled if restart.ended_by_itself(task)]
-    if failed and not ctx.service.update_status.state.paused:
+    if failed and judged:
         why = failed[-1].status.err or f"exit code {failed[-1].status.exit_code}"
         if rollout_outcome.fail(ctx, failed[-1].id, why):
             return
     restart.fill_slots(ctx, slots)
-    if ctx.service.update_status.state.paused:
+    if not (judged and slots):
         ctx.tracker.trial_since_ms = None
-    elif not ctx.plan.exhausted:
+    if judged and not slots:
+        _report(ctx, "no canaries run at 0 replicas", ready=False)
+    elif judged and not ctx.plan.exhausted:
         _check_trial(ctx, settings, slots)
 
 
@@ -126,19 +123,21 @@ def _check_trial(ctx: ServiceContext, settings: Canary, slots: list[Slot]) -> No
     if allowed_ns and until_ms > plan.now_ms:
         plan.wake_at(until_ms)
     elif allowed_ns and not waiting:
-        _write(ctx, promoted(ctx.service, plan.now_ns))
+        _write(ctx, trials.promote(plan.draft, ctx.service, plan.now_ns))
         plan.wake_at(plan.now_ms)
         return
     elif allowed_ns and (task := waiting[0].newest) is not None:
         why = f"not running within {duration_text(allowed_ns)}: {task.status.err or task.status.state.name.lower()}"
         if rollout_outcome.fail(ctx, task.id, why):
             return
+    _report(ctx, _message(ctx, settings, ready=not waiting), ready=not waiting)
+
+
+def _report(ctx: ServiceContext, message: str, *, ready: bool) -> None:
     assert ctx.service.trial is not None, "it has not ended"
-    started_ns = ctx.service.update_status.started_at_ns or plan.now_ns
-    status = UpdateStatus(UpdateState.UPDATING, started_ns, 0, _message(ctx, settings, ready=not waiting))
-    _write(
-        ctx, replace(ctx.service, trial=replace(ctx.service.trial, ready=not waiting), update_status=status)
-    )
+    started_ns = ctx.service.update_status.started_at_ns or ctx.plan.now_ns
+    status = UpdateStatus(UpdateState.UPDATING, started_ns, 0, message)
+    _write(ctx, replace(ctx.service, trial=replace(ctx.service.trial, ready=ready), update_status=status))
 
 
 def _message(ctx: ServiceContext, settings: Canary, *, ready: bool) -> str:
@@ -147,10 +146,23 @@ def _message(ctx: ServiceContext, settings: Canary, *, ready: bool) -> str:
         return f"starting {which}"
     at = f" at {settings.preview}" if settings.preview else ""
     alone = f"promoted after {duration_text(settings.promote_ns)} of health; " if settings.promote_ns else ""
+    later = _later_text(stable_revision(ctx.service, ctx.plan.revision).spec, ctx.revision.spec)
     return (
-        f"{which} running{at}; {alone}`covey service promote {name}` updates the rest, "
+        f"{which} running{at}; {later}{alone}`covey service promote {name}` updates the rest, "
         f"`covey service rollback {name}` goes back"
     )
+
+
+def _later_text(stable: ServiceSpec, candidate: ServiceSpec) -> str:
+    """Name what the service only gets with the promotion, besides its tasks."""
+    parts = (
+        ("ports", stable.endpoint.ports != candidate.endpoint.ports),
+        ("routes", stable.endpoint.routes != candidate.endpoint.routes),
+        ("names", stable.task.networks != candidate.task.networks),
+        (counted(stable.mode.replicas, "replica"), stable.mode != candidate.mode),
+    )
+    kept = [name for name, differs in parts if differs]
+    return f"it keeps its {listed(kept)} until the promotion; " if kept else ""
 
 
 def _write(ctx: ServiceContext, service: Service) -> None:

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
+from covey.model.canaries import revision_ids_in_force
 from covey.model.objects import Endpoint, Network, Revision, Service, Task
 from covey.model.routes import uses_ingress
 from covey.model.states import TaskState
@@ -66,7 +67,7 @@ def _is_in_use_again(draft: Draft, network: Network) -> bool:
 
 
 def services_using(view: View, network: Network) -> list[Service]:
-    """List the services whose current revision uses a network, or whose tasks are still to be on it.
+    """List the services whose current or stable revision uses a network, or whose tasks are still to be on it.
 
     The latter are tasks that a rollout has yet to replace. It may also go back to them.
     """
@@ -76,7 +77,7 @@ def services_using(view: View, network: Network) -> list[Service]:
         if service is None or service.pending_delete:
             continue
         tasks = view.find(Task, BY_SERVICE, service.id)
-        if service.revision_id == revision.id or any(
+        if revision.id in revision_ids_in_force(service) or any(
             task.revision_id == revision.id and task.desired_state.wants_up and not task.status.state.terminal
             for task in tasks
         ):

@@ -115,10 +115,12 @@ def _hand_over(ctx: ServiceContext, slot: Slot, leaving: list[Task]) -> None:
 
 
 def _is_last_serving(ctx: ServiceContext, slot: Slot) -> bool:
-    """Tell whether no other slot has a task that serves, but one has a task that soon will."""
+    """Tell whether no other slot has a task that serves, but one has a task that soon will. Previews never do."""
     others = False
     for other in ctx.slots.values():
         for task in other.live if other is not slot else ():
+            if ctx.is_preview(task):
+                continue
             if is_serving(task):
                 return False
             others = True

@@ -21,12 +21,13 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from covey import limits
-from covey.model.dependencies import waits_for
-from covey.model.names import place_name
-from covey.model.objects import ChangedDependency, Revision, Service, Task, UpdateStatus
+from covey.model.dependencies import held_for, waits_for
+from covey.model.names import listed, place_name
+from covey.model.objects import ChangedDependency, Hold, Revision, Service, Task, UpdateStatus
 from covey.model.specs import Dependency, ServiceSpec
 from covey.model.states import DependencyCondition, TaskState, UpdateState
 from covey.model.task_changes import needs_new_tasks
+from manager.store.revisions import current_revision
 from manager.store.view import BY_SERVICE, View
 
 from .dependency_graph import find_named, find_nearest
@@ -89,7 +90,7 @@ def _renew_prepared_tasks(ctx: ServiceContext) -> None:
 def has_reached(plan: PlanContext, changed: ChangedDependency) -> bool:
     """Tell whether a dependency has reached its condition with the deployed revision, or a newer one."""
     service, condition = find_named(plan.draft, changed.dependency.service), changed.dependency.condition
-    if service is None or service.hold or _why_not_deployed(plan, service, changed):
+    if service is None or service.hold or service.trial or _why_not_deployed(plan, service, changed):
         return False
     if plan.revision(service.revision_id).spec.mode.kind.job and describe_failed_task(plan, service):
         return False  # a global job counts as up when its other tasks have completed
@@ -128,11 +129,35 @@ def _why_not_deployed(plan: PlanContext, service: Service, changed: ChangedDepen
     """Say why a service will not run the deployed revision; empty if it tries to."""
     name, revision, asked = service.name, plan.revision(service.revision_id), changed.restart_generation
     older = revision.restart_generation < asked <= service.last_revision_number
-    if older or 0 < revision.restores < asked < revision.restart_generation:  # that of a job always rises
+    if older or (asked < revision.restart_generation and _restores_before(plan, revision, asked)):
         return f"{name} was rolled back (`covey service ps {name}` shows its tasks)"
     if service.stopped:
         return f"{name} is stopped (`covey service start {name}`)"
     return "" if has_slots(plan, revision) else f"{name} is to have no tasks"
+
+
+def _restores_before(plan: PlanContext, revision: Revision, number: int) -> bool:
+    """Tell whether a revision brings back one before `number`, with a new restart generation as jobs and renewals do."""
+    history = {each.number: each for each in plan.draft.find(Revision, BY_SERVICE, revision.service_id)}
+    found: Revision | None = revision
+    while found is not None and found.restores >= number:
+        found = history.get(found.restores)
+    return found is not None and found.restores > 0
+
+
+def awaited_promotions(view: View, service: Service) -> list[str]:
+    """Name the services that somebody must promote before a hold can end, also those behind other held services."""
+    names, seen, held = list[str](), {service.id}, [service]
+    while held:
+        for each in held_for(held.pop()):
+            if (other := find_named(view, each.service)) is None or other.id in seen:
+                continue
+            seen.add(other.id)
+            held.append(other)
+            canary = current_revision(view, other).spec.canary
+            if other.trial is not None and other.trial.ready and canary and not canary.promote_ns:
+                names.append(other.name)
+    return sorted(names)
 
 
 def describe_failed_task(plan: PlanContext, service: Service) -> str:
@@ -180,7 +205,10 @@ def _status(plan: PlanContext, service: Service, left: Sequence[ChangedDependenc
     for each in left:
         if why := describe_failure(plan, each):
             return UpdateStatus(UpdateState.PAUSED, message=_paused_message(service, each.dependency, why))
-    return UpdateStatus(UpdateState.UPDATING, message=waits_for(each.dependency for each in left))
+    message = waits_for(each.dependency for each in left)
+    if names := awaited_promotions(plan.draft, replace(service, hold=Hold(tuple(left)))):
+        message = f"waits for the promotion of {listed(names)}: `covey service promote {' '.join(names)}`"
+    return UpdateStatus(UpdateState.UPDATING, message=message)
 
 
 def _paused_message(service: Service, dependency: Dependency, why: str) -> str:

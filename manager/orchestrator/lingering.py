@@ -71,4 +71,4 @@ def _has_serving(ctx: ServiceContext, slot: Slot) -> bool:
 
 
 def _serves(ctx: ServiceContext, task: Task) -> bool:
-    return drain.is_serving(task) and not ctx.plan.is_down(task.node_id)
+    return drain.is_serving(task) and not ctx.plan.is_down(task.node_id) and not ctx.is_preview(task)

@@ -13,6 +13,7 @@ from covey.model.objects import Cluster, Network, Node, Object, Revision, Servic
 from covey.model.states import NodeState, TaskState
 from manager.allocator.allocator import differ_in_addresses
 from manager.store.draft import Draft
+from manager.store.revisions import stable_revision
 from manager.store.transaction import Change
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
 from manager.volumes.moves import MoveLeases
@@ -35,6 +36,7 @@ from . import (
     slot_claims,
     start_order,
     task_moves,
+    trials,
 )
 from .dependency_graph import WaitingServices
 from .outage import BootIdOf, OutageDetector
@@ -261,8 +263,7 @@ class Orchestrator:
     def _restart_in_order(self, draft: Draft) -> None:
         """After an outage, have services wait for those that they depend on."""
         for service in draft.all(Service):
-            revision = draft.get(Revision, service.revision_id)
-            if revision is not None and revision.spec.depends_on:
+            if stable_revision(draft, service).spec.depends_on:
                 self._tracker_of(service.id).after_outage = True
                 self._dirty[service.id] = None
 
@@ -361,6 +362,8 @@ class Orchestrator:
                 self._forget(service_id)
             self._mark_named(service.name)  # its successor may wait for these tasks
         else:
+            if service.trial is not None:
+                plan.draft.put(service := trials.after_promotion(service))
             ctx = build_service_context(plan, service, tracker, tasks)
             for removed_id in sorted(self._removed_services.get(service.name, ())):
                 ctx.note_predecessors(plan.draft.find(Task, BY_SERVICE, removed_id))
@@ -439,8 +442,7 @@ def _run_service(ctx: ServiceContext) -> None:
         ctx.tracker.trial_since_ms = None
         rollout.step(ctx, slots)
     else:
-        canaries.run_trial(ctx, canary_slots)
-        rollout.hold(ctx)
+        canaries.run_trial(ctx, slots, canary_slots)
 
 
 def _stop_service(ctx: ServiceContext) -> None:

@@ -12,6 +12,7 @@ from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.ids import new_id
 from covey.model.autoscaling import with_kept_replicas
+from covey.model.canaries import revision_ids_in_force
 from covey.model.history import goes_back_to, other_tasks
 from covey.model.objects import Revision, ScheduleState, Service, UpdateStatus
 from covey.model.specs import Schedule, ServiceSpec
@@ -106,9 +107,11 @@ def without_hold(service: Service) -> Service:
 def rollback_target(current: Revision, revisions: Iterable[Revision]) -> Revision | None:
     """Find the target of an automatic rollback: the newest older revision whose tasks differ from those of `current`.
 
-    A difference in the placement constraints alone counts, too.
+    A difference in the placement constraints alone counts, too. Candidates that were never promoted do not.
     """
-    older = [r for r in revisions if r.number < current.number and other_tasks(r, current)]
+    older = [
+        r for r in revisions if r.number < current.number and not r.unpromoted and other_tasks(r, current)
+    ]
     return max(older, key=lambda r: r.number, default=None)
 
 
@@ -129,8 +132,9 @@ def find_rollback(current: Revision, revisions: Iterable[Revision], number: int 
         return found
     if (older := goes_back_to(current, history)) is not None:
         return older
+    tried = ", apart from canaries that were never promoted" if any(r.unpromoted for r in history) else ""
     raise FailedPrecondition(
-        f"revision: none before {current.number} differs from it in more than the number of replicas; "
+        f"revision: none before {current.number} differs from it in more than the number of replicas{tried}; "
         f"choose one of: {kept}"
     )
 
@@ -174,11 +178,13 @@ def begin_rollback(
 ) -> Service:
     """Return `service` with the rollback to `back` begun. A job has no rollout: it runs the restored revision.
 
-    A deploy's hold ends, unless it holds the restored revision too.
+    A deploy's hold ends, unless it holds the restored revision too. A trial ends, and leaves no previous revision.
     """
-    if service.hold and back.restores < service.hold.first_revision:
+    if service.hold and (service.trial or back.restores < service.hold.first_revision):
         service = without_hold(service)
-    service = adopt(replace(service, trial=None), current, back)
+    service = adopt(service, current, back)
+    if service.trial is not None:
+        service = replace(service, trial=None, previous_revision_id="")
     if back.spec.mode.kind.job or service.hold:
         return service
     status = UpdateStatus(UpdateState.ROLLBACK_STARTED, now_ns, 0, message)
@@ -190,11 +196,9 @@ def prunable(service: Service, revisions: Sequence[Revision], in_use: Collection
 
     The target of a rollback is kept too, however often the service was scaled since.
     """
-    kept = {service.revision_id, service.previous_revision_id, *in_use}
+    kept = {*revision_ids_in_force(service), service.previous_revision_id, *in_use}
     if service.hold:
         kept.add(service.hold.serving_revision_id)
-    if service.trial:
-        kept.add(service.trial.stable_revision_id)
     current = next((r for r in revisions if r.id == service.revision_id), None)
     if current is not None:
         rollback_targets = (rollback_target(current, revisions), goes_back_to(current, revisions))

@@ -64,7 +64,7 @@ def hold(ctx: ServiceContext) -> None:
     """Replace nothing, and leave one task in each slot."""
     ctx.tracker.rollout = None
     for slot in ctx.slots.values():
-        _keep_one(ctx, slot, slot.live)
+        keep_one(ctx, slot, slot.live)
 
 
 # --- called by `restart` ---
@@ -191,7 +191,7 @@ def _stop_replaced(ctx: ServiceContext, rollout: RolloutTracker, tasks: Mapping[
             if may_stop and not lingering.serves_last(ctx, rollout, slot):
                 ctx.set_desired(slot, old, TaskState.SHUTDOWN)
         for kind in (new, old):
-            _keep_one(ctx, slot, [task for task in slot.live if task in kind])
+            keep_one(ctx, slot, [task for task in slot.live if task in kind])
 
 
 def _may_stop_old(ctx: ServiceContext, new: Task, old: tuple[Task, ...], *, start_first: bool) -> bool:
@@ -203,7 +203,7 @@ def _may_stop_old(ctx: ServiceContext, new: Task, old: tuple[Task, ...], *, star
     if finds_no_node and not (start_first and with_data is None):
         # It may find one where the old task is, once that is gone. With its data there, start-first has no other way.
         places = [task for task in old if with_data is None or task.node_id in with_data]
-        return any(fits_in_place_of(ctx.plan.draft, ctx.service, task) for task in places)
+        return any(fits_in_place_of(ctx.plan.draft, ctx.revision, task) for task in places)
     return drain.is_serving(new) if start_first else new.status.state >= TaskState.READY
 
 
@@ -289,7 +289,7 @@ def _complete_when_done(ctx: ServiceContext, rollout: RolloutTracker, slots: lis
         ctx.plan.wake_at(done_ms)
 
 
-def _keep_one(ctx: ServiceContext, slot: Slot, tasks: Sequence[Task]) -> None:
+def keep_one(ctx: ServiceContext, slot: Slot, tasks: Sequence[Task]) -> None:
     """Stop all but the best of several tasks of a slot: one that serves is better than one that is being prepared.
 
     If the best one is about to leave a drained node, its replacement stays too. So does that of a move.

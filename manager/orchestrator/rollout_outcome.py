@@ -14,7 +14,7 @@ from covey.model.states import FailureAction, UpdateState
 from manager.allocator.routes import claim_routes
 from manager.store.view import BY_SERVICE
 
-from . import revisions
+from . import revisions, trials
 from .revision_files import with_present_files
 from .service_context import ServiceContext
 from .trackers import RolloutTracker
@@ -117,11 +117,17 @@ def _roll_back(ctx: ServiceContext, task: str) -> bool:
     )
     if target is None:
         return False
-    back = revisions.rollback_revision(ctx.service, ctx.revision, target, plan.rng, author=AUTOMATIC)
+    if target.id == ctx.revision.id:
+        raise FailedPrecondition(
+            "these are the stable tasks of a trial, which a revocation or a restart replaces"
+        )
+    current = trials.with_stable_number(plan.draft, ctx.service)
+    back = revisions.rollback_revision(ctx.service, current, target, plan.rng, author=AUTOMATIC)
     back = with_present_files(plan.draft, ctx.revision, back)
     if back.spec == ctx.revision.spec:
         raise FailedPrecondition("the earlier version of its secret or config was revoked")
     claim_routes(plan.draft, back.spec, ctx.revision.spec)
+    trials.mark_candidates(plan.draft, ctx.service)
     plan.draft.put(back)
     message = f"rolling back update due to failure or early termination of {task}"
     ctx.service = revisions.begin_rollback(ctx.service, ctx.revision, back, plan.now_ns, message)

@@ -1,12 +1,13 @@
 """What the orchestrator knows of one service during a planning pass, and how it changes the service's tasks."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from covey import limits
+from covey.model.canaries import preview_name, stable_revision
 from covey.model.constraint import parse_all
 from covey.model.lingering import linger_of
-from covey.model.objects import Node, Revision, Service, Task, Trial
+from covey.model.objects import Node, Revision, Service, Task
 from covey.model.platforms import made_for
 from covey.model.schedules import last_run, running_run
 from covey.model.states import DataState, TaskState
@@ -24,7 +25,9 @@ STOP_MARGIN_MS = 10_000  # on top of drain time and grace period, for the node t
 
 @dataclass(slots=True)
 class ServiceContext:
-    """One service during a planning pass: its current revision, its slots, and what is remembered of it.
+    """One service during a planning pass: its revision, its slots, and what is remembered of it.
+
+    The revision is the one that its replicas should have: during a trial the stable one.
 
     All changes of tasks go through this class or through `plan`. So the slots show at any moment what the draft has.
     """
@@ -191,11 +194,14 @@ class ServiceContext:
         revision = self.plan.revision(hold.serving_revision_id)
         return revision if require_used(self.plan.draft, revision.spec) else None
 
-    def _stable_revision(self, trial: Trial, wanted: Revision) -> Revision:
-        if wanted.restart_generation != self.revision.restart_generation:
-            return wanted
-        stable = self.plan.revision(trial.stable_revision_id)
-        return stable if require_used(self.plan.draft, stable.spec) else wanted
+    def of_candidate(self, slots: dict[SlotKey, Slot]) -> "ServiceContext":
+        """Return the context of the canaries, which have these slots and the current revision."""
+        current = self.plan.revision(self.service.revision_id)
+        return replace(self, revision=current, slots=slots, stale_revisions={}, over_max_replicas=None)
+
+    def is_preview(self, task: Task) -> bool:
+        """Tell whether a task gets none of the service's traffic."""
+        return task.canary and bool(preview_name(self.plan.revision(task.revision_id).spec, task))
 
     def create(
         self,
@@ -207,7 +213,7 @@ class ServiceContext:
     ) -> Task:
         """Make a new task in a slot. While the service waits for others, it is only prepared.
 
-        In place of a revision that is held, it gets the one that still serves; during a trial, the stable one.
+        In place of a revision that is held, it gets the one that still serves.
         If the slot's last task was released from waiting for its data, the new one does not wait either.
         """
         last = slot.newest if self.volumes else None
@@ -215,8 +221,6 @@ class ServiceContext:
         released = missing if missing is not None and missing.state is DataState.RELEASED else None
         if self.is_held(revision):
             revision = self.serving_revision() or revision
-        if self.service.trial is not None and slot.key[0] > 0:
-            revision = self._stable_revision(self.service.trial, revision)
         if self.must_wait(revision) or slot.key in self.predecessors or self.has_silent_writer(slot):
             desired = min(desired, TaskState.READY)
         number, node_id = slot.key
@@ -262,7 +266,8 @@ def build_service_context(
     plan: PlanContext, service: Service, tracker: ServiceTracker, tasks: Iterable[Task]
 ) -> ServiceContext:
     """Sort the tasks of a service into its slots, and those into their order. A run keeps its revision."""
-    revision = plan.revision((running_run(service) or service).revision_id)
+    run = running_run(service)
+    revision = stable_revision(service, plan.revision) if run is None else plan.revision(run.revision_id)
     kind = revision.spec.mode.kind
     slots: dict[SlotKey, Slot] = {}
     removing: list[Task] = []

@@ -8,7 +8,7 @@ another node.
 
 When the wait ends:
 
-* A dependency counts as up as soon as one of its tasks is. A job must be complete.
+* A dependency counts as up as soon as one of its tasks is, other than a preview. A job must be complete.
 * A dependency that is stopped or has no replicas, or which itself depends on the service, is ignored. So is one that does
   not exist, after a moment: the services of a stack may be created in any order.
 * After the start deadline of the service's updates, its tasks start anyway.
@@ -23,6 +23,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from covey import limits
+from covey.model.canaries import preview_name, stable_revision
 from covey.model.jobs import extent
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.specs import Dependency
@@ -91,10 +92,15 @@ def _find_awaited(ctx: ServiceContext) -> tuple[Dependency, ...]:
 
 def is_up(plan: PlanContext, service: Service, condition: DependencyCondition) -> bool:
     """Tell whether a service meets a condition of `depends_on`. One that is to have no tasks always does."""
-    revision = plan.revision(service.revision_id)
+    revision = stable_revision(service, plan.revision)
     if service.stopped or not has_slots(plan, revision):
         return True
-    tasks = plan.draft.find(Task, BY_SERVICE, service.id)
+    found = plan.draft.find(Task, BY_SERVICE, service.id)
+    tasks = [
+        task
+        for task in found
+        if not (task.canary and preview_name(plan.revision(task.revision_id).spec, task))
+    ]
     if condition is DependencyCondition.SERVICE_COMPLETED_SUCCESSFULLY:
         return _has_completed(plan, revision, tasks)
     if any(_satisfies(plan, task, condition) for task in tasks):

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from itertools import chain, count, islice
 
 from covey.model.conditions import excluding
-from covey.model.objects import Node, Revision, Service
+from covey.model.objects import Node, Revision, Service, Task
 from covey.model.states import Availability, NodeState, ServiceModeKind, TaskState
 from covey.model.volumes import writes_files
 from manager.volumes.claims import claimed_slots
@@ -79,7 +79,8 @@ def _removal_order(ctx: ServiceContext) -> list[Slot]:
     """Sort slots in the order in which they are removed.
 
     First those that are on no node or on a drained one. Then those on the nodes with the most tasks of the service, so
-    that the rest is spread evenly; among equals those that do not run, then the highest numbers.
+    that the rest is spread evenly; among equals those that do not run, then the highest numbers. Promoted canaries stay
+    longer than old tasks.
 
     Slots with volumes go by their numbers alone. So fewer replicas always mean the same slots, with the same data.
     """
@@ -97,7 +98,13 @@ def _removal_order(ctx: ServiceContext) -> list[Slot]:
             rank = tasks_on[node_id]
         ranked.append((rank, not running_on[slot.key], slot.key[0], slot))
     ranked.sort(key=lambda entry: entry[:3], reverse=True)
+    if ctx.revision.spec.canary is not None:
+        ranked.sort(key=lambda entry: any(_runs_wanted(ctx, task) for task in entry[3].live))
     return [entry[3] for entry in ranked]
+
+
+def _runs_wanted(ctx: ServiceContext, task: Task) -> bool:
+    return task.status.state is TaskState.RUNNING and not ctx.is_stale(task)
 
 
 def _running_on(slot: Slot) -> str:
@@ -145,7 +152,7 @@ class SlotsToOpen:
 
 def first_slots(plan: PlanContext, service: Service) -> SlotsToOpen | None:
     """Return the slots of a new service, if it can take the fast path: nothing but creating tasks is to be done."""
-    if service.previous_revision_id or service.awaited or service.stopped or service.pending_delete:
+    if service.last_revision_number > 1 or service.awaited or service.stopped or service.pending_delete:
         return None
     revision = plan.revision(service.revision_id)
     if (

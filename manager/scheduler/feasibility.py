@@ -35,13 +35,13 @@ def check_feasibility(view: View, service: Service, waiting: Task | None = None)
     return Feasibility([info for info in infos if info not in rejected], ruled_out)
 
 
-def fits_in_place_of(view: View, service: Service, old: Task) -> bool:
-    """Tell whether a node could take a task of the current revision if an old task were not there.
+def fits_in_place_of(view: View, revision: Revision, old: Task) -> bool:
+    """Tell whether a node could take a task of a revision if an old task were not there.
 
     Tasks whose replacement waits for a host port of the old task are left out too. Otherwise two services that swap
     their ports would deadlock.
     """
-    group, node = read_group(view, (service.id, service.revision_id)), view.get(Node, old.node_id)
+    group, node = read_group(view, (revision.service_id, revision.id)), view.get(Node, old.node_id)
     if group is None or node is None:
         return False
     others = [task for task in view.find(Task, BY_NODE, node.id) if task.id != old.id]

@@ -20,6 +20,7 @@ from manager.control.services.notes import lingering_advice, lingering_text, ser
 from manager.orchestrator.slots import SlotKey, is_live, slot_key
 from manager.scheduler.feasibility import check_feasibility
 from manager.store.io.store_copy_worker import StoreCopyWorker
+from manager.store.revisions import stable_revision
 from manager.store.view import BY_NAME, BY_SERVICE, View
 from manager.volumes.data_notes import left_notes
 
@@ -44,8 +45,7 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
     service_id = target.service_id if isinstance(target, Task) else target.id
     service = view.get(Service, service_id)
     assert service is not None, "the service of a task is there as long as the task is"
-    revision = view.get(Revision, service.revision_id)
-    assert revision is not None, f"the current revision of service {service.name} is there"
+    revision = stable_revision(view, service)
     tasks = view.find(Task, BY_SERVICE, service.id)
     wanted = [t for t in tasks if is_live(t)]
     slots = _tasks_by_slot(revision, tasks)

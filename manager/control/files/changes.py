@@ -1,6 +1,7 @@
 """Creates, changes and removes secrets and configs in a draft, as people ask."""
 
 from collections.abc import Collection, Iterator
+from functools import partial
 from random import Random
 
 from msgspec.structs import replace
@@ -8,6 +9,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, NotFound
 from covey.ids import new_id
+from covey.model.canaries import revision_ids_in_force
 from covey.model.file_template import check_file_template
 from covey.model.names import listed, node_name
 from covey.model.objects import (
@@ -28,7 +30,7 @@ from manager.certificates.own_certificates import (
     check_own_certificate,
     is_own_certificate,
 )
-from manager.orchestrator.canaries import with_trial
+from manager.orchestrator import trials
 from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
 from manager.store.revisions import current_revision
@@ -108,7 +110,7 @@ def update_file(
         draft.put(file)
     else:
         file = _add_version(draft, file, newest + 1, data, now_ns)
-    services = list(roll_services(draft, file, rng, author)) if roll else []
+    services = list(roll_services(draft, file, rng, author, revoke=revoke)) if roll else []
     return _forget_versions(draft, file, all_older=revoke), services
 
 
@@ -152,26 +154,39 @@ def _add_version(draft: Draft, file: StoredFile, number: int, data: bytes, now_n
 
 
 def roll_services(
-    draft: Draft, file: StoredFile, rng: Random, author: str, without: Collection[str] = ()
+    draft: Draft,
+    file: StoredFile,
+    rng: Random,
+    author: str,
+    without: Collection[str] = (),
+    *,
+    revoke: bool = False,
 ) -> Iterator[str]:
     """Update the services that use an older version, except those with the ids `without`. Returns their names.
 
-    One-off tasks keep theirs, and so do jobs without a schedule: every revision runs them anew.
+    One-off tasks keep theirs, and so do jobs without a schedule: every revision runs them anew. To `revoke`, all
+    tasks are replaced: no trial begins, and one that has begun goes on with the newest version on both sides.
     """
-    newest = file.versions[-1].number
-    for service in list(draft.all(Service)):
+    renewed = partial(_with_version, file_id=file.id, version=file.versions[-1].number)
+    for service in list(map(trials.after_promotion, draft.all(Service))):
         current = current_revision(draft, service)
         keeps = (
             current.spec.mode.kind.job and current.spec.schedule is None
         ) or current.spec.one_off is not None
         if service.pending_delete or service.id in without or keeps:
             continue
-        spec = _with_version(current.spec, file.id, newest)
-        if spec != current.spec:
+        if revoke and service.trial is not None:
+            after = trials.adopt_renewal(draft, service, renewed, rng, author)
+        elif (spec := renewed(current.spec)) == current.spec:
+            continue
+        elif revoke:
+            draft.put(revision := next_revision(service, current, spec, rng, author=author))
+            after = adopt(service, current, revision)
+        else:
             revision = next_revision(service, current, spec, rng, author=author)
-            tried, revision = with_trial(draft, service, current, revision)
-            draft.put(revision)
-            draft.put(adopt(tried, current, revision))
+            after = trials.adopt_update(draft, service, current, revision)
+        if after != service:
+            draft.put(after)
             yield service.name
 
 
@@ -204,7 +219,7 @@ def _forget_versions(draft: Draft, file: StoredFile, *, all_older: bool) -> Stor
 
 
 def _users(view: View, file: StoredFile) -> Iterator[str]:
-    """Name the services whose current revision has it, and the tasks of others that go on with it.
+    """Name the services whose current or stable revision has it, and the tasks of others that go on with it.
 
     A service that is being removed does not count: its tasks only stop, and get no data any more.
     """
@@ -212,7 +227,7 @@ def _users(view: View, file: StoredFile) -> Iterator[str]:
         service = view.get(Service, revision.service_id)
         if service is not None and service.pending_delete:
             continue
-        if service is not None and service.revision_id == revision.id:
+        if service is not None and revision.id in revision_ids_in_force(service):
             yield f"service {service.name}"
             continue
         for task in view.find(Task, BY_SERVICE, revision.service_id):

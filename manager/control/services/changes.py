@@ -16,6 +16,7 @@ from covey.ids import new_id
 from covey.model import network_options, predefined, reference
 from covey.model.addressing import is_ipv6
 from covey.model.autoscaling import with_kept_replicas
+from covey.model.canaries import until_trial_ends
 from covey.model.objects import Cluster, Network, Revision, Service, UpdateStatus
 from covey.model.routes import uses_ingress
 from covey.model.specs import NetworkAttachmentSpec, ServiceSpec, files_of
@@ -28,7 +29,7 @@ from manager.allocator.routes import claim_routes
 from manager.control.feasible import check_feasible
 from manager.control.files.references import with_files
 from manager.images.changes import refer_to_image
-from manager.orchestrator.canaries import promoted, with_trial
+from manager.orchestrator import trials
 from manager.orchestrator.holds import after_update
 from manager.orchestrator.revision_files import with_present_files
 from manager.orchestrator.revisions import (
@@ -39,10 +40,11 @@ from manager.orchestrator.revisions import (
     next_revision,
     resume,
     rollback_revision,
+    without_hold,
 )
 from manager.store.draft import Draft
 from manager.store.lookup import find_network
-from manager.store.revisions import current_revision
+from manager.store.revisions import current_revision, stable_revision
 from manager.store.view import BY_INGRESS, BY_SERVICE, View
 
 
@@ -91,6 +93,7 @@ def update_service(
     rng: Random,
     *,
     force: bool = False,
+    scale: bool = False,
     author: str = "",
     together: Container[str] = (),
     docker_wording: str = "",
@@ -98,12 +101,21 @@ def update_service(
     """Give a service a new spec, as a new revision. If nothing has changed, resume a paused update instead.
 
     `force` replaces all tasks, even if nothing has changed, and runs a scheduled job now. `docker_wording` comes with
-    the updates of Docker's clients.
+    the updates of Docker's clients. With `scale`, both sides of a trial get the number of replicas in `spec`.
     """
     service = _get_unchanged(draft, service_id, version)
     current = current_revision(draft, service)
-    spec = requested_spec(draft, current, spec, force=force)
-    if spec == current.spec:
+    if (
+        service.trial is not None
+        and force
+        and requested_spec(draft, current, spec, force=False) == current.spec
+    ):
+        draft.put(trials.adopt_renewal(draft, without_hold(service), _restarted, rng, author))
+        return
+    mode, spec = spec.mode, requested_spec(draft, current, spec, force=force)
+    if scale := scale and service.trial is not None:
+        spec = replace(spec, mode=mode)  # also if the candidate is to scale itself
+    if spec == current.spec and not (scale and mode != stable_revision(draft, service).spec.mode):
         if docker_wording:
             draft.put(_with_wording(draft, current, docker_wording))
             draft.touch(_updated_to_same(resume(service)))
@@ -114,12 +126,16 @@ def update_service(
     claim_endpoint(draft, spec, current.spec, together)
     refer_to_image(draft, spec)
     revision = next_revision(service, current, spec, rng, author=author)
-    service, revision = with_trial(draft, service, current, revision)
-    draft.put(_with_wording(draft, revision, docker_wording))
-    service = adopt(after_update(draft, service, current.spec, spec), current, revision)
+    revision = _with_wording(draft, revision, docker_wording)
+    service = after_update(draft, service, current.spec, spec)
+    service = trials.adopt_update(draft, service, current, revision, scale=scale)
     if service.schedule is not None and spec.task.force_update > current.spec.task.force_update:
         service = replace(service, schedule=replace(service.schedule, requested_by=author or "somebody"))
     draft.put(service)
+
+
+def _restarted(spec: ServiceSpec) -> ServiceSpec:
+    return replace(spec, task=replace(spec.task, force_update=spec.task.force_update + 1))
 
 
 def _updated_to_same(service: Service) -> Service:
@@ -178,14 +194,13 @@ def roll_back_service(
     The number of replicas stays as it is now, unless it is restored `with_replicas`.
     """
     service = _get_unchanged(draft, service_id, version)
-    current = current_revision(draft, service)
-    if not number and service.hold and (serving := draft.get(Revision, service.hold.serving_revision_id)):
-        number = serving.number  # those in between have never run
-    stable = service.trial and draft.get(Revision, service.trial.stable_revision_id)
-    if stable and (
+    current = trials.with_stable_number(draft, service)
+    if service.trial and (
         with_replicas or not number
-    ):  # Docker's clients name the revision before, which may be a canary's
-        number, with_replicas = stable.number, False
+    ):  # older gateways name the revision before, maybe a candidate
+        number, with_replicas = stable_revision(draft, service).number, False
+    elif not number and service.hold and (serving := draft.get(Revision, service.hold.serving_revision_id)):
+        number = serving.number  # those in between have never run
     to = find_rollback(current, draft.find(Revision, BY_SERVICE, service.id), number)
     revision = rollback_revision(service, current, to, rng, author=author)
     if with_replicas:
@@ -195,6 +210,7 @@ def roll_back_service(
     spec = _with_networks(draft, revision.spec)  # they may have been removed
     check_feasible(draft, spec, current.spec)
     claim_endpoint(draft, spec, current.spec, together)
+    trials.mark_candidates(draft, service)
     draft.put(revision)
     draft.put(begin_rollback(service, current, revision, now_ns))
     return to
@@ -248,7 +264,7 @@ def promote_service(
             f"not all canaries of {name} are running and healthy; `covey service why {name}` says why, and "
             "--force promotes them anyway"
         )
-    draft.put(promoted(service, now_ns))
+    draft.put(trials.promote(draft, service, now_ns))
 
 
 def stop_service(draft: Draft, service_id: str) -> None:
@@ -301,7 +317,7 @@ def get_service(draft: Draft, service_id: str) -> Service:
         raise FailedPrecondition(
             f"service {service.name} is being removed; create it again when that is done"
         )
-    return service
+    return trials.after_promotion(service)
 
 
 def _with_networks(draft: Draft, spec: ServiceSpec) -> ServiceSpec:
@@ -399,7 +415,9 @@ def check_ports(
         for port in claimed_ports(view, other):
             if any(map(port.excludes, numbered)):
                 text = f"{port.published_port}/{port.protocol.name.lower()}"
-                raise ResourceExhausted(f"port {text} is taken by service {other.name}; publish another one")
+                raise ResourceExhausted(
+                    f"port {text} is taken by service {other.name}{until_trial_ends(other)}; publish another one"
+                )
 
 
 def with_credentials(view: View, service_id: str, spec: ServiceSpec) -> ServiceSpec:

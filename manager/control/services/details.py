@@ -17,8 +17,9 @@ from covey.v1.objects_pb2 import Service as ServiceMessage
 from covey.v1.objects_pb2 import Task as TaskMessage
 from covey.wire.codec import to_message
 from covey.wire.method import Caller, Role
+from manager.orchestrator.holds import awaited_promotions
 from manager.store.lookup import name_of_node
-from manager.store.revisions import current_revision
+from manager.store.revisions import current_revision, stable_revision
 from manager.store.view import BY_SERVICE, BY_STATE, View
 from manager.timeline import with_start_of_traffic
 from manager.volumes.data_notes import awaited_notes, left_notes
@@ -27,7 +28,7 @@ from manager.volumes.data_notes import awaited_notes, left_notes
 def service_detail(view: View, service: Service) -> ServiceDetail:
     """Return what people see of a service."""
     revisions, tasks = view.find(Revision, BY_SERVICE, service.id), view.find(Task, BY_SERVICE, service.id)
-    detail = detail_of(service, current_revision(view, service), revisions, tasks)
+    detail = with_counts(revisions_detail(view, service), stable_revision(view, service), revisions, tasks)
     add_data_notes(detail, view, service, revisions, tasks)
     return detail
 
@@ -41,18 +42,23 @@ def add_data_notes(
         detail.left_data.extend(left_notes(view, service, tasks))
 
 
-def detail_of(
-    service: Service, revision: Revision, revisions: Sequence[Revision], tasks: Sequence[Task]
-) -> ServiceDetail:
-    """Return what people see of a service with this current revision, all its `revisions`, and its tasks."""
-    running, desired, completed = count_tasks(revision, tasks, {each.id: each for each in revisions})
+def revisions_detail(view: View, service: Service) -> ServiceDetail:
+    """Return what people see of a service, without what its tasks say."""
     return ServiceDetail(
         service=to_message(service, ServiceMessage),
-        revision=_shown(revision),
-        running=running,
-        desired=desired,
-        completed=completed,
+        revision=_shown(current_revision(view, service)),
+        stable_revision=_shown(stable_revision(view, service)) if service.trial else None,
+        awaited_promotions=awaited_promotions(view, service),
     )
+
+
+def with_counts(
+    detail: ServiceDetail, stable: Revision, revisions: Sequence[Revision], tasks: Sequence[Task]
+) -> ServiceDetail:
+    """Add the counts of a service with this stable revision, all its `revisions`, and its tasks."""
+    counts = count_tasks(stable, tasks, {each.id: each for each in revisions})
+    detail.running, detail.desired, detail.completed = counts
+    return detail
 
 
 def down_nodes(view: View) -> dict[str, str]:

@@ -25,7 +25,7 @@ from manager.control.volumes.empty_start import start_empty
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.lookup import find_service, name_of_service
-from manager.store.revisions import current_revision
+from manager.store.revisions import current_revision, stable_revision
 from manager.store.store import Store
 from manager.store.view import BY_SERVICE
 from manager.store.watch_queue import Lagged
@@ -118,6 +118,7 @@ class ServiceServer:
                 spec,
                 self._rng,
                 force=request.force,
+                scale=request.scale,
                 author=self._author(draft, caller),
                 docker_wording=request.docker_wording,
             )
@@ -219,7 +220,9 @@ class ServiceServer:
             return changes.create_service(draft, spec, rng).id
 
         def update(draft: Draft, rng: Random) -> str:
-            changes.update_service(draft, service_id, version, spec, rng, force=request.force)
+            changes.update_service(
+                draft, service_id, version, spec, rng, force=request.force, scale=request.scale
+            )
             return service_id
 
         return update if service_id else create, warnings
@@ -302,18 +305,19 @@ class ServiceServer:
 
     async def _progress(self, service: Service) -> pb.WatchServiceResponse:
         """Return the current state of a service and its tasks. With many tasks, other work may run in between."""
-        current = current_revision(self._store, service)  # which may be gone once the others are read
+        shown = details.revisions_detail(self._store, service)  # they may be gone once the others are read
+        stable = stable_revision(self._store, service)
         revisions, tasks = await self._store.read(
             lambda: (
                 self._store.find(Revision, BY_SERVICE, service.id),
                 self._store.find(Task, BY_SERVICE, service.id),
             )
         )
-        parts = service, current, revisions, tasks
+        parts = shown, stable, revisions, tasks
         if len(tasks) <= limits.page_items_max:
-            detail = details.detail_of(*parts)
+            detail = details.with_counts(*parts)
         else:  # counting 100,000 tasks takes a tenth of a second
-            detail = await asyncio.to_thread(details.detail_of, *parts)
+            detail = await asyncio.to_thread(details.with_counts, *parts)
         details.add_data_notes(detail, self._store, service, revisions, tasks)
         response = pb.WatchServiceResponse(detail=detail, down_nodes=details.down_nodes(self._store))
         for page in split_pages(tasks):

@@ -9,6 +9,7 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.feature_level import HOLDS, cluster_level
+from covey.model.canaries import stable_revision
 from covey.model.dependencies import held_for, waits_for
 from covey.model.objects import ChangedDependency, Cluster, Hold, Service, Task, UpdateStatus
 from covey.model.specs import Dependency, ServiceSpec
@@ -83,7 +84,8 @@ class DeployOrder:
         serves = not revision.spec.mode.kind.job and any(
             map(is_live, self._draft.find(Task, BY_SERVICE, service.id))
         )
-        return Hold((), revision.restart_generation, before.revision_id if before and serves else "")
+        serving_id = stable_revision(before, self._plan.revision).id if before and serves else ""
+        return Hold((), revision.restart_generation, serving_id)
 
     def _find_changed(self, spec: ServiceSpec, before: Service | None) -> Iterator[ChangedDependency]:
         """Find what a service has to wait for, also behind dependencies that stay as they are."""
