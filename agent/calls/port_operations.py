@@ -53,13 +53,15 @@ class PortOperations:
             yield NodeCallResponse(port_status=PortStatus(output_ended=True))
             with suppress(OSError):  # it may have closed the connection as a whole
                 await sending
+                writer.close()
+                await writer.wait_closed()
         except OSError as error:
             raise Unavailable(
                 f"port {port} of task {call.task_id} broke the connection: {error.strerror}"
             ) from error
         finally:
+            writer.transport.abort()  # `close` would wait for a program that does not read
             await cancel_and_wait(sending)
-            writer.close()
 
 
 async def _connect(
@@ -82,6 +84,9 @@ async def _connect(
             problems.append(f"{address}: no answer within {limits.port_connect_s:g} s")
         except OSError as error:
             problems.append(f"{address}: {os.strerror(error.errno or 0)}")
+        except asyncio.CancelledError:
+            connection.close()
+            raise
         connection.close()
     raise FailedPrecondition(
         f"nothing accepts connections to port {port} in task {task_id} ({', '.join(problems)}); check that its program "

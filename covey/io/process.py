@@ -8,6 +8,7 @@ programs with vfork, which does not copy the caller's page tables.
 
 import asyncio
 import errno
+import io
 import os
 import shutil
 import subprocess
@@ -113,8 +114,8 @@ async def run(
 
     `advances(pid)` is called in a thread now and then. Each time that it returns True, `timeout_s` begins anew.
     """
-    out, err = memfd_create("stdout"), memfd_create("stderr")
-    try:
+    with io.FileIO(memfd_create("stdout")) as stdout, io.FileIO(memfd_create("stderr")) as stderr:
+        out, err = stdout.fileno(), stderr.fileno()
         child = _spawn(argv, out, err, env, pass_fds)
         try:
             on_start(child.pid)
@@ -127,9 +128,6 @@ async def run(
                 child.kill()
                 child.wait()
         return ProcessResult(code, _content(out), _content(err))
-    finally:
-        os.close(out)
-        os.close(err)
 
 
 async def _wait_advancing(

@@ -47,8 +47,10 @@ async def attached(handle: ContainerHandle) -> AsyncIterator[CommandSession]:
         try:
             yield streams
         finally:
-            await streams.close()
-            os.close(pidfd)
+            try:
+                await streams.close()
+            finally:
+                os.close(pidfd)
 
 
 class _Streams:

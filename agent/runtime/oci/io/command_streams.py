@@ -90,9 +90,17 @@ class CommandStreams:
         self._interactive = interactive
         self._listener = _listen(console) if console else None
         self._terminal = -1
-        stdin, self._inlet = os.pipe2(os.O_CLOEXEC)
-        out, stdout = os.pipe2(os.O_CLOEXEC)
-        err, stderr = os.pipe2(os.O_CLOEXEC)
+        ends = list[int]()
+        try:
+            for _ in range(3):
+                ends += os.pipe2(os.O_CLOEXEC)
+        except OSError:
+            for fd in ends:
+                os.close(fd)
+            if self._listener is not None:
+                self._listener.close()
+            raise
+        stdin, self._inlet, out, stdout, err, stderr = ends
         self._outlets = {out: False, err: console is None}
         self.given = (stdin, stdout, stderr)
         for fd in (self._inlet, *self._outlets):

@@ -7,6 +7,7 @@ A line `2 0 0` in the fifo `ctl` makes it begin a new log file, and `1 ROWS COLU
 """
 
 import asyncio
+import io
 import os
 import subprocess
 from collections.abc import Callable, Sequence
@@ -88,8 +89,9 @@ async def launch(argv: Sequence[str], directory: Path, place: Callable[[int], No
     """
     container_id = directory.name
     start_read, start_write = os.pipe()
-    sync_read, sync_write = os.pipe()
+    sync_read = sync_write = -1
     try:
+        sync_read, sync_write = os.pipe()
         child = _spawn(argv, directory, start_read, sync_write)
         os.close(start_read)
         os.close(sync_write)
@@ -263,18 +265,18 @@ async def start_by_fifo(fifo: Path, pidfd: int) -> str:
     """
     if pidfd < 0:
         return ENDED_BEFORE_START
-    process, reader = os.dup(pidfd), os.open(fifo, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+    process = os.dup(pidfd)
     try:
-        os.unlink(fifo)
-        async with asyncio.timeout(limits.container_create_timeout_s):
-            await wait_readable(reader, process)
-        # Its process may also have ended after its start.
-        return "" if os.read(reader, 1) else ENDED_BEFORE_START
+        with io.FileIO(os.open(fifo, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)) as reader:
+            os.unlink(fifo)
+            async with asyncio.timeout(limits.container_create_timeout_s):
+                await wait_readable(reader.fileno(), process)
+            # Its process may also have ended after its start.
+            return "" if os.read(reader.fileno(), 1) else ENDED_BEFORE_START
     except TimeoutError:
         timeout = f"{limits.container_create_timeout_s:g} s"
         raise Unavailable(
             f"container {fifo.parent.name} did not start within {timeout}; check the node's load"
         ) from None
     finally:
-        os.close(reader)
         os.close(process)

@@ -84,13 +84,17 @@ class _Program:
 
     def __init__(self, work: str, directory: Path, *, has_output: bool) -> None:
         self._errors = memfd_create("stderr")
-        self._child = subprocess.Popen(
-            _argv(work, directory),
-            stdin=subprocess.DEVNULL if has_output else subprocess.PIPE,
-            stdout=subprocess.PIPE if has_output else subprocess.DEVNULL,
-            stderr=self._errors,
-            start_new_session=True,
-        )
+        try:
+            self._child = subprocess.Popen(
+                _argv(work, directory),
+                stdin=subprocess.DEVNULL if has_output else subprocess.PIPE,
+                stdout=subprocess.PIPE if has_output else subprocess.DEVNULL,
+                stderr=self._errors,
+                start_new_session=True,
+            )
+        except OSError:
+            os.close(self._errors)
+            raise
         pipe = self._child.stdout if has_output else self._child.stdin
         assert pipe is not None
         self._pipe = pipe
