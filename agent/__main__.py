@@ -195,7 +195,7 @@ async def _serve(config: NodeConfig) -> None:
                 config.state / "images", config.run, config.registries, config.signature_policy
             )
             await images.open()
-            apply_membership = partial(send_membership, config.daemon_socket)
+            stale_names = KnownConditions(names.conditions)
             connect = partial(_connect, config)
             parts = Parts(
                 runtime,
@@ -205,18 +205,13 @@ async def _serve(config: NodeConfig) -> None:
                 names,
                 database,
                 connect,
-                apply_membership,
+                partial(send_membership, config.daemon_socket),
                 local,
                 Path(config.resolv_conf),
                 partial(describe_host, config.run),
                 _collector_settings(config),
                 disks=DiskWatcher(config.state, config.run, lambda: database.error),
-                condition_sources=(
-                    AddressWatch(config),
-                    KnownConditions(names.conditions),
-                    DeviceWatcher(config),
-                    prober,
-                ),
+                condition_sources=(AddressWatch(config), stale_names, DeviceWatcher(config), prober),
                 read_resources=partial(read_resources, config),
                 note_clone=partial(_note_clone, config.run / CLONE_FILE),
                 blobs=BlobStore(config.state / "blobs"),
