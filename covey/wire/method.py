@@ -6,6 +6,7 @@ from typing import Any, Generic, TypeVar, overload
 
 from google.protobuf.message import Message
 from msgspec import Struct
+from msgspec.structs import force_setattr
 
 RequestT = TypeVar("RequestT", bound=Message)
 ResponseT = TypeVar("ResponseT", bound=Message)
@@ -72,14 +73,22 @@ class Caller(Struct, frozen=True):
 
 
 class Method(Struct, Generic[RequestT, ResponseT], frozen=True):
-    """One RPC: the roles that may call it, and which managers serve it."""
+    """One RPC: the roles that may call it, and which managers serve it.
 
-    service: str
-    name: str
+    It is an attribute of a class in `services`, which names it: `get_node` in the class with the `name`
+    `covey.v1.Control` is `/covey.v1.Control/GetNode`.
+    """
+
     request: type[RequestT]
     response: type[ResponseT]
     roles: frozenset[Role]
     served_by: ServedBy = ServedBy.LEADER
+    service: str = ""
+    name: str = ""
+
+    def __set_name__(self, owner: Any, attribute: str) -> None:
+        force_setattr(self, "service", owner.name)
+        force_setattr(self, "name", attribute.title().replace("_", ""))
 
     @property
     def path(self) -> str:

@@ -38,41 +38,22 @@ class NodeDaemonService:
     """The API of coveyd, on its local socket."""
 
     name = "covey.v1.NodeDaemon"
-    init = Unary(name, "Init", node_pb2.InitRequest, node_pb2.InitResponse, LOCAL, ServedBy.ANY)
-    join = Unary(name, "Join", node_pb2.JoinRequest, node_pb2.JoinResponse, LOCAL, ServedBy.ANY)
-    leave = Unary(name, "Leave", node_pb2.LeaveRequest, node_pb2.LeaveResponse, LOCAL, ServedBy.ANY)
-    info = Unary(name, "Info", node_pb2.InfoRequest, node_pb2.InfoResponse, LOCAL, ServedBy.ANY)
+    init = Unary(node_pb2.InitRequest, node_pb2.InitResponse, LOCAL, ServedBy.ANY)
+    join = Unary(node_pb2.JoinRequest, node_pb2.JoinResponse, LOCAL, ServedBy.ANY)
+    leave = Unary(node_pb2.LeaveRequest, node_pb2.LeaveResponse, LOCAL, ServedBy.ANY)
+    info = Unary(node_pb2.InfoRequest, node_pb2.InfoResponse, LOCAL, ServedBy.ANY)
     force_new_cluster = Unary(
-        name,
-        "ForceNewCluster",
-        node_pb2.ForceNewClusterRequest,
-        node_pb2.ForceNewClusterResponse,
-        LOCAL,
-        ServedBy.ANY,
+        node_pb2.ForceNewClusterRequest, node_pb2.ForceNewClusterResponse, LOCAL, ServedBy.ANY
     )
-    restore = Unary(name, "Restore", node_pb2.RestoreRequest, node_pb2.RestoreResponse, LOCAL, ServedBy.ANY)
-    set_address = Unary(
-        name, "SetAddress", node_pb2.SetAddressRequest, node_pb2.SetAddressResponse, LOCAL, ServedBy.ANY
-    )
-    set_store = Unary(
-        name, "SetStore", node_pb2.SetStoreRequest, node_pb2.SetStoreResponse, LOCAL, ServedBy.ANY
-    )
-    unlock = Unary(name, "Unlock", node_pb2.UnlockRequest, node_pb2.UnlockResponse, LOCAL, ServedBy.ANY)
+    restore = Unary(node_pb2.RestoreRequest, node_pb2.RestoreResponse, LOCAL, ServedBy.ANY)
+    set_address = Unary(node_pb2.SetAddressRequest, node_pb2.SetAddressResponse, LOCAL, ServedBy.ANY)
+    set_store = Unary(node_pb2.SetStoreRequest, node_pb2.SetStoreResponse, LOCAL, ServedBy.ANY)
+    unlock = Unary(node_pb2.UnlockRequest, node_pb2.UnlockResponse, LOCAL, ServedBy.ANY)
     follow_unlock_key = Unary(
-        name,
-        "FollowUnlockKey",
-        node_pb2.FollowUnlockKeyRequest,
-        node_pb2.FollowUnlockKeyResponse,
-        LOCAL,
-        ServedBy.ANY,
+        node_pb2.FollowUnlockKeyRequest, node_pb2.FollowUnlockKeyResponse, LOCAL, ServedBy.ANY
     )
     follow_membership = Unary(
-        name,
-        "FollowMembership",
-        node_pb2.FollowMembershipRequest,
-        node_pb2.FollowMembershipResponse,
-        LOCAL,
-        ServedBy.ANY,
+        node_pb2.FollowMembershipRequest, node_pb2.FollowMembershipResponse, LOCAL, ServedBy.ANY
     )
 
 
@@ -80,33 +61,24 @@ class DispatcherService:
     """The sessions between agents and managers."""
 
     name = "covey.v1.Dispatcher"
-    session = Bidirectional(
-        name, "Session", dispatcher_pb2.AgentMessage, dispatcher_pb2.ManagerMessage, NODES, ServedBy.ANY
-    )
+    session = Bidirectional(dispatcher_pb2.AgentMessage, dispatcher_pb2.ManagerMessage, NODES, ServedBy.ANY)
     fetch_file = Unary(
-        name,
-        "FetchFile",
-        dispatcher_pb2.FetchFileRequest,
-        dispatcher_pb2.FetchFileResponse,
-        NODES,
-        ServedBy.UP_TO_DATE,
+        dispatcher_pb2.FetchFileRequest, dispatcher_pb2.FetchFileResponse, NODES, ServedBy.UP_TO_DATE
     )
     fetch_registry_login = Unary(
-        name,
-        "FetchRegistryLogin",
         dispatcher_pb2.FetchRegistryLoginRequest,
         dispatcher_pb2.FetchRegistryLoginResponse,
         NODES,
         ServedBy.UP_TO_DATE,
     )
-    sign_off = Unary(name, "SignOff", dispatcher_pb2.SignOffRequest, dispatcher_pb2.SignOffResponse, NODES)
+    sign_off = Unary(dispatcher_pb2.SignOffRequest, dispatcher_pb2.SignOffResponse, NODES)
 
 
 class LogsService:
     """Reads the logs of tasks."""
 
     name = "covey.v1.Logs"
-    read_logs = ServerStream(name, "ReadLogs", logs_pb2.ReadLogsRequest, logs_pb2.ReadLogsResponse, READERS)
+    read_logs = ServerStream(logs_pb2.ReadLogsRequest, logs_pb2.ReadLogsResponse, READERS)
 
 
 class LogBrokerService:
@@ -114,7 +86,7 @@ class LogBrokerService:
 
     name = "covey.v1.LogBroker"
     publish_logs = ClientStream(
-        name, "PublishLogs", logs_pb2.PublishLogsRequest, logs_pb2.PublishLogsResponse, NODES, ServedBy.ANY
+        logs_pb2.PublishLogsRequest, logs_pb2.PublishLogsResponse, NODES, ServedBy.ANY
     )
 
 
@@ -123,12 +95,7 @@ class NodeCallsService:
 
     name = "covey.v1.NodeCalls"
     call_node = Bidirectional(
-        name,
-        "CallNode",
-        node_calls_pb2.NodeCallRequest,
-        node_calls_pb2.NodeCallResponse,
-        READERS,
-        ServedBy.ANY,
+        node_calls_pb2.NodeCallRequest, node_calls_pb2.NodeCallResponse, READERS, ServedBy.ANY
     )
 
 
@@ -137,19 +104,10 @@ class NodeCallBrokerService:
 
     name = "covey.v1.NodeCallBroker"
     request_answer = Unary(
-        name,
-        "RequestAnswer",
-        node_calls_pb2.RequestAnswerRequest,
-        node_calls_pb2.RequestAnswerResponse,
-        MANAGERS,
+        node_calls_pb2.RequestAnswerRequest, node_calls_pb2.RequestAnswerResponse, MANAGERS
     )
     answer_call = Bidirectional(
-        name,
-        "AnswerCall",
-        node_calls_pb2.NodeCallResponse,
-        node_calls_pb2.NodeCallRequest,
-        NODES,
-        ServedBy.ANY,
+        node_calls_pb2.NodeCallResponse, node_calls_pb2.NodeCallRequest, NODES, ServedBy.ANY
     )
 
 
@@ -158,60 +116,34 @@ class ClusterImagesService:
 
     name = "covey.v1.ClusterImages"
     list_cluster_images = ServerStream(
-        name,
-        "ListClusterImages",
         cluster_images_pb2.ListClusterImagesRequest,
         cluster_images_pb2.ListClusterImagesResponse,
         READERS,
         ServedBy.UP_TO_DATE,
     )
     begin_image_load = Unary(
-        name,
-        "BeginImageLoad",
-        cluster_images_pb2.BeginImageLoadRequest,
-        cluster_images_pb2.BeginImageLoadResponse,
-        OPERATORS,
+        cluster_images_pb2.BeginImageLoadRequest, cluster_images_pb2.BeginImageLoadResponse, OPERATORS
     )
     finish_image_load = Unary(
-        name,
-        "FinishImageLoad",
-        cluster_images_pb2.FinishImageLoadRequest,
-        cluster_images_pb2.FinishImageLoadResponse,
-        OPERATORS,
+        cluster_images_pb2.FinishImageLoadRequest, cluster_images_pb2.FinishImageLoadResponse, OPERATORS
     )
-    tag_image = Unary(
-        name, "TagImage", cluster_images_pb2.TagImageRequest, cluster_images_pb2.TagImageResponse, OPERATORS
-    )
+    tag_image = Unary(cluster_images_pb2.TagImageRequest, cluster_images_pb2.TagImageResponse, OPERATORS)
     untag_image = Unary(
-        name,
-        "UntagImage",
-        cluster_images_pb2.UntagImageRequest,
-        cluster_images_pb2.UntagImageResponse,
-        OPERATORS,
+        cluster_images_pb2.UntagImageRequest, cluster_images_pb2.UntagImageResponse, OPERATORS
     )
     read_image_blob = ServerStream(
-        name,
-        "ReadImageBlob",
         cluster_images_pb2.ReadImageBlobRequest,
         cluster_images_pb2.ReadImageBlobResponse,
         READERS | NODES,
         ServedBy.ANY,
     )
     list_held_images = ServerStream(
-        name,
-        "ListHeldImages",
         cluster_images_pb2.ListHeldImagesRequest,
         cluster_images_pb2.ListHeldImagesResponse,
         NODES,
         ServedBy.UP_TO_DATE,
     )
-    report_blobs = Unary(
-        name,
-        "ReportBlobs",
-        cluster_images_pb2.ReportBlobsRequest,
-        cluster_images_pb2.ReportBlobsResponse,
-        NODES,
-    )
+    report_blobs = Unary(cluster_images_pb2.ReportBlobsRequest, cluster_images_pb2.ReportBlobsResponse, NODES)
 
 
 class RouteCertificatesService:
@@ -219,53 +151,35 @@ class RouteCertificatesService:
 
     name = "covey.v1.RouteCertificates"
     list_route_certificates = Unary(
-        name,
-        "ListRouteCertificates",
         route_certificates_pb2.ListRouteCertificatesRequest,
         route_certificates_pb2.ListRouteCertificatesResponse,
         READERS,
         ServedBy.UP_TO_DATE,
     )
     get_route_root = Unary(
-        name,
-        "GetRouteRoot",
         route_certificates_pb2.GetRouteRootRequest,
         route_certificates_pb2.GetRouteRootResponse,
         READERS,
         ServedBy.UP_TO_DATE,
     )
     create_route_root = Unary(
-        name,
-        "CreateRouteRoot",
         route_certificates_pb2.CreateRouteRootRequest,
         route_certificates_pb2.CreateRouteRootResponse,
         OPERATORS,
     )
     get_acme = Unary(
-        name,
-        "GetAcme",
         route_certificates_pb2.GetAcmeRequest,
         route_certificates_pb2.GetAcmeResponse,
         OPERATORS,
         ServedBy.UP_TO_DATE,
     )
     enable_acme = Unary(
-        name,
-        "EnableAcme",
-        route_certificates_pb2.EnableAcmeRequest,
-        route_certificates_pb2.EnableAcmeResponse,
-        OPERATORS,
+        route_certificates_pb2.EnableAcmeRequest, route_certificates_pb2.EnableAcmeResponse, OPERATORS
     )
     disable_acme = Unary(
-        name,
-        "DisableAcme",
-        route_certificates_pb2.DisableAcmeRequest,
-        route_certificates_pb2.DisableAcmeResponse,
-        OPERATORS,
+        route_certificates_pb2.DisableAcmeRequest, route_certificates_pb2.DisableAcmeResponse, OPERATORS
     )
     renew_route_certificate = Unary(
-        name,
-        "RenewRouteCertificate",
         route_certificates_pb2.RenewRouteCertificateRequest,
         route_certificates_pb2.RenewRouteCertificateResponse,
         OPERATORS,
@@ -276,31 +190,25 @@ class NodeCaService:
     """Renews the certificates of nodes."""
 
     name = "covey.v1.NodeCa"
-    renew_certificate = Unary(
-        name, "RenewCertificate", ca_pb2.RenewCertificateRequest, ca_pb2.RenewCertificateResponse, NODES
-    )
+    renew_certificate = Unary(ca_pb2.RenewCertificateRequest, ca_pb2.RenewCertificateResponse, NODES)
 
 
 class StoreKeepingService:
     """Tells managers how to access the cluster state, if it is in etcd."""
 
     name = "covey.v1.StoreKeeping"
-    get_store_access = Unary(
-        name, "GetStoreAccess", ca_pb2.GetStoreAccessRequest, ca_pb2.GetStoreAccessResponse, MANAGERS
-    )
+    get_store_access = Unary(ca_pb2.GetStoreAccessRequest, ca_pb2.GetStoreAccessResponse, MANAGERS)
 
 
 class RaftService:
     """Replicates the log between managers."""
 
     name = "covey.v1.Raft"
-    replicate = Bidirectional(
-        name, "Replicate", raft_pb2.RaftFrame, raft_pb2.RaftFrame, MANAGERS, ServedBy.ANY
-    )
+    replicate = Bidirectional(raft_pb2.RaftFrame, raft_pb2.RaftFrame, MANAGERS, ServedBy.ANY)
     send_snapshot = ClientStream(
-        name, "SendSnapshot", raft_pb2.SnapshotPiece, raft_pb2.SendSnapshotResponse, MANAGERS, ServedBy.ANY
+        raft_pb2.SnapshotPiece, raft_pb2.SendSnapshotResponse, MANAGERS, ServedBy.ANY
     )
-    join_raft = Unary(name, "JoinRaft", raft_pb2.JoinRaftRequest, raft_pb2.JoinRaftResponse, MANAGERS)
+    join_raft = Unary(raft_pb2.JoinRaftRequest, raft_pb2.JoinRaftResponse, MANAGERS)
 
 
 TOO_MANY_JOINS = "too many requests to join the cluster"
@@ -312,29 +220,17 @@ class BootstrapService:
 
     name = "covey.v1.Bootstrap"
     get_root_certificate = Unary(
-        name,
-        "GetRootCertificate",
         bootstrap_pb2.GetRootCertificateRequest,
         bootstrap_pb2.GetRootCertificateResponse,
         ANYONE,
         ServedBy.ANY,
     )
     issue_node_certificate = Unary(
-        name,
-        "IssueNodeCertificate",
-        bootstrap_pb2.IssueNodeCertificateRequest,
-        bootstrap_pb2.IssueNodeCertificateResponse,
-        ANYONE,
+        bootstrap_pb2.IssueNodeCertificateRequest, bootstrap_pb2.IssueNodeCertificateResponse, ANYONE
     )
-    cancel_join = Unary(
-        name, "CancelJoin", bootstrap_pb2.CancelJoinRequest, bootstrap_pb2.CancelJoinResponse, ANYONE
-    )
+    cancel_join = Unary(bootstrap_pb2.CancelJoinRequest, bootstrap_pb2.CancelJoinResponse, ANYONE)
     reissue_node_certificate = Unary(
-        name,
-        "ReissueNodeCertificate",
-        bootstrap_pb2.ReissueNodeCertificateRequest,
-        bootstrap_pb2.ReissueNodeCertificateResponse,
-        ANYONE,
+        bootstrap_pb2.ReissueNodeCertificateRequest, bootstrap_pb2.ReissueNodeCertificateResponse, ANYONE
     )
 
 
@@ -342,12 +238,8 @@ class NodeAgentService:
     """The API of the agent, on its local socket."""
 
     name = "covey.v1.NodeAgent"
-    audit = Unary(
-        name, "Audit", dispatcher_pb2.AuditQuestion, dispatcher_pb2.AuditAnswer, LOCAL, ServedBy.ANY
-    )
-    call = Bidirectional(
-        name, "Call", node_calls_pb2.NodeCallRequest, node_calls_pb2.NodeCallResponse, LOCAL, ServedBy.ANY
-    )
+    audit = Unary(dispatcher_pb2.AuditQuestion, dispatcher_pb2.AuditAnswer, LOCAL, ServedBy.ANY)
+    call = Bidirectional(node_calls_pb2.NodeCallRequest, node_calls_pb2.NodeCallResponse, LOCAL, ServedBy.ANY)
 
 
 SERVICES = (
