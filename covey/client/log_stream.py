@@ -42,9 +42,10 @@ async def log_responses(
                 raise
             return  # it was removed meanwhile
         except Unavailable:
-            lost = lost or Poll(LOGS_RETRY_S, limits.logs_reconnect_s)
-            if not resumable or not await lost.again():
+            if not resumable or (lost is not None and lost.expired):
                 raise
+            lost = lost or Poll(LOGS_RETRY_S, limits.logs_reconnect_s)
+            await lost.pause()
         request = ReadLogsRequest(
             service_id=request.service_id,
             task_id=request.task_id,
