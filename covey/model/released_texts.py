@@ -4,7 +4,7 @@ Releases up to 0.3.0 send and store no reasons, and no release stores any below 
 of what those releases write, so they never change. Only the reasons that something decides by are recognized.
 """
 
-from .objects import NodeStatus, Service, TaskStatus
+from .objects import Node, NodeStatus, Service, TaskStatus
 from .reasons import NodeReason, TaskReason
 
 _NODE_MESSAGES = {
@@ -38,6 +38,12 @@ def task_reason(status: TaskStatus) -> str:
 def node_reason(status: NodeStatus) -> str:
     """Return a `NodeReason`, one of a later release, or an empty string."""
     return status.reason or _NODE_MESSAGES.get(status.message, "")
+
+
+def firewall_problems(node: Node) -> list[str]:
+    """Return what a node says of its firewall. Agents send that among their other remarks, after a fixed beginning."""
+    remarks = (each.partition(": ") for each in node.description.networking.remarks)
+    return [text for kind, _, text in remarks if kind in ("error (firewall)", "warning (firewall)")]
 
 
 def awaits_port(service: Service) -> bool:

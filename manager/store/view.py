@@ -19,6 +19,7 @@ from covey.model.objects import (
     Task,
     VolumeLocation,
 )
+from covey.model.released_texts import firewall_problems
 from covey.model.specs import PortConfig, files_of
 from covey.model.states import FileKind
 
@@ -57,7 +58,7 @@ BY_IMAGE = Index("image")  # a name of an image of the cluster; for revisions, i
 BY_SLOT = Index("slot")  # (the name of a service, a number)
 BY_ROLE = Index("role")  # the one that a node has, and the one that it is to have
 BY_STATE = Index("state")
-BY_REMARK = Index("remark")  # how a node's remarks on its network begin: "error (firewall)"
+BY_FIREWALL = Index("firewall")  # True: the nodes that report a problem with their firewall
 BY_INGRESS = Index("ingress")  # True finds the ingress network, and those before it that are being removed
 BY_ROUTED = Index("routed")  # True finds the revisions that have routes
 BY_ROUTE = Index("route")  # the host names of routes
@@ -70,7 +71,7 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
         BY_NAME: lambda node: (node.description.hostname,),  # not unique: two hosts may be called the same
         BY_ROLE: lambda node: {node.role, node.spec.role},
         BY_STATE: lambda node: (node.status.state,),
-        BY_REMARK: lambda node: {each.partition(": ")[0] for each in node.description.networking.remarks},
+        BY_FIREWALL: lambda node: (True,) if firewall_problems(node) else (),
     },
     Service: {
         BY_NAME: lambda service: () if service.pending_delete else (service.name,),

@@ -16,16 +16,14 @@ from covey.model.objects import Cluster, Node, Revision, ScheduleState, Service,
 from covey.model.placement_rules import describe_rules, full_names
 from covey.model.quantity import duration_text
 from covey.model.rebalancing import is_rebalanced, move_text, why_never_moved
+from covey.model.released_texts import firewall_problems
 from covey.model.routes import route_settings, route_url, unserved_texts
 from covey.model.schedules import last_run, run_text, schedule_text
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState, RunState, ServiceModeKind, UpdateOrder
 from covey.model.volumes import local_mounts, writes_files
 from manager.orchestrator.dependency_graph import find_cycle, find_named
-from manager.store.view import BY_NAME, BY_REMARK, BY_SERVICE, View
-
-_FIREWALL = ("error (firewall)", "warning (firewall)")
-"""How remarks of nodes begin that are about a firewall (`agent.network.host_problems`)."""
+from manager.store.view import BY_FIREWALL, BY_NAME, BY_SERVICE, View
 
 
 def autoscale_note(spec: ServiceSpec) -> str:
@@ -193,12 +191,9 @@ def port_warnings(view: View, spec: ServiceSpec) -> list[str]:
     if not spec.endpoint.ports:
         return []
     nodes = defaultdict[str, list[str]](list)
-    found = {node.id: node for kind in _FIREWALL for node in view.find(Node, BY_REMARK, kind)}
-    for _, node in sorted(found.items()):
-        for remark in node.description.networking.remarks if node.status.state is NodeState.READY else ():
-            kind, _, text = remark.partition(": ")
-            if kind in _FIREWALL:
-                nodes[text].append(node_name(node))
+    for node in sorted(view.find(Node, BY_FIREWALL, True), key=lambda each: each.id):
+        for text in firewall_problems(node) if node.status.state is NodeState.READY else ():
+            nodes[text].append(node_name(node))
     return [f"on {', '.join(names)}: {text}" for text, names in nodes.items()]
 
 
