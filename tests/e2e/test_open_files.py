@@ -21,7 +21,8 @@ from tests.support.docker_command import docker
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
 PROCESSES = (("w1", "agent"), ("w1", "gateway"), ("m1", "manager"))
-ON_W1 = "--constraint=node.hostname==w1"
+# Without a lookup at the registry, after which the manager keeps the connection for a while.
+ON_W1 = ("--constraint=node.hostname==w1", "--no-resolve-image")
 # A log and a file that are larger than the buffers on their way, and a port.
 BOX = (
     "yes $(seq -s, 1000) | head -c 9000000; head -c 30000000 /dev/urandom >/big;"
@@ -55,7 +56,7 @@ def has_output(pipe: IO[bytes]) -> bool:
 
 
 def test_commands_leave_no_file_open(dev: DevCluster, tmp_path: Path) -> None:
-    dev.create("box", ON_W1, "--stop-signal=KILL", "--log-opt=max-size=20m", dev.tools, "sh", "-c", BOX)
+    dev.create("box", *ON_W1, "--stop-signal=KILL", "--log-opt=max-size=20m", dev.tools, "sh", "-c", BOX)
     dev.until("its port", lambda: ":7777" in dev.covey("exec", "box", "netstat", "-ltn"))
     task = dev.running("box")[0].id
     before = counted(dev)
@@ -86,7 +87,7 @@ def test_commands_leave_no_file_open(dev: DevCluster, tmp_path: Path) -> None:
         dev.covey("cp", str(tmp_path / "hosts"), "box:/copy")
         dev.refused("cp", "box:/nothing", str(tmp_path))
         assert "999,1000" in docker(dev.paths.docker_socket("w1"), "logs", "--tail=2", task).stdout
-        assert dev.covey("run", "--rm", ON_W1, dev.tools, "echo", "once") == "once\n"
+        assert dev.covey("run", "--rm", *ON_W1, dev.tools, "echo", "once") == "once\n"
         assert counted(dev) - before, "what runs is seen"
 
     dev.until_none("files that were left open", lambda: counted(dev) - before)
