@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 from covey.errors import InvalidArgument
 
 from .problems import LimitExceeded, Place, Problems, StackError
+from .tree import is_in_typographic_quotes
 from .variables import BRACES_DIFFER, VariableLookup, bounded, substitute
 
 _BLANK = re.compile(r"(?:\s++|#.*+)*+")
@@ -73,7 +74,14 @@ def _statements(text: str, file: str, problems: Problems) -> Iterator[tuple[Plac
             yield place, name["name"], None
         elif (quote := text[name.end() : name.end() + 1]) not in _QUOTED:
             at = _end(_REST_OF_LINE, text, name.end())
-            yield place, name["name"], text[name.end() : at].partition(" #")[0].rstrip()
+            value = text[name.end() : at].partition(" #")[0].rstrip()
+            if is_in_typographic_quotes(value):
+                problems.warn(
+                    place,
+                    (name["name"],),
+                    "the typographic quotes are a part of the value; write \" or ' around it",
+                )
+            yield place, name["name"], value
         elif quoted := _QUOTED[quote].match(text, name.end()):
             at, last_quoted = quoted.end(), name["name"]
             yield place, name["name"], _in_double(quoted[1]) if quote == '"' else _in_single(quoted[1])

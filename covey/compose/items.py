@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from covey.errors import InvalidArgument
 from covey.model.quantity import duration_ns, size_bytes
+from covey.parse.labelled_options import option_like
 
 from .problems import Path, Place, Problems
 from .scalars import as_text
@@ -119,7 +120,22 @@ def fields(item: StackItem, known: Mapping[str, Reader], no_effect: Mapping[str,
             close = get_close_matches(key, [*known, *no_effect], 1)
             remedy = f"did you mean {close[0]}?" if close else "check its name and its indentation"
             item.problems.error(place, entry.path, f"there is no such key; {remedy}")
+        elif item.path[:1] == ("services",) and (option := option_like(key.removeprefix("x-"))):
+            item.problems.warn(
+                place, entry.path, f"this has no effect; {_own_key_remedy(key, option.key, known)}"
+            )
     return found
+
+
+def _own_key_remedy(key: str, meant: str, known: Mapping[str, Reader]) -> str:
+    """Say what to do about an extension that is nearly one of Covey's keys, or is one in the wrong place."""
+    if meant in known:
+        return f"did you mean {meant}?"
+    return (
+        "write it beside deploy and image"
+        if key == meant
+        else f"did you mean {meant}, beside deploy and image?"
+    )
 
 
 def part(

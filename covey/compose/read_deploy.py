@@ -5,7 +5,6 @@ from collections.abc import Callable
 from covey.errors import InvalidArgument
 from covey.model import constraint
 from covey.parse import amounts, placement
-from covey.parse.labelled_options import LABELLED_OPTIONS
 
 from .items import (
     Reader,
@@ -70,7 +69,6 @@ def _preference(item: StackItem) -> ComposePreference | None:
     return found
 
 
-_MISPLACED = {option.key: "write it beside deploy and image" for option in LABELLED_OPTIONS}
 _PREFERENCE = part(ComposePreference, {"spread": text})
 _PLACEMENT = part(
     ComposePlacement,
@@ -79,7 +77,6 @@ _PLACEMENT = part(
         "preferences": lambda item: tuple(filter(None, each(_preference)(item))),
         "max_replicas_per_node": count,
     },
-    _MISPLACED,
 )
 
 
@@ -163,5 +160,4 @@ deploy: Callable[[StackItem], ComposeDeploy] = part(
         "restart_policy": _RESTART,
         "placement": _PLACEMENT,
     },
-    _MISPLACED,
 )

@@ -77,12 +77,33 @@ def _network_driver(item: StackItem) -> str:
     return found
 
 
+_OF_BRIDGES = "com.docker.network.bridge."
+_INSTEAD_OF_BRIDGE_OPTIONS = {
+    "enable_icc": "services on a network always reach each other; give them networks of their own",
+    "enable_ip_masquerade": "tasks reach the outside, unless the network has internal: true",
+    "host_binding_ipv4": "ports are published on all addresses, unless they name one: 127.0.0.1:8080:80",
+}
+
+
+def _network_options(item: StackItem) -> dict[str, str]:
+    """Read the options of a network's driver, without those that only a bridge has."""
+    found = pairs(item)
+    for key in [key for key in found if key.startswith(_OF_BRIDGES)]:
+        del found[key]
+        path = (*item.path, key)
+        remedy = _INSTEAD_OF_BRIDGE_OPTIONS.get(key.removeprefix(_OF_BRIDGES), "leave it out")
+        item.problems.warn(
+            item.problems.place_of(path), path, f"this has no effect, as the network is no bridge; {remedy}"
+        )
+    return found
+
+
 _NETWORK = part(
     ComposeNetwork,
     {
         "name": text,
         "driver": _network_driver,
-        "driver_opts": pairs,
+        "driver_opts": _network_options,
         "ipam": _IPAM,
         "external": _external,
         "internal": truth,

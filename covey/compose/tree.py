@@ -80,6 +80,11 @@ class YamlNode(Struct, gc=False):
         return isinstance(self.value, str) and self.value.partition("=")[0] == name
 
 
+def is_in_typographic_quotes(text: str) -> bool:
+    """Return whether a value begins and ends with the quotes of a word processor."""
+    return bool(_TYPOGRAPHIC.match(text) and _TYPOGRAPHIC.match(text[-1]))
+
+
 def parse_yaml(text: str, file: str, problems: Problems) -> YamlNode:
     """Parse the first document of a file, as Docker does. What cannot be read as YAML at all raises `InvalidArgument`."""
     builder = _Builder(file, problems)
@@ -186,7 +191,7 @@ class _Builder:
         text: str = event.value
         tag = str(event.tag or "").removeprefix(_STANDARD_TAG)
         is_text = tag in ("str", "!") or (bool(event.style) and tag in ("", "binary", _OVERRIDE))
-        if not event.style and text[:1] and _TYPOGRAPHIC.match(text) and _TYPOGRAPHIC.match(text[-1]):
+        if not event.style and is_in_typographic_quotes(text):
             self._problems.warn(
                 place, (), f"the typographic quotes are a part of the value {text}; write \" or ' around it"
             )

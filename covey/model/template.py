@@ -105,7 +105,9 @@ def parts(field: str, text: str) -> tuple[Part, ...]:
         return _parsed(text)
     except TemplateFault as fault:
         shown = text if len(text) <= _SHOWN_CHARS_MAX else text[:_SHOWN_CHARS_MAX] + "..."
-        raise InvalidArgument(f"{field}: {shown!r} {fault}") from None
+        raise InvalidArgument(
+            f"{field}: {shown!r} {fault}. For the text {{{{ itself, write {_BRACES}"
+        ) from None
 
 
 def expand(field: str, text: str, facts: Facts) -> str:
@@ -127,6 +129,7 @@ def _value(part: Part, facts: Facts) -> str:
 
 _KNOWN = ", ".join((*FIELDS, *(f"{labels}.NAME" for labels in LABELS)))
 _INDEX = 'index .Service.Labels "NAME"'
+_BRACES = '{{"{{"}}'
 _SHOWN_CHARS_MAX = 120  # of an invalid text, in an error
 
 

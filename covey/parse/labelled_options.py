@@ -3,8 +3,10 @@
 The option NAME is the flag `--NAME`, the key `x-NAME` of stack files, and the label `covey.NAME`.
 """
 
-from collections.abc import Callable, Mapping
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from difflib import get_close_matches
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -54,7 +56,7 @@ class LabelledOption:
 
 
 def _linger_ns(text: str) -> int | None:
-    if text == "auto":
+    if text.lower() == "auto":
         return None
     remedy = "write a duration from 0s to 1h, or auto to go by the service's labels"
     try:
@@ -108,6 +110,37 @@ TIME_LIMIT: Final = LabelledOption(
     "time-limit", _time_limit_ns, lambda spec, ns: replace(spec, time_limit_ns=ns or 0)
 )
 LABELLED_OPTIONS: Final = (DATA_WAIT, LINGER, AUTOSCALE, SCHEDULE, CANARY, PLACE, ROUTE, TIME_LIMIT)
+
+
+_BY_WORD: Final = {
+    **{each.name: each for each in LABELLED_OPTIONS},
+    "autoscaling": AUTOSCALE,
+    "canaries": CANARY,
+    "canary": CANARY,
+    "cron": SCHEDULE,
+    "crontab": SCHEDULE,
+    "placement": PLACE,
+    "routing": ROUTE,
+    "scheduling": SCHEDULE,
+}
+"""The names of the options, and other words that people take for them."""
+
+_SIMILARITY_MIN = 0.8  # a letter too many or too few, or two that are swapped
+_OWN_LABEL = re.compile(r"(?:x-)?covey[._-](.*)", re.IGNORECASE)
+
+
+def option_like(name: str) -> LabelledOption | None:
+    """Return the option that has this name or nearly this one, which is what follows `x-` or `covey.`."""
+    word = re.sub("[_.]", "-", name.lower()).removeprefix("covey-")
+    return next((_BY_WORD[each] for each in get_close_matches(word, _BY_WORD, 1, _SIMILARITY_MIN)), None)
+
+
+def misspelled_labels(labels: Iterable[str]) -> Iterator[tuple[str, str]]:
+    """Yield the labels that are nearly those of options, each with the right one."""
+    for label in labels:
+        own = _OWN_LABEL.fullmatch(label)
+        if own and (option := option_like(own[1])) and label != option.label:
+            yield label, option.label
 
 
 def follow_labels(spec: ServiceSpec, labels_before: Mapping[str, str]) -> ServiceSpec:

@@ -37,7 +37,7 @@ from manager.store.revisions import current_revision
 from manager.store.view import BY_FILE, BY_NAME, BY_SERVICE, View, file_key
 
 
-def check_file(spec: StoredFileSpec, data: bytes | None) -> None:
+def check_file(spec: StoredFileSpec, data: bytes | None, *, may_be_empty: bool = False) -> None:
     """Check what people set for a secret or config. `data` is None if it does not change. Its text is never shown."""
     noun = spec.kind.name.lower()
     name, most = spec.name, limits.name_length_chars_max
@@ -54,7 +54,7 @@ def check_file(spec: StoredFileSpec, data: bytes | None) -> None:
     if data is None:
         return
     most = limits.secret_bytes_max if spec.kind is FileKind.SECRET else limits.config_bytes_max
-    if not data:
+    if not data and not may_be_empty:
         raise FailedPrecondition(f"{noun} {name}: there is no data; give a file that is not empty")
     if len(data) > most:
         raise FailedPrecondition(
@@ -104,7 +104,7 @@ def update_file(
     assert content is not None, "the data of the newest version is always kept"
     is_new = data is not None and data != content.data
     if is_new or is_own_certificate(spec) != is_own_certificate(file.spec):
-        check_own_certificate(spec, data or content.data, now_ns)
+        check_own_certificate(spec, content.data if data is None else data, now_ns)
     file = replace(file, spec=spec)
     if data is None or not is_new:
         draft.put(file)

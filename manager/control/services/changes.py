@@ -20,6 +20,7 @@ from covey.model.canaries import until_trial_ends
 from covey.model.objects import Cluster, Network, Revision, Service, UpdateStatus
 from covey.model.routes import uses_ingress
 from covey.model.specs import NetworkAttachmentSpec, ServiceSpec, files_of
+from covey.model.stacks import StackMaker, maker_of, stack_of
 from covey.model.states import PublishMode
 from covey.validation.errors import invalid
 from covey.validation.macvlan import check_macvlan_ports
@@ -415,9 +416,19 @@ def check_ports(
         for port in claimed_ports(view, other):
             if any(map(port.excludes, numbered)):
                 text = f"{port.published_port}/{port.protocol.name.lower()}"
-                raise ResourceExhausted(
-                    f"port {text} is taken by service {other.name}{until_trial_ends(other)}; publish another one"
-                )
+                raise ResourceExhausted(f"port {text} is taken by {_holder_text(view, other, spec)}")
+
+
+def _holder_text(view: View, holder: Service, asking: ServiceSpec) -> str:
+    """Name the service that has a port, and say how `asking` gets that."""
+    spec, name = current_revision(view, holder).spec, holder.name
+    if spec.one_off is not None:
+        return f"the one-off task {name}, also after its end; remove it with `covey rm {name}`, or publish another one"
+    remedy = "publish another one"
+    if stack_of(spec.labels) and stack_of(spec.labels) == stack_of(asking.labels) and asking.one_off is None:
+        flag = "--remove-orphans" if maker_of(spec.labels) is StackMaker.COMPOSE else "--prune"
+        remedy += f", or if the files no longer have that service, add {flag}"
+    return f"service {name}{until_trial_ends(holder)}; {remedy}"
 
 
 def with_credentials(view: View, service_id: str, spec: ServiceSpec) -> ServiceSpec:

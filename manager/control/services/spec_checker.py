@@ -16,6 +16,7 @@ from covey.model.address import port_of
 from covey.model.cluster_images import is_pinned_name
 from covey.model.objects import Cluster, Service
 from covey.model.specs import ContainerSpec, RegistryAuth, ServiceSpec
+from covey.parse.labelled_options import misspelled_labels
 from covey.v1 import specs_pb2
 from covey.validation import validate
 from covey.wire.codec import from_message
@@ -85,6 +86,11 @@ class SpecChecker:
             warnings += dependency_warnings(self._store, spec)
         known_doubts = [] if before is None else validate.doubts_about(before)
         warnings += [": ".join(each) for each in validate.doubts_about(spec) if each not in known_doubts]
+        new_labels = (label for label in spec.labels if before is None or label not in before.labels)
+        warnings += [
+            f"label {label} has no effect; did you mean {meant}?"
+            for label, meant in misspelled_labels(new_labels)
+        ]
         return spec, warnings + volume_warnings(spec, before)
 
     async def with_digest(

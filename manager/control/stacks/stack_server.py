@@ -88,7 +88,7 @@ class StackServer:
             check_settings(network)
             self._require_feature(*needed_by_managers(network))
         for file in files:
-            check_file(file.spec, file.data)
+            check_file(file.spec, file.data, may_be_empty=request.by_compose)
             self._require_feature(*needed_by_managers(file.spec))
         for service in services:
             try:

@@ -48,6 +48,21 @@ def test_restart(restart: str, policy: str, condition: RestartCondition, is_warn
         (web("entrypoint: []"), "entrypoint: this is empty, so the image's entrypoint stays"),
         (web("entrypoint: ''"), "entrypoint: this is empty, so the image's entrypoint stays"),
         (web("depends_on: {db: {required: false}}"), "required: false has no effect"),
+        (web("x-Schedule: '@daily'"), "x-Schedule: this has no effect; did you mean x-schedule?"),
+        (web("x-cron: '@daily'"), "did you mean x-schedule?"),
+        (web("x-routes: [a.test]"), "did you mean x-route?"),
+        (web("x-covey-route: a.test"), "did you mean x-route?"),
+        (web("x-autoscaling: {max: 2}"), "did you mean x-autoscale?"),
+        (web("x-canary: 1"), "did you mean x-update-canary?"),
+        (web("x-placement: pack"), "did you mean x-place?"),
+        (web("x-data_wait: 1s"), "did you mean x-data-wait?"),
+        (web("deploy: {update_config: {x-update-canary: 1}}"), "write it beside deploy and image"),
+        (web("deploy: {x-canary: 1}"), "did you mean x-update-canary, beside deploy and image?"),
+        (
+            web("")
+            + "networks: {default: {driver_opts: {com.docker.network.bridge.host_binding_ipv4: 127.0.0.1}}}",
+            "the network is no bridge; ports are published on all addresses",
+        ),
         (web("ports: [!reset '80:80']"), "!reset takes back no single entry of a list"),
         (web("pull_policy: daily"), "daily has no effect: each deploy looks for a new image"),
         (web("pull_policy: every_12h"), "every_12h has no effect"),
@@ -78,3 +93,24 @@ def test_settings_that_agree_are_not_warned_of() -> None:
     assert not warnings(
         web("scale: 2, deploy: {replicas: 2}, depends_on: {db: {required: true}}, ports: !!seq []")
     )
+
+
+@pytest.mark.parametrize(
+    "key", ["x-bake", "x-develop", "x-podman", "x-common", "x-role", "x-env", "x-aws-policies"]
+)
+def test_extensions_of_others_are_not_warned_of(key: str) -> None:
+    assert warnings(web(f"{key}: a") + "x-route: anchors stand here\n") == []
+
+
+def test_the_options_of_a_bridge_do_not_reach_the_cluster() -> None:
+    options = "{com.docker.network.bridge.name: br-shop, com.docker.network.driver.mtu: 1400}"
+    loaded = load(web("") + f"networks: {{default: {{driver: bridge, driver_opts: {options}}}}}")
+    assert convert(loaded, "shop", reader({})).networks[0].options == {
+        "com.docker.network.driver.mtu": "1400"
+    }
+
+
+def test_typographic_quotes_in_a_dotenv_file_are_named_without_the_value() -> None:
+    (warning,) = load(web("user: $A"), env="A=\u201csecret b\u201d\n").warnings
+    assert "A: the typographic quotes are a part of the value" in str(warning)
+    assert "secret" not in str(warning)

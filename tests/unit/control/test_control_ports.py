@@ -3,12 +3,24 @@
 from random import Random
 
 import pytest
+from msgspec.structs import replace
 
 from covey.errors import ResourceExhausted
 from covey.model.objects import Service
-from covey.model.specs import ContainerSpec, EndpointSpec, PortConfig, ServiceSpec, TaskSpec
+from covey.model.one_offs import mode_for
+from covey.model.specs import (
+    ContainerSpec,
+    EndpointSpec,
+    OneOff,
+    PortConfig,
+    RestartPolicy,
+    ServiceSpec,
+    TaskSpec,
+)
+from covey.model.stacks import NAMESPACE_LABEL, StackMaker, with_maker
 from covey.model.states import Protocol, PublishMode
 from manager.control.services import create_service, remove_service, update_service
+from manager.control.services.changes import put_service
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 
@@ -71,3 +83,22 @@ def test_an_update_only_checks_new_ports() -> None:
     )
     with pytest.raises(ResourceExhausted, match="taken by service a"):
         update_service(Draft(tables), mine.id, version, spec("b", WEB), Random(2))
+
+
+OF_STACK = {NAMESPACE_LABEL: "shop"}
+
+
+@pytest.mark.parametrize(
+    ("holder", "hint"),
+    [
+        ({"one_off": OneOff(), "mode": mode_for(RestartPolicy())}, "remove it with `covey rm a`"),
+        ({"labels": OF_STACK}, "add --prune"),
+        ({"labels": with_maker(OF_STACK, StackMaker.COMPOSE)}, "add --remove-orphans"),
+        ({"labels": {NAMESPACE_LABEL: "blog"}}, "publish another one$"),
+    ],
+)
+def test_the_hint_fits_what_has_the_port(holder: dict[str, object], hint: str) -> None:
+    draft = Draft(Tables())
+    put_service(draft, replace(spec("a", WEB), **holder), Random(1), "")
+    with pytest.raises(ResourceExhausted, match=hint):
+        create_service(draft, replace(spec("b", WEB), labels=OF_STACK), Random(2))
