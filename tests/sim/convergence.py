@@ -69,7 +69,7 @@ def _service_problems(world: "World", tables: Tables, service: Service) -> Itera
     waiting = _pending(revision, tasks)
     yield from _needlessly_pending(world, tables, waiting)
     if revision.spec.schedule is not None:
-        yield from world.schedules.problems(service, waits_for_nodes=bool(waiting))
+        yield from world.schedules.problems(service, revision.spec)
         return
     yield from _slot_problems(tables, service, revision, tasks, running)
     pending = bool(waiting)

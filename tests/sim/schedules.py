@@ -3,6 +3,7 @@
 * No instant starts two runs, and runs are numbered without gaps.
 * Tasks are only made for the run that goes on, with its revision.
 * Once faults have stopped, each schedule begins another run, unless a clock that was ahead has used its instants.
+  That holds also for a job whose tasks find no node. No run is left that is older than its time limit.
 """
 
 from collections.abc import Iterator
@@ -24,10 +25,11 @@ if TYPE_CHECKING:
 
 
 def with_schedule(world: "World", spec: ServiceSpec) -> ServiceSpec:
-    """Give each job a schedule."""
+    """Give each job a schedule, and some a time limit."""
     rng = Random(f"{world.seed} {spec.name} schedule")
     schedule = Schedule(f"*/{rng.choice((4, 10))} * * * * *", overlap=rng.choice(tuple(Overlap)))
-    return replace(spec, schedule=schedule) if spec.mode.kind.job else spec
+    limit_ns = rng.choice((0, 0, 3, 15)) * 10**9
+    return replace(spec, schedule=schedule, time_limit_ns=limit_ns) if spec.mode.kind.job else spec
 
 
 class ScheduleChecker:
@@ -61,7 +63,10 @@ class ScheduleChecker:
         if self.world.faults_stopped:
             self._goes_on.add(service.id)
 
-    def problems(self, service: Service, *, waits_for_nodes: bool) -> Iterator[str]:
+    def problems(self, service: Service, spec: ServiceSpec) -> Iterator[str]:
         was_ahead = service.schedule.last_ns > self.world.leader().wall_ns()
-        if service.id not in self._goes_on and not waits_for_nodes and not was_ahead:
+        if service.id not in self._goes_on and not was_ahead:
             yield f"has begun no further run: {service.schedule}"
+        run = running_run(service)
+        if run is not None and 0 < spec.time_limit_ns < self.world.leader().wall_ns() - run.started_at_ns:
+            yield f"has not ended {run} at its time limit"
