@@ -22,6 +22,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.model.dependencies import held_for, waits_for
+from covey.model.jobs import has_timed_out, time_limit_text
 from covey.model.names import listed, place_name
 from covey.model.objects import ChangedDependency, Hold, Revision, Service, Task, UpdateStatus
 from covey.model.specs import Dependency, ServiceSpec
@@ -166,6 +167,8 @@ def describe_failed_task(plan: PlanContext, service: Service) -> str:
     If its rollout is paused, any task that failed is the reason.
     """
     revision = plan.revision(service.revision_id)
+    if has_timed_out(service):
+        return f"{service.name} {time_limit_text(revision.spec.time_limit_ns)}"
     kind = revision.spec.mode.kind
     slots = defaultdict[SlotKey, list[Task]](list)
     for task in plan.draft.find(Task, BY_SERVICE, service.id):

@@ -36,6 +36,7 @@ from . import (
     slot_claims,
     start_order,
     task_moves,
+    time_limits,
     trials,
 )
 from .dependency_graph import WaitingServices
@@ -390,6 +391,8 @@ class Orchestrator:
         eviction.stop_unplaced_tasks(ctx)
         if (schedule := plan.revision(ctx.service.revision_id).spec.schedule) is not None:
             schedules.run_on_schedule(ctx, schedule)
+        elif ctx.revision.spec.time_limit_ns:
+            time_limits.run_limited_job(ctx)
         elif ctx.service.stopped:
             _stop_service(ctx)
         elif jobs.is_started_by_hand(ctx):

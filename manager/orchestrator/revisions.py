@@ -13,7 +13,7 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.ids import new_id
 from covey.model.autoscaling import with_kept_replicas
 from covey.model.canaries import revision_ids_in_force
-from covey.model.history import goes_back_to, other_tasks
+from covey.model.history import goes_back_to, only_runs_again, other_tasks
 from covey.model.objects import Revision, ScheduleState, Service, UpdateStatus
 from covey.model.specs import Schedule, ServiceSpec
 from covey.model.stacks import maker_of, with_maker
@@ -63,7 +63,7 @@ def adopt(service: Service, current: Revision | None, revision: Revision) -> Ser
     leaves a running rollout alone, resumes a paused one, and clears the status of a completed rollback.
 
     A new service waits for those that it depends on: see `start_order`. One that a deploy holds stays so, and its
-    status goes on saying why.
+    status goes on saying why. A job that only runs again keeps its previous revision, which Docker's rollback restores.
     """
     if current is None:
         service = replace(service, awaited=revision.spec.depends_on)
@@ -74,10 +74,11 @@ def adopt(service: Service, current: Revision | None, revision: Revision) -> Ser
         service = replace(service, update_status=UpdateStatus())
     elif not service.hold:
         service = resume(service)
+    by_hand = current is not None and not revision.restores and only_runs_again(current.spec, revision.spec)
     return replace(
         service,
         revision_id=revision.id,
-        previous_revision_id=service.revision_id,
+        previous_revision_id=service.previous_revision_id if by_hand else service.revision_id,
         last_revision_number=revision.number,
     )
 

@@ -7,6 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
+from covey.model.jobs import has_timed_out
 from covey.model.objects import JobRun, Revision
 from covey.model.reasons import RunReason
 from covey.model.service_counts import count_tasks
@@ -23,6 +24,9 @@ from covey.model.specs import (
 from covey.model.states import Availability, DependencyCondition, NodeState, ServiceModeKind, TaskState
 from covey.parse.schedule import schedule
 from manager.control.services import changes
+from manager.orchestrator.holds import describe_failed_task
+from manager.orchestrator.plan_context import PlanContext
+from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE
 from tests.support.planner_cluster import PlannerCluster
 
@@ -412,15 +416,59 @@ def test_a_new_time_limit_ends_a_run_that_already_hangs() -> None:
     assert cluster.go(1) == ["failed"]
 
 
+@pytest.mark.parametrize("kind", [ServiceModeKind.REPLICATED_JOB, ServiceModeKind.GLOBAL_JOB])
+def test_a_job_without_a_schedule_stays_stopped_after_its_time_limit(kind: ServiceModeKind) -> None:
+    cluster = hanging("none", kind)
+    for _ in range(5):
+        cluster.new_leader()
+        cluster.run(5, 1_000)
+    assert cluster.running(cluster.id)
+    for _ in range(3):
+        cluster.new_leader()
+        cluster.run(5, 1_000)
+    assert has_timed_out(cluster.service(cluster.id))
+    assert {task.status.err for task in cluster.tasks(cluster.id)} == {
+        "stopped: the job exceeded its time limit of 30s"
+    }
+    cluster.change(cluster.revision(cluster.id).spec, force=True)
+    cluster.run(25, 1_000)
+    assert cluster.running(cluster.id)
+    assert not has_timed_out(cluster.service(cluster.id))
+
+
+def test_a_time_limit_counts_only_while_the_job_may_work() -> None:
+    cluster = hanging("none", ServiceModeKind.GLOBAL_JOB)
+    cluster.run(20, 1_000)
+    cluster.stop(cluster.id)
+    cluster.run(60, 1_000)
+    cluster.stop(cluster.id, stopped=False)
+    cluster.run(20, 1_000)
+    cluster.finishes = lambda task: True
+    cluster.run(60, 1_000)
+    cluster.node("late")
+    cluster.run(60, 1_000)
+    done = [task.node_id for task in cluster.tasks(cluster.id) if task.status.state is TaskState.COMPLETE]
+    assert (sorted(done), cluster.service(cluster.id).job_timer) == (["a", "b", "late"], None)
+
+
+def test_a_deploy_hears_that_a_job_it_waits_for_has_timed_out() -> None:
+    cluster = hanging("none")
+    cluster.run(40, 1_000)
+    plan = PlanContext(Draft(cluster.tables), cluster.rng, 0, 0, 1, 5)
+    assert "job exceeded its time limit of 30s" in describe_failed_task(plan, cluster.service(cluster.id))
+
+
 # --- rollbacks ---
 
 
 @pytest.mark.parametrize("times", ["@yearly", "none"])
 def test_a_rollback_passes_over_runs_by_hand(times: str) -> None:
     cluster = Scheduled(job(times))
+    good = cluster.service(cluster.id).revision_id
     cluster.change(job(times, "job:broken"))
     for _ in range(limits.revisions_kept_per_service + 2):
         cluster.change(cluster.revision(cluster.id).spec, force=True)
         cluster.run(10, 1_000)
+    assert cluster.service(cluster.id).previous_revision_id == good  # what Docker's clients roll back to
     cluster.roll_back(cluster.id)
     assert cluster.revision(cluster.id).spec.task.container.image == "job:1"
