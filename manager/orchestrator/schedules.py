@@ -43,6 +43,8 @@ def run_on_schedule(ctx: ServiceContext, schedule: Schedule) -> None:
         _advance_run(ctx)
     if (left_ns := _state(ctx).next_ns - ctx.plan.now_ns) > 0:
         ctx.plan.wake_at(ctx.plan.now_ms + min(left_ns // _MS + 1, CLOCK_CHECK_MS))
+    elif running_run(ctx.service) is not None:  # no pass follows when a task of it finds no node
+        ctx.plan.wake_at(ctx.plan.now_ms + CLOCK_CHECK_MS)
     if ctx.service != before:
         ctx.plan.draft.put(ctx.service)
 

@@ -311,6 +311,14 @@ def test_a_run_by_hand_does_not_wait_for_one_that_has_no_node() -> None:
     assert cluster.go(15) == ["failed", "complete"]
 
 
+def test_a_run_that_loses_its_only_node_while_the_next_one_waits_fails() -> None:
+    cluster = Scheduled(constrained(job(f"{EACH_MINUTE} overlap=wait"), "node.hostname==a"))
+    cluster.finishes = lambda task: False
+    assert cluster.go(120) == ["running"]
+    cluster.set_node("a", NodeState.DOWN)
+    assert cluster.go(30) == ["failed", "running"]
+
+
 def test_tasks_that_wait_for_the_room_of_their_siblings_fail_no_run() -> None:
     spec = job(f"{EACH_MINUTE} overlap=wait")
     spec = replace(
@@ -380,8 +388,9 @@ def test_a_run_gets_no_task_in_the_pass_that_replaces_it() -> None:
 
 def hanging(times: str, kind: ServiceModeKind = ServiceModeKind.REPLICATED_JOB) -> Scheduled:
     """A job with a limit of 30 s whose tasks do not end."""
-    cluster = Scheduled(replace(job(times, kind=kind), time_limit_ns=30 * S))
+    cluster = Scheduled(job("@yearly", kind=kind))
     cluster.finishes = lambda task: False
+    cluster.change(replace(job(times, kind=kind), time_limit_ns=30 * S))
     return cluster
 
 
