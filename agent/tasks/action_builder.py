@@ -95,6 +95,8 @@ class ActionBuilder:
             if any(file.templated for file in record.files):
                 facts = self.assignments.template_facts(record.task)
             container = replace(container, files=container_files(spec, record.files, facts))
+        declared = len(container.mounts) > len(container.spec.mounts)
+        record.status = replace(record.status, image_volumes=declared)
         record.stop_signal = container.stop_signal
         record.volumes = volume_use(record.task, revision)
         check = check_of(revision.spec.task.container.health, record.image.config)

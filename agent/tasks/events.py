@@ -49,6 +49,7 @@ class SavedTaskState(Struct, frozen=True, omit_defaults=True):
     volumes: VolumeUse | None = None
     # That of an ended task's status. It is kept apart, because older agents refuse a status with an unknown field.
     reason: str = ""
+    image_volumes: bool | None = None  # of its status too, and kept apart for the same reason
 
 
 class FailureKind(Enum):

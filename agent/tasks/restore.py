@@ -58,7 +58,7 @@ def _never_saved(task: Task) -> SavedTaskState:
 
 
 def _status(saved: SavedTaskState) -> TaskStatus:
-    return replace(saved.status, reason=saved.reason)
+    return replace(saved.status, reason=saved.reason, image_volumes=saved.image_volumes)
 
 
 def _assigned(

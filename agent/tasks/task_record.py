@@ -202,7 +202,7 @@ class TaskRecord:
     def saved_state(self) -> SavedTaskState:
         """The part of this that is saved on disk."""
         return SavedTaskState(
-            replace(self.status, reason="") if self.status.reason else self.status,
+            replace(self.status, reason="", image_volumes=None),
             self.netns,
             self.grace_ms,
             self.check,
@@ -210,6 +210,7 @@ class TaskRecord:
             self.timeline,
             self.volumes,
             self.status.reason,
+            self.status.image_volumes,
         )
 
     def status_of(self, state: TaskState, now_ns: int) -> TaskStatus:
@@ -227,6 +228,7 @@ class TaskRecord:
             pid=self.pid if state is S.RUNNING else 0,
             health=self.health if state in _HAS_HEALTH else HealthState.NONE,
             reason=reason,
+            image_volumes=self.status.image_volumes,
         )
 
     def _ending(self, state: TaskState) -> tuple[str, str]:

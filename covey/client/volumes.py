@@ -23,6 +23,7 @@ class NodeVolume(Struct, frozen=True):
 
     The last fields are what the managers know (`VolumeLocation`), which nodes do not say: the slots that return to this
     copy, that it is old, and the node to which it is being moved. If its node is `unreachable`, nothing else is known.
+    An `unconfirmed` copy may be newer than the backup from which the cluster was restored.
     """
 
     name: str
@@ -41,6 +42,7 @@ class NodeVolume(Struct, frozen=True):
     superseded: bool = False
     moving_to: str = ""
     unreachable: bool = False
+    unconfirmed: bool = False
 
     @property
     def dangling(self) -> bool:

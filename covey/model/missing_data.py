@@ -76,6 +76,14 @@ def waiting_text(
     return f"{begin} volume {volume} is on node {node} ({obstacle}); hint: {hint}{later}"
 
 
+def doubt_text(doubt: str, wait_ns: int) -> str:
+    """Say that a task waits because of a doubt (`covey.model.volume_doubts`)."""
+    limit = (
+        "" if wait_ns == FOREVER_NS else f", and starts with the backup's copy after {duration_text(wait_ns)}"
+    )
+    return f"waits for its data{limit}: {doubt}"
+
+
 def waiting_reason(wait_ns: int) -> TaskReason:
     """Return the reason that belongs to a `waiting_text`."""
     return TaskReason.AWAITS_DATA_FOREVER if wait_ns == FOREVER_NS else TaskReason.AWAITS_DATA
@@ -98,3 +106,12 @@ def left_text(missing: MissingData, *, node_exists: bool = True, verb: str = "st
 def earlier_data_text(volume: str, node: str) -> str:
     """Say where the copy of a volume is that a service went on without, and how to go back."""
     return f"its earlier data is on node {node}; to go back: covey volume use {volume} --node {node}"
+
+
+def borrowed_text(missing: MissingData) -> str:
+    """Say that a one-off task cannot go to the data of a volume, and where that is."""
+    has = "is empty" if missing.state is DataState.EMPTY else "is another copy"
+    return (
+        f"volume {missing.volume} {has} on the task's node: its data is on node {missing.node_name}, where the task "
+        "cannot run; check its constraints, and those that --like takes from the service"
+    )

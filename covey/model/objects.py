@@ -170,6 +170,8 @@ class Cluster(Part, frozen=True):
     root_rotation: Annotated[RootRotation, Option(since=3)] = RootRotation()
     unlock_keys: Annotated[UnlockKeys, Option(since=3)] = UnlockKeys()
     rebalance: Annotated[RebalanceRun, Option(since=3)] = RebalanceRun()
+    unheard_nodes: Annotated[tuple[str, ...], Option(since=4)] = ()
+    """The ids of the nodes that have not reported their volumes since the cluster was restored."""
 
 
 class TunnelKey(Part, frozen=True):
@@ -483,6 +485,8 @@ class TaskStatus(Part, frozen=True):
     pid: int = 0
     health: HealthState = HealthState.NONE
     reason: Annotated[str, Option(since=4)] = ""
+    image_volumes: Annotated[bool | None, Option(since=4)] = None
+    """Whether the container has a volume that its image declares; None if the agent has not said."""
 
 
 class Timeline(Part, frozen=True):
@@ -659,6 +663,9 @@ class VolumeLocation(Part, frozen=True):
 
     `former_claims` are of the slots that left it. A `leftover` is the target of a move that is not complete: it is
     superseded, and the next move may overwrite it. `moved_by` is the id of the move that has made this copy.
+
+    A `borrowed` copy was begun by a one-off task that could not go to the data; other copies with data come first.
+    `from_backup` and `unconfirmed` are set after a restore of the cluster: see `manager.volumes.cluster_restore`.
     """
 
     id: str = ""
@@ -677,6 +684,9 @@ class VolumeLocation(Part, frozen=True):
     former_claims: tuple[VolumeClaim, ...] = ()
     leftover: bool = False
     moved_by: str = ""
+    borrowed: Annotated[bool, Option(since=4)] = False
+    from_backup: Annotated[bool, Option(since=4)] = False
+    unconfirmed: Annotated[bool, Option(since=4)] = False
 
 
 def location_id(node_id: str, name: str) -> str:

@@ -23,6 +23,13 @@ def why_never_moved(spec: ServiceSpec) -> str:
     return ""
 
 
+def why_task_stays(task: Task) -> str:
+    """Say why a running task stays because of its image, which only its node knows; empty if it may move."""
+    if task.status.image_volumes is None:
+        return "an older release started its tasks, and does not say whether the image declares a volume"
+    return "its image declares a volume" if task.status.image_volumes else ""
+
+
 def ended_move(before: object, after: object) -> TaskMove | None:
     """Return the move that has ended with this change of a task, if one has."""
     if not isinstance(after, Task) or after.move is None or not after.move.ended:

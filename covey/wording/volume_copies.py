@@ -12,6 +12,7 @@ from covey.errors import InvalidArgument, Unavailable
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, VolumeLocation
+from covey.model.volume_doubts import counting, doubt_texts
 
 
 @dataclass(frozen=True)
@@ -41,7 +42,8 @@ class VolumeCopies:
                 replace(
                     volume,
                     claimed_by=claimants(location),
-                    superseded=location.superseded,
+                    superseded=location.superseded and not location.unconfirmed,
+                    unconfirmed=location.unconfirmed,
                     moving_to=names.get(target, target),
                 )
             )
@@ -50,6 +52,12 @@ class VolumeCopies:
     def named(self, name: str) -> list[NodeVolume]:
         """List the copies of one volume."""
         return [each for each in self.volumes if each.name == name]
+
+    def doubts(self, names: Collection[str]) -> list[str]:
+        """Say which of these volumes are in doubt since a restore of the cluster, and how to choose a copy."""
+        known = self.locations or ()
+        doubted = sorted({each.name for each in known if each.unconfirmed and each.name in names})
+        return doubt_texts(([each for each in known if each.name == name] for name in doubted), self.nodes)
 
     def current(self, name: str) -> NodeVolume | None:
         """Choose the one copy of a volume that counts; None if there is no copy.
@@ -60,8 +68,11 @@ class VolumeCopies:
         copies = self.named(name)
         if not copies:
             return None
-        unused = {each.node_id for each in self.locations or () if each.name == name and not each.used}
-        filled = [each for each in copies if not each.superseded and each.node_id not in unused]
+        for doubt in self.doubts([name]) if len(copies) > 1 else ():
+            raise InvalidArgument(f"{doubt}; or name a node with --node")
+        known = [each for each in self.locations or () if each.name == name]
+        passed = {each.node_id for each in known} - {each.node_id for each in counting(known)}
+        filled = [each for each in copies if each.node_id not in passed]
         best = [each for each in copies if each.claimed_by] or filled or copies
         if len(best) > 1:
             nodes = listed([each.node for each in copies])

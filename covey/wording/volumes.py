@@ -44,6 +44,8 @@ def status(item: NodeVolume) -> str:
     parts = (
         f"data of {text.first_few(item.claimed_by)}" if item.claimed_by else "",
         item.superseded and "old copy",
+        item.unconfirmed
+        and ("emptied since the backup" if item.claimed_by else "may be newer than the backup"),
         item.moving_to and f"moving to {item.moving_to}",
         item.unreachable and "node is down or does not answer",
     )

@@ -2,7 +2,8 @@
 
 All nodes get the same list of the volumes that services name, whether they have such a volume or not. So a volume is safe
 from the moment it is created, and the list is encoded once. Each node also gets its own short list: the volumes that are
-claimed, superseded or being moved there. That one is sent first, as it takes over where the other lets a volume go.
+claimed, superseded, unconfirmed or being moved there. That one is sent first, as it takes over where the other lets a
+volume go.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -95,6 +96,8 @@ def _sources(view: View, service_id: str) -> VolumeSources:
 def _reason(view: View, location: VolumeLocation) -> str:
     if location.move:
         return "it is being moved"
+    if location.unconfirmed:
+        return "it may have newer data than the backup from which the cluster was restored"
     if location.superseded:
         return "it has older data, and its service went on with another copy"
     owners = (each.service for each in location.claims if view.find(Service, BY_NAME, each.service))
@@ -103,8 +106,8 @@ def _reason(view: View, location: VolumeLocation) -> str:
 
 def _bonds(item: object) -> object:
     """Return the fields of a location that `_reason` reads; None if none is set."""
-    if isinstance(item, VolumeLocation) and (item.move or item.superseded or item.claims):
-        return item.move, item.superseded, item.claims
+    if isinstance(item, VolumeLocation) and (item.move or item.superseded or item.claims or item.unconfirmed):
+        return item.move, item.superseded, item.claims, item.unconfirmed
     return None
 
 

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from covey.model.missing_data import (
     awaited_data,
+    doubt_text,
     left_data,
     waiting_reason,
     waiting_text,
@@ -74,6 +75,9 @@ def _keep_on_silent_node(ctx: ServiceContext, slot: Slot, task: Task) -> None:
     if missing is not None:
         remedy, wait_ns = f"start {missing.node_name} again", _wait_ns(ctx, task, missing)
         text = waiting_text(ctx.service.name, missing, "down", remedy, wait_ns, node_is_up=False)
+        volumes = ctx.volumes[task.revision_id]
+        if doubt := volumes.rivals_text(volumes.find(task)):
+            text = doubt_text(doubt, wait_ns)
         reason: str = waiting_reason(wait_ns)
     elif before is not None and left_data(task) is None:
         text = reason = ""
@@ -91,7 +95,7 @@ def _on_silent_node(ctx: ServiceContext, task: Task) -> MissingData | None:
     if node.spec.availability is Availability.DRAIN:
         return None
     own = ctx.volumes.get(task.revision_id)
-    if own is None or not own.wait_ns(node.id):
+    if own is None or not own.wait_ns(node.id, own.find(task)):
         return None
     volumes = ctx.volumes.get(ctx.revision.id, own)  # newer constraints may send the slot elsewhere
     data = volumes.find(task)
@@ -125,4 +129,5 @@ def released(task: Task) -> Task:
 
 
 def _wait_ns(ctx: ServiceContext, task: Task, missing: MissingData) -> int:
-    return ctx.volumes[task.revision_id].wait_ns(missing.node_id)
+    volumes = ctx.volumes[task.revision_id]
+    return volumes.wait_ns(missing.node_id, volumes.find(task))

@@ -31,7 +31,7 @@ from covey import limits
 from covey.model.conditions import is_ranked_last
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node, Revision, Service, Task, TaskMove
-from covey.model.rebalancing import is_rebalanced, move_text, why_never_moved
+from covey.model.rebalancing import is_rebalanced, move_text, why_never_moved, why_task_stays
 from covey.model.states import Availability, NodeState, TaskState, UpdateOrder
 from manager.scheduler.scheduler import Scheduler
 from manager.store.draft import Draft
@@ -251,10 +251,13 @@ class Rebalancer:
             return []
         live = sorted(filter(is_live, tasks), key=lambda task: task.slot)
         on_node = Counter(task.node_id for task in live)
+        if why := next(filter(None, map(why_task_stays, live)), ""):
+            run.skipped[service_id] = why
         chosen = {
             task.node_id: task.id
             for task in live
             if task.node_id not in self._ineligible
+            and not why_task_stays(task)
             and self._times_moved[service_id, task.slot] < limits.rebalance_moves_per_slot
         }
         return [chosen[id] for id in sorted(chosen, key=lambda id: (on_node[id], id))]

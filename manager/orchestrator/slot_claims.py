@@ -2,7 +2,8 @@
 
 The scheduler makes a claim when it places a task. It has to be corrected in three cases:
 
-* The task ran before the cluster tracked volumes. Its slot claims the node on which it runs, or last ran.
+* The task ran before the cluster tracked volumes, or its job before jobs made claims. Its slot claims the node on
+  which it runs, or last ran.
 * A new task got another node, but never took over: the update was rolled back, or the drain was called off. The claim
   returns to the task that runs.
 * A slot's first task never started. There is no data then, so the slot is free again.
@@ -25,7 +26,7 @@ from .slots import Slot, age_key
 
 def update_claims(ctx: ServiceContext) -> None:
     """Correct the claims of a service's slots."""
-    if ctx.is_job:
+    if all(volumes.borrows for volumes in ctx.volumes.values()):
         return
     claims.accept_constraints(ctx.plan.draft, ctx.service, ctx.revision.spec.task.placement.constraints)
     for slot in ctx.slots.values():
@@ -33,17 +34,19 @@ def update_claims(ctx: ServiceContext) -> None:
             return
         placed = [task for task in slot.live if task.node_id]
         if len(placed) == 1:
-            _claim(ctx, placed[0])
+            _claim(ctx, placed[0], placed[0].node_id)
             _outdate_backups(ctx, placed[0])
         elif not placed:
             _drop_unused(ctx, slot)
             _claim_last_run(ctx, slot)
 
 
-def _claim(ctx: ServiceContext, task: Task) -> None:
-    volumes, node = ctx.volumes.get(task.revision_id), ctx.plan.draft.get(Node, task.node_id)
+def _claim(ctx: ServiceContext, task: Task, node_id: str) -> None:
+    volumes, node = ctx.volumes.get(task.revision_id), ctx.plan.draft.get(Node, node_id)
     if volumes is None or node is None:
         return
+    if ctx.is_job and any(each.superseded for each in volumes.locations(task, node)):
+        return  # the data has gone on since this run began
     before = volumes.claimed(task)
     claims.claim(ctx.plan.draft, volumes, task, node)
     ctx.plan.objects_left -= sum(each not in before for each in volumes.claimed(task))
@@ -79,13 +82,14 @@ def _claim_last_run(ctx: ServiceContext, slot: Slot) -> None:
     ran = (task for task in slot.tasks if task.node_id and may_have_run(task))
     last = max(ran, key=age_key, default=None)
     volumes = None if last is None else ctx.volumes.get(last.revision_id)
-    if (
-        last is not None
-        and volumes is not None
-        and not volumes.claimed(last)
-        and _has_data(ctx, volumes, last)
-    ):
-        _claim(ctx, last)
+    if last is None or volumes is None or volumes.claimed(last):
+        return
+    # Earlier releases made no claims for jobs, and their volumes may have been moved since the last run.
+    nodes = volumes.find(last).nodes if ctx.is_job else ()
+    if len(nodes) == 1:
+        _claim(ctx, last, *nodes)
+    elif (not nodes or last.node_id in nodes) and _has_data(ctx, volumes, last):
+        _claim(ctx, last, last.node_id)
 
 
 def _has_data(ctx: ServiceContext, volumes: ServiceVolumes, task: Task) -> bool:

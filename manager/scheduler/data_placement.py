@@ -7,6 +7,8 @@ A task whose volumes exist somewhere (`manager.volumes`) is tried on these nodes
 3. Only if it waits no longer (`manager.orchestrator.data_wait`): those with a part of its data, then those with another
    copy, then those on which it starts empty, then any.
 
+After a restore of the cluster, it first waits until no node may have newer data (`manager.volumes.cluster_restore`).
+
 Tasks without data first go, one each, to nodes with a copy that no slot of their service claims. The rest are spread.
 """
 
@@ -16,7 +18,7 @@ from copy import copy as shallow_copy
 
 from msgspec.structs import replace
 
-from covey.model.missing_data import waiting_reason, waiting_text
+from covey.model.missing_data import doubt_text, waiting_reason, waiting_text
 from covey.model.names import listed
 from covey.model.objects import Task, VolumeLocation
 from covey.model.reasons import TaskReason
@@ -66,15 +68,17 @@ class DataPlacer:
                 continue
             elif data.excluded:
                 self._place_elsewhere(task, data, "it cannot have the node of its earlier data")
+            elif text := self._volumes.unknown_data_text:
+                self._writer.explain(task, text)
             else:
                 unbound.append(task)
         self._place_unbound(unbound)
         return self._placed
 
     def _place_bound(self, task: Task, data: SlotData) -> None:
-        if self._waits_for_move(task, data.moving) or self._try(task, data, data.nodes, "its data is there"):
+        if self._waits_for_move(task, data.moving) or self._waits_in_doubt(task, data):
             return
-        if self._return_to_paused_node(task, data):
+        if self._try(task, data, data.nodes, "its data is there") or self._return_to_paused_node(task, data):
             return
         infos = [self._nodes.nodes[id] for id in sorted(data.nodes) if id in self._nodes.nodes]
         soon = next((info for info in infos if fits_once_stopped(self._group, task, info.node)), None)
@@ -86,7 +90,7 @@ class DataPlacer:
         if self._try(task, data, restored, "a backup of its data was restored there"):
             return
         copy = self._first_missing(data)
-        wait_ns = self._volumes.wait_ns(copy.node_id)
+        wait_ns = self._volumes.wait_ns(copy.node_id, data)
         if wait_ns and not (task.missing_data and task.missing_data.state is DataState.RELEASED):
             missing, (obstacle, remedy) = self._volumes.missing(copy), self._obstacle(data, copy)
             is_up = self._volumes.node_of(copy).status.state is NodeState.READY
@@ -96,6 +100,30 @@ class DataPlacer:
             self._writer.explain(task, text, waiting_reason(wait_ns), missing)
         elif not self._waits_for_move(task, other_move):
             self._place_elsewhere(task, data, "it waits for its data no longer")
+
+    def _waits_in_doubt(self, task: Task, data: SlotData) -> bool:
+        """Keep a task pending while a restored cluster cannot tell whether its copy is the newest."""
+        text = self._volumes.rivals_text(data)
+        unheard = self._volumes.unheard_text(data)
+        # If no node with its data can take it, that says more.
+        if (
+            not text
+            and unheard
+            and any(self._rejection(id) is None for id in data.nodes | data.restored_nodes)
+        ):
+            text = unheard
+        if not text:
+            return False
+        copy, before = data.copies[0][0], task.missing_data
+        wait_ns = self._volumes.wait_ns(copy.node_id, data)
+        # Who removes a node has given up its copy, but has not chosen among the others.
+        is_released = before and before.state is DataState.RELEASED and before.node_id in self._nodes.nodes
+        if is_released or not wait_ns:
+            return False
+        self._writer.explain(
+            task, doubt_text(text, wait_ns), waiting_reason(wait_ns), self._volumes.missing(copy)
+        )
+        return True
 
     def _place_elsewhere(self, task: Task, data: SlotData, why: str) -> None:
         if not any(self._try(task, data, ids, why) for ids in self._others(task, data)):

@@ -202,7 +202,12 @@ class Scheduler:
             if key in self._dirty or key in due or self._tried.get(key) != version
         ]
         for key in sorted(
-            keys, key=lambda key: (not self._has_claims(draft, key), _has_affinity(draft, key))
+            keys,
+            key=lambda key: (
+                not self._has_claims(draft, key),
+                _has_affinity(draft, key),
+                _is_job(draft, key),
+            ),
         ):
             if writer.left <= 0:
                 self._dirty.add(key)
@@ -318,6 +323,12 @@ class Scheduler:
         for id in stale[: max(writer.left, 0)]:
             if (task := draft.get(Task, id)) is not None:
                 writer.explain(task, text)
+
+
+def _is_job(view: View, key: GroupKey) -> bool:
+    """Tell whether a group is of a job with mounts. It follows a service that is deployed with it."""
+    revision = view.get(Revision, key[1])
+    return revision is not None and revision.spec.mode.kind.job and bool(revision.spec.task.container.mounts)
 
 
 def _has_affinity(draft: Draft, key: GroupKey) -> bool:

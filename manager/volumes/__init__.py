@@ -5,6 +5,7 @@ adds a *claim* when it gives a node to a task that writes to a volume there: the
 
 * `service_volumes`: which copies of its volumes a task has to follow.
 * `claims`: how claims are made, moved and dropped.
+* `cluster_restore`: what nodes have that a restored backup of the cluster does not know.
 * `data_notes`: what users are told of a service whose tasks wait for their data, or went on without it.
 * `inventory`: what follows from an agent's report.
 * `moves`: the leases of moves, and how one is called off. The rest is in `manager.control.volumes`.
@@ -14,13 +15,15 @@ Which copy a task must use, for each of its volumes:
 | the task | has to go to |
 |---|---|
 | its slot has a claim | that node, unless a new constraint of the service excludes it |
+| it is of a job, which has one claim to a copy for all of its slots | a copy that the job claims |
 | it writes, and another slot of its service claims a volume of this name | any node: each has a copy of its own |
-| any other, also readers and jobs, which have no claims | a copy that some service claims, else one that holds data |
+| any other, also readers and one-off tasks, which have no claims | a claimed copy, else one that holds data |
 
 What always holds:
 
 * A slot has at most one claim for a mount. It is on the node of the slot's task, if there is exactly one.
 * A copy that loses its last claim to another node is *superseded*. It attracts no task, and no prune removes it.
+  A task that had no claim to a copy never supersedes it.
 * Volumes on file servers and in memory bind no task. Neither do those of global services, whose slot is the node.
 * Below feature level 3 nothing of this is stored, and tasks are placed without regard to their volumes.
 

@@ -16,9 +16,11 @@ from covey.model.objects import (
     location_id,
 )
 from covey.model.states import DataState
+from covey.model.volume_doubts import is_gone
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
 
+from .cluster_restore import note_heard, settle
 from .service_volumes import ServiceVolumes, SlotData
 
 
@@ -33,39 +35,89 @@ def assign(
         missing = replace(missing, state=DataState.OTHER_COPY if here and here.used else DataState.EMPTY)
     else:
         missing = None
+    is_one_off, found_elsewhere = volumes.spec.one_off is not None, set[str]()
     for copy in left:
         present = draft.get(VolumeLocation, copy.id)
         if not writes.get(copy.name) or present is None:
             continue
-        if not present.claims or volumes.claim_of(present, task):
-            left_by = tuple(dict.fromkeys((*present.left_by, volumes.service.name)))
-            draft.put(replace(present, superseded=not present.claims, left_by=left_by))
+        is_own = volumes.holding_claim(present, task) is not None
+        if is_one_off and not is_own:
+            found_elsewhere.add(copy.name)
+        elif is_own or not present.claims:
+            draft.put(_left_by(present, volumes.service.name))
     claim(draft, volumes, task, node)
     for location in volumes.locations(task, node):
+        borrowed = location.borrowed or (
+            location.name in found_elsewhere and not _is_others(location, volumes)
+        )
         # Written in any case: a move that was decided without knowing this task must conflict.
-        draft.touch(replace(location, restored_on=""))
+        draft.touch(replace(location, restored_on="", borrowed=borrowed))
+    if not volumes.borrows:
+        missing = _go_on_in_doubt(draft, volumes, task, node, data) or missing
+    volumes.forget()
+    return missing
+
+
+def _is_others(location: VolumeLocation, volumes: ServiceVolumes) -> bool:
+    """Tell whether a copy had data or an owner before a task of this service came."""
+    return location.used or any(each.service != volumes.service.name for each in location.claims)
+
+
+def _left_by(location: VolumeLocation, service: str) -> VolumeLocation:
+    return replace(location, left_by=tuple(dict.fromkeys((*location.left_by, service))))
+
+
+def _go_on_in_doubt(
+    draft: Draft, volumes: ServiceVolumes, task: Task, node: Node, data: SlotData
+) -> MissingData | None:
+    """Settle the doubts of a restore for a task that waits no longer. Returns a rival that it goes on without."""
+    missing, writes = None, volumes.names(task, node)
+    for followed in data.copies:
+        name, gone = followed[0].name, [each.id for each in followed if is_gone(each)]
+        is_doubted = bool(volumes.rivals(SlotData([followed], ())))
+        if writes.get(name) and (
+            is_doubted or any(each.from_backup or each.unconfirmed for each in followed)
+        ):
+            here = draft.get(VolumeLocation, location_id(node.id, name))
+            is_empty = here is None or not here.used or here.id in gone
+            for rival in settle(draft, name, node.id, gone, rivals_too=is_doubted):
+                draft.put(_left_by(rival, volumes.service.name))
+                missing = volumes.missing(rival, DataState.EMPTY if is_empty else DataState.OTHER_COPY)
     return missing
 
 
 def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node) -> None:
     """Claim the volumes that a task writes to on a node, and release its slot's claims to copies on other nodes."""
     for location in volumes.claimed(task):
-        if location.node_id != node.id:
-            draft.put(vacated(draft, location, filter(None, (volumes.claim_of(location, task),))))
+        if location.node_id != node.id and (own := volumes.claim_of(location, task)) is not None:
+            draft.put(vacated(draft, location, (own, *_jobs_that_follow(draft, location, own))))
             volumes.forget()
     for name, writes in volumes.names(task, node).items():
         id = location_id(node.id, name)
         known = draft.get(VolumeLocation, id)
         location = known or VolumeLocation(id=id, name=name, node_id=node.id)
-        if writes and not location.shared and volumes.claim_of(location, task) is None:
+        if writes and volumes.borrows:
+            location = replace(location, leftover=False)  # no move may overwrite what it writes
+        elif writes and not location.shared and volumes.holding_claim(location, task) is None:
             location = taken_by(location, volumes.service.name)
-            if not volumes.spec.mode.kind.job:
-                accepted = satisfied(volumes.spec.task.placement.constraints, node)
-                made = VolumeClaim(volumes.service.name, task.slot, accepted)
-                location = replace(location, claims=(*of_present_services(draft, location.claims), made))
+            accepted = satisfied(volumes.spec.task.placement.constraints, node)
+            made = VolumeClaim(volumes.service.name, task.slot, accepted)
+            location = replace(location, claims=(*of_present_services(draft, location.claims), made))
         if location != known:
             draft.put(location)
             volumes.forget()
+
+
+def _jobs_that_follow(view: View, location: VolumeLocation, leaving: VolumeClaim) -> list[VolumeClaim]:
+    """Select the claims of the jobs that came to a service's data, once that leaves: a migration follows its database."""
+    if any(each != leaving and not _is_of_job(view, each) for each in location.claims):
+        return []
+    return [] if _is_of_job(view, leaving) else list(location.claims[location.claims.index(leaving) + 1 :])
+
+
+def _is_of_job(view: View, claim: VolumeClaim) -> bool:
+    revisions = (view.get(Revision, each.revision_id) for each in view.find(Service, BY_NAME, claim.service))
+    return claim.slot == 0 or any(each is not None and each.spec.mode.kind.job for each in revisions)
 
 
 def vacated(view: View, location: VolumeLocation, leaving: Iterable[VolumeClaim]) -> VolumeLocation:
@@ -73,14 +125,16 @@ def vacated(view: View, location: VolumeLocation, leaving: Iterable[VolumeClaim]
     gone = tuple(leaving)
     rest = tuple(each for each in location.claims if each not in gone)
     former = (*of_present_services(view, location.former_claims), *gone)
-    return replace(location, claims=rest, superseded=not rest, former_claims=former)
+    after = replace(location, claims=rest, superseded=not rest, former_claims=former)
+    return replace(after, unconfirmed=False, used=False) if is_gone(location) and not rest else after
 
 
 def taken_by(location: VolumeLocation, service: str) -> VolumeLocation:
     """Return a copy that a service now writes to: it is current, and the service's former claims are dropped."""
     former = tuple(each for each in location.former_claims if each.service != service)
     left_by = tuple(each for each in location.left_by if each != service)
-    return replace(location, superseded=False, leftover=False, former_claims=former, left_by=left_by)
+    current = replace(location, superseded=False, leftover=False, borrowed=False)
+    return replace(current, unconfirmed=is_gone(location), former_claims=former, left_by=left_by)
 
 
 def drop(draft: Draft, volumes: ServiceVolumes, task: Task, location: VolumeLocation) -> None:
@@ -131,6 +185,7 @@ def claimed_slots(view: View, service: Service) -> list[int]:
 
 def forget_node(draft: Draft, node_id: str, name: str) -> list[VolumeLocation]:
     """Forget the volumes of a node that is removed, and return them. Their slots go on elsewhere, and say so."""
+    note_heard(draft, node_id)
     locations = list(draft.find(VolumeLocation, BY_NODE, node_id))
     for location in locations:
         draft.delete(VolumeLocation, location.id)

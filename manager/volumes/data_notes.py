@@ -4,9 +4,12 @@ from collections.abc import Iterable, Sequence
 
 from covey.model.missing_data import awaited_data, earlier_data_text, left_data, left_text
 from covey.model.names import listed
-from covey.model.objects import Node, Service, Task, VolumeLocation, location_id
+from covey.model.objects import Cluster, Node, Service, Task, VolumeLocation, location_id
+from covey.model.volume_doubts import choice_text, doubt_texts, rivals, unheard_text
 from manager.store.lookup import name_of_node
-from manager.store.view import BY_LEAVER, View
+from manager.store.view import BY_LEAVER, BY_SERVICE, BY_VOLUME, View
+
+from .cluster_restore import awaits_reports
 
 NOTES_MAX = 10  # of one kind, for one service
 
@@ -16,10 +19,11 @@ def awaited_notes(service: Service, tasks: Iterable[Task]) -> list[str]:
     return notes(service, ((task, task.status.err) for task in tasks if awaited_data(task)))
 
 
-def left_notes(view: View, service: Service, tasks: Iterable[Task]) -> list[str]:
-    """Say which data a service went on without, for as long as that exists. `tasks` are all of the service.
+def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]:
+    """Say which data a service went on without, for as long as that exists, and which is in doubt.
 
-    The data of a removed node is only named while the task that started without it is the newest of its slot.
+    `tasks` are all of the service. The data of a removed node is only named while the task that started without it
+    is the newest of its slot.
     """
     copies = {each.id: each for each in view.find(VolumeLocation, BY_LEAVER, service.name)}
     told, texts = set[str](), list[tuple[Task, str]]()
@@ -40,7 +44,33 @@ def left_notes(view: View, service: Service, tasks: Iterable[Task]) -> list[str]
         for id, copy in copies.items()
         if id not in told
     )
-    return _first_few([*_sentences(service, texts), *earlier])
+    waiting = [task.status.err for task in tasks if awaited_data(task)]
+    doubts = [
+        f"the next task of service {service.name} will wait: {text}"
+        for text in _doubts(view, view.find(VolumeLocation, BY_SERVICE, service.name))
+        if not any(text in each for each in waiting)
+    ]
+    return _first_few([*doubts, *_sentences(service, texts), *earlier])
+
+
+def advice_on_volumes(view: View) -> list[str]:
+    """Say what has to be decided after a restore of the cluster, before tasks start on their volumes."""
+    if all(cluster.epoch == 1 for cluster in view.all(Cluster)):
+        return []
+    names = sorted({each.name for each in view.all(VolumeLocation) if each.unconfirmed})
+    advice = _first_few(
+        doubt_texts([view.find(VolumeLocation, BY_VOLUME, name) for name in names], view.all(Node))
+    )
+    if unheard := awaits_reports(view):
+        advice.append(f"new tasks with volumes wait: {unheard_text(unheard, view.all(Node))}")
+    return advice
+
+
+def _doubts(view: View, claimed: Sequence[VolumeLocation]) -> list[str]:
+    if all(cluster.epoch == 1 for cluster in view.all(Cluster)):
+        return []
+    found = (rivals([each], view.find(VolumeLocation, BY_VOLUME, each.name)) for each in claimed)
+    return [choice_text(each, view.all(Node)) for each in found if each]
 
 
 def _newest_that_left(tasks: Iterable[Task]) -> list[Task]:

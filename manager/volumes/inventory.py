@@ -14,9 +14,12 @@ from covey.model.assignments import ReportedVolume
 from covey.model.objects import Cluster, Node, Revision, Task, VolumeLocation, location_id
 from covey.model.states import NodeState, TaskState
 from covey.model.timeline import Stage
+from covey.model.volume_doubts import is_gone
 from covey.model.volumes import local_mounts, volume_name
 from manager.store.draft import Draft
 from manager.store.view import BY_NODE, BY_VOLUME, View
+
+from .cluster_restore import compare_report, mark_gone, note_heard
 
 
 def write_inventory(
@@ -47,6 +50,12 @@ def _write_changes(
     draft: Draft, node: Node, reported: Mapping[str, ReportedVolume], unreadable: set[str], truncated: bool
 ) -> Iterator[int]:
     """Write one volume after the other, and yield how many locations each has changed."""
+    if next(iter(draft.all(Cluster))).epoch > 1:
+        yield from compare_report(draft, node, reported, {name for name, _ in mounted_volumes(draft, node)})
+        if not truncated:
+            yield from mark_gone(
+                draft, node, unreadable.union(n for n, v in reported.items() if v.used or v.shared)
+            )
     known = {each.name: each for each in draft.find(VolumeLocation, BY_NODE, node.id)}
     gone = [each for each in known.values() if each.name not in reported and each.name not in unreadable]
     expected = {name for name, _ in mounted_volumes(draft, node)} if gone else set[str]()
@@ -54,7 +63,7 @@ def _write_changes(
     for location in gone:
         if truncated and (location.claims or location.superseded or location.move):
             continue
-        if location.used and not location.reported:
+        if is_gone(location) or (location.used and not location.reported):
             continue
         if location.name not in expected and not location.move:
             draft.delete(VolumeLocation, location.id)
@@ -69,6 +78,7 @@ def _write_changes(
             )
         elif not _agrees(known[name], volume):
             yield _write_volume(draft, known[name], volume)
+    note_heard(draft, node.id)
 
 
 def _agrees(known: VolumeLocation, volume: ReportedVolume) -> bool:
@@ -88,6 +98,8 @@ def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -
         superseded=known.superseded and not restored,
         left_by=() if restored else known.left_by,
         leftover=known.leftover and not restored,
+        borrowed=known.borrowed and not restored,
+        unconfirmed=known.unconfirmed and not (volume.shared or (restored and is_gone(known))),
         restored_on="" if restored else known.restored_on,
     )
     draft.put(location)

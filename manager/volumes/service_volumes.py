@@ -19,12 +19,14 @@ from covey.model.objects import (
     VolumeLocation,
     location_id,
 )
-from covey.model.specs import Mount
-from covey.model.states import DataState, TaskState
+from covey.model.specs import FOREVER_NS, Mount
+from covey.model.states import DataState, NodeState, TaskState
+from covey.model.volume_doubts import choice_text, counting, rivals, unheard_text
 from covey.model.volumes import depends_on_node, local_mounts, volume_name
 from manager.store.view import BY_SERVICE, BY_SLOT, BY_VOLUME, View
 
 _ANY_NODE = Node()
+_ANY_TASK = Task()
 
 
 class SlotData(NamedTuple):
@@ -77,6 +79,11 @@ class ServiceVolumes:
         self._unclaimed: dict[tuple[str, bool], Sequence[VolumeLocation]] = {}  # by (name, writes)
         self._spare: dict[frozenset[str], tuple[frozenset[str], frozenset[str]]] = {}
 
+    @property
+    def borrows(self) -> bool:
+        """Whether the tasks make no claims: those of a one-off task that is meant to end."""
+        return self.spec.one_off is not None and self.spec.mode.kind.job
+
     def names(self, task: Task, node: Node = _ANY_NODE) -> Mapping[str, bool]:
         """Return the volumes of a task on a node, and whether it writes to each. Without a node: those it has on any."""
         found = dict[str, bool]()
@@ -97,6 +104,12 @@ class ServiceVolumes:
         """Return the claim of a task's slot to a volume."""
         mine = (self.service.name, task.slot)
         return next((claim for claim in location.claims if (claim.service, claim.slot) == mine), None)
+
+    def holding_claim(self, location: VolumeLocation, task: Task) -> VolumeClaim | None:
+        """Return the claim that holds a volume for a task. A job has one for all of its slots, which may be thousands."""
+        if not self.spec.mode.kind.job:
+            return self.claim_of(location, task)
+        return next((claim for claim in location.claims if claim.service == self.service.name), None)
 
     def claimed(self, task: Task) -> list[VolumeLocation]:
         """List the volumes that a task mounts and its slot claims."""
@@ -127,8 +140,11 @@ class ServiceVolumes:
         """Find the copies that a slot without a claim follows; if there are none, those that are superseded."""
         if (name, writes) not in self._unclaimed:
             copies = [each for each in self._current(name) if not each.shared]
-            spreads = writes and any(map(self._is_taken, copies))
-            best = [each for each in copies if each.claims] or [each for each in copies if each.used]
+            is_job = self.spec.mode.kind.job
+            spreads = writes and not is_job and any(map(self._is_taken, copies))
+            best = [each for each in copies if is_job and self.holding_claim(each, _ANY_TASK)] or counting(
+                copies
+            )
             old = [
                 each
                 for each in self._view.find(VolumeLocation, BY_VOLUME, name)
@@ -137,6 +153,33 @@ class ServiceVolumes:
             old.sort(key=lambda each: each.meta.version, reverse=True)  # the last one superseded first
             self._unclaimed[name, writes] = () if spreads else best or old
         return self._unclaimed[name, writes]
+
+    def rivals(self, data: SlotData) -> list[VolumeLocation]:
+        """List the copies of a task's first volume that is in doubt since a restore of the cluster."""
+        for followed in data.copies:
+            if self.spec.mode.replicas > 1 and not any(each.claims for each in followed):
+                continue  # each replica takes one of them
+            if found := rivals(followed, self._view.find(VolumeLocation, BY_VOLUME, followed[0].name)):
+                return found
+        return []
+
+    def rivals_text(self, data: SlotData) -> str:
+        """Name the `rivals` of a task's data, and how to choose; empty if there are none."""
+        return choice_text(found, self._view.all(Node)) if (found := self.rivals(data)) else ""
+
+    def unheard_text(self, data: SlotData) -> str:
+        """Name the nodes that may have newer data than a restored backup knows; empty if there are none."""
+        unheard = self._cluster.unheard_nodes
+        old = (copy for copies in data.copies for copy in copies if unheard and copy.from_backup)
+        return next((unheard_text(unheard, self._view.all(Node), copy) for copy in old), "")
+
+    @cached_property
+    def unknown_data_text(self) -> str:
+        """Say why tasks without known data wait after a restore. Only those that wait for ever do so for silent nodes."""
+        nodes = filter(None, (self._view.get(Node, id) for id in self._cluster.unheard_nodes))
+        for_ever = self.wait_ns("", SlotData((), ())) == FOREVER_NS
+        unheard = [node.id for node in nodes if for_ever or node.status.state is not NodeState.DOWN]
+        return unheard_text(unheard, self._view.all(Node)) if unheard and not self.borrows else ""
 
     def spare_nodes(self, task: Task) -> tuple[frozenset[str], frozenset[str]]:
         """Find the nodes with copies of a task's volumes that its service does not claim: those with data, and all."""
@@ -185,7 +228,7 @@ class ServiceVolumes:
         """Tell whether the node of a copy fails a constraint that is new since the claim. See `VolumeClaim`."""
         if not (constraints := self.spec.task.placement.constraints):
             return False
-        claim = self.claim_of(location, task)
+        claim = self.holding_claim(location, task)
         new = tuple(each for each in constraints if claim is None or each not in claim.constraints)
         return not all(each.holds(self.node_of(location)) for each in parse_all(new))
 
@@ -197,10 +240,15 @@ class ServiceVolumes:
         """Describe a volume that a task cannot have."""
         return MissingData(location.name, location.node_id, node_name(self.node_of(location)), state)
 
-    def wait_ns(self, node_id: str) -> int:
-        """Say how long a task waits for this node. The service's current spec counts, also for its older tasks."""
+    def wait_ns(self, node_id: str, data: SlotData) -> int:
+        """Say how long a task waits for this node. The service's current spec counts, also for its older tasks.
+
+        Only the service's own setting ends the wait for a choice among `rivals`.
+        """
         current = self._view.get(Revision, self.service.revision_id)
         spec = self.spec if current is None else current.spec
+        if spec.task.placement.data_wait_ns is None and self.rivals(data):
+            return FOREVER_NS
         return data_wait_ns(self._cluster.spec, spec, self._view.get(Node, node_id))
 
 

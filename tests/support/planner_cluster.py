@@ -76,6 +76,7 @@ class PlannerCluster:
         # Which tasks are held back from a state.
         self.holds: Callable[[Task, TaskState], bool] = lambda task, state: False
         self.finishes: Callable[[Task], bool] = lambda task: True  # which running tasks of jobs complete now
+        self.image_volumes: Callable[[Task], bool | None] = lambda task: False  # what agents say of images
         self.silent: set[str] = set()  # nodes whose agents do not report
         self.disks: dict[str, dict[str, ReportedVolume]] = {}  # the volumes of each node, by name
         self.interfere: Callable[[], None] | None = None  # called before a plan is committed
@@ -267,6 +268,7 @@ class PlannerCluster:
                 if state is not None and not self.holds(task, state):
                     ran = state.terminal and task.status.state >= TaskState.STARTING
                     status = TaskStatus(state, state.name.lower(), "", self.now_ns(), 0 if ran else None)
+                    status = replace(status, image_volumes=self.image_volumes(task))
                     draft.put(replace(task, status=with_reason(task, status)))
                     if state is TaskState.READY:
                         self._mount_volumes(draft, task, node)

@@ -39,7 +39,11 @@ async def volumes(visit: Visit) -> Html:
 
 def _shown(visit: Visit, location: VolumeLocation) -> ShownCopy:
     node = visit.tables.node.get(location.node_id, Node(location.node_id))
-    if location.superseded:
+    if location.unconfirmed:
+        standing = Standing(
+            "bad", "Gone since the backup" if location.claims else "May be newer than the backup"
+        )
+    elif location.superseded:
         standing = Standing("warn" if location.left_by else "idle", "Old copy")
     elif location.shared:
         standing = Standing("idle", "Not on this node's disk")

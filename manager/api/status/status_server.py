@@ -21,6 +21,7 @@ from covey.wire.services import ControlService
 from manager.group.roles.raft_group import RaftGroup, group_state
 from manager.images.catalog import advice_on_images
 from manager.store.store import Store
+from manager.volumes.data_notes import advice_on_volumes
 
 from .advice import (
     advise,
@@ -102,6 +103,7 @@ class StatusServer:
                 *on_nodes,
                 *first_texts(in_effect(self._store.all(Node))),
                 *advice_on_images(self._store),
+                *advice_on_volumes(self._store),
             ),
             warnings=lost,
             notes=(

@@ -110,7 +110,8 @@ class Simulation:
             if task.service_id in awaited and (state or task.status.state) is TaskState.RUNNING:
                 state = TaskState.COMPLETE
             if state is not None:
-                draft.put(replace(task, status=TaskStatus(state, "simulated", "", self._now_ns())))
+                status = TaskStatus(state, "simulated", "", self._now_ns(), image_volumes=False)
+                draft.put(replace(task, status=status))
         if transaction := draft.transaction():
             self._observe(self._commit(transaction))
 

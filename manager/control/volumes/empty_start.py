@@ -8,6 +8,7 @@ from covey.errors import FailedPrecondition
 from covey.model.missing_data import awaited_data
 from covey.model.objects import Node, Service, Task
 from covey.model.states import DataState, TaskState
+from covey.model.volume_doubts import is_gone
 from manager.control.services.changes import get_service, start_service
 from manager.orchestrator.data_wait import released
 from manager.orchestrator.slots import age_key
@@ -29,6 +30,8 @@ def start_empty(draft: Draft, service_id: str, slot: int | None = None) -> list[
         for task in draft.find(Task, BY_SERVICE, service.id)
         if slot in (None, task.slot) and task.desired_state < TaskState.REMOVE
     ]
+    for task in tasks:
+        _refuse_doubt(draft, service, task)
     changed = [released(task) for task in tasks if awaited_data(task)]
     if service.stopped:
         done = {task.slot for task in changed}
@@ -39,6 +42,19 @@ def start_empty(draft: Draft, service_id: str, slot: int | None = None) -> list[
         draft.put(task)
     start_service(draft, service.id)
     return sorted(changed, key=lambda task: task.slot)
+
+
+def _refuse_doubt(view: View, service: Service, task: Task) -> None:
+    """Refuse a task that waits only because of a restore of the cluster: it would start on the backup's copy."""
+    group = read_group(view, (service.id, task.revision_id)) if awaited_data(task) else None
+    if group is None or group.volumes is None:
+        return
+    data = group.volumes.find(task)
+    doubt = group.volumes.rivals_text(data) or group.volumes.unheard_text(data)
+    nodes = filter(None, (view.get(Node, id) for id in data.nodes))
+    has_data = not any(is_gone(copy) for copies in data.copies for copy in copies)
+    if doubt and has_data and any(fits_once_stopped(group, task, each) for each in nodes):
+        raise FailedPrecondition(f"{service.name}.{task.slot} would not start empty: {doubt}")
 
 
 def _release_stopped(view: View, service: Service, tasks: Sequence[Task]) -> list[Task]:

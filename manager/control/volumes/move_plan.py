@@ -9,6 +9,7 @@ from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Service, VolumeLocation, location_id
 from covey.model.states import NodeState, TaskState
+from covey.model.volume_doubts import choice_text, counting, rivals
 from covey.model.volume_moves import PlannedMove
 from covey.model.volumes import depends_on_node, local_mounts
 from manager.store.lookup import find_node, name_of_node
@@ -98,7 +99,7 @@ def _find_source(view: View, name: str, node_id: str) -> VolumeLocation:
             f"volume {name} on node {node} is an old copy that no task uses; to make it count again: "
             f"covey volume use {name} --node {node}"
         )
-    best = [each for each in current if each.claims] or [each for each in current if each.used] or current
+    best = counting(current) or current
     if len(best) > 1 and not all(each.shared for each in best):
         nodes = listed(sorted(name_of_node(view, each.node_id) for each in best))
         raise InvalidArgument(f"{len(best)} nodes have a volume {name}: {nodes}; choose one with --from")
@@ -158,6 +159,9 @@ def _check_sources(view: View, bundle: _Bundle) -> None:
                 f"volume {name} is on a file server or in memory, so it binds no task to a node and needs no move"
             )
         check_not_moving(view, name)
+        copies = view.find(VolumeLocation, BY_VOLUME, name)
+        if doubted := rivals(counting(copies), copies):
+            raise FailedPrecondition(choice_text(doubted, view.all(Node)))
         if node.status.state is not NodeState.READY:
             raise FailedPrecondition(
                 f"volume {name} is on node {node_name(node)}, which is {node.status.state.name.lower()}; start it "

@@ -86,6 +86,8 @@ def _switch(draft: Draft, move: PlannedMove, target: VolumeLocation) -> None:
             used=source.used or target.used,
             superseded=False,
             leftover=False,
+            borrowed=source.borrowed,
+            from_backup=source.from_backup,
             restored_on="",
             move=None,
             moved_by=move.id,

@@ -6,6 +6,8 @@ Which slots go, for the copy that is named:
 * Otherwise those of the services that do not have it, provided that each of these has only one other copy.
 * With them go the services that share their present copy, unless another slot of their own service stays there.
 
+The choice also ends the doubts after a restore of the cluster (`manager.volumes.cluster_restore`).
+
 A slot needs all of its volumes on that node, so the rules are applied again for each of its other volumes.
 """
 
@@ -19,11 +21,13 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, VolumeClaim, VolumeLocation, location_id
 from covey.model.states import TaskState
+from covey.model.volume_doubts import is_gone
 from manager.orchestrator.plan_context import PlanContext
 from manager.store.draft import Draft
 from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_SLOT, BY_VOLUME, View
 from manager.volumes.claims import accepted_on, taken_by, vacated
+from manager.volumes.cluster_restore import settle
 
 from .move_plan import check_not_moving, check_stoppable, no_such_volume
 from .users import BoundSlot, Room, bound_slots
@@ -48,16 +52,20 @@ def use_volume(
         raise no_such_volume(draft, name, node.id)
     _check_copy(draft, target)
     before = {slot.key: slot for slot in bound_slots(draft)}
-    left = dict[str, VolumeLocation]()
+    left, chosen = dict[str, VolumeLocation](), list[str]()
     todo = [(target.id, _first_slots(draft, target, from_node_id))]
     while todo:
         id, slots = todo.pop(0)
         gone, sources = _hand_over(draft, id, slots, node)
         left |= {each.id: each for each in sources}
+        chosen.append(id)
         for key in sorted(gone & before.keys()):
             todo += [(other, {key}) for other in _other_volumes(draft, before[key], node)]
     if not left and not target.claims:
         left = {each.id: each for each in _supersede_unclaimed(draft, target)}
+    lost = [id for id, each in left.items() if is_gone(each)]
+    for copy in filter(None, [draft.get(VolumeLocation, id) for id in chosen]):
+        left |= {each.id: each for each in settle(draft, copy.name, node.id, lost)}
     for each in left.values():
         check_stoppable(draft, each)
     going = [slot for slot in bound_slots(draft) if _has_to_go(slot, before.get(slot.key), node)]
@@ -79,6 +87,11 @@ def _check_copy(view: View, target: VolumeLocation) -> None:
         raise FailedPrecondition(
             f"volume {name} is on a file server or in memory, so no node has a copy of its own; use a constraint to "
             "choose the node of a task"
+        )
+    if is_gone(target):
+        raise FailedPrecondition(
+            f"volume {name} has been removed from node {node} since the cluster's backup; choose another copy, or go on "
+            f"without data: covey service start --empty {target.claims[0].service}"
         )
     if target.leftover:
         raise FailedPrecondition(
@@ -146,7 +159,8 @@ def _hand_over(
         target = taken_by(target, service)
     claims = (*target.claims, *(accepted_on(draft, claim, node) for claim in coming.values()))
     left_by = tuple(each for each in target.left_by if any(c.service == each for c in target.former_claims))
-    draft.put(replace(target, claims=claims, superseded=False, restored_on="", left_by=left_by))
+    current = replace(target, superseded=False, borrowed=False, unconfirmed=False, restored_on="")
+    draft.put(replace(current, claims=claims, left_by=left_by))
     return set(coming), sources
 
 
@@ -169,7 +183,7 @@ def _other_volumes(view: View, slot: BoundSlot, node: Node) -> list[str]:
 
 
 def _supersede_unclaimed(draft: Draft, target: VolumeLocation) -> list[VolumeLocation]:
-    """Supersede the other unclaimed copies, so that readers, jobs and future services use the target."""
+    """Supersede the other unclaimed copies, so that readers and future services use the target."""
     others = [
         each
         for each in _other_copies(draft, target)

@@ -52,7 +52,7 @@ class BoundSlot(NamedTuple):
 
 
 def bound_slots(view: View) -> list[BoundSlot]:
-    """List all slots that have to follow volumes, also of services that are stopped or scaled down."""
+    """List all slots that have to follow volumes, also of stopped or scaled-down services, and of jobs between runs."""
     services = sorted((each for each in view.all(Service) if not each.pending_delete), key=lambda s: s.name)
     return [slot for service in services for slot in _slots_of(view, service) if slot.copies]
 
@@ -62,8 +62,10 @@ def _slots_of(view: View, service: Service) -> Iterator[BoundSlot]:
     if group is None or group.volumes is None:
         return
     by_slot = {number: list[Task]() for number in claimed_slots(view, service)}
+    spec = group.revision.spec
+    goes_on = not spec.mode.kind.job or spec.schedule is not None
     for task in view.find(Task, BY_SERVICE, service.id):
-        if task.desired_state < TaskState.REMOVE and (is_live(task) or not group.revision.spec.mode.kind.job):
+        if task.desired_state < TaskState.REMOVE and (goes_on or is_live(task) or task.slot in by_slot):
             by_slot.setdefault(task.slot, []).append(task)
     for number, tasks in sorted(by_slot.items()):
         any_task = Task(service_id=service.id, slot=number)

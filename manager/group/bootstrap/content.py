@@ -19,6 +19,7 @@ from covey.model.states import Availability, NodeRole
 from manager.store.draft import Draft
 from manager.store.entry import encode_object
 from manager.store.kinds import T
+from manager.volumes.cluster_restore import with_doubts
 
 from .epoch import next_epoch
 
@@ -66,7 +67,8 @@ def restored_content(
         )
     others = [item for item in kept if not isinstance(item, Node)]
     renewed = replace(cluster, epoch=next_epoch(cluster.epoch, now_ns))
-    return content_of(_without_version(renewed), [_without_version(item) for item in (*nodes, *others)])
+    renewed, marked = with_doubts(renewed, [*nodes, *others], next(n for n in nodes if n.id == node_id))
+    return content_of(_without_version(renewed), [_without_version(item) for item in marked])
 
 
 def _without_version(item: T) -> T:

@@ -328,3 +328,17 @@ def test_updates_keep_the_setting_until_one_turns_it_off() -> None:
     assert update(0) is None
     cluster.run(10, step_ms=1_000)
     assert not moves(cluster)
+
+
+@pytest.mark.parametrize(("said", "why"), [(True, "its image declares a volume"), (None, "an older release")])
+def test_tasks_stay_unless_their_node_says_that_the_image_declares_no_volume(
+    said: bool | None, why: str
+) -> None:
+    cluster = crowded()
+    cluster.image_volumes = lambda task: said
+    cluster.set_node("n1", availability=Availability.PAUSE)
+    cluster.create(spec())
+    cluster.run(1)
+    cluster.set_node("n1", availability=Availability.ACTIVE)
+    run = rebalance(cluster)
+    assert (run.moved, cluster.spread("svc-web"), why in run.left_alone[0]) == (0, {"n0": 4}, True)

@@ -24,6 +24,7 @@ from covey.model.one_offs import NOT_RUN, generated_name, like, on_node
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackMaker, marked_service
 from covey.model.states import MountKind
+from covey.model.volume_doubts import counting
 
 from ..container.run import volume_option
 from ..stack.builds import Builds
@@ -135,10 +136,7 @@ async def _with_its_data(host: Host, spec: ServiceSpec) -> ServiceSpec:
     if not names:
         return spec
     async with connect(host) as cluster:
-        copies = [each for name in names for each in await cluster.list_volume_locations(name)]
-    current = [each for each in copies if (each.used or each.claims) and not (each.shared or each.superseded)]
-    claimed = {each.name for each in current if each.claims}
-    current = [each for each in current if each.claims or each.name not in claimed]
+        current = [each for name in names for each in counting(await cluster.list_volume_locations(name))]
     with_data = {each.name for each in current}
     if not with_data:
         return spec

@@ -167,6 +167,7 @@ def ls(
             echo(json_array(list(shown)))
         else:
             echo(show.table(shown, time.time_ns(), sizes=sizes, whole=no_trunc))
+            print_warnings(found.doubts({each.name for each in shown}))
         _warn(found.answers)
 
     run(work)
@@ -265,6 +266,9 @@ async def remove_copies(
     if not copies and not force:
         raise NotFound(f"there is no volume {name}; `covey volume ls` lists those that there are")
     node_ids, several = {each.node_id for each in copies if not each.unreachable}, asks and len(copies) > 1
+    if several and any(each.unconfirmed for each in copies):
+        places = listed([show.where(each) for each in copies])
+        raise FailedPrecondition(f"volume {name} is on {places}; choose with --node")
     if several and any(each.superseded for each in copies):
         _refuse_data_with_old_copy(name, copies, await ClusterClient(chosen.channel).service_names())
     if not node_ids or (several and not force and not _sure(name, copies)):

@@ -1,0 +1,85 @@
+"""After a restore of the cluster: of which copies of a volume only a person can say which is the newest. Pure."""
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+
+from .names import listed, node_name
+from .objects import Node, VolumeLocation
+
+
+def is_gone(copy: VolumeLocation) -> bool:
+    """Tell whether slots claim a copy whose data its node has lost since the backup."""
+    return copy.unconfirmed and bool(copy.claims)
+
+
+def counting(copies: Sequence[VolumeLocation]) -> list[VolumeLocation]:
+    """Select the copies of one volume that a task without a claim follows: the claimed ones, else those with data."""
+    filled = [each for each in copies if (each.claims or each.used) and not (each.superseded or each.shared)]
+    first = [each for each in filled if not each.borrowed] or filled
+    return [each for each in first if each.claims] or first
+
+
+def rivals(followed: Sequence[VolumeLocation], copies: Sequence[VolumeLocation]) -> list[VolumeLocation]:
+    """List the copies to choose from, first those that a task has `followed` so far. Empty if there is no doubt."""
+    others = [each for each in copies if each.unconfirmed and not each.claims and each not in followed]
+    found = [*followed, *others]
+    in_doubt = any(map(is_gone, found)) or (len(found) > 1 and any(each.unconfirmed for each in found))
+    return found if in_doubt else []
+
+
+def choice_text(copies: Sequence[VolumeLocation], nodes: Iterable[Node]) -> str:
+    """Name the `rivals` of a volume, and the command that chooses each."""
+    name, names = copies[0].name, NodeNames(nodes)
+    known = [names.shown(each.node_id) for each in copies if not each.unconfirmed]
+    gone = [names.shown(each.node_id) for each in copies if is_gone(each)]
+    newer = [names.shown(each.node_id) for each in copies if each.unconfirmed and not each.claims]
+    facts = (
+        f"the backup has it on node {listed(known)}" if known else "",
+        f"the backup has it on node {listed(gone)}, where it is gone" if gone else "",
+        f"a copy that may be newer is on node {listed(newer)}" if newer else "",
+    )
+    there = [each for each in copies if not is_gone(each)]
+    there.sort(key=lambda each: not each.unconfirmed)
+    commands = [f"covey volume use {name} --node {names.typed(each.node_id)}" for each in there]
+    hint = f"choose the copy that counts: {', or '.join(commands)}"
+    if not there:
+        hint = (
+            f"join the node that has it and choose that (covey volume use {name} --node NODE), or start empty "
+            f"(covey service start --empty {copies[0].claims[0].service})"
+        )
+    return f"volume {name} is in doubt since the cluster was restored: {', and '.join(filter(None, facts))}; hint: {hint}"
+
+
+def doubt_texts(volumes: Iterable[Sequence[VolumeLocation]], nodes: Iterable[Node]) -> list[str]:
+    """Return the `choice_text` of each volume that is in doubt. A volume is given as all of its copies."""
+    known = list(nodes)
+    return [choice_text(found, known) for copies in volumes if (found := rivals(counting(copies), copies))]
+
+
+def unheard_text(node_ids: Sequence[str], nodes: Iterable[Node], copy: VolumeLocation | None = None) -> str:
+    """Say which nodes may have a newer copy of one volume, or of any, and the ways out."""
+    names = NodeNames(nodes)
+    what = "volumes" if copy is None else f"volume {copy.name}"
+    hint = f"start it, or remove it if it is lost (covey node rm {names.typed(node_ids[0])})"
+    if copy is not None:
+        hint += f", or go on with the backup's copy (covey volume use {copy.name} --node {names.typed(copy.node_id)})"
+    who = listed(sorted(map(names.shown, node_ids)))
+    return f"node {who} may have newer data of {what} than the restored backup knows; hint: {hint}"
+
+
+class NodeNames:
+    """Names nodes. A host that has joined again has the name of its former node, so these need their ids."""
+
+    def __init__(self, nodes: Iterable[Node]) -> None:
+        self._names = {node.id: node_name(node) for node in nodes}
+        self._times = Counter(self._names.values())
+
+    def typed(self, node_id: str) -> str:
+        """Return what stands for a node in a command."""
+        name = self._names.get(node_id, node_id)
+        return name if self._times[name] == 1 else node_id
+
+    def shown(self, node_id: str) -> str:
+        """Return what stands for a node in a sentence."""
+        name = self._names.get(node_id, node_id)
+        return name if self._times[name] <= 1 else f"{name} ({node_id})"

@@ -1,0 +1,265 @@
+"""After a restore of the cluster, no task starts on a copy while a node may have a newer one."""
+
+from collections.abc import Sequence
+
+import pytest
+
+from covey.client.volumes import NodeAnswers
+from covey.errors import FailedPrecondition, InvalidArgument
+from covey.model.bootstrap import ClusterContent
+from covey.model.missing_data import left_data, waits_for_ever
+from covey.model.objects import KINDS, Cluster, Node, Object, VolumeLocation
+from covey.model.specs import ClusterSpec
+from covey.model.states import DataState, NodeState, TaskState
+from covey.wording.volume_copies import VolumeCopies
+from covey.wording.volumes import status
+from manager.control.nodes import remove_node
+from manager.control.volumes.empty_start import start_empty
+from manager.group.bootstrap.content import restored_content
+from manager.store.tables import Tables
+from manager.volumes.data_notes import advice_on_volumes, left_notes
+from tests.support.data_cluster import NEW_CLUSTER
+from tests.support.moving_cluster import MovingCluster
+
+USE_A, USE_C = (f"covey volume use data --node {node}" for node in "ac")
+
+
+def backup_of(cluster: MovingCluster) -> list[Object]:
+    return [each for kind in KINDS for each in cluster.tables.all(kind)]
+
+
+def with_backup(
+    words: str = "", spec: ClusterSpec = NEW_CLUSTER, **options: int
+) -> tuple[MovingCluster, str, Sequence[Object]]:
+    cluster = MovingCluster(spec, **options)
+    cluster.only("c")
+    id = cluster.deploy("db", words)
+    cluster.only("a", "b", "c")
+    return cluster, id, backup_of(cluster)
+
+
+def restore(
+    cluster: MovingCluster,
+    backup: Sequence[Object],
+    heard: str = "abc",
+    *,
+    on: tuple[str, str] = ("b", "b"),
+    ended: bool = True,
+) -> None:
+    """Restore on a host with this id and name. The nodes that are `heard` report; the backup's tasks have `ended`."""
+    old = next(each for each in backup if isinstance(each, Cluster))
+    content: ClusterContent = restored_content(old, backup, *on, cluster.now_ns())
+    kinds = (content.nodes, content.services, content.revisions, content.tasks, content.volumes)
+    cluster.tables = Tables()
+    cluster.write(lambda draft: [draft.put(each) for kind in ((content.cluster,), *kinds) for each in kind])
+    cluster.new_leader()
+    if ended:
+        cluster.crash("svc-db")
+    for node in heard:
+        cluster.report_volumes(node)
+    cluster.run(10)
+
+
+def why(cluster: MovingCluster, id: str) -> str:
+    (task,) = cluster.waiting(id)
+    return task.status.err
+
+
+def test_a_restore_without_news_asks_nothing() -> None:
+    cluster, id, backup = with_backup()
+    restore(cluster, backup)
+    assert (cluster.where(id), advice_on_volumes(cluster.tables)) == (["c"], [])
+
+
+@pytest.mark.parametrize("level", [3, 4])
+@pytest.mark.parametrize("spec", [NEW_CLUSTER, ClusterSpec()])
+@pytest.mark.parametrize("chosen", "ac")
+def test_a_slot_that_has_moved_since_waits_and_names_both_copies(
+    level: int, spec: ClusterSpec, chosen: str
+) -> None:
+    cluster, id, backup = with_backup(spec=spec, feature_level=level, agents=level)
+    cluster.move("a")
+    cluster.volume("a", "data", used=True, restored_ns=5)
+    restore(cluster, backup)
+    cluster.new_leader()
+    cluster.wait(200)
+    assert waits_for_ever(cluster.waiting(id)[0])
+    for text in (why(cluster, id), *advice_on_volumes(cluster.tables)):
+        assert "the backup has it on node c, and a copy that may be newer is on node a" in text
+        assert f"{USE_A}, or {USE_C}" in text
+    with pytest.raises(FailedPrecondition, match="would not start empty"):
+        cluster.write(lambda draft: start_empty(draft, id))
+    with pytest.raises(FailedPrecondition, match="is in doubt"):
+        cluster.begin("b")
+    cluster.use(chosen)
+    assert (cluster.where(id), advice_on_volumes(cluster.tables)) == ([chosen], [])
+    assert cluster.location("c" if chosen == "a" else "a").superseded
+    for node in "abc":
+        cluster.report_volumes(node)
+    cluster.crash(id)
+    cluster.run(10)
+    assert cluster.where(id) == [chosen]
+
+
+def test_the_list_of_volumes_names_the_doubt_and_no_command_picks_a_copy() -> None:
+    cluster, _, backup = with_backup()
+    cluster.move("a")
+    restore(cluster, backup)
+    nodes = list(cluster.tables.all(Node))
+    silent = NodeAnswers((), [(node, FailedPrecondition("")) for node in nodes])
+    copies = VolumeCopies(silent, list(cluster.tables.all(VolumeLocation)), nodes)
+    assert [status(each).partition(";")[0] for each in copies.volumes] == [
+        "may be newer than the backup",
+        "data of db.1",
+    ]
+    assert copies.doubts(["data"]) == advice_on_volumes(cluster.tables)
+    with pytest.raises(InvalidArgument, match="is in doubt"):
+        copies.current("data")
+
+
+@pytest.mark.parametrize("created_again", [False, True])
+def test_a_slot_whose_copy_was_removed_since_does_not_start_empty(created_again: bool) -> None:
+    cluster, id, backup = with_backup()
+    cluster.move("a")
+    cluster.remove_volume("c", "data")
+    if created_again:
+        cluster.volume("c", "data")
+    restore(cluster, backup, "abcc")
+    assert "on node c, where it is gone" in why(cluster, id)
+    with pytest.raises(FailedPrecondition, match="has been removed from node c"):
+        cluster.use("c")
+    cluster.use("a")
+    assert (cluster.where(id), cluster.location("c")) == (["a"], None)
+
+
+def test_data_that_is_gone_everywhere_needs_a_word_too() -> None:
+    cluster, id, backup = with_backup()
+    del cluster.disks["c"]["data"]
+    restore(cluster, backup)
+    assert "covey service start --empty db" in why(cluster, id)
+    cluster.write(lambda draft: start_empty(draft, id))
+    cluster.run(2)
+    assert (cluster.where(id), advice_on_volumes(cluster.tables)) == (["c"], [])
+
+
+def test_a_slot_may_have_gone_back_to_a_copy_that_the_backup_knows_as_old() -> None:
+    cluster, id, _ = with_backup()
+    cluster.move("a")
+    backup = backup_of(cluster)
+    cluster.use("c")
+    restore(cluster, backup)
+    assert f"{USE_C}, or {USE_A}" in why(cluster, id)
+    cluster.use("c")
+    assert cluster.where(id) == ["c"]
+
+
+@pytest.mark.parametrize("way", ["report", "remove", "use"])
+def test_a_slot_waits_for_a_node_that_has_not_said_what_it_has(way: str) -> None:
+    cluster, id, backup = with_backup()
+    restore(cluster, backup, "bc")
+    cluster.set_node("a", NodeState.DOWN)
+    cluster.wait(200)
+    assert "node a may have newer data of volume data" in why(cluster, id)
+    assert "covey node rm a" in advice_on_volumes(cluster.tables)[0]
+    match way:
+        case "report":
+            cluster.report_volumes("a")
+        case "remove":
+            cluster.write(lambda draft: remove_node(draft, "a", False))
+        case _:
+            cluster.use("c")
+    cluster.run(2)
+    assert (cluster.where(id), advice_on_volumes(cluster.tables)) == (["c"], [])
+
+
+def test_the_own_data_wait_of_a_service_ends_the_doubt_and_says_what_it_left() -> None:
+    cluster, id, backup = with_backup("data-wait=30s")
+    cluster.move("a")
+    restore(cluster, backup)
+    assert "starts with the backup's copy after 30s" in why(cluster, id)
+    cluster.wait(30)
+    (task,) = cluster.running(id)
+    assert (task.node_id, left_data(task).node_id, left_data(task).state) == ("c", "a", DataState.OTHER_COPY)
+    assert cluster.location("a").superseded
+
+
+def test_a_task_that_still_runs_goes_on_and_its_service_tells_of_the_doubt() -> None:
+    cluster, id, backup = with_backup()
+    cluster.volume("a", "data", used=True)
+    restore(cluster, backup, ended=False)
+    assert cluster.where(id) == ["c"]
+    (note,) = left_notes(cluster.tables, cluster.service(id), cluster.tasks(id))
+    assert note.startswith("the next task of service db will wait: volume data is in doubt")
+
+
+def test_a_task_that_was_about_to_start_waits_too() -> None:
+    cluster, id, _ = with_backup()
+    cluster.holds = lambda task, state: state is TaskState.STARTING
+    cluster.crash(id)
+    cluster.run(10)
+    backup = backup_of(cluster)
+    cluster.holds = lambda task, state: False
+    cluster.move("a")
+    restore(cluster, backup)
+    assert (cluster.where(id), USE_A in why(cluster, id)) == ([], True)
+
+
+def test_the_next_run_of_a_job_waits() -> None:
+    cluster, id, backup = with_backup("mode=replicated-job")
+    cluster.move("a")
+    restore(cluster, backup)
+    cluster.update(id, lambda spec: spec, force=True)
+    cluster.run(5)
+    assert USE_A in why(cluster, id)
+
+
+def test_a_service_that_the_backup_lacks_does_not_pick_one_of_its_copies() -> None:
+    cluster = MovingCluster()
+    backup = backup_of(cluster)
+    cluster.deploy_on_c()
+    cluster.move("a")
+    restore(cluster, backup)
+    id = cluster.deploy()
+    assert "a copy that may be newer is on node a, c" in why(cluster, id)
+    cluster.use("a")
+    assert cluster.where(id) == ["a"]
+
+
+def test_a_node_that_joined_after_the_backup_is_compared_when_it_joins_again() -> None:
+    cluster, id, backup = with_backup()
+    cluster.remove_volume("c", "data")
+    restore(cluster, backup)
+    cluster.node("d")
+    cluster.describe("d", feature_level=3)
+    cluster.volume("d", "data", used=True, restored_ns=5)
+    cluster.run(2)
+    assert "covey volume use data --node d" in why(cluster, id)
+
+
+def test_the_files_of_a_host_that_is_a_new_node_now_are_named_with_its_id() -> None:
+    cluster, id, backup = with_backup()
+    cluster.silent.add("c")
+    restore(cluster, backup, "ab", on=("new", "c"), ended=False)
+    cluster.set_node("new", NodeState.READY)
+    cluster.describe("new", feature_level=4, platform=cluster.tables.get(Node, "c").description.platform)
+    cluster.volume("new", "data", used=True)
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.run(2)
+    assert "is on node c (new); hint: choose the copy that counts: covey volume use data --node new" in why(
+        cluster, id
+    )
+    cluster.use("new")
+    cluster.run(10)
+    assert (cluster.where(id), advice_on_volumes(cluster.tables)) == (["new"], [])
+
+
+def test_a_service_that_had_no_data_at_the_backup_waits_for_the_reports_too() -> None:
+    cluster = MovingCluster()
+    backup = backup_of(cluster)
+    cluster.deploy_on_c()
+    restore(cluster, backup, "ab")
+    id = cluster.deploy()
+    assert "node c may have newer data" in cluster.live(id)[0].status.err
+    cluster.report_volumes("c")
+    cluster.run(1)
+    assert cluster.where(id) == ["c"]

@@ -1,0 +1,163 @@
+"""Jobs own their data between their runs, and one-off tasks only borrow it."""
+
+import pytest
+from msgspec.structs import replace
+
+from covey.errors import AlreadyExists, FailedPrecondition
+from covey.model.missing_data import left_data
+from covey.model.objects import Task, VolumeLocation
+from covey.model.one_offs import as_one_off, newest_task
+from covey.model.specs import RestartPolicy
+from covey.model.states import Availability, DataState, NodeState, RestartCondition
+from manager.control.nodes import remove_node
+from manager.control.volumes.empty_start import start_empty
+from manager.control.volumes.move_plan import plan_drain
+from tests.support.data_cluster import mount, with_mounts
+from tests.support.moving_cluster import MovingCluster
+from tests.support.scenario import FRESH, spec_with
+
+JOB = "mode=replicated-job"
+
+
+def job_on_c(words: str = "", **options: int) -> tuple[MovingCluster, str]:
+    cluster = MovingCluster(**options)
+    cluster.only("c")
+    id = cluster.deploy("job", f"{JOB} {words}")
+    cluster.run(5)
+    cluster.only("a", "b", "c")
+    return cluster, id
+
+
+def run_again(cluster: MovingCluster, id: str) -> set[str]:
+    """Return the nodes of the next run."""
+    cluster.update(id, lambda spec: spec, force=True)
+    cluster.run(5)
+    return {task.node_id for task in cluster.tasks(id) if task.revision_id == cluster.revision(id).id}
+
+
+def one_off(cluster: MovingCluster, words: str = "", restart: RestartPolicy | None = None) -> Task:
+    name = f"once-{cluster.now_ms}"
+    spec = with_mounts(spec_with(replace(FRESH, name=name), words.split()), mount("data"))
+    id = cluster.create(as_one_off(spec, restart=restart or RestartPolicy(RestartCondition.ON_FAILURE)))
+    cluster.run(2)
+    return newest_task(cluster.tasks(id))
+
+
+def as_of_the_last_release(cluster: MovingCluster) -> None:
+    """Take the claims of jobs away, and start a leader of this release."""
+    for each in list(cluster.tables.all(VolumeLocation)):
+        cluster.write(lambda draft, each=each: draft.put(replace(each, claims=(), former_claims=())))
+    cluster.new_leader()
+    cluster.run(1)
+
+
+@pytest.mark.parametrize("level", [3, 4])
+@pytest.mark.parametrize("restart", [None, RestartPolicy(RestartCondition.ANY)])
+def test_a_one_off_task_elsewhere_takes_no_data_from_a_job(level: int, restart: RestartPolicy | None) -> None:
+    cluster, id = job_on_c(feature_level=level)
+    before = cluster.location("c")
+    left = left_data(one_off(cluster, "constraint=node.hostname==a", restart))
+    assert (left.node_id, left.state, cluster.location("c")) == ("c", DataState.EMPTY, before)
+    assert [run_again(cluster, id) for _ in range(3)] == [{"c"}] * 3
+
+
+def test_a_one_off_task_goes_to_the_data_and_claims_nothing() -> None:
+    cluster, _ = job_on_c()
+    assert one_off(cluster).node_id == "c"
+    assert [claim.service for claim in cluster.location("c").claims] == ["job"]
+
+
+def test_the_copy_of_a_one_off_task_does_not_compete_with_data_that_nobody_claims() -> None:
+    cluster = MovingCluster()
+    cluster.volume("c", "data", used=True)
+    one_off(cluster, "constraint=node.hostname==a")
+    assert (cluster.location("c").superseded, cluster.location("c").left_by) == (False, ())
+    assert one_off(cluster).node_id == "c"
+    assert cluster.where(cluster.deploy()) == ["c"]
+
+
+def test_a_one_off_task_does_not_revive_an_old_copy() -> None:
+    cluster, id = job_on_c()
+    cluster.move("a")
+    assert left_data(one_off(cluster, "constraint=node.hostname==c")).state is DataState.OTHER_COPY
+    assert cluster.location("c").superseded
+    assert run_again(cluster, id) == {"a"}
+
+
+def test_a_service_elsewhere_takes_no_data_from_a_job() -> None:
+    cluster, id = job_on_c()
+    cluster.deploy("web", "constraint=node.hostname==a")
+    assert run_again(cluster, id) == {"c"}
+
+
+def test_the_slots_of_a_job_share_one_copy_and_one_claim() -> None:
+    cluster, id = job_on_c("total=4 at-once=2")
+    assert (run_again(cluster, id), len(cluster.location("c").claims)) == ({"c"}, 1)
+    cluster.move("b")
+    assert run_again(cluster, id) == {"b"}
+
+
+@pytest.mark.parametrize("obstacle", ["down", "label"])
+def test_a_run_waits_for_its_data_until_somebody_lets_it_start_empty(obstacle: str) -> None:
+    cluster = MovingCluster()
+    cluster.set_node("c", disk="yes")
+    id = cluster.deploy("job", f"{JOB} constraint=node.labels.disk==yes")
+    cluster.set_node("a", disk="yes")
+    cluster.set_node("c", NodeState.DOWN) if obstacle == "down" else cluster.set_node("c", disk="no")
+    assert run_again(cluster, id) == {""}
+    cluster.write(lambda draft: start_empty(draft, id))
+    cluster.run(2)
+    cluster.set_node("c", NodeState.READY, disk="yes")
+    assert (run_again(cluster, id), cluster.location("c").superseded) == ({"a"}, True)
+    cluster.use("c")
+    assert run_again(cluster, id) == {"c"}
+
+
+@pytest.mark.parametrize(("first", "goes_to"), [("db", "a"), ("both", "a"), ("job", "c")])
+def test_a_job_follows_a_service_only_if_it_came_to_the_data_of_that(first: str, goes_to: str) -> None:
+    cluster = MovingCluster()
+    cluster.only("c")
+    for name in ("db", "job") if first == "db" else ("job", "db"):
+        cluster.create(spec_with(replace(FRESH, name=name), ["volume=data", *[JOB] * (name == "job")]))
+        if first != "both":
+            cluster.run(1)
+    cluster.run(1)
+    cluster.only("a", "b", "c")
+    cluster.change("svc-db", "constraint=node.hostname==a")
+    cluster.run(10)
+    assert (cluster.where("svc-db"), run_again(cluster, "svc-job")) == (["a"], {goes_to})
+
+
+def test_a_drain_takes_the_volume_of_a_job_along_between_its_runs() -> None:
+    cluster, id = job_on_c()
+    (planned,) = plan_drain(cluster.tables, "c", {})
+    cluster.complete(cluster.begin_planned(planned))
+    cluster.set_node("c", availability=Availability.DRAIN)
+    assert run_again(cluster, id) == {planned.to_node_id}
+
+
+def test_a_move_respects_a_job_between_its_runs() -> None:
+    cluster, _ = job_on_c("constraint=node.hostname!=a")
+    with pytest.raises(FailedPrecondition, match=r"node a cannot run job\.0"):
+        cluster.begin("a")
+    cluster.deploy("web", "constraint=node.hostname==a")
+    with pytest.raises(AlreadyExists, match=r"that of job\.0"):
+        cluster.begin("c", source="a")
+
+
+def test_the_removal_of_a_node_names_the_job_that_loses_its_data() -> None:
+    cluster, _ = job_on_c()
+    (forgotten,) = cluster.call(lambda draft: remove_node(draft, "c", True))
+    assert [claim.service for claim in forgotten.claims] == ["job"]
+
+
+@pytest.mark.parametrize("moved", [False, True])
+def test_a_job_that_ran_before_the_upgrade_claims_its_data(moved: bool) -> None:
+    cluster, id = job_on_c()
+    if moved:
+        cluster.move("b")
+    as_of_the_last_release(cluster)
+    node = "b" if moved else "c"
+    assert [claim.service for claim in cluster.location(node).claims] == ["job"]
+    one_off(cluster, "constraint=node.hostname==a")
+    assert run_again(cluster, id) == {node}
