@@ -19,7 +19,7 @@ APPEND = "echo row >> /data/rows"
 
 def rows(dev: DevCluster) -> dict[str, int]:
     """Count the rows in each node's copy of the volume."""
-    files = {each.name: dev.paths.state(each.name) / "volumes/rows/data/rows" for each in dev.config.nodes}
+    files = {each: dev.paths.state(each) / "volumes/rows/data/rows" for each in dev.config.nodes}
     return {node: len(file.read_text().splitlines()) for node, file in files.items() if file.exists()}
 
 
