@@ -88,7 +88,10 @@ def _only(tasks: Sequence[Task], text: str, ended: bool) -> Task:
 
 
 def _best(tasks: Sequence[Task], what: str, service: str, ended: bool) -> Task:
-    """Return the task that is most useful: one that runs and shall go on, in the first slot, the newest there."""
+    """Return the task that is most useful: one that runs and shall go on, in the first slot, the newest there.
+
+    Canaries come last.
+    """
     found = sorted((task for task in tasks if _has_container(task, ended)), key=_order)
     if not found:
         if (waiting := next(filter(awaited_data, tasks), None)) is not None:
@@ -104,12 +107,13 @@ def _has_container(task: Task, ended: bool) -> bool:
     return bool(task.node_id) and TaskState.STARTING <= counted_state(task) <= last
 
 
-def _order(task: Task) -> tuple[bool, bool, bool, int, int]:
+def _order(task: Task) -> tuple[bool, bool, bool, bool, int, int]:
     state = task.status.state
     return (
         state.terminal,
         not task.desired_state.wants_up,
         state is not TaskState.RUNNING,
+        task.canary,
         task.slot,
         -task.meta.created_at_ns,
     )

@@ -15,6 +15,7 @@ from covey.client.views import NetworkDetail, ServiceDetail
 from covey.errors import FailedPrecondition, Unavailable
 from covey.gotemplate import Fields, Template
 from covey.io.architecture import architecture
+from covey.model.history import previous_revision
 from covey.model.names import task_name
 from covey.model.objects import Node, NodeDescription
 from covey.model.specs import Platform
@@ -33,7 +34,7 @@ async def print_services(cluster: ClusterClient, template: Template, found: Sequ
     items = list[Any]()
     for item in found:
         revisions = {each.id: each for each in await cluster.revisions(item.service.id)}
-        previous = revisions.get(item.service.previous_revision_id)
+        previous = previous_revision(item.service, item.revision, revisions)
         items.append(docker_json.service(item, networks, previous, defaults=True))
     print_inspected(template, items)
 

@@ -49,7 +49,7 @@ def _row(item: ServiceDetail) -> tuple[str, ...]:
         item.service.name,
         show.mode_word(item),
         show.replicas(item),
-        item.revision.spec.task.container.image,
+        item.stable.spec.task.container.image,
         show.ports_and_routes(item),
     )
 
@@ -62,8 +62,8 @@ def _entry(item: ServiceDetail) -> dict[str, Any]:
         "mode": show.mode_word(item),
         "running": item.running,
         "desired": item.desired,
-        "image": item.revision.spec.task.container.image,
-        "ports": item.service.ports or item.revision.spec.endpoint.ports,
+        "image": item.stable.spec.task.container.image,
+        "ports": item.service.ports or item.stable.spec.endpoint.ports,
         "update_status": item.service.update_status,
         "spec": item.revision.spec,
     }

@@ -30,8 +30,11 @@ class WaitTarget:
 
 def stop_target(detail: ServiceDetail) -> WaitTarget:
     """Wait for a service to stop, a little longer than its grace period, drain time and lingering."""
-    spec = detail.revision.spec
-    own_s = (spec.task.container.stop_grace_ns + spec.endpoint.drain_ns + linger_of(spec).ns) / 1e9
+    specs = (detail.revision.spec, detail.stable.spec)
+    own_s = (
+        max(each.task.container.stop_grace_ns + each.endpoint.drain_ns + linger_of(each).ns for each in specs)
+        / 1e9
+    )
     timeout_s = own_s + limits.converge_stop_margin_s
     return WaitTarget(detail.service.id, detail.service.name, timeout_s=timeout_s)
 
@@ -90,6 +93,8 @@ def _reached(detail: ServiceDetail) -> str:
     name = detail.service.name
     if detail.service.stopped:
         return f"Service {name} is stopped; `covey service start {name}` starts it again"
+    if detail.awaited_promotions:
+        return f"Service {name} {detail.service.update_status.message}"
     if detail.service.trial is not None:
         return f"Service {name} holds: {detail.service.update_status.message}"
     if detail.revision.spec.schedule is not None:

@@ -4,6 +4,8 @@ The `covey` command and the dashboard both act through here. Each function takes
 `Conflict` if that has changed since.
 """
 
+from msgspec.structs import replace
+
 from covey.errors import FailedPrecondition
 from covey.model.objects import Node
 from covey.model.replicas import scale_spec
@@ -19,16 +21,31 @@ from .views import NodePlan, Plan, ServiceDetail
 
 
 async def scale_service(cluster: ClusterClient, detail: ServiceDetail, replicas: int) -> None:
-    """Change the number of replicas, or of a job's completions. This does not end a deploy's hold."""
-    service, spec = detail.service, scale_spec(detail.revision.spec, replicas)
-    if service.hold is None or spec != detail.revision.spec:
-        await cluster.update_service(service.id, service.meta.version, spec)
+    """Change the number of replicas, or of a job's completions. This ends no hold, of a deploy or at canaries."""
+    service, spec = detail.service, _scaled(detail, replicas)
+    if service.hold is None or (spec, spec.mode) != (detail.revision.spec, detail.stable.spec.mode):
+        request = pb.UpdateServiceRequest(
+            service_id=service.id,
+            version=service.meta.version,
+            spec=to_message(spec, specs_pb2.ServiceSpec),
+            scale=True,
+        )
+        await change_once(lambda: cluster.channel.call(ControlService.update_service, request))
 
 
 async def plan_scaling(cluster: ClusterClient, detail: ServiceDetail, replicas: int) -> Plan:
     """Return what `scale_service` would do."""
-    spec = scale_spec(detail.revision.spec, replicas)
-    return await cluster.plan_service(spec, detail.service.id, detail.service.meta.version)
+    service, spec = detail.service, to_message(_scaled(detail, replicas), specs_pb2.ServiceSpec)
+    request = pb.PlanServiceRequest(
+        service_id=service.id, version=service.meta.version, spec=spec, scale=True
+    )
+    answer = await retry_unavailable(lambda: cluster.channel.call(ControlService.plan_service, request))
+    return from_message(answer, Plan)
+
+
+def _scaled(detail: ServiceDetail, replicas: int) -> ServiceSpec:
+    """Return the current spec with a number that the stable revision may have."""
+    return replace(detail.revision.spec, mode=scale_spec(detail.stable.spec, replicas).mode)
 
 
 async def restart_service(cluster: ClusterClient, detail: ServiceDetail) -> None:

@@ -55,14 +55,14 @@ def route_details(
         )
         for each in services
         if not each.service.pending_delete
-        for route in each.revision.spec.endpoint.routes
+        for route in each.stable.spec.endpoint.routes
     )
     return sorted(found, key=lambda each: (each.host, each.path))
 
 
 async def list_routes(cluster: ClusterClient) -> list[RouteDetail]:
     """Return all routes. Their healthy tasks are those that the nodes' proxies are told of."""
-    services = [each for each in await cluster.services() if each.revision.spec.endpoint.routes]
+    services = [each for each in await cluster.services() if each.stable.spec.endpoint.routes]
     if not services:
         return []
     healthy = dict[str, int]()

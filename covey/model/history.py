@@ -1,11 +1,12 @@
 """Finds the previous revision in the history of a service."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from msgspec.structs import replace
 
-from covey.model.objects import Revision
+from covey.model.autoscaling import with_replicas
+from covey.model.objects import Revision, Service
 from covey.model.specs import ServiceMode, ServiceSpec
 
 AUTOMATIC: Final = "covey"
@@ -53,6 +54,21 @@ def only_runs_again(before: ServiceSpec, after: ServiceSpec) -> bool:
 
 def _unforced(spec: ServiceSpec) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, force_update=0))
+
+
+def previous_revision(service: Service, current: Revision, kept: Mapping[str, Revision]) -> Revision | None:
+    """Return Docker's `PreviousSpec`, which its rollback restores. As with Docker, an automatic rollback leaves none.
+
+    During a trial it is the stable revision, with the number that the service has.
+    """
+    if (trial := service.trial) is not None and not trial.promoted:
+        stable = kept.get(trial.stable_revision_id)
+        return stable and replace(
+            stable, spec=with_replicas(stable.spec, trial.replicas or current.spec.mode.replicas)
+        )
+    if current.author == AUTOMATIC and current.restores and service.previous_revision_id != current.id:
+        return None
+    return kept.get(service.previous_revision_id)
 
 
 def _restored(spec: ServiceSpec) -> ServiceSpec:

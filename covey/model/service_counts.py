@@ -12,8 +12,8 @@ _REPLACEABLE = SilenceState.REPLACEABLE  # enum lookups are slow
 def count_tasks(
     current: Revision, tasks: Iterable[Task], revisions: Mapping[str, Revision]
 ) -> tuple[int, int, int]:
-    """Return the three numbers. `tasks` are all of the service, and `revisions` at least those of its tasks that
-    succeeded, by id.
+    """Return the three numbers. `current` is the stable revision, `tasks` are all of the service, and `revisions` at
+    least those of its tasks that succeeded, by id.
 
     A task that is cut off with its node does not count as running, nor does a canary.
 

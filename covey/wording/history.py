@@ -42,6 +42,7 @@ def entries(
     for revision in reversed(ordered):
         before = by_number.get(revision.number - 1)
         mark = "current" if revision is current else "previous" if revision is back else ""
+        mark = mark or ("not promoted" if revision.unpromoted else "")
         changed = changes(before.spec, revision.spec, networks) if before is not None else []
         found.append(HistoryEntry(revision, mark, tuple(changed), before is None and revision.number > 1))
     return found

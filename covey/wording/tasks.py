@@ -157,8 +157,8 @@ def replicas(detail: ServiceDetail) -> str:
     elif detail.revision.spec.mode.kind.job:
         notes.append(f"{detail.completed}/{wanted_completions(detail)} completed")
         notes += ["timed out"] if has_timed_out(detail.service) else []
-    if detail.revision.spec.task.placement.max_replicas_per_node:
-        notes.append(f"max {detail.revision.spec.task.placement.max_replicas_per_node} per node")
+    if detail.stable.spec.task.placement.max_replicas_per_node:
+        notes.append(f"max {detail.stable.spec.task.placement.max_replicas_per_node} per node")
     if note := _NOTES.get(detail.service.update_status.state):
         notes.append(note)
     if detail.service.trial is not None:
@@ -202,12 +202,12 @@ def own_ports(
 
 def ports_of(detail: ServiceDetail) -> str:
     """Return the published ports of a service, with their allocated numbers if there are any."""
-    return ports_text(detail.service.ports or detail.revision.spec.endpoint.ports)
+    return ports_text(detail.service.ports or detail.stable.spec.endpoint.ports)
 
 
 def ports_and_routes(detail: ServiceDetail) -> str:
     """Return the published ports of a service, and its first routes: `*:22->22/tcp, shop.example.com->80`."""
-    routes = [f"{route_key(each)}->{each.target_port}" for each in detail.revision.spec.endpoint.routes]
+    routes = [f"{route_key(each)}->{each.target_port}" for each in detail.stable.spec.endpoint.routes]
     return ", ".join(filter(None, (ports_of(detail), listed(routes, 3))))
 
 

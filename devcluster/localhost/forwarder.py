@@ -106,7 +106,7 @@ class LocalhostForwarder:
                     details = await cluster.services()
                     services = [each.service for each in details if each.service.ports]
                     nodes = await _nodes_with_tasks(cluster) if services else {}
-                    if any(each.revision.spec.endpoint.routes for each in details):
+                    if any(each.stable.spec.endpoint.routes for each in details):
                         services.append(_proxies(route_settings([await cluster.cluster()])))
                 await self._open_fabric(services)
                 await self._forward(services, nodes)

@@ -6,7 +6,7 @@ from msgspec import Struct
 
 from covey.client.views import ClusterStatus
 from covey.model import predefined
-from covey.model.history import AUTOMATIC
+from covey.model.canaries import revision_ids_in_force
 from covey.model.names import node_name, task_name
 from covey.model.objects import Cluster, Network, Node, NodeDescription, Revision, Service, StoredFile, Task
 from covey.model.states import FileKind
@@ -21,13 +21,6 @@ TRUE = ("1", "true", "True")
 def is_set(query: Mapping[str, str], option: str, default: str = "") -> bool:
     """Return whether a query sets an option. As with Docker, every value does that is no word for no."""
     return query.get(option, default).strip().lower() not in ("", "0", "no", "false", "none")
-
-
-def previous_revision(service: Service, current: Revision, kept: Mapping[str, Revision]) -> Revision | None:
-    """Return the revision that is `PreviousSpec`. As with Docker, there is none after an automatic rollback."""
-    if current.author == AUTOMATIC and current.restores and service.previous_revision_id != current.id:
-        return None
-    return kept.get(service.previous_revision_id)
 
 
 class HostFacts(Struct, frozen=True):
@@ -87,7 +80,8 @@ class DockerRequest(Struct, frozen=True):
         used = {
             attachment.target
             for service in self.tables.service.values()
-            for attachment in self.revision_of(service).spec.task.networks
+            for id in revision_ids_in_force(service)
+            for attachment in self.tables.revision[id].spec.task.networks
         }
         on = {endpoint.network_id for endpoint in self.tables.endpoint.values() if endpoint.task_id}
         kept = {

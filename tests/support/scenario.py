@@ -55,6 +55,7 @@ from covey.model.states import (
     UpdateOrder,
     UpdateState,
 )
+from covey.parse.canary import canary
 from manager.control.networks import create_network, finish_removal, removal_progress, remove_network
 from manager.store.draft import Draft
 from manager.store.lookup import find_network
@@ -412,6 +413,8 @@ def spec_with(spec: ServiceSpec, words: list[str]) -> ServiceSpec:
                 spec = replace(spec, labels={**spec.labels, name: text})
             case "linger":
                 linger_ns = duration_ns(value)
+            case "canary":
+                spec = replace(spec, canary=canary(value))
             case "force":
                 pass
             case _:

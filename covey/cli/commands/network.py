@@ -210,7 +210,8 @@ async def _used(cluster: ClusterClient, listed: list[Network]) -> set[str]:
     targets = {
         attachment.target
         for detail in await cluster.services()
-        for attachment in detail.revision.spec.task.networks
+        for revision in (detail.revision, detail.stable)
+        for attachment in revision.spec.task.networks
     }
     kept = {
         item.id

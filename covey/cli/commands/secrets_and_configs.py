@@ -4,9 +4,10 @@ import errno
 import sys
 import time
 from base64 import b64encode
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import click
 from click import echo
@@ -16,7 +17,7 @@ from covey import limits
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
-from covey.errors import InvalidArgument
+from covey.errors import CoveyError, InvalidArgument
 from covey.gotemplate import Template
 from covey.model.objects import StoredFile
 from covey.model.specs import StoredFileSpec
@@ -25,7 +26,7 @@ from covey.parse.pairs import key_value
 from covey.wording import text
 from covey.wording.text import enum_text
 
-from ..app import as_usage_error, for_each, print_notes, run
+from ..app import as_usage_error, for_each, print_notes, print_warnings, run
 from ..docker_compat import DockerCompatGroup
 from ..options import (
     BoundedInt,
@@ -41,13 +42,14 @@ from ..options import (
     quiet_ids,
     stale,
 )
+from ..revocation import Holder, check_gone, find_holders
 from ..show import files as show
 from ..show.docker_fields import FILE_HEADERS, file_fields
 from ..show.jsonable import json_array, jsonable
 from ..show.service_convergence import ConvergeGoal
 from ..show.templates import ListTemplate
 from ..spec.apply_options import changed_labels
-from ..wait_for import WaitTarget, run_and_wait
+from ..wait_for import WaitTarget, wait_for
 
 PAIR = ParsedType("key=value", key_value)
 
@@ -234,7 +236,8 @@ def _update(kind: FileKind, noun: str) -> click.Command:
     @click.option(
         "--revoke",
         is_flag=True,
-        help="Delete all earlier versions, because they have leaked. Rollbacks then use the newest one.",
+        help="Delete all earlier versions, because they have leaked. All tasks are replaced, without holding at "
+        "canaries; it fails if some keep the old data. Rollbacks then use the newest version.",
     )
     @click.option(
         "--plan",
@@ -253,15 +256,45 @@ def _update(kind: FileKind, noun: str) -> click.Command:
                 "--revoke and --no-roll cannot be combined: services cannot keep a version that is deleted"
             )
         data = as_usage_error(lambda: read_data(source, kind)) if source is not None else None
-        waited = list[WaitTarget]()
-
-        async def work() -> None:
-            async with connect(host) as cluster:
-                waited.extend(await retry_on_conflict(lambda: _renew(cluster, kind, name, data, **options)))
-
-        run_and_wait(host, work, waited, quiet=quiet, detach=detach)
+        _update_and_wait(
+            host, partial(_renew, kind=kind, name=name, data=data, **options), name, quiet, detach
+        )
 
     return update
+
+
+class _Renewal(NamedTuple):
+    """The services to wait for after an update, and the tasks that have data which it has revoked."""
+
+    waited: Sequence[WaitTarget] = ()
+    holders: Sequence[Holder] = ()
+
+
+def _update_and_wait(
+    host: Host, renew: Callable[[ClusterClient], Awaitable[_Renewal]], name: str, quiet: bool, detach: bool
+) -> None:
+    async def work() -> _Renewal:
+        async with connect(host) as cluster:
+            return await retry_on_conflict(lambda: renew(cluster))
+
+    async def check(holders: Sequence[Holder]) -> None:
+        async with connect(host) as cluster:
+            await check_gone(cluster, name, holders)
+
+    waited, holders = run(work)
+    if detach:
+        replaced = {each.service_id for each in waited}
+        waited, holders = (), [each for each in holders if each.task.service_id not in replaced]
+    try:
+        wait_for(host, waited, quiet)
+    except CoveyError as error:
+        if not holders:
+            raise
+        print_warnings([str(error)])
+        run(lambda: check(holders))
+        raise
+    if holders:
+        run(lambda: check(holders))
 
 
 async def _renew(
@@ -275,8 +308,8 @@ async def _renew(
     no_roll: bool,
     revoke: bool,
     planned: bool,
-) -> list[WaitTarget]:
-    """Update a secret or config, and print what happened. Returns the services to wait for."""
+) -> _Renewal:
+    """Update a secret or config, and print what happened."""
     before, _ = await cluster.get_file(kind, name)
     given = {"label_add": label_add, "label_rm": label_rm}
     spec = replace(before.spec, labels=changed_labels(before.spec.labels, given, f"the {enum_text(kind)}"))
@@ -298,9 +331,16 @@ async def _renew(
     if not only_labels and not revoke:
         print_notes(show.services_left(change, details))
     if planned:
-        return []
-    ids = {detail.service.name: detail.service.id for detail in details}
-    return [WaitTarget(ids[each], each, ConvergeGoal.UPDATE) for each in change.services if each in ids]
+        return _Renewal()
+    holders = await find_holders(cluster, before.id, newest) if revoke else []
+    holding = {each.task.service_id for each in holders}
+    waited = [
+        WaitTarget(service.id, service.name, ConvergeGoal.UPDATE)
+        for service in sorted((detail.service for detail in details), key=lambda each: each.name)
+        if service.name in services or (service.id in holding and service.update_status.state.in_progress)
+        if not (revoke and service.hold)  # a deploy keeps its old tasks, which are named at once
+    ]
+    return _Renewal(waited, holders)
 
 
 def _rm(kind: FileKind, noun: str) -> click.Command:

@@ -76,7 +76,7 @@ def service_fields(detail: ServiceDetail) -> Fields:
         Name=detail.service.name,
         Mode=tasks.mode_word(detail),
         Replicas=tasks.replicas(detail),
-        Image=detail.revision.spec.task.container.image,
+        Image=detail.stable.spec.task.container.image,
         Ports=tasks.ports_of(detail),
     )
 

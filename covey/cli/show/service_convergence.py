@@ -65,12 +65,15 @@ def assess_service(progress: Progress, goal: ConvergeGoal, revision_before: int 
     if service.hold and not (only_scaled and service.hold.serving_revision_id):
         return _assess_held(progress)
     if service.trial is not None:
-        return _assess_trial(progress)
+        return _assess_trial(progress, goal)
     return _assess_tasks(progress, goal, revision_before)
 
 
-def _assess_trial(progress: Progress) -> Convergence:
-    """Assess a service that holds at its canaries. That is all there is to wait for, unless it promotes them itself."""
+def _assess_trial(progress: Progress, goal: ConvergeGoal) -> Convergence:
+    """Assess a service that holds at its canaries. That is all there is to wait for, unless it promotes them itself.
+
+    After a scale, the stable side must have its number too.
+    """
     detail = progress.detail
     service, canary = detail.service, detail.revision.spec.canary
     own = replace(progress, tasks=tuple(task for task in progress.tasks if task.canary))
@@ -79,18 +82,37 @@ def _assess_trial(progress: Progress) -> Convergence:
         removal_text(detail) or allocation_text(detail) or (status.message if status.state.paused else "")
     )
     holds = service.trial is not None and service.trial.ready and canary is not None and not canary.promote_ns
+    if service.hold or not detail.desired:
+        holds = True  # no canary is to start
+    if goal is ConvergeGoal.TASKS and detail.running != detail.desired:
+        stable = replace(progress, tasks=tuple(task for task in progress.tasks if not task.canary))
+        slots = _slots_with_task(stable, "")
+        return Convergence(slots, detail.desired, False, failure or _problem(stable, slots, goal, 0))
+    holds = holds and (goal is ConvergeGoal.TASKS or not _has_stopping_tasks(progress))
     return Convergence(
         _slots_with_task(own, ""), canary_count(detail.revision.spec), holds, failure, summary=status.message
     )
 
 
+def _has_stopping_tasks(progress: Progress) -> bool:
+    return any(
+        not task.desired_state.wants_up
+        and TaskState.STARTING <= task.status.state <= TaskState.RUNNING
+        and task.node_id not in progress.down_nodes
+        for task in progress.tasks
+    )
+
+
 def _assess_held(progress: Progress) -> Convergence:
-    """Assess a service that a deploy holds until other services are ready. It has failed if one of those has."""
+    """Assess a service that a deploy holds until other services are ready. It has failed if one of those has.
+
+    If somebody must promote one of them first, there is nothing to wait for.
+    """
     detail = progress.detail
     hold, status = detail.service.hold, detail.service.update_status
     what = "not updated" if hold and hold.serving_revision_id else "not started"
     failure = removal_text(detail) or (f"{what}: it {status.message}" if status.state.paused else "")
-    return Convergence((), detail.desired, False, failure, summary=status.message)
+    return Convergence((), detail.desired, bool(detail.awaited_promotions), failure, summary=status.message)
 
 
 def _assess_tasks(progress: Progress, goal: ConvergeGoal, revision_before: int) -> Convergence:
@@ -115,12 +137,7 @@ def _assess_tasks(progress: Progress, goal: ConvergeGoal, revision_before: int) 
     slots += ended
 
     problem = _problem(progress, slots, goal, revision_before)
-    old_tasks_running = replaces_tasks and any(
-        not task.desired_state.wants_up
-        and TaskState.STARTING <= task.status.state <= TaskState.RUNNING
-        and task.node_id not in progress.down_nodes
-        for task in progress.tasks
-    )
+    old_tasks_running = replaces_tasks and _has_stopping_tasks(progress)
     rolls_out = update.state in _IN_PROGRESS and not detail.service.hold
     settled = not (rolls_out or old_tasks_running or problem or detail.awaited_data)
     # A global service may match no node at all. Then nothing is desired, and it has converged with no tasks.

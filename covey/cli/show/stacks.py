@@ -89,9 +89,9 @@ def summary_text(name: str, services: Sequence[ServiceDetail], missing: Mapping[
     held = [
         item.service
         for item in services
-        if item.service.trial is not None and item.service.name not in missing
+        if (item.service.trial is not None or item.awaited_promotions) and item.service.name not in missing
     ]
-    lines += [f"{service.name} holds: {service.update_status.message}" for service in held]
+    lines += [f"{each.name} {'' if each.hold else 'holds: '}{each.update_status.message}" for each in held]
     if missing:
         lines.append(f"{len(missing)} of {len(rows)} services of stack {name} are not as they should be:")
         lines += [f"  {service}: {why}" for service, why in missing.items()]

@@ -44,7 +44,7 @@ class OfferedAction(NamedTuple):
 
 
 def _service_action(visit: Visit, client: ClusterClient, detail: ServiceDetail) -> OfferedAction:
-    service, spec = detail.service, detail.revision.spec
+    service, spec = detail.service, detail.stable.spec
     name, id, version = service.name, service.id, service.meta.version
     match visit.match["action"]:
         case "scale":

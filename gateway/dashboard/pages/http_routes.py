@@ -8,7 +8,7 @@ from typing import NamedTuple
 from covey.client.route_certificates import RouteCertificates
 from covey.client.route_traffic import read_route_traffic
 from covey.client.routes import RouteDetail, route_details
-from covey.model.canaries import preview_name
+from covey.model.canaries import preview_name, settings_revision_id
 from covey.model.names import node_name
 from covey.model.objects import Service
 from covey.model.routes import route_settings, unserved_texts
@@ -32,7 +32,9 @@ async def http_routes(visit: Visit) -> Html:
     """List the routes. Rates need two readings, so they come with the first refresh."""
     tables = visit.tables
     routed = [
-        each for each in tables.service.values() if tables.revision[each.revision_id].spec.endpoint.routes
+        each
+        for each in tables.service.values()
+        if tables.revision[settings_revision_id(each)].spec.endpoint.routes
     ]
     services, healthy = [detail_of(tables, each) for each in routed], _healthy(tables, routed)
     settings, nodes = route_settings(tables.cluster.values()), list(tables.node.values())

@@ -68,7 +68,7 @@ class ServiceView:
     @property
     def can_roll_back(self) -> bool:
         """Whether there is a revision to go back to."""
-        return goes_back_to(self.detail.revision, self.revisions) is not None
+        return bool(self.detail.service.trial or goes_back_to(self.detail.revision, self.revisions))
 
     def task_name(self, task: Task) -> str:
         """Name one of its tasks as all pages do."""

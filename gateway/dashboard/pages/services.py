@@ -42,7 +42,7 @@ def _group(service: ShownService) -> str:
 
 
 def _is_wanted(visit: Visit, service: ShownService) -> bool:
-    spec = service.detail.revision.spec
+    spec = service.detail.stable.spec
     labels = (f"{key}={value}" for key, value in spec.labels.items())
     return visit.wants(spec.name, spec.task.container.image.partition("@")[0], service.standing.word, *labels)
 

@@ -9,6 +9,7 @@ from typing import Literal, NamedTuple
 
 from covey import limits
 from covey.client.views import ServiceDetail
+from covey.model.canaries import stable_revision
 from covey.model.missing_data import awaited_data
 from covey.model.names import node_name, place_name
 from covey.model.objects import Node, Service, Task
@@ -67,8 +68,9 @@ def tasks_of(tables: StateTables, service_id: str) -> Collection[Task]:
 def detail_of(tables: StateTables, service: Service) -> ServiceDetail:
     """Return a service as the API does, but for the sentences about its data."""
     revision = tables.revision[service.revision_id]
-    counts = count_tasks(revision, tasks_of(tables, service.id), tables.revision)
-    return ServiceDetail(service, revision, *counts)
+    stable = stable_revision(service, tables.revision.__getitem__)
+    counts = count_tasks(stable, tasks_of(tables, service.id), tables.revision)
+    return ServiceDetail(service, revision, *counts, stable_revision=stable if service.trial else None)
 
 
 def current_failures(tables: StateTables, detail: ServiceDetail, now_ns: int) -> list[Task]:
@@ -98,7 +100,7 @@ def _is_stable(task: Task, now_ns: int) -> bool:
 
 def _is_still_wanted(tables: StateTables, detail: ServiceDetail, task: Task) -> bool:
     """Tell whether the slot of a task is still one that the service should fill."""
-    mode = detail.revision.spec.mode
+    mode = detail.stable.spec.mode
     if task.desired_state is TaskState.REMOVE or (task.canary and detail.service.trial is None):
         return False
     if mode.kind.job:
@@ -108,7 +110,7 @@ def _is_still_wanted(tables: StateTables, detail: ServiceDetail, task: Task) -> 
     if mode.kind.everywhere:
         node = tables.node.get(task.node_id)
         return node is not None and node_standing(node).tone == "ok"
-    return task.slot <= mode.replicas
+    return task.canary or task.slot <= mode.replicas
 
 
 def shown_service(tables: StateTables, service: Service, now_ns: int) -> ShownService:

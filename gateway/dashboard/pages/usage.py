@@ -24,7 +24,7 @@ _SHORTEST_NS = 60_000_000_000
 def usage(visit: Visit) -> Html:
     """Show the processor and the memory of running tasks, and of those that ran in the last minutes."""
     view, task_id = visited_service(visit), visit.match.get("task", "")
-    service_id, spec = view.detail.service.id, view.detail.revision.spec
+    service_id, spec = view.detail.service.id, view.detail.stable.spec
     paged = visit.paged(_running(visit.tables, service_id, task_id), _TASKS)
     recording = visit.usage.recording(
         f"{task_id or service_id} {paged.number}",

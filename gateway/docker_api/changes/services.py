@@ -21,11 +21,11 @@ from covey.docker_json.parse.services import (
 from covey.errors import FailedPrecondition, NotFound
 from covey.ids import abbreviates, short_id_text
 from covey.model.autoscaling import requested_version
+from covey.model.history import previous_revision
 from covey.model.names import default_name
 from covey.model.specs import ServiceSpec
 from covey.model.task_changes import needs_new_tasks
 
-from ..docker_request import previous_revision
 from ..errors import Outdated
 from .request import ChangeRequest, DockerAnswer, Routes
 
@@ -105,7 +105,7 @@ async def _roll_back(request: ChangeRequest, found: ServiceDetail) -> Sequence[s
     further = f"`covey service history {service.name}` lists revisions for `covey service rollback --to`"
     if previous is None:
         raise FailedPrecondition(f"service {service.name} does not have a previous spec; {further}")
-    if previous.id == found.revision.id and service.trial is None:
+    if previous.id == found.revision.id:
         return (f"the last update changed nothing, so the previous spec is the current one; {further}",)
     await request.cluster.roll_back_service(
         service.id, service.meta.version, previous.number, with_replicas=True

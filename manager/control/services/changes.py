@@ -434,7 +434,10 @@ def _holder_text(view: View, holder: Service, asking: ServiceSpec) -> str:
 def with_credentials(view: View, service_id: str, spec: ServiceSpec) -> ServiceSpec:
     """Return a service's new spec with its stored credentials, which are needed to ask its image's registry."""
     service = view.get(Service, service_id)
-    return spec if service is None else _with_credentials(spec, current_revision(view, service).spec)
+    if service is None:
+        return spec
+    spec = _with_credentials(spec, current_revision(view, service).spec)
+    return _with_credentials(spec, stable_revision(view, service).spec)  # `run --like` has the stable image
 
 
 def _with_credentials(spec: ServiceSpec, current: ServiceSpec) -> ServiceSpec:

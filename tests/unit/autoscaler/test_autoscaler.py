@@ -19,6 +19,7 @@ from covey.model.specs import (
 )
 from covey.model.states import TaskState, UpdateOrder
 from covey.parse.autoscale import autoscale
+from covey.parse.canary import canary
 from manager.control.services import changes
 from manager.store.view import BY_SERVICE
 from tests.support.planner_cluster import PlannerCluster
@@ -257,3 +258,41 @@ def test_turning_it_on_and_off_restarts_no_task() -> None:
     cluster.cpus = 50
     assert cluster.go(30) == 3
     assert {task.id for task in cluster.tables.all(Task)} == tasks
+
+
+def tried(settings: str) -> Loaded:
+    """Four tasks have 40 connections, and an update with other bounds holds at its canaries."""
+    cluster = Loaded("min=1,max=10,connections=10,window=20s,warmup=1s", 4)
+    cluster.connections = 40
+    cluster.go(5)
+    cluster.change(replace(spec("min=1,max=2,connections=10", "web:2"), canary=canary(settings)))
+    return cluster
+
+
+def stable_tasks(cluster: Loaded) -> int:
+    return sum(not task.canary for task in cluster.running(cluster.id))
+
+
+@pytest.mark.parametrize("settings", ["2", "all"])
+def test_the_stable_side_stays_large_enough_for_the_load_that_canaries_take(settings: str) -> None:
+    cluster = tried(settings)
+    cluster.go(90)
+    assert stable_tasks(cluster) == 4
+    assert "2 canaries 12 connections" in cluster.why()
+
+
+@pytest.mark.parametrize("end", ["promotion", "rollback"])
+def test_a_scaling_during_a_trial_follows_the_stable_bounds_and_outlasts_it(end: str) -> None:
+    cluster = tried("1")
+    cluster.connections = 70
+    cluster.go(15)
+    assert stable_tasks(cluster) == 7
+    version = cluster.service(cluster.id).meta.version
+    if end == "promotion":
+        cluster.write(lambda draft: changes.promote_service(draft, cluster.id, 1))
+    else:
+        cluster.write(
+            lambda draft: changes.roll_back_service(draft, cluster.id, version, 0, cluster.rng, now_ns=1)
+        )
+    assert cluster.replicas == 7
+    assert cluster.go(15) == (2 if end == "promotion" else 7)

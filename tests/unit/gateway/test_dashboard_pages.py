@@ -77,7 +77,7 @@ def test_failures_of_what_is_no_longer_wanted_do_not_count() -> None:
 
 def test_a_running_task_does_not_hide_the_failure_of_its_canary() -> None:
     tasks = [task(S.FAILED, canary=True), task(S.RUNNING)]
-    assert standing(tasks, trial=o.Trial()) == "bad Failing t0"
+    assert standing(tasks, trial=o.Trial("r")) == "bad Failing t0"
 
 
 def test_only_the_last_run_of_a_schedule_counts() -> None:

@@ -9,12 +9,15 @@ from msgspec.structs import replace
 
 from covey.cli.show.convergence import Convergence
 from covey.cli.show.service_convergence import ConvergeGoal, assess_service
+from covey.cli.show.stacks import summary_text
 from covey.client.views import Progress, ServiceDetail
 from covey.model.objects import Cluster, Revision, Task
 from covey.model.states import TaskState
+from covey.wire.codec import from_message
 from manager.control.diagnostics.explainer import explain
 from manager.control.dryrun.dry_runner import dry_run
 from manager.control.services import changes
+from manager.control.services.details import service_detail
 from manager.control.stacks.deploy import deploy_stack
 from manager.control.stacks.parts import parts_of
 from manager.store.draft import Draft
@@ -292,3 +295,47 @@ def test_a_plan_shows_the_new_tasks_and_what_they_wait_for(job: str) -> None:
         "replaced by another task",
     ]
     assert not app.warnings
+
+
+def held_for_a_promotion() -> World:
+    """One deploy changes `api`, which has a canary, `app`, which depends on it, and `front`, which depends on that."""
+    world = World()
+    world.play("nodes a b")
+    world.play(
+        "deploy api image=api:1 canary=1; app image=app:1 depends=api; front image=front:1 depends=app\nrun 3s"
+    )
+    world.play("deploy api image=api:2; app image=app:2; front image=front:2\nrun 5s")
+    return world
+
+
+def test_a_deploy_that_waits_for_a_promotion_says_so_and_returns() -> None:
+    world = held_for_a_promotion()
+    names = ("api", "app", "front")
+    details = [
+        from_message(service_detail(world.tables, world.service(f"svc-{n}")), ServiceDetail) for n in names
+    ]
+    for detail in details:
+        state = assess_service(Progress(detail, tuple(world.tasks(detail.service.id))), ConvergeGoal.UPDATE)
+        assert (state.converged, state.failure) == (True, "")
+    waits = "waits for the promotion of api: `covey service promote api`"
+    assert summary_text("shop", details, {}).splitlines()[-2:] == [f"app {waits}", f"front {waits}"]
+    assert running(world) == ["app:1"]
+    world.write(lambda draft: changes.promote_service(draft, "svc-api", 1))
+    world.run(30)
+    assert [running(world, name) for name in names] == [["api:2"], ["app:2"], ["front:2"]]
+
+
+@pytest.mark.parametrize("restarted", [False, True])
+def test_the_rollback_of_a_canary_does_not_release_its_dependents(restarted: bool) -> None:
+    world = held_for_a_promotion()
+    if restarted:
+        version, spec = world.service("svc-api").meta.version, world.revision("svc-api").spec
+        world.write(
+            lambda draft: changes.update_service(draft, "svc-api", version, spec, world.rng, force=True)
+        )
+        world.run(15)
+    version = world.service("svc-api").meta.version
+    world.write(lambda draft: changes.roll_back_service(draft, "svc-api", version, 0, world.rng, now_ns=1))
+    world.run(15)
+    assert running(world) == ["app:1"]
+    assert "api was rolled back" in paused_for(world)

@@ -142,7 +142,7 @@ def spec_of(options: dict[str, Any], model: ServiceDetail | None) -> ServiceSpec
     chosen.update(_command(options, model))
     if (flag := misplaced_option(run, chosen.get("args", ()))) is not None:
         app.print_warnings([f"{flag} is passed to the container; put options of covey before the image"])
-    base = like(model.revision.spec) if model else ServiceSpec()
+    base = like(model.stable.spec) if model else ServiceSpec()
     chosen.setdefault(
         "name",
         generated_name(

@@ -15,6 +15,7 @@ from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.client.views import StackAction, StackStep
 from covey.errors import ResourceExhausted
+from covey.model.objects import Revision
 
 
 def restore_stack(host: Host, steps: Sequence[StackStep]) -> None:
@@ -59,15 +60,23 @@ async def _roll_back_all(cluster: ClusterClient, steps: Sequence[StackStep]) -> 
 
 async def _roll_back(cluster: ClusterClient, steps: Sequence[StackStep]) -> None:
     """Restore the revisions from before, unless a service's own failure action has done so."""
-    wanted = list[tuple[str, int, int]]()
+    wanted, numbers = list[tuple[str, int, int]](), dict[str, int]()
     for step in steps:
         detail = await cluster.get_service(step.id)
-        if step.revision_before not in (detail.revision.number, detail.revision.restores):
-            wanted.append((step.id, detail.service.meta.version, step.revision_before))
+        number = numbers[step.name] = restored_number(step.revision_before, await cluster.revisions(step.id))
+        if number not in (detail.revision.number, detail.revision.restores):
+            wanted.append((step.id, detail.service.meta.version, number))
     if wanted:
         await cluster.roll_back_together(wanted)
-    for step in steps:
-        echo(f"Rolled back service {step.name} to revision {step.revision_before}")
+    for name, number in numbers.items():
+        echo(f"Rolled back service {name} to revision {number}")
+
+
+def restored_number(before: int, revisions: Sequence[Revision]) -> int:
+    """Return the revision from before a deploy; if that was a candidate, the stable one that it was tried beside."""
+    if not any(each.number == before and each.unpromoted for each in revisions):
+        return before
+    return max((each.number for each in revisions if each.number < before and not each.unpromoted), default=0)
 
 
 _REMOVALS = {

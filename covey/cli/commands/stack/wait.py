@@ -59,10 +59,13 @@ async def stack_outcome(
 
 
 def timeouts_of(services: Sequence[ServiceDetail]) -> dict[str, float]:
-    """Return longer timeouts, by id, for the services that may have to wait while the tasks of others linger."""
+    """Return longer timeouts, by id, for the services that may wait for the lingering and canaries of others."""
     lingering_s = sum(rollout_lingering_ns(each.revision.spec, each.desired) for each in services) / 1e9
+    trials_s = (
+        sum(each.revision.spec.canary.promote_ns for each in services if each.revision.spec.canary) / 1e9
+    )
     dependents = (each.service.id for each in services if each.revision.spec.depends_on)
-    return dict.fromkeys(dependents, limits.converge_timeout_s + lingering_s)
+    return dict.fromkeys(dependents, limits.converge_timeout_s + lingering_s + trials_s)
 
 
 async def _error_of(
