@@ -15,7 +15,7 @@ from manager.allocator.allocator import differ_in_addresses
 from manager.store.draft import Draft
 from manager.store.revisions import stable_revision
 from manager.store.transaction import Change
-from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
+from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_VOLUME, View
 from manager.volumes.moves import MoveLeases
 
 from . import (
@@ -132,7 +132,8 @@ class Orchestrator:
         location = after or before
         assert isinstance(location, VolumeLocation), "a change has a before or an after"
         self._changed_nodes.add(location.node_id)
-        for name in sorted({claim.service for claim in location.claims}):
+        copies = self._view.find(VolumeLocation, BY_VOLUME, location.name) if location.unconfirmed else ()
+        for name in sorted({claim.service for each in (location, *copies) for claim in each.claims}):
             self._mark_named(name)
 
     def _mark_named(self, name: str) -> None:

@@ -1,16 +1,20 @@
 """Data on real nodes, where features meet: jobs and one-off tasks, rebalancing, and restores of the cluster."""
 
 import asyncio
+import signal
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
 from covey.client.image_loads import load_images
+from devcluster import nodes
 from devcluster.images import oci_layout
 from devcluster.paths import address_of
 from tests.support.dev_cluster import DevCluster
 from tests.support.loaded_images import manager_host, remove_name
 from tests.support.managers import several_managers
+from tests.support.released import V0_3, Release
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 MOUNT = ("--mount", "source=rows,target=/data")
@@ -127,7 +131,7 @@ def test_a_database_that_was_moved_after_the_backup_waits_for_a_choice(tmp_path:
         assert choice in dev.covey("service", "why", "db")
         assert choice in dev.covey("cluster", "status")
         assert "may be newer than the backup" in dev.covey("volume", "ls")
-        dev.covey("volume", "prune", "--all", "--force")
+        dev.covey("volume", "prune", "--all", "--force", "--node", "w2")
         assert rows(dev) == before
         dev.covey(*choice.split()[1:])
         dev.until("the third row", lambda: rows(dev) == {**before, "w2": 3})
@@ -144,6 +148,45 @@ def test_the_data_on_the_restoring_host_is_named_with_its_command(tmp_path: Path
         dev.until(
             "the task to wait", lambda: any(choice in t.status.err for t in dev.call(lambda c: c.tasks()))
         )
-        assert "start m1 again" not in dev.covey("service", "why", "db")
+        said = dev.covey("service", "why", "db")
+        print(said)
+        assert (choice in said, "--empty" in said) == (True, False)
         dev.covey(*choice.split()[1:])
         dev.until("the second row", lambda: rows(dev) == {"m1": 2})
+
+
+@pytest.mark.campaign
+def test_a_job_of_the_last_release_keeps_its_data_beside_agents_of_that(tmp_path: Path) -> None:
+    with ExitStack() as stack:
+        with Release(tmp_path / "released", V0_3).for_new_nodes():
+            dev = stack.enter_context(several_managers("d", managers=1, workers=2))
+        dev.covey("volume", "create", "--node", "w1", "rows")
+        dev.until("its report", lambda: dev.call(lambda client: client.list_volume_locations("rows")))
+        dev.covey(
+            "service",
+            "create",
+            "--name",
+            "report",
+            "--mode",
+            "replicated-job",
+            *MOUNT,
+            dev.tools,
+            "sh",
+            "-c",
+            APPEND,
+        )
+        dev.covey("node", "update", "--availability", "pause", "m1")
+        dev.create("web", "--replicas", "2", f"{dev.web}:1")
+        dev.create("other", "--replicas", "2", "--constraint", "node.hostname==w1", f"{dev.web}:1")
+        dev.kill("m1", "node", signal.SIGTERM)
+        dev.until("the end of coveyd", lambda: not nodes.coveyd_runs(dev.paths, "m1"))
+        dev.power_on()
+        dev.until("the claim", lambda: "data of report.0" in dev.covey("volume", "ls"))
+        dev.covey(
+            "run", "--rm", "--constraint", "node.hostname==w2", "-v", "rows:/data", dev.tools, "ls", "/data"
+        )
+        dev.covey("service", "restart", "report")
+        assert rows(dev) == {"w1": 2}
+        dev.covey("node", "update", "--availability", "active", "m1")
+        assert "web: an older release started its tasks" in dev.covey("cluster", "rebalance")
+        assert "m1" not in dev.spread("web")

@@ -242,8 +242,9 @@ def test_the_files_of_a_host_that_is_a_new_node_now_are_named_with_its_id() -> N
     restore(cluster, backup, "ab", on=("new", "c"), ended=False)
     cluster.set_node("new", NodeState.READY)
     cluster.describe("new", feature_level=4, platform=cluster.tables.get(Node, "c").description.platform)
-    cluster.volume("new", "data", used=True)
     cluster.set_node("c", NodeState.DOWN)
+    cluster.run(2)
+    cluster.volume("new", "data", used=True)
     cluster.run(2)
     assert "is on node c (new); hint: choose the copy that counts: covey volume use data --node new" in why(
         cluster, id
