@@ -7,7 +7,7 @@ from covey.client.views import Progress, ServiceDetail
 from covey.model.jobs import has_timed_out, time_limit_text
 from covey.model.missing_data import counted_state
 from covey.model.objects import ScheduleState, Task
-from covey.model.schedules import explained_run_text, last_run, run_text
+from covey.model.schedules import explained_run_text, run_text
 from covey.model.states import RunState, TaskState
 from covey.wording.tasks import wanted_completions
 from covey.wording.text import short
@@ -37,12 +37,16 @@ def assess_job(progress: Progress) -> Convergence:
 def assess_schedule(progress: Progress, *, after_update: bool) -> Convergence:
     """Assess a scheduled job. There is nothing to wait for, unless the update has asked for a run."""
     service = progress.detail.service
-    state, run = service.schedule or ScheduleState(), last_run(service)
+    state = service.schedule or ScheduleState()
     if after_update and state.requested_by:
         return Convergence(
             (), 0, False, removal_text(progress.detail), summary="its run waits for the one before"
         )
-    if not (after_update and run is not None and run.requested_by and run.revision_id == service.revision_id):
+    asked = (
+        each for each in reversed(state.runs) if each.requested_by and each.revision_id == service.revision_id
+    )
+    run = next(asked, None)  # the next one may begin in the moment in which it ends
+    if not after_update or run is None:
         return Convergence((), 0, True, "", final=True)
     own = replace(progress, tasks=tuple(task for task in progress.tasks if task.run == run.number))
     slots = _slots(own, progress.detail.revision.spec.mode.kind.everywhere)

@@ -10,6 +10,7 @@ from covey.feature_level import LINGERING, cluster_level
 from covey.model.autoscaling import scales_itself, targets_of
 from covey.model.canaries import canaries_text
 from covey.model.cron import local_text
+from covey.model.jobs import has_timed_out, time_limit_text
 from covey.model.lingering import describe_linger, linger_of
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, Revision, ScheduleState, Service, Task
@@ -18,7 +19,7 @@ from covey.model.quantity import duration_text
 from covey.model.rebalancing import is_rebalanced, move_text, why_never_moved
 from covey.model.released_texts import firewall_problems
 from covey.model.routes import route_settings, route_url, unserved_texts
-from covey.model.schedules import last_run, run_text, schedule_text
+from covey.model.schedules import explained_run_text, last_run, running_run, schedule_text
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState, RunState, ServiceModeKind, UpdateOrder
 from covey.model.volumes import local_mounts, writes_files
@@ -141,15 +142,26 @@ def schedule_notes(service: Service, spec: ServiceSpec) -> list[str]:
             f"the next run is due at {local_text(schedule, state.next_ns)}" if state.next_ns else state.error
         )
     notes = ["; ".join(filter(None, (f"it runs on the schedule {schedule_text(schedule)}", when)))]
+    if running_run(service) is not None:  # it may have taken the place of one that found no node
+        notes += [explained_run_text(before) for before in state.runs[-2:-1] if before.error]
     if (run := last_run(service)) is not None:
         skipped = f", and {run.skipped} more were skipped because of it" if run.skipped else ""
         logs = f"; `covey service logs --run {run.number} {name}` shows its output" * (
             run.state is RunState.FAILED
         )
-        notes.append(f"{run_text(run)} (begun at {local_text(schedule, run.started_at_ns)}){skipped}{logs}")
+        begun = local_text(schedule, run.started_at_ns)
+        notes.append(f"{explained_run_text(run)} (begun at {begun}){skipped}{logs}")
     if state.requested_by:
         notes.append(f"{state.requested_by} has asked for a run, which begins when that one has ended")
     return notes
+
+
+def time_limit_note(service: Service, spec: ServiceSpec) -> str:
+    """Say how long a run of a job may take, or that the job has taken longer; empty without a limit."""
+    if has_timed_out(service):
+        again = f"`covey service restart {service.name}` runs it again"
+        return f"it {time_limit_text(spec.time_limit_ns)}, and was stopped; {again}"
+    return f"a run may take {duration_text(spec.time_limit_ns)}" if spec.time_limit_ns else ""
 
 
 def service_notes(view: View, service: Service, revision: Revision) -> list[str]:
@@ -163,6 +175,7 @@ def service_notes(view: View, service: Service, revision: Revision) -> list[str]
                 placement_note(view, revision.spec),
                 *route_notes(view, revision.spec),
                 *schedule_notes(service, revision.spec),
+                time_limit_note(service, revision.spec),
                 *rebalance_notes(view, service, revision.spec),
             ),
         )

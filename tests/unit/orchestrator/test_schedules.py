@@ -7,6 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
+from covey.cli.show.job_convergence import assess_schedule
+from covey.client.views import Progress, ServiceDetail
 from covey.model.jobs import has_timed_out
 from covey.model.objects import JobRun, Revision
 from covey.model.reasons import RunReason
@@ -24,6 +26,7 @@ from covey.model.specs import (
 from covey.model.states import Availability, DependencyCondition, NodeState, ServiceModeKind, TaskState
 from covey.parse.schedule import schedule
 from manager.control.services import changes
+from manager.control.services.notes import service_notes
 from manager.orchestrator.holds import describe_failed_task
 from manager.orchestrator.plan_context import PlanContext
 from manager.store.draft import Draft
@@ -309,6 +312,17 @@ def test_a_run_by_hand_does_not_wait_for_one_that_has_no_node() -> None:
     assert cluster.go(10) == ["running"]
     cluster.change(job("@yearly"), force=True)
     assert cluster.go(15) == ["failed", "complete"]
+
+
+def test_a_failed_run_by_hand_is_told_although_the_next_one_has_begun() -> None:
+    cluster = Scheduled(constrained(job(EACH_MINUTE), "node.hostname==w7"))
+    cluster.change(cluster.revision(cluster.id).spec, force=True)
+    assert cluster.go(60) == ["failed", "running"]
+    service, revision = cluster.service(cluster.id), cluster.revision(cluster.id)
+    progress = Progress(ServiceDetail(service, revision), tuple(cluster.tasks(cluster.id)))
+    said = "run 1 has failed: it still waited for a node"
+    assert assess_schedule(progress, after_update=True).failure.startswith(said)
+    assert any(note.startswith(said) for note in service_notes(cluster.tables, service, revision))
 
 
 def test_a_run_that_loses_its_only_node_while_the_next_one_waits_fails() -> None:
