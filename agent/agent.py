@@ -233,6 +233,7 @@ class Agent:
                 cluster_blobs=self._cluster_blobs,
                 registries=parts.registries,
                 proxy=parts.proxy,
+                start_holds=self._action_runner.start_holds,
             )
         )
 

@@ -411,6 +411,7 @@ one_off_reconnect_s = 60.0  # how long `covey run` waits for a manager, or for t
 task_retry_delay_ms = 1_000  # after a temporary error, as in Swarm's agent
 task_attempts_max = 10
 task_action_timeout_s = 120.0
+start_hold_s = 20.0  # a new task waits this long at most for the files of `covey compose watch`
 file_fetch_timeout_s = 10.0  # for a secret or config from one manager; then the next one is asked
 task_error_chars_max = 1_024
 health_interval_ns = 30_000_000_000

@@ -7,7 +7,8 @@ A call is a stream each way (`proto/covey/v1/node_calls.proto`). It comes by the
 * `call_server`: finds the operation that a call asks for, and runs it.
 * `call_answerer`: dials the managers that hold calls.
 * `operations`: all operations, by the name of their field in `NodeCallRequest`. Each `*_operations` has those of one
-  subject: `archive` (`cp`), `exec`, `usage` (`stats`), `port` (`port-forward`), `volume`, `image` and `blob`.
+  subject: `archive` (`cp`), `exec`, `usage` (`stats`), `port` (`port-forward`), `start` (`compose watch`),
+  `volume`, `image` and `blob`.
 
 To add one: a message in the protos, and an asynchronous generator that takes a `ReceivedCall` and yields responses. It
 ends when the call does: clean up in a `finally`. The errors that it raises reach the caller as they are.

@@ -15,7 +15,7 @@ from agent.runtime.runtime import ContainerState, Runtime
 from covey import limits
 from covey.archives.faults import naming
 from covey.archives.packing import Packing, batches
-from covey.archives.unpacking import Unpacking, UnpackRules
+from covey.archives.unpacking import Unpacking, UnpackRules, remove_below
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.io.own_thread import OwnThread
 from covey.io.rooted_paths import open_below
@@ -85,7 +85,8 @@ class ArchiveOperations:
                     break
                 await thread.run(partial(work.unpacking.add, request.data))
             await thread.run(work.unpacking.finish)
-            yield NodeCallResponse(archive_written=ArchiveWritten(bytes=work.unpacking.bytes))
+            written = ArchiveWritten(bytes=work.unpacking.bytes, has_removed=bool(asked.remove))
+            yield NodeCallResponse(archive_written=written)
 
 
 def _read(runtime: Runtime, task_id: str, asked: ReadArchive) -> Generator[NodeCallResponse, None, None]:
@@ -117,7 +118,7 @@ class _Writing:
         self.unpacking: Unpacking
 
     def open(self) -> None:
-        """Open the container's files. Raises an error if the folder is not there."""
+        """Open the container's files, and remove what is to go. Raises an error if the folder is not there."""
         root = self._open.enter_context(self._runtime.open_files(self._task_id))
         place = _open(root, self._asked.path, self._task_id, follow_link=True)
         self._open.callback(os.close, place)
@@ -125,10 +126,13 @@ class _Writing:
             raise InvalidArgument(
                 f"{self._asked.path} is no folder in task {self._task_id}; name the one it is in"
             )
+        for path in self._asked.remove:
+            remove_below(root, os.fsencode(path))
         rules = UnpackRules(
             keep_kinds=self._asked.keep_kinds,
             keep_owners=self._asked.keep_owners,
-            owner=(0, 0),
+            owner=None if self._asked.inherit_owners else (0, 0),
+            inherit_owners=self._asked.inherit_owners,
             privileged=True,
         )
         self.unpacking = Unpacking(root, os.fsencode(self._asked.path), rules)

@@ -12,6 +12,7 @@ from agent.images.images import Images
 from agent.network.networks import Networks
 from agent.proxy.proxy import Proxy
 from agent.runtime.runtime import Runtime
+from agent.tasks.io.start_holds import StartHolds
 from agent.tasks.kept_volumes import VolumesToKeep
 from agent.tasks.node_tasks import NodeTasks
 from covey.model.registries import DEFAULTS, RegistrySettings
@@ -46,3 +47,4 @@ class NodeParts:
     cluster_blobs: ClusterBlobs | None = None
     registries: RegistrySettings = DEFAULTS
     proxy: Proxy | None = None
+    start_holds: StartHolds = field(default_factory=StartHolds)

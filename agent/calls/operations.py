@@ -23,6 +23,7 @@ from .image_operations import ImageOperations
 from .node_parts import NodeParts
 from .port_operations import PortOperations
 from .received_call import Operations, ReceivedCall
+from .start_operations import StartOperations
 from .usage_operations import UsageOperations
 from .volume_operations import VolumeOperations
 
@@ -63,6 +64,11 @@ class PathOperations:
 
 def all_operations(node: NodeParts) -> Operations:
     """Return the operations by the name of their field in `NodeCallRequest`."""
+
+    def service_of(task_id: str) -> str:
+        record = node.tasks.records.get(task_id)
+        return record.revision.spec.name if record else ""
+
     return {
         **ArchiveOperations(node).operations(),
         **(BlobOperations(node.blobs, node.registries).operations() if node.blobs else {}),
@@ -72,6 +78,7 @@ def all_operations(node: NodeParts) -> Operations:
         **PathOperations().operations(),
         **PortOperations(node).operations(),
         **(RouteOperations(node.proxy).operations() if node.proxy else {}),
+        **StartOperations(node.start_holds, service_of).operations(),
         **UsageOperations(node).operations(),
         **VolumeOperations(node).operations(),
     }

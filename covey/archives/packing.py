@@ -4,7 +4,7 @@ import errno
 import os
 import stat
 import sys
-from collections.abc import Collection, Generator, Iterator
+from collections.abc import Collection, Generator, Iterable, Iterator
 from dataclasses import dataclass, field
 
 from covey import limits
@@ -93,6 +93,15 @@ class Packing:
             raise Unavailable(
                 f"{shown(self._shrunk)} became shorter while it was copied, so its copy ends with zeros; copy it again"
             )
+
+    def own_entry(self) -> Iterator[bytes]:
+        """Yield only the entry of `place`: of a folder not its content, and no end marker."""
+        stack = list[_OpenFolder]()
+        try:
+            yield from self._item(self.place, self.name, stack)
+        finally:
+            for each in stack:
+                _close(each)
 
     def _open(self, name: str, folder: int, path: bytes) -> int:
         """Open a file for its status only, as opening a device or a fifo can do something. Return -1 if it is gone."""
@@ -201,6 +210,24 @@ class Packing:
                 f"{shown(entry.name)} became shorter while it was read; try again, or stop what writes to it first"
             )
         self._shrunk = self._shrunk or entry.name
+
+
+def pack_listed(files: Iterable[tuple[str, str]]) -> Generator[bytes, None, None]:
+    """Yield an archive of just these paths, each with its name in the archive. Those that are gone are left out.
+
+    It stops with `Unavailable` in a file that shrinks meanwhile, so that no half file is unpacked.
+    """
+    for path, name in files:
+        with naming("read", os.fsencode(path)):
+            try:
+                place = os.open(path, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC)
+            except (FileNotFoundError, NotADirectoryError):
+                continue
+        try:
+            yield from Packing(place, os.fsencode(name), exact=True).own_entry()
+        finally:
+            os.close(place)
+    yield END
 
 
 def batches(pieces: Generator[bytes, None, None]) -> Generator[bytes, None, None]:

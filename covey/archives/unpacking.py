@@ -40,6 +40,7 @@ class UnpackRules:
 
     - `keep_kinds`: refuse to replace a folder by something else, and the other way round.
     - `keep_owners`: files belong to whom the archive says. Else to `owner`, or without one, to us.
+    - `inherit_owners`: without these, a file keeps the owner of the one that it replaces, or gets that of its folder.
     - `privileged`: make devices and programs with setuid. Else the former are left out.
     - `exact`: the folder becomes the copy of a volume. It gets the owner, mode and time of the entry `.`, and every file
       all of its extended attributes. The archive must be whole (see `TarReader`), and name no file by an absolute path
@@ -51,6 +52,7 @@ class UnpackRules:
     owner: tuple[int, int] | None = None
     privileged: bool = False
     exact: bool = False
+    inherit_owners: bool = False
 
 
 class Unpacking:
@@ -177,6 +179,7 @@ class Unpacking:
                 if entry.pieces is not None:
                     os.ftruncate(file, entry.size)
                 yield from self._input.skip(padding(size))
+                self._inherit_owner(parent, unfinished, name)
                 self._describe(file, entry)
                 if unfinished != name:
                     os.rename(unfinished, name, src_dir_fd=parent, dst_dir_fd=parent)
@@ -232,6 +235,14 @@ class Unpacking:
     def _owner(self, entry: ArchiveEntry) -> tuple[int, int] | None:
         return (entry.uid, entry.gid) if self._rules.keep_owners else self._rules.owner
 
+    def _inherit_owner(self, parent: int, new: bytes, earlier: bytes) -> None:
+        if self._rules.inherit_owners:
+            try:
+                status = os.stat(earlier, dir_fd=parent, follow_symlinks=False)
+            except FileNotFoundError:
+                status = os.fstat(parent)
+            os.chown(new, status.st_uid, status.st_gid, dir_fd=parent, follow_symlinks=False)
+
     def _link(self, parent: int, name: bytes, target: PathParts) -> None:
         """Make a hard link to a file that the archive had before."""
         if not target:
@@ -275,6 +286,7 @@ class Unpacking:
         if len(parts) == 1 and not self._rules.exact:
             self._staged[parts[0]] = _unfinished_name()
         os.mkdir(self._real(parts)[-1], 0o700, dir_fd=parent)
+        self._inherit_owner(parent, self._real(parts)[-1], b".")
 
     def _enter(self, parts: PathParts) -> int:
         """Return a descriptor of a folder, which is made if it is missing. It is good until the next call."""
@@ -344,6 +356,28 @@ class Unpacking:
                 f"the archive has a name that no file can have, {shown(name[:100])}; leave it out"
             )
         return parts
+
+
+def remove_below(root: int, path: bytes) -> None:
+    """Remove a file, a link or an empty folder, as a process sees it whose root `root` is open for.
+
+    A path that is gone already is no error, nor is a folder that has files or a mount, which stays.
+    """
+    folder, _, name = path.rpartition(b"/")
+    if name in (b"", b".", b"..") or b"\0" in path:
+        raise InvalidArgument(f"{shown(path)} cannot be removed; name a file, like /app/old.py")
+    with naming("remove", path), suppress(FileNotFoundError, NotADirectoryError):
+        parent = open_below(root, folder or b"/", os.O_PATH | os.O_DIRECTORY)
+        is_folder = False
+        try:
+            is_folder = stat.S_ISDIR(os.stat(name, dir_fd=parent, follow_symlinks=False).st_mode)
+            _require_no_mount(parent, name)
+            (os.rmdir if is_folder else os.unlink)(name, dir_fd=parent)
+        except OSError as error:
+            if not is_folder or error.errno not in (errno.ENOTEMPTY, errno.EEXIST, errno.EBUSY):
+                raise
+        finally:
+            os.close(parent)
 
 
 def _require_no_mount(parent: int, name: bytes) -> None:

@@ -1,5 +1,7 @@
+from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
+from collections.abc import Iterable as _Iterable
 from typing import ClassVar as _ClassVar, Optional as _Optional
 
 DESCRIPTOR: _descriptor.FileDescriptor
@@ -19,20 +21,26 @@ class ReadArchive(_message.Message):
     def __init__(self, path: _Optional[str] = ..., name: _Optional[str] = ..., follow_link: _Optional[bool] = ..., sparse: _Optional[bool] = ..., one_mount: _Optional[bool] = ...) -> None: ...
 
 class WriteArchive(_message.Message):
-    __slots__ = ("path", "keep_kinds", "keep_owners")
+    __slots__ = ("path", "keep_kinds", "keep_owners", "inherit_owners", "remove")
     PATH_FIELD_NUMBER: _ClassVar[int]
     KEEP_KINDS_FIELD_NUMBER: _ClassVar[int]
     KEEP_OWNERS_FIELD_NUMBER: _ClassVar[int]
+    INHERIT_OWNERS_FIELD_NUMBER: _ClassVar[int]
+    REMOVE_FIELD_NUMBER: _ClassVar[int]
     path: str
     keep_kinds: bool
     keep_owners: bool
-    def __init__(self, path: _Optional[str] = ..., keep_kinds: _Optional[bool] = ..., keep_owners: _Optional[bool] = ...) -> None: ...
+    inherit_owners: bool
+    remove: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, path: _Optional[str] = ..., keep_kinds: _Optional[bool] = ..., keep_owners: _Optional[bool] = ..., inherit_owners: _Optional[bool] = ..., remove: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ArchiveWritten(_message.Message):
-    __slots__ = ("bytes",)
+    __slots__ = ("bytes", "has_removed")
     BYTES_FIELD_NUMBER: _ClassVar[int]
+    HAS_REMOVED_FIELD_NUMBER: _ClassVar[int]
     bytes: int
-    def __init__(self, bytes: _Optional[int] = ...) -> None: ...
+    has_removed: bool
+    def __init__(self, bytes: _Optional[int] = ..., has_removed: _Optional[bool] = ...) -> None: ...
 
 class ReadPathStatus(_message.Message):
     __slots__ = ("path", "follow_link")

@@ -208,3 +208,17 @@ class ContainerEvent(_message.Message):
     attributes: _containers.ScalarMap[str, str]
     at_ns: int
     def __init__(self, kind: _Optional[str] = ..., action: _Optional[str] = ..., id: _Optional[str] = ..., attributes: _Optional[_Mapping[str, str]] = ..., at_ns: _Optional[int] = ...) -> None: ...
+
+class HoldStarts(_message.Message):
+    __slots__ = ("services",)
+    SERVICES_FIELD_NUMBER: _ClassVar[int]
+    services: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, services: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class HeldStart(_message.Message):
+    __slots__ = ("task_id", "service")
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    task_id: str
+    service: str
+    def __init__(self, task_id: _Optional[str] = ..., service: _Optional[str] = ...) -> None: ...

@@ -27,7 +27,7 @@ class RequestAnswerResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class NodeCallRequest(_message.Message):
-    __slots__ = ("node_id", "task_id", "caller", "data", "end_of_input", "resize", "signal", "exec", "attach", "list_processes", "forward_port", "attach_streams", "read_archive", "write_archive", "read_path_status", "list_containers", "stop_container", "signal_container", "read_container_log", "watch_containers", "read_usage", "wait_container", "remove_container", "list_volumes", "create_volume", "remove_volumes", "back_up_volume", "restore_volume", "digest_volume", "find_host_paths", "list_images", "pull_image", "remove_images", "read_disk_usage", "find_blobs", "write_blob", "read_blob", "push_image", "hold_image", "read_route_traffic")
+    __slots__ = ("node_id", "task_id", "caller", "data", "end_of_input", "resize", "signal", "release_start", "exec", "attach", "list_processes", "forward_port", "attach_streams", "read_archive", "write_archive", "read_path_status", "list_containers", "stop_container", "signal_container", "read_container_log", "watch_containers", "read_usage", "wait_container", "remove_container", "hold_starts", "list_volumes", "create_volume", "remove_volumes", "back_up_volume", "restore_volume", "digest_volume", "find_host_paths", "list_images", "pull_image", "remove_images", "read_disk_usage", "find_blobs", "write_blob", "read_blob", "push_image", "hold_image", "read_route_traffic")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     CALLER_FIELD_NUMBER: _ClassVar[int]
@@ -35,6 +35,7 @@ class NodeCallRequest(_message.Message):
     END_OF_INPUT_FIELD_NUMBER: _ClassVar[int]
     RESIZE_FIELD_NUMBER: _ClassVar[int]
     SIGNAL_FIELD_NUMBER: _ClassVar[int]
+    RELEASE_START_FIELD_NUMBER: _ClassVar[int]
     EXEC_FIELD_NUMBER: _ClassVar[int]
     ATTACH_FIELD_NUMBER: _ClassVar[int]
     LIST_PROCESSES_FIELD_NUMBER: _ClassVar[int]
@@ -51,6 +52,7 @@ class NodeCallRequest(_message.Message):
     READ_USAGE_FIELD_NUMBER: _ClassVar[int]
     WAIT_CONTAINER_FIELD_NUMBER: _ClassVar[int]
     REMOVE_CONTAINER_FIELD_NUMBER: _ClassVar[int]
+    HOLD_STARTS_FIELD_NUMBER: _ClassVar[int]
     LIST_VOLUMES_FIELD_NUMBER: _ClassVar[int]
     CREATE_VOLUME_FIELD_NUMBER: _ClassVar[int]
     REMOVE_VOLUMES_FIELD_NUMBER: _ClassVar[int]
@@ -75,6 +77,7 @@ class NodeCallRequest(_message.Message):
     end_of_input: EndOfInput
     resize: _exec_pb2.TerminalSize
     signal: int
+    release_start: str
     exec: _exec_pb2.Exec
     attach: _exec_pb2.Attach
     list_processes: _exec_pb2.ListProcesses
@@ -91,6 +94,7 @@ class NodeCallRequest(_message.Message):
     read_usage: _usage_pb2.ReadUsage
     wait_container: _containers_pb2.WaitContainer
     remove_container: _containers_pb2.RemoveContainer
+    hold_starts: _containers_pb2.HoldStarts
     list_volumes: _volumes_pb2.ListVolumes
     create_volume: _volumes_pb2.CreateVolume
     remove_volumes: _volumes_pb2.RemoveVolumes
@@ -108,14 +112,14 @@ class NodeCallRequest(_message.Message):
     push_image: _images_pb2.PushImage
     hold_image: _images_pb2.HoldImage
     read_route_traffic: _route_traffic_pb2.ReadRouteTraffic
-    def __init__(self, node_id: _Optional[str] = ..., task_id: _Optional[str] = ..., caller: _Optional[str] = ..., data: _Optional[bytes] = ..., end_of_input: _Optional[_Union[EndOfInput, _Mapping]] = ..., resize: _Optional[_Union[_exec_pb2.TerminalSize, _Mapping]] = ..., signal: _Optional[int] = ..., exec: _Optional[_Union[_exec_pb2.Exec, _Mapping]] = ..., attach: _Optional[_Union[_exec_pb2.Attach, _Mapping]] = ..., list_processes: _Optional[_Union[_exec_pb2.ListProcesses, _Mapping]] = ..., forward_port: _Optional[_Union[_port_forwarding_pb2.ForwardPort, _Mapping]] = ..., attach_streams: _Optional[_Union[_exec_pb2.AttachStreams, _Mapping]] = ..., read_archive: _Optional[_Union[_archives_pb2.ReadArchive, _Mapping]] = ..., write_archive: _Optional[_Union[_archives_pb2.WriteArchive, _Mapping]] = ..., read_path_status: _Optional[_Union[_archives_pb2.ReadPathStatus, _Mapping]] = ..., list_containers: _Optional[_Union[_containers_pb2.ListContainers, _Mapping]] = ..., stop_container: _Optional[_Union[_containers_pb2.StopContainer, _Mapping]] = ..., signal_container: _Optional[_Union[_containers_pb2.SignalContainer, _Mapping]] = ..., read_container_log: _Optional[_Union[_containers_pb2.ReadContainerLog, _Mapping]] = ..., watch_containers: _Optional[_Union[_containers_pb2.WatchContainers, _Mapping]] = ..., read_usage: _Optional[_Union[_usage_pb2.ReadUsage, _Mapping]] = ..., wait_container: _Optional[_Union[_containers_pb2.WaitContainer, _Mapping]] = ..., remove_container: _Optional[_Union[_containers_pb2.RemoveContainer, _Mapping]] = ..., list_volumes: _Optional[_Union[_volumes_pb2.ListVolumes, _Mapping]] = ..., create_volume: _Optional[_Union[_volumes_pb2.CreateVolume, _Mapping]] = ..., remove_volumes: _Optional[_Union[_volumes_pb2.RemoveVolumes, _Mapping]] = ..., back_up_volume: _Optional[_Union[_volumes_pb2.BackUpVolume, _Mapping]] = ..., restore_volume: _Optional[_Union[_volumes_pb2.RestoreVolume, _Mapping]] = ..., digest_volume: _Optional[_Union[_volumes_pb2.DigestVolume, _Mapping]] = ..., find_host_paths: _Optional[_Union[_volumes_pb2.HostPaths, _Mapping]] = ..., list_images: _Optional[_Union[_images_pb2.ListImages, _Mapping]] = ..., pull_image: _Optional[_Union[_images_pb2.PullImage, _Mapping]] = ..., remove_images: _Optional[_Union[_images_pb2.RemoveImages, _Mapping]] = ..., read_disk_usage: _Optional[_Union[_images_pb2.ReadDiskUsage, _Mapping]] = ..., find_blobs: _Optional[_Union[_images_pb2.FindBlobs, _Mapping]] = ..., write_blob: _Optional[_Union[_images_pb2.Blob, _Mapping]] = ..., read_blob: _Optional[_Union[_images_pb2.ReadBlob, _Mapping]] = ..., push_image: _Optional[_Union[_images_pb2.PushImage, _Mapping]] = ..., hold_image: _Optional[_Union[_images_pb2.HoldImage, _Mapping]] = ..., read_route_traffic: _Optional[_Union[_route_traffic_pb2.ReadRouteTraffic, _Mapping]] = ...) -> None: ...
+    def __init__(self, node_id: _Optional[str] = ..., task_id: _Optional[str] = ..., caller: _Optional[str] = ..., data: _Optional[bytes] = ..., end_of_input: _Optional[_Union[EndOfInput, _Mapping]] = ..., resize: _Optional[_Union[_exec_pb2.TerminalSize, _Mapping]] = ..., signal: _Optional[int] = ..., release_start: _Optional[str] = ..., exec: _Optional[_Union[_exec_pb2.Exec, _Mapping]] = ..., attach: _Optional[_Union[_exec_pb2.Attach, _Mapping]] = ..., list_processes: _Optional[_Union[_exec_pb2.ListProcesses, _Mapping]] = ..., forward_port: _Optional[_Union[_port_forwarding_pb2.ForwardPort, _Mapping]] = ..., attach_streams: _Optional[_Union[_exec_pb2.AttachStreams, _Mapping]] = ..., read_archive: _Optional[_Union[_archives_pb2.ReadArchive, _Mapping]] = ..., write_archive: _Optional[_Union[_archives_pb2.WriteArchive, _Mapping]] = ..., read_path_status: _Optional[_Union[_archives_pb2.ReadPathStatus, _Mapping]] = ..., list_containers: _Optional[_Union[_containers_pb2.ListContainers, _Mapping]] = ..., stop_container: _Optional[_Union[_containers_pb2.StopContainer, _Mapping]] = ..., signal_container: _Optional[_Union[_containers_pb2.SignalContainer, _Mapping]] = ..., read_container_log: _Optional[_Union[_containers_pb2.ReadContainerLog, _Mapping]] = ..., watch_containers: _Optional[_Union[_containers_pb2.WatchContainers, _Mapping]] = ..., read_usage: _Optional[_Union[_usage_pb2.ReadUsage, _Mapping]] = ..., wait_container: _Optional[_Union[_containers_pb2.WaitContainer, _Mapping]] = ..., remove_container: _Optional[_Union[_containers_pb2.RemoveContainer, _Mapping]] = ..., hold_starts: _Optional[_Union[_containers_pb2.HoldStarts, _Mapping]] = ..., list_volumes: _Optional[_Union[_volumes_pb2.ListVolumes, _Mapping]] = ..., create_volume: _Optional[_Union[_volumes_pb2.CreateVolume, _Mapping]] = ..., remove_volumes: _Optional[_Union[_volumes_pb2.RemoveVolumes, _Mapping]] = ..., back_up_volume: _Optional[_Union[_volumes_pb2.BackUpVolume, _Mapping]] = ..., restore_volume: _Optional[_Union[_volumes_pb2.RestoreVolume, _Mapping]] = ..., digest_volume: _Optional[_Union[_volumes_pb2.DigestVolume, _Mapping]] = ..., find_host_paths: _Optional[_Union[_volumes_pb2.HostPaths, _Mapping]] = ..., list_images: _Optional[_Union[_images_pb2.ListImages, _Mapping]] = ..., pull_image: _Optional[_Union[_images_pb2.PullImage, _Mapping]] = ..., remove_images: _Optional[_Union[_images_pb2.RemoveImages, _Mapping]] = ..., read_disk_usage: _Optional[_Union[_images_pb2.ReadDiskUsage, _Mapping]] = ..., find_blobs: _Optional[_Union[_images_pb2.FindBlobs, _Mapping]] = ..., write_blob: _Optional[_Union[_images_pb2.Blob, _Mapping]] = ..., read_blob: _Optional[_Union[_images_pb2.ReadBlob, _Mapping]] = ..., push_image: _Optional[_Union[_images_pb2.PushImage, _Mapping]] = ..., hold_image: _Optional[_Union[_images_pb2.HoldImage, _Mapping]] = ..., read_route_traffic: _Optional[_Union[_route_traffic_pb2.ReadRouteTraffic, _Mapping]] = ...) -> None: ...
 
 class EndOfInput(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class NodeCallResponse(_message.Message):
-    __slots__ = ("call_id", "data", "error_data", "end", "exec_started", "exited", "processes", "port_status", "path_status", "archive_written", "containers", "log_lines", "container_event", "usage", "volumes", "removed", "volume_digest", "host_paths", "images", "pull_progress", "disk_usage", "missing_blobs", "push_progress", "route_traffic")
+    __slots__ = ("call_id", "data", "error_data", "end", "exec_started", "exited", "processes", "port_status", "path_status", "archive_written", "containers", "log_lines", "container_event", "usage", "held_start", "volumes", "removed", "volume_digest", "host_paths", "images", "pull_progress", "disk_usage", "missing_blobs", "push_progress", "route_traffic")
     CALL_ID_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
     ERROR_DATA_FIELD_NUMBER: _ClassVar[int]
@@ -130,6 +134,7 @@ class NodeCallResponse(_message.Message):
     LOG_LINES_FIELD_NUMBER: _ClassVar[int]
     CONTAINER_EVENT_FIELD_NUMBER: _ClassVar[int]
     USAGE_FIELD_NUMBER: _ClassVar[int]
+    HELD_START_FIELD_NUMBER: _ClassVar[int]
     VOLUMES_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
     VOLUME_DIGEST_FIELD_NUMBER: _ClassVar[int]
@@ -154,6 +159,7 @@ class NodeCallResponse(_message.Message):
     log_lines: _containers_pb2.LogLines
     container_event: _containers_pb2.ContainerEvent
     usage: _usage_pb2.UsageSamples
+    held_start: _containers_pb2.HeldStart
     volumes: _volumes_pb2.VolumeList
     removed: _volumes_pb2.Removed
     volume_digest: _volumes_pb2.VolumeDigest
@@ -164,7 +170,7 @@ class NodeCallResponse(_message.Message):
     missing_blobs: _images_pb2.BlobList
     push_progress: _images_pb2.PushProgress
     route_traffic: _route_traffic_pb2.RouteTrafficList
-    def __init__(self, call_id: _Optional[str] = ..., data: _Optional[bytes] = ..., error_data: _Optional[bytes] = ..., end: _Optional[_Union[CallEnd, _Mapping]] = ..., exec_started: _Optional[_Union[_exec_pb2.ExecStarted, _Mapping]] = ..., exited: _Optional[_Union[_exec_pb2.Exited, _Mapping]] = ..., processes: _Optional[_Union[_exec_pb2.ProcessList, _Mapping]] = ..., port_status: _Optional[_Union[_port_forwarding_pb2.PortStatus, _Mapping]] = ..., path_status: _Optional[_Union[_archives_pb2.PathStatus, _Mapping]] = ..., archive_written: _Optional[_Union[_archives_pb2.ArchiveWritten, _Mapping]] = ..., containers: _Optional[_Union[_containers_pb2.ContainerList, _Mapping]] = ..., log_lines: _Optional[_Union[_containers_pb2.LogLines, _Mapping]] = ..., container_event: _Optional[_Union[_containers_pb2.ContainerEvent, _Mapping]] = ..., usage: _Optional[_Union[_usage_pb2.UsageSamples, _Mapping]] = ..., volumes: _Optional[_Union[_volumes_pb2.VolumeList, _Mapping]] = ..., removed: _Optional[_Union[_volumes_pb2.Removed, _Mapping]] = ..., volume_digest: _Optional[_Union[_volumes_pb2.VolumeDigest, _Mapping]] = ..., host_paths: _Optional[_Union[_volumes_pb2.HostPaths, _Mapping]] = ..., images: _Optional[_Union[_images_pb2.ImageList, _Mapping]] = ..., pull_progress: _Optional[_Union[_images_pb2.PullProgress, _Mapping]] = ..., disk_usage: _Optional[_Union[_images_pb2.DiskUsage, _Mapping]] = ..., missing_blobs: _Optional[_Union[_images_pb2.BlobList, _Mapping]] = ..., push_progress: _Optional[_Union[_images_pb2.PushProgress, _Mapping]] = ..., route_traffic: _Optional[_Union[_route_traffic_pb2.RouteTrafficList, _Mapping]] = ...) -> None: ...
+    def __init__(self, call_id: _Optional[str] = ..., data: _Optional[bytes] = ..., error_data: _Optional[bytes] = ..., end: _Optional[_Union[CallEnd, _Mapping]] = ..., exec_started: _Optional[_Union[_exec_pb2.ExecStarted, _Mapping]] = ..., exited: _Optional[_Union[_exec_pb2.Exited, _Mapping]] = ..., processes: _Optional[_Union[_exec_pb2.ProcessList, _Mapping]] = ..., port_status: _Optional[_Union[_port_forwarding_pb2.PortStatus, _Mapping]] = ..., path_status: _Optional[_Union[_archives_pb2.PathStatus, _Mapping]] = ..., archive_written: _Optional[_Union[_archives_pb2.ArchiveWritten, _Mapping]] = ..., containers: _Optional[_Union[_containers_pb2.ContainerList, _Mapping]] = ..., log_lines: _Optional[_Union[_containers_pb2.LogLines, _Mapping]] = ..., container_event: _Optional[_Union[_containers_pb2.ContainerEvent, _Mapping]] = ..., usage: _Optional[_Union[_usage_pb2.UsageSamples, _Mapping]] = ..., held_start: _Optional[_Union[_containers_pb2.HeldStart, _Mapping]] = ..., volumes: _Optional[_Union[_volumes_pb2.VolumeList, _Mapping]] = ..., removed: _Optional[_Union[_volumes_pb2.Removed, _Mapping]] = ..., volume_digest: _Optional[_Union[_volumes_pb2.VolumeDigest, _Mapping]] = ..., host_paths: _Optional[_Union[_volumes_pb2.HostPaths, _Mapping]] = ..., images: _Optional[_Union[_images_pb2.ImageList, _Mapping]] = ..., pull_progress: _Optional[_Union[_images_pb2.PullProgress, _Mapping]] = ..., disk_usage: _Optional[_Union[_images_pb2.DiskUsage, _Mapping]] = ..., missing_blobs: _Optional[_Union[_images_pb2.BlobList, _Mapping]] = ..., push_progress: _Optional[_Union[_images_pb2.PushProgress, _Mapping]] = ..., route_traffic: _Optional[_Union[_route_traffic_pb2.RouteTrafficList, _Mapping]] = ...) -> None: ...
 
 class CallEnd(_message.Message):
     __slots__ = ("error", "message")

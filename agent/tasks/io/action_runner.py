@@ -53,6 +53,7 @@ from covey.model.specs import RegistryAuth
 from covey.model.states import PullPolicy
 
 from .action_stats import ActionStats
+from .start_holds import StartHolds
 
 log = logging.getLogger(__name__)
 
@@ -101,6 +102,7 @@ class ActionRunner:
     forwarder: LogForwarder
     _failures: RepeatFilter = field(default_factory=RepeatFilter)
     stats: ActionStats = field(default_factory=ActionStats)
+    start_holds: StartHolds = field(default_factory=StartHolds)
 
     async def perform(self, action: Action, ticket: int) -> None:
         """Perform `action`; posts one ActionFinished.
@@ -160,6 +162,7 @@ class ActionRunner:
                 self.forwarder.add(task_id, container.log_origin)
                 return pid
             case StartContainer(task_id):
+                await self.start_holds.wait_released(task_id)
                 return await self.runtime.start(task_id)
             case ClosePorts(task_id):
                 await self.networks.close_ports(task_id)

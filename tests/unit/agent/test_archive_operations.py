@@ -10,8 +10,9 @@ import pytest
 from agent.calls.archive_operations import ArchiveOperations
 from agent.calls.received_call import ReceivedCall
 from agent.runtime.runtime import Container
+from covey.archives.packing import pack_listed
 from covey.errors import CoveyError
-from covey.v1.archives_pb2 import PathStatus, ReadArchive, ReadPathStatus, WriteArchive
+from covey.v1.archives_pb2 import ArchiveWritten, PathStatus, ReadArchive, ReadPathStatus, WriteArchive
 from covey.v1.node_calls_pb2 import EndOfInput, NodeCallRequest, NodeCallResponse
 from tests.fakes.fake_runtime import FakeRuntime
 from tests.support import odd_tree
@@ -103,3 +104,34 @@ def test_nothing_is_written_to_a_task_that_has_ended(tmp_path: Path) -> None:
     node.runtime.host.end("a", 0)
     with pytest.raises(CoveyError, match="has ended"):
         asyncio.run(node.call(NodeCallRequest(write_archive=WriteArchive(path="/")), END))
+
+
+def synced(node: Node, files: list[tuple[str, str]], remove: list[str]) -> ArchiveWritten:
+    asked = WriteArchive(path="/", keep_kinds=True, inherit_owners=True, remove=remove)
+    data = [NodeCallRequest(data=each) for each in pack_listed(files)]
+    return asyncio.run(node.call(NodeCallRequest(write_archive=asked), *data, END))[0].archive_written
+
+
+def test_paths_are_removed_before_listed_files_are_written(tmp_path: Path) -> None:
+    root, here = tmp_path / "root", tmp_path / "here"
+    for name in (
+        "root/app/old/a",
+        "root/app/used/own",
+        "root/app/kind",
+        "here/kind/new",
+        "here/kind/unlisted",
+    ):
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(name)
+    (root / "link").symlink_to("/app")
+    files = [(f"{here}/{name}", f"app/{name}") for name in ("gone", "kind", "kind/new")]
+    remove = ["/link/old/a", "/app/old", "/app/used", "/app/kind", "/no/such", "/app/used/own/below", "/link"]
+    assert synced(Node(root), files, remove).has_removed
+    left = sorted(str(each.relative_to(root)) for each in root.rglob("*"))
+    assert left == ["app", "app/kind", "app/kind/new", "app/used", "app/used/own"]
+
+
+@pytest.mark.parametrize("path", ["/", "/app/..", "/app/", "/a\0"])
+def test_only_names_can_be_removed(tmp_path: Path, path: str) -> None:
+    with pytest.raises(CoveyError, match="cannot be removed"):
+        synced(Node(tmp_path), [], [path])
