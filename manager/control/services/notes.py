@@ -16,12 +16,12 @@ from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, Revision, ScheduleState, Service, Task
 from covey.model.placement_rules import describe_rules, full_names
 from covey.model.quantity import duration_text
-from covey.model.rebalancing import is_rebalanced, move_text, why_never_moved
+from covey.model.rebalancing import is_rebalanced, move_text, why_never_moved, why_task_stays
 from covey.model.released_texts import firewall_problems
 from covey.model.routes import route_settings, route_url, unserved_texts
 from covey.model.schedules import explained_run_text, last_run, running_run, schedule_text
 from covey.model.specs import ServiceSpec
-from covey.model.states import NodeState, RunState, ServiceModeKind, UpdateOrder
+from covey.model.states import NodeState, RunState, ServiceModeKind, TaskState, UpdateOrder
 from covey.model.volumes import local_mounts, writes_files
 from manager.orchestrator.dependency_graph import find_cycle, find_named
 from manager.store.view import BY_FIREWALL, BY_NAME, BY_SERVICE, View
@@ -112,7 +112,9 @@ def rebalance_notes(view: View, service: Service, spec: ServiceSpec) -> list[str
     after_ns = next((cluster.spec.rebalance_after_ns for cluster in view.all(Cluster)), None)
     if after_ns and is_rebalanced(spec):
         moves = f"rebalancing moves its tasks to better nodes once those have been well for {duration_text(after_ns)}"
-        notes.append(f"rebalancing leaves it alone: {why}" if (why := why_never_moved(spec)) else moves)
+        running = (t for t in view.find(Task, BY_SERVICE, service.id) if t.status.state is TaskState.RUNNING)
+        why = why_never_moved(spec) or next(filter(None, map(why_task_stays, running)), "")
+        notes.append(f"rebalancing leaves it alone: {why}" if why else moves)
     return notes
 
 

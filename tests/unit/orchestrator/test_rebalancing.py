@@ -35,7 +35,7 @@ from covey.model.states import (
 )
 from manager.control.clusters import update_cluster
 from manager.control.rebalancing import plan_rebalance, request_rebalance
-from manager.control.services.notes import service_notes
+from manager.control.services.notes import rebalance_notes, service_notes
 from tests.support.planner_cluster import PlannerCluster
 
 STOP_FIRST, START_FIRST = UpdateOrder.STOP_FIRST, UpdateOrder.START_FIRST
@@ -342,3 +342,8 @@ def test_tasks_stay_unless_their_node_says_that_the_image_declares_no_volume(
     cluster.set_node("n1", availability=Availability.ACTIVE)
     run = rebalance(cluster)
     assert (run.moved, cluster.spread("svc-web"), why in run.left_alone[0]) == (0, {"n0": 4}, True)
+    cluster.write(
+        lambda draft: draft.put(replace(stored(cluster), spec=ClusterSpec(rebalance_after_ns=10**9)))
+    )
+    (note,) = rebalance_notes(cluster.tables, cluster.service("svc-web"), cluster.revision("svc-web").spec)
+    assert why in note
