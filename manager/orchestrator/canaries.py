@@ -15,7 +15,6 @@ from itertools import count, islice
 from msgspec.structs import replace
 
 from covey.model.canaries import canaries_text, canary_count, preview_name, stable_revision
-from covey.model.names import listed
 from covey.model.objects import Service, Task, UpdateStatus
 from covey.model.quantity import counted, duration_text
 from covey.model.specs import Canary, ServiceSpec
@@ -162,7 +161,8 @@ def _later_text(stable: ServiceSpec, candidate: ServiceSpec) -> str:
         (counted(stable.mode.replicas, "replica"), stable.mode != candidate.mode),
     )
     kept = [name for name, differs in parts if differs]
-    return f"it keeps its {listed(kept)} until the promotion; " if kept else ""
+    text = " and ".join(filter(None, (", ".join(kept[:-1]), *kept[-1:])))
+    return text and f"it keeps its {text} until the promotion; "
 
 
 def _write(ctx: ServiceContext, service: Service) -> None:

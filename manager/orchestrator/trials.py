@@ -69,9 +69,11 @@ def _continued(view: View, service: Service, current: Revision, revision: Revisi
     scales = scale or (only_number and not scales_itself(stable)) or not spec.mode.replicas
     replicas = 0 if scales or spec.mode.replicas == stable.mode.replicas else stable.mode.replicas
     settings_id = settings_revision_id(service)
-    if not trial.settings_revision_id and spec.endpoint == _stored_stable(view, trial).spec.endpoint:
-        settings_id = trial.stable_revision_id  # an older release gave it the ports of an earlier candidate
-        stable = _stored_stable(view, trial).spec
+    stored = _stored_stable(view, trial)
+    if (
+        stable.endpoint != spec.endpoint == stored.spec.endpoint
+    ):  # an older release gave it a candidate's ports
+        settings_id, stable = stored.id, stored.spec
     new_tasks = revision.restart_generation != current.restart_generation
     if new_tasks or spec.canary != current.spec.canary:
         check_beside(stable, spec)

@@ -545,6 +545,12 @@ def test_a_trial_of_the_last_release_keeps_its_ports_and_number_through_a_furthe
     assert (shop.images(), shop.reached()[0]) == ({"v1": 2, "v2*": 4}, "9090->80")
 
 
+def test_an_update_can_give_a_trial_of_the_last_release_its_old_ports_back() -> None:
+    shop = _upgraded()
+    shop.ask(replace(shop.spec, endpoint=endpoint(80)))
+    assert (shop.images(), shop.reached()) == ({"v1": 2, "v3*": 2}, OLD)
+
+
 def test_the_candidates_of_the_last_release_count_as_not_promoted() -> None:
     shop = _upgraded()
     shop.go_back()
