@@ -35,6 +35,7 @@ from manager.api.audit.cluster_audit_server import ClusterAuditServer
 from manager.api.backup.backup_server import BackupServer
 from manager.api.feed.feed_server import FeedServer
 from manager.api.forwarding import Forwarding, LeaderConnection
+from manager.api.images.declared_volumes import DeclaredVolumes
 from manager.api.images.image_server import ImageServer
 from manager.api.logs.logs_server import LogsServer
 from manager.api.registries.image_lookups import ImageLookups
@@ -190,6 +191,7 @@ class _Manager:
             self._config.node_id,
             lambda network_id: self._dispatcher.applied_versions(network_id) if self._dispatcher else None,
             self._features.require,
+            DeclaredVolumes(self._store, self._config.registries, self._cluster_images.relay.read_config).of,
         )
         bindings = [*control.bindings(), *self._one_offs.bindings(), *self._cluster_images.bindings()]
         bindings = keeping_log_room(bindings, self._store, self._backend.group)

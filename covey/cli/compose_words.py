@@ -57,7 +57,6 @@ _BY_NAMES = {
     ),
     "--no-start": _switch("use --scale SERVICE=0 for what shall not start yet"),
     "--no-deps": _switch("only the services that you name are meant; leave it out"),
-    "-V --renew-anon-volumes": _switch("each new task gets new anonymous volumes; use --force-recreate"),
     "-t --timeout": DockerFlag("write stop_grace_period into the file"),
     "--wait-timeout": DockerFlag(
         "the wait ends by itself; for a shorter one, use timeout SECONDS covey compose up -d"

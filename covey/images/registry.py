@@ -13,10 +13,11 @@ import logging
 import os
 import re
 import time
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from tempfile import TemporaryDirectory
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 from urllib.parse import urlsplit
 from urllib.request import getproxies, proxy_bypass
 
@@ -38,6 +39,7 @@ from covey.model.reference import Reference
 from covey.model.registries import DEFAULTS, RegistrySettings
 from covey.model.specs import OAUTH_USER, Platform, RegistryAuth
 
+T = TypeVar("T")
 log = logging.getLogger(__name__)
 
 
@@ -168,22 +170,66 @@ async def resolve(
 
     Raises the errors of `skopeo_error`: `NotFound`, `PermissionDenied`, `InvalidArgument` or `Unavailable`.
     """
-    mirrors = registries.mirrors_of(reference)
-    known = {} if known is None else known
-    for mirror in mirrors:
-        most_s = timeout_s / (len(mirrors) + 1)
-        try:
-            return await _resolve_at(mirror, registries, None, most_s, known)
-        except (CoveyError, OSError) as error:
-            log.info("the mirror %s of %s does not help: %s", mirror.registry, reference.registry, error)
-    return await _resolve_at(reference, registries, auth, timeout_s / (len(mirrors) + 1), known)
+    ask = partial(_resolve_at, registries=registries, known={} if known is None else known)
+    return await _mirrors_first(ask, reference, registries, auth, timeout_s)
 
 
-async def _resolve_at(
+async def read_config(
+    reference: Reference,
+    platform: Platform | None,
+    *,
+    registries: RegistrySettings,
+    auth: RegistryAuth | None,
+    timeout_s: float,
+) -> bytes:
+    """Return the configuration of an image, for a platform or that of this host. Raises what `resolve` raises."""
+    chosen = [f"--override-os={platform.os}", f"--override-arch={platform.architecture}"] if platform else []
+
+    async def ask(place: Reference, login: RegistryAuth | None, most_s: float) -> bytes:
+        with skopeo_options(place.registry, registries, login) as (options, fds):
+            argv = [
+                skopeo(),
+                *chosen,
+                "inspect",
+                "--raw",
+                "--config",
+                *options,
+                f"docker://{place.pull_name}",
+            ]
+            try:
+                done = await run(argv, timeout_s=most_s, pass_fds=fds)
+            except ProcessTimeout as error:
+                raise timeout_error(place, error, most_s) from error
+        if done.code != 0:
+            raise skopeo_error(place, done)
+        return done.stdout
+
+    return await _mirrors_first(ask, reference, registries, auth, timeout_s)
+
+
+async def _mirrors_first(
+    ask: Callable[[Reference, RegistryAuth | None, float], Awaitable[T]],
     reference: Reference,
     registries: RegistrySettings,
     auth: RegistryAuth | None,
     timeout_s: float,
+) -> T:
+    """Ask the mirrors of a registry, without its login, and then the registry. They share the time."""
+    mirrors = registries.mirrors_of(reference)
+    most_s = timeout_s / (len(mirrors) + 1)
+    for mirror in mirrors:
+        try:
+            return await ask(mirror, None, most_s)
+        except (CoveyError, OSError) as error:
+            log.info("the mirror %s of %s does not help: %s", mirror.registry, reference.registry, error)
+    return await ask(reference, auth, most_s)
+
+
+async def _resolve_at(
+    reference: Reference,
+    auth: RegistryAuth | None,
+    timeout_s: float,
+    registries: RegistrySettings,
     known: PlatformsByDigest,
 ) -> ResolvedImage:
     begun_s = time.monotonic()

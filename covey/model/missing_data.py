@@ -10,6 +10,7 @@ from .reasons import TaskReason
 from .released_texts import task_reason
 from .specs import FOREVER_NS, ClusterSpec, ServiceSpec
 from .states import Availability, DataState, TaskState
+from .volumes import is_folder
 
 
 def awaited_data(task: Task) -> MissingData | None:
@@ -64,6 +65,10 @@ def waiting_text(
     begin = "waits for its data:"
     if wait_ns != FOREVER_NS:
         begin = f"waits for its data, and starts without it after {duration_text(wait_ns)}:"
+    if is_folder(volume):
+        start = f"copy the folder to another node and start there (covey service start --empty {service})"
+        hint = f"{remedy}, or {start}" if remedy else start
+        return f"{begin} folder {volume} is on node {node} ({obstacle}); hint: {hint}"
     move = f"move the volume (covey volume move {volume} --to NODE)"
     ways = (
         remedy,
@@ -98,6 +103,8 @@ def left_text(missing: MissingData, *, node_exists: bool = True, verb: str = "st
     """Say that a task got a node without its data, where that is, and how to go back."""
     volume, node = missing.volume, missing.node_name
     has = "an empty volume" if missing.state is DataState.EMPTY else "another copy of volume"
+    if is_folder(volume):
+        has = "this node's folder"
     if not node_exists:
         return f"{verb} with {has} {volume}: its data was on node {node}, which was removed"
     return f"{verb} with {has} {volume}: {earlier_data_text(volume, node)}"
@@ -105,6 +112,8 @@ def left_text(missing: MissingData, *, node_exists: bool = True, verb: str = "st
 
 def earlier_data_text(volume: str, node: str) -> str:
     """Say where the copy of a volume is that a service went on without, and how to go back."""
+    if is_folder(volume):
+        return f"its earlier data is on node {node}; to go back, give it the constraint node.hostname=={node}"
     return f"its earlier data is on node {node}; to go back: covey volume use {volume} --node {node}"
 
 

@@ -1,7 +1,7 @@
 """Volumes as users describe them, with the options of Docker's driver `local`. Pure."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from . import template
 from .objects import Node, Task
@@ -10,6 +10,8 @@ from .states import MountKind
 
 ANONYMOUS_LABEL = "com.docker.volume.anonymous"
 """Docker's label for volumes that were created without a name."""
+FOLDERS_LABEL = "covey.stack.folders"
+"""Has the targets of the bind mounts that tie the tasks of a service to their nodes, with colons between them."""
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,254}")
 _BIND = {"bind", "rbind"}
 _SHARED_TYPES = frozenset(
@@ -47,6 +49,27 @@ def local_mounts(spec: ServiceSpec) -> tuple[Mount, ...]:
         and not is_shared(mounted_type(mount.volume_options))
         and not _uses(mount, ".Task.ID", ".Task.Name")
     )
+
+
+def folders_label(mounts: Iterable[Mount]) -> str:
+    """Return the value of `FOLDERS_LABEL` for these bind mounts."""
+    return ":".join(each.target for each in mounts)
+
+
+def claimed_folders(spec: ServiceSpec, current: ServiceSpec | None = None) -> tuple[Mount, ...]:
+    """Return the bind mounts that slots claim like volumes. The `current` spec says which, also for old tasks."""
+    current = current or spec
+    if not (targets := current.labels.get(FOLDERS_LABEL)) or current.canary is not None:
+        return ()
+    binds = (
+        each for each in spec.task.container.mounts if each.kind is MountKind.BIND and not each.read_only
+    )
+    return tuple(each for each in binds if f":{each.target}:" in f":{targets}:" and "{{" not in each.source)
+
+
+def is_folder(name: str) -> bool:
+    """Tell whether the name of a `VolumeLocation` is the path of one of the `claimed_folders`. No node reports those."""
+    return name.startswith("/")
 
 
 def writes_files(spec: ServiceSpec) -> bool:

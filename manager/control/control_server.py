@@ -27,7 +27,7 @@ from manager.control.paging import split_pages
 from manager.control.services.details import task_message
 from manager.control.services.service_server import ServiceServer
 from manager.control.services.spec_checker import RequireFeature, ResolveImage, SpecChecker
-from manager.control.stacks.stack_server import StackServer
+from manager.control.stacks.stack_server import FindImageVolumes, StackServer
 from manager.control.volumes.volume_server import VolumeServer
 from manager.group.roles.raft_group import RaftGroup, group_state
 from manager.store.draft import Draft
@@ -49,7 +49,7 @@ class ControlServer:
     `resolve_image` asks a registry for a digest. `join_token` returns a join token, and can replace it first. `group` is
     the Raft group, which says whether a manager can be demoted; None if the state is in etcd. `node_id` is this
     manager's, for services' histories. `applied_versions` says which nodes have which version of a network's table.
-    `require_feature` refuses what not all managers know yet.
+    `require_feature` refuses what not all managers know yet. `image_volumes` says which volumes an image declares.
     """
 
     def __init__(
@@ -62,13 +62,13 @@ class ControlServer:
         node_id: str = "",
         applied_versions: GetAppliedVersions = lambda _: None,
         require_feature: RequireFeature = lambda _level, _what: None,
+        image_volumes: FindImageVolumes | None = None,
     ) -> None:
         self._store = store
         self._rng = rng
         self._services = ServiceServer(store, rng, resolve_image, node_id, require_feature)
-        self._stacks = StackServer(
-            store, rng, SpecChecker(store, resolve_image, require_feature), node_id, require_feature
-        )
+        specs = SpecChecker(store, resolve_image, require_feature)
+        self._stacks = StackServer(store, rng, specs, node_id, require_feature, image_volumes)
         self._networks = NetworkServer(store, rng, applied_versions, require_feature)
         self._volumes = VolumeServer(store, rng, require_feature)
         self._copy_worker = StoreCopyWorker(store)

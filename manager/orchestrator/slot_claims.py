@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.objects import Node, Task
 from covey.model.states import NodeState
+from covey.model.volumes import is_folder
 from manager.volumes import claims
 from manager.volumes.inventory import may_have_run
 from manager.volumes.service_volumes import ServiceVolumes
@@ -50,6 +51,9 @@ def _claim(ctx: ServiceContext, task: Task, node_id: str) -> None:
     before = volumes.claimed(task)
     claims.claim(ctx.plan.draft, volumes, task, node)
     ctx.plan.objects_left -= sum(each not in before for each in volumes.claimed(task))
+    for location in volumes.claimed(task):
+        if is_folder(location.name) and not location.used and may_have_run(task):  # no agent says so
+            ctx.plan.draft.put(replace(location, used=True))
 
 
 def _outdate_backups(ctx: ServiceContext, task: Task) -> None:
@@ -96,6 +100,8 @@ def _has_data(ctx: ServiceContext, volumes: ServiceVolumes, task: Task) -> bool:
     node = ctx.plan.draft.get(Node, task.node_id)
     if node is None:
         return False
+    if any(map(is_folder, volumes.names(task))):
+        return True
     return not _reports_volumes(node) or any(each.used for each in volumes.locations(task, node))
 
 

@@ -10,6 +10,7 @@ A task whose volumes exist somewhere (`manager.volumes`) is tried on these nodes
 After a restore of the cluster, it first waits until no node may have newer data (`manager.volumes.cluster_restore`).
 
 Tasks without data first go, one each, to nodes with a copy that no slot of their service claims. The rest are spread.
+A service of one replica begins where those that share its volumes can run, too (`volume_partners`).
 """
 
 from collections import defaultdict
@@ -35,6 +36,7 @@ from .pending_reason import explain
 from .placement import Placer, describe_choice, reject
 from .plan_writer import PlanWriter, has_awaited_move
 from .task_group import DataNodes, TaskGroup
+from .volume_partners import VolumePartners
 
 _NO_DATA = SlotData((), ())
 
@@ -43,7 +45,13 @@ class DataPlacer:
     """Places the pending tasks of one group, in one planning pass."""
 
     def __init__(
-        self, draft: Draft, nodes: NodeSet, placer: Placer, writer: PlanWriter, group: TaskGroup
+        self,
+        draft: Draft,
+        nodes: NodeSet,
+        placer: Placer,
+        writer: PlanWriter,
+        group: TaskGroup,
+        partners: VolumePartners,
     ) -> None:
         assert group.volumes is not None, "other groups are placed all at once"
         self._draft = draft
@@ -52,6 +60,7 @@ class DataPlacer:
         self._writer = writer
         self._group = group
         self._volumes = group.volumes
+        self._partners = partners
         self._placed: list[Task] = []
         self._no_node = ""  # why no node at all can take a task, once that has happened
 
@@ -70,7 +79,7 @@ class DataPlacer:
                 self._place_elsewhere(task, data, "it cannot have the node of its earlier data")
             elif text := self._volumes.unknown_data_text:
                 self._writer.explain(task, text)
-            else:
+            elif not self._join_partners(task):
                 unbound.append(task)
         self._place_unbound(unbound)
         return self._placed
@@ -192,6 +201,16 @@ class DataPlacer:
         for info in chosen:
             self._assign(task, data, info, why)
         return bool(chosen)
+
+    def _join_partners(self, task: Task) -> bool:
+        """Give a task without data a node that suits its partners. What no node can grant of their wishes is left out."""
+        wishes = list(self._partners.wishes(self._volumes.spec))
+        if not wishes:
+            return False
+        nodes = frozenset(id for id in self._nodes.nodes if self._rejection(id) is None)
+        for wish in (*self._volumes.spare_nodes(task), *wishes):
+            nodes = nodes & wish or nodes
+        return self._try(task, _NO_DATA, nodes, "the services that share its volumes can run there")
 
     def _place_unbound(self, tasks: list[Task]) -> None:
         by_spare = defaultdict[tuple[frozenset[str], frozenset[str]], list[Task]](list)

@@ -18,6 +18,7 @@ from .pending_reason import explain, explain_bound
 from .placement import Placer, describe_choice, find_better_node, reject
 from .plan_writer import PlanWriter
 from .task_group import GroupKey, TaskGroup, read_group
+from .volume_partners import VolumePartners
 
 NODES_ASKED_PER_OBJECT = 500  # choosing among this many nodes takes as long as writing one object
 EXPLANATION_REFRESH_MS = 2_000  # how often the reason of a pending task is updated at most
@@ -85,6 +86,7 @@ class Scheduler:
         self._bound: dict[str, str] = {}  # pending tasks of global services, and their nodes
         self._dirty: set[GroupKey] = set()  # to be retried even if no node has changed
         self._dirty_bound: set[str] = set()
+        self._partners = VolumePartners(view)  # each pass has its own
         self._with_volumes: set[GroupKey] = set()  # the pending groups that are known to have volumes
         self._tried: dict[GroupKey, int] = {}  # the version of `_nodes` at which a group was last tried
         self._tried_bound = -1
@@ -193,6 +195,7 @@ class Scheduler:
         """
         self._failures.set_time(now_ms)
         writer = PlanWriter(draft, self._nodes, now_ns, objects_max)
+        self._partners = VolumePartners(draft)
         self._plan_bound(draft, writer, blocked)
         version = self._nodes.version
         due = {key for key, ms in self._due_ms.items() if ms <= now_ms}
@@ -293,7 +296,7 @@ class Scheduler:
     ) -> None:
         self._with_volumes.add(key)
         self._tried[key] = self._nodes.version
-        placed = DataPlacer(draft, self._nodes, self._placer, writer, group).place(tasks)
+        placed = DataPlacer(draft, self._nodes, self._placer, writer, group, self._partners).place(tasks)
         if writer.left <= 0:
             self._dirty.add(key)
         for task in placed:

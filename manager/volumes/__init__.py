@@ -10,6 +10,9 @@ adds a *claim* when it gives a node to a task that writes to a volume there: the
 * `inventory`: what follows from an agent's report.
 * `moves`: the leases of moves, and how one is called off. The rest is in `manager.control.volumes`.
 
+A folder that a service of a Compose project writes to (`covey.model.volumes.claimed_folders`) is a location, too, with
+its path as its name. No node reports it, nothing moves it, and lists of volumes leave it out.
+
 Which copy a task must use, for each of its volumes:
 
 | the task | has to go to |

@@ -17,6 +17,7 @@ from covey.model.objects import (
 )
 from covey.model.states import DataState
 from covey.model.volume_doubts import is_gone
+from covey.model.volumes import is_folder
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
 
@@ -43,7 +44,7 @@ def assign(
         is_own = volumes.holding_claim(present, task) is not None
         if is_one_off and not is_own:
             found_elsewhere.add(copy.name)
-        elif is_own or not present.claims:
+        elif (is_own or not present.claims) and not is_folder(copy.name):  # nobody could end the notes on one
             draft.put(_left_by(present, volumes.service.name))
     claim(draft, volumes, task, node)
     for location in volumes.locations(task, node):

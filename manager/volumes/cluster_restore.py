@@ -18,7 +18,7 @@ from covey.model.assignments import ReportedVolume
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, Object, Revision, Service, Task, VolumeLocation, location_id
 from covey.model.states import TaskState
-from covey.model.volumes import local_mounts
+from covey.model.volumes import is_folder, local_mounts
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME, BY_NODE, BY_VOLUME, View
 
@@ -96,7 +96,7 @@ def mark_gone(draft: Draft, node: Node, filled: Collection[str]) -> Iterator[int
     for location in draft.find(VolumeLocation, BY_NODE, node.id):
         is_owned = any(draft.find(Service, BY_NAME, each.service) for each in location.claims)
         had_data = location.from_backup and location.used and not location.unconfirmed
-        if is_owned and had_data and location.name not in filled:
+        if is_owned and had_data and location.name not in filled and not is_folder(location.name):
             draft.put(replace(location, unconfirmed=True, reported=False))
             yield 1
 

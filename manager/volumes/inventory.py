@@ -15,7 +15,7 @@ from covey.model.objects import Cluster, Node, Revision, Task, VolumeLocation, l
 from covey.model.states import NodeState, TaskState
 from covey.model.timeline import Stage
 from covey.model.volume_doubts import is_gone
-from covey.model.volumes import local_mounts, volume_name
+from covey.model.volumes import is_folder, local_mounts, volume_name
 from manager.store.draft import Draft
 from manager.store.view import BY_NODE, BY_VOLUME, View
 
@@ -61,6 +61,8 @@ def _write_changes(
     expected = {name for name, _ in mounted_volumes(draft, node)} if gone else set[str]()
     # These come first, so that a node never has many more locations than a report has volumes.
     for location in gone:
+        if is_folder(location.name) and location.claims:
+            continue
         if truncated and (location.claims or location.superseded or location.move):
             continue
         if is_gone(location) or (location.used and not location.reported):

@@ -22,7 +22,7 @@ from covey.model.objects import (
 from covey.model.specs import FOREVER_NS, Mount
 from covey.model.states import DataState, NodeState, TaskState
 from covey.model.volume_doubts import choice_text, counting, rivals, unheard_text
-from covey.model.volumes import depends_on_node, local_mounts, volume_name
+from covey.model.volumes import claimed_folders, depends_on_node, is_folder, local_mounts, volume_name
 from manager.store.view import BY_SERVICE, BY_SLOT, BY_VOLUME, View
 
 _ANY_NODE = Node()
@@ -75,7 +75,7 @@ class ServiceVolumes:
         self.spec = revision.spec
         self._view = view
         self._cluster = cluster
-        self._mounts = local_mounts(revision.spec)
+        self._mounts = _binding_mounts(view, service, revision)
         self._unclaimed: dict[tuple[str, bool], Sequence[VolumeLocation]] = {}  # by (name, writes)
         self._spare: dict[frozenset[str], tuple[frozenset[str], frozenset[str]]] = {}
 
@@ -127,7 +127,8 @@ class ServiceVolumes:
         copies, excluded = list[Sequence[VolumeLocation]](), list[VolumeLocation]()
         for mount in self._mounts:
             found: Sequence[VolumeLocation] = self._claimed_for(mount, task)
-            if not found and not depends_on_node(mount):
+            # Nodes may have copies of a folder that nobody knows of, so a service only prefers that of another.
+            if not found and not depends_on_node(mount) and (self.borrows or not is_folder(mount.source)):
                 name = volume_name(mount, self.spec, task, _ANY_NODE)
                 found = self._without_claim(name, writes=not mount.read_only)
             if allowed := [copy for copy in found if not (copy.superseded or self._is_excluded(copy, task))]:
@@ -252,10 +253,19 @@ class ServiceVolumes:
         return data_wait_ns(self._cluster.spec, spec, self._view.get(Node, node_id))
 
 
+def _binding_mounts(view: View, service: Service, revision: Revision) -> tuple[Mount, ...]:
+    current = view.get(Revision, service.revision_id) or revision
+    return (*local_mounts(revision.spec), *claimed_folders(revision.spec, current.spec))
+
+
 def volumes_of(view: View, service: Service, revision: Revision) -> ServiceVolumes | None:
     """Read the local volumes of a revision; None if nothing can bind its tasks to a node."""
     spec = revision.spec
-    if not spec.task.container.mounts or spec.mode.kind.everywhere or not local_mounts(spec):
+    if (
+        not spec.task.container.mounts
+        or spec.mode.kind.everywhere
+        or not _binding_mounts(view, service, revision)
+    ):
         return None
     cluster = next(iter(view.all(Cluster)), None)
     if cluster is None or cluster.feature_level < VOLUME_LOCATIONS.level:

@@ -3,4 +3,5 @@
 * `image_server`: lists, loads and names, and what agents ask and report.
 * `image_copier`: has nodes make the copies; on the leader.
 * `blob_relay`: passes blobs from a holder to whoever may read them.
+* `declared_volumes`: which volumes an image declares, be it the cluster's or a registry's.
 """

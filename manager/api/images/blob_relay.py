@@ -68,6 +68,11 @@ class BlobRelay:
             if not turn.cancel():
                 self._turns.release()
 
+    async def read_config(self, image: ClusterImage) -> bytes:
+        """Return the configuration of an image, for this manager itself."""
+        async with aclosing(self._pieces(image, ReadBlob(digest=image.config.digest))) as pieces:
+            return b"".join([piece async for piece in pieces])
+
     def _readable(self, digest: str, caller: Caller) -> ClusterImage:
         image = self._store.get(ClusterImage, digest)
         if caller.role is Role.WORKER and not (

@@ -47,7 +47,7 @@ class ImageServer:
         self._store = store
         self._node_calls = node_calls
         self._require_feature = require_feature
-        self._relay = BlobRelay(store, node_calls, node_id, rng)
+        self.relay = BlobRelay(store, node_calls, node_id, rng)
         self._copier: ImageCopier | None = None
         self._naming = asyncio.Lock()
 
@@ -59,7 +59,7 @@ class ImageServer:
             bind(ClusterImagesService.finish_image_load, self._finish_load),
             bind(ClusterImagesService.tag_image, self._tag),
             bind(ClusterImagesService.untag_image, self._untag),
-            bind(ClusterImagesService.read_image_blob, self._relay.read),
+            bind(ClusterImagesService.read_image_blob, self.relay.read),
             bind(ClusterImagesService.list_held_images, self._list_held),
             bind(ClusterImagesService.report_blobs, self._report_blobs),
         ]

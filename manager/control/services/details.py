@@ -10,7 +10,7 @@ from covey.model.objects import Node, Revision, Service, Task
 from covey.model.service_counts import count_tasks
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState, TaskState
-from covey.model.volumes import local_mounts
+from covey.model.volumes import claimed_folders, local_mounts
 from covey.v1.control_pb2 import ServiceDetail
 from covey.v1.objects_pb2 import Revision as RevisionMessage
 from covey.v1.objects_pb2 import Service as ServiceMessage
@@ -37,7 +37,7 @@ def add_data_notes(
     detail: ServiceDetail, view: View, service: Service, revisions: Sequence[Revision], tasks: Sequence[Task]
 ) -> None:
     """Say which tasks wait for their data, and which data the service went on without."""
-    if any(local_mounts(each.spec) for each in revisions):
+    if any(local_mounts(each.spec) or claimed_folders(each.spec) for each in revisions):
         detail.awaited_data.extend(awaited_notes(service, tasks))
         detail.left_data.extend(left_notes(view, service, tasks))
 

@@ -2,6 +2,7 @@
 
 * `deploy` compares what a stack should consist of with what stands, and writes the difference into a draft. A dry run
   uses the same function, so a plan says what would happen.
+* `anonymous_volumes`: those of a Compose project get names, so that they outlive their tasks.
 * `kept_settings`: what a redeployed service keeps, because no stack file can say it.
 * `makers`: which command made a stack, and what the other one may do to it.
 * `order` decides which updates a deploy holds back for the services that they depend on.

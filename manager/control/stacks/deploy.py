@@ -9,13 +9,15 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, Refused
+from covey.feature_level import PROJECT_DATA, cluster_level
 from covey.model.autoscaling import scales_itself
 from covey.model.difference import FieldChange, changes
 from covey.model.file_template import InvalidFile
 from covey.model.names import listed
-from covey.model.objects import FileContent, Network, Service, StoredFile, content_id
+from covey.model.objects import Cluster, FileContent, Network, Service, StoredFile, content_id
 from covey.model.specs import FileReference, NetworkSpec, ServiceSpec
 from covey.model.stacks import NewFile, StackMaker, stack_of
+from covey.model.task_changes import needs_new_tasks
 from covey.v1.control_pb2 import (
     STACK_ACTION_CREATE,
     STACK_ACTION_KEEP,
@@ -26,13 +28,20 @@ from covey.v1.control_pb2 import (
 from manager.control.files.changes import create_file, roll_services, update_file
 from manager.control.networks.changes import create_network
 from manager.control.networks.settings import settings_of
-from manager.control.services.changes import claim_endpoint, create_service, remove_service, update_service
+from manager.control.services.changes import (
+    claim_endpoint,
+    create_service,
+    remove_service,
+    requested_spec,
+    update_service,
+)
 from manager.control.services.notes import autoscale_note, dependency_warnings, port_warnings, volume_warnings
 from manager.orchestrator.dependency_graph import find_named
 from manager.store.draft import Draft
 from manager.store.revisions import current_revision
 from manager.store.view import BY_NAME, View, file_key
 
+from .anonymous_volumes import anonymous_warnings, with_named_volumes
 from .kept_settings import with_kept_replicas_of, with_kept_settings
 from .makers import check_maker, take_over
 from .order import DeployOrder
@@ -42,7 +51,8 @@ class WantedStack(Struct, frozen=True):
     """What a stack should consist of, or a part of that.
 
     If `prune` is set, services of the stack whose names are not in `members` are removed. `members` are all that its
-    files have, also in a part.
+    files have, also in a part. `image_volumes` has what the images declare, by the names of the services; None for one
+    that could not be read.
     """
 
     name: str
@@ -53,6 +63,7 @@ class WantedStack(Struct, frozen=True):
     prune: bool = False
     maker: StackMaker = StackMaker.STACK
     takes_over: bool = False
+    image_volumes: dict[str, tuple[str, ...] | None] = {}
 
 
 class DeployedPart(Struct, frozen=True):
@@ -94,6 +105,11 @@ def services_of(view: View, stack: str) -> dict[str, Service]:
     return {
         each.name: each for each, spec in specs if stack_of(spec.labels) == stack and spec.one_off is None
     }
+
+
+def keeps_data(view: View, stack: WantedStack) -> bool:
+    """Tell whether the anonymous volumes of a stack outlive its tasks."""
+    return stack.maker is StackMaker.COMPOSE and cluster_level(view.all(Cluster)) >= PROJECT_DATA.level
 
 
 def reworded(error: Refused, message: str) -> Refused:
@@ -139,7 +155,6 @@ class _StackWriter:
             if spec.name not in present:
                 self._warnings += port_warnings(self._draft, spec)
             self._warnings += dependency_warnings(self._draft, spec)
-            self._warnings += volume_warnings(spec, None)
             self._note_suspension(spec)
         return Deployment(tuple(parts), tuple(dict.fromkeys(self._warnings)))
 
@@ -260,10 +275,13 @@ class _StackWriter:
                         f"a one-off task has this name; remove it with `covey rm {other.name}`"
                     )
                 self._check_owner(other_spec.labels)
+            spec = self._with_named_volumes(spec, None)
+            self._warn_of_volumes(spec, has_new_tasks=True)
             service = create_service(self._draft, spec, self._rng, self._author, together=self._stack.members)
             return DeployedPart(STACK_ACTION_CREATE, "service", service.id, spec.name)
         before = current_revision(self._draft, service)
         spec = with_kept_replicas_of(service, with_kept_settings(spec, before.spec), before.spec)
+        spec = self._with_named_volumes(spec, service)
         spec = self._with_present_versions(spec, before.spec)
         update_service(
             self._draft,
@@ -278,6 +296,7 @@ class _StackWriter:
         present = self._draft.get(Service, service.id)
         assert present is not None, "an update removes no service"
         after = current_revision(self._draft, present)
+        self._warn_of_volumes(spec, has_new_tasks=after.restart_generation != before.restart_generation)
         if after.id == before.id:
             if service.update_status.state.paused and not service.hold:
                 noun = "rollback" if service.update_status.state.rollback else "update"
@@ -295,6 +314,29 @@ class _StackWriter:
             replaces_tasks=after.restart_generation != before.restart_generation,
             revision_before=before.number,
         )
+
+    def _with_named_volumes(self, spec: ServiceSpec, service: Service | None) -> ServiceSpec:
+        """Name the anonymous volumes of a Compose project, once no manager would take the names away again."""
+        if not keeps_data(self._draft, self._stack):
+            return spec
+        before = None if service is None else current_revision(self._draft, service)
+
+        def keeps_tasks(wanted: ServiceSpec) -> bool:
+            if service is None or before is None or service.stopped:
+                return False
+            after = requested_spec(self._draft, before, wanted, force=False)
+            stays = after.task.placement.constraints == before.spec.task.placement.constraints
+            return stays and not needs_new_tasks(before.spec, after)
+
+        declared = self._stack.image_volumes.get(spec.name, ())
+        return with_named_volumes(spec, None if before is None else before.spec, declared, keeps_tasks)
+
+    def _warn_of_volumes(self, spec: ServiceSpec, *, has_new_tasks: bool) -> None:
+        self._warnings += volume_warnings(spec, None)
+        if has_new_tasks:
+            declared = self._stack.image_volumes.get(spec.name)
+            is_project = self._stack.maker is StackMaker.COMPOSE
+            self._warnings += anonymous_warnings(spec, declared, is_project=is_project)
 
     def _with_present_versions(self, spec: ServiceSpec, before: ServiceSpec) -> ServiceSpec:
         """Keep the versions of secrets and configs whose data is that of the newest one.

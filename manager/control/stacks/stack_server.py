@@ -5,7 +5,7 @@
 import asyncio
 import logging
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from random import Random
 
@@ -35,11 +35,15 @@ from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.revisions import current_revision
 from manager.store.store import Store
 
-from .deploy import DeployedPart, Deployment, WantedStack, deploy_stack, reworded, services_of
+from .anonymous_volumes import has_same_digest
+from .deploy import DeployedPart, Deployment, WantedStack, deploy_stack, keeps_data, reworded, services_of
 from .parts import parts_of
 
 # At the same time, so that an unreachable registry delays a deployment only once.
 STACK_IMAGE_LOOKUPS_MAX = 64
+
+FindImageVolumes = Callable[[ServiceSpec], Awaitable[tuple[str, ...]]]
+"""Return the paths that the image of a service declares as volumes."""
 
 log = logging.getLogger(__name__)
 
@@ -48,8 +52,15 @@ class StackServer:
     """Serves the methods of `covey.v1.Control` that are about stacks. `node_id` is this manager's, for histories."""
 
     def __init__(
-        self, store: Store, rng: Random, specs: SpecChecker, node_id: str, require_feature: RequireFeature
+        self,
+        store: Store,
+        rng: Random,
+        specs: SpecChecker,
+        node_id: str,
+        require_feature: RequireFeature,
+        image_volumes: FindImageVolumes | None = None,
     ) -> None:
+        self._image_volumes = image_volumes
         self._store = store
         self._rng = rng
         self._specs = specs
@@ -64,6 +75,8 @@ class StackServer:
     async def _deploy_stack(self, request: pb.DeployStackRequest, caller: Caller) -> pb.DeployStackResponse:
         stack = self._checked(request)
         stack, warnings = await self._with_digests(stack, request.resolve_images)
+        stack, unread = await self._with_image_volumes(stack)
+        warnings += unread
         author = author_of(self._store, caller, self._node_id)
         if request.plan:
             planned = self._write(Draft(self._store), stack, author)
@@ -128,6 +141,34 @@ class StackServer:
         found = await asyncio.gather(*map(look_up, stack.services))
         warnings = dict.fromkeys(text for _, texts in found for text in texts)
         return replace(stack, services=tuple(spec for spec, _ in found)), list(warnings)
+
+    async def _with_image_volumes(self, stack: WantedStack) -> tuple[WantedStack, list[str]]:
+        """Read which volumes the images declare. Where that only serves a warning, an image is read when it is new."""
+        present, keeps = services_of(self._store, stack.name), keeps_data(self._store, stack)
+        places, warnings = asyncio.Semaphore(STACK_IMAGE_LOOKUPS_MAX), list[str]()
+
+        async def look_up(spec: ServiceSpec) -> tuple[str, ...] | None:
+            service = present.get(spec.name)
+            before = None if service is None else current_revision(self._store, service).spec
+            is_new = before is None or not has_same_digest(before, spec)
+            is_needed = keeps or (is_new and bool(spec.task.container.image_digest))
+            if self._image_volumes is None or spec.mode.kind.job or not is_needed:
+                return ()
+            try:
+                async with places:
+                    return await self._image_volumes(spec)
+            except CoveyError as error:
+                log.info("the volumes of the image of %s are unknown: %s", spec.name, error)
+                if keeps and is_new:
+                    warnings.append(
+                        f"service {spec.name}: managers cannot read which volumes its image declares, so new ones do "
+                        f"not outlive their tasks; list them under `volumes` ({error})"
+                    )
+                return None
+
+        found = await asyncio.gather(*map(look_up, stack.services))
+        declared = {spec.name: paths for spec, paths in zip(stack.services, found, strict=True)}
+        return replace(stack, image_volumes=declared), sorted(warnings)
 
     async def _commit(self, stack: WantedStack, author: str) -> list[Deployment]:
         """Change everything at once, if a log entry can hold it."""

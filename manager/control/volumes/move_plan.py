@@ -11,7 +11,7 @@ from covey.model.objects import Node, Service, VolumeLocation, location_id
 from covey.model.states import NodeState, TaskState
 from covey.model.volume_doubts import choice_text, counting, rivals
 from covey.model.volume_moves import PlannedMove
-from covey.model.volumes import depends_on_node, local_mounts
+from covey.model.volumes import FOLDERS_LABEL, depends_on_node, is_folder, local_mounts
 from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_NAME, BY_SLOT, BY_VOLUME, View
 
@@ -147,6 +147,7 @@ def _of_removed_services(view: View, source: VolumeLocation) -> list[VolumeLocat
         for claim in source.claims
         if all(each.pending_delete for each in view.find(Service, BY_NAME, claim.service))
         for other in view.find(VolumeLocation, BY_SLOT, (claim.service, claim.slot))
+        if not is_folder(other.name)
     ]
 
 
@@ -154,6 +155,12 @@ def _check_sources(view: View, bundle: _Bundle) -> None:
     node = find_node(view, bundle.sources[0].node_id)
     for source in bundle.sources:
         name = source.name
+        if is_folder(name):
+            service = next((each.service for each in source.claims), "SERVICE")
+            raise FailedPrecondition(
+                f"service {service} writes to the folder {name} of node {node_name(node)}, which no move copies; copy "
+                f"it yourself, and then let the service go: covey service update --label-rm {FOLDERS_LABEL} {service}"
+            )
         if source.shared:
             raise FailedPrecondition(
                 f"volume {name} is on a file server or in memory, so it binds no task to a node and needs no move"

@@ -13,6 +13,7 @@ from covey.feature_level import VOLUME_LOCATIONS
 from covey.ids import new_id
 from covey.model.objects import VolumeLocation
 from covey.model.volume_moves import PlannedMove
+from covey.model.volumes import is_folder
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.wire.codec import from_message, to_message
@@ -61,7 +62,7 @@ class VolumeServer:
     async def _list(
         self, request: pb.ListVolumeLocationsRequest, caller: Caller
     ) -> AsyncIterator[pb.ListVolumeLocationsResponse]:
-        for page in split_pages(list(self._find(request))):
+        for page in split_pages([each for each in self._find(request) if not is_folder(each.name)]):
             locations = [to_message(each, objects_pb2.VolumeLocation) for each in page]
             yield pb.ListVolumeLocationsResponse(locations=locations)
 

@@ -5,12 +5,13 @@ from collections.abc import Collection, Sequence
 import click
 from click import echo
 
-from covey.cli.app import SomeFailedError, print_notes, run
+from covey.cli.app import SomeFailedError, print_notes, print_warnings, run
 from covey.cli.chosen_nodes import choose_nodes
 from covey.cli.options import example
 from covey.cli.terminal import is_terminal
 from covey.client.cluster import connect
 from covey.client.host import Host
+from covey.client.views import ServiceDetail
 from covey.client.volumes import NodeVolume
 from covey.errors import FailedPrecondition
 from covey.model.names import listed, node_name
@@ -21,6 +22,7 @@ from ..service import group as service
 from ..stack.makers import take_over_option
 from ..stack.remove import remove_stack
 from ..volume.group import remove_copies
+from .order import dependents_first, stop_in_order
 from .project import ComposeProject
 
 
@@ -36,22 +38,24 @@ from .project import ComposeProject
 def down(ctx: click.Context, volumes: bool, yes: bool, take_over: bool, keys: Sequence[str]) -> None:
     """Remove the services, networks, secrets and configs of the project.
 
-    Volumes stay on their nodes, with their data, and the next `up` finds them. With SERVICE, only that is removed.
+    Volumes stay on their nodes, with their data. The next `up` finds the named ones, and makes new anonymous ones.
+    With SERVICE, only that is removed.
     """
     if keys and volumes:
         raise click.UsageError("-v is for the whole project; remove single volumes with `covey volume rm`")
     project = ComposeProject.of(ctx)
     if keys:
-        names = [each.service.name for each in project.to_change(keys, take_over=take_over)]
-        ctx.invoke(service.rm, services=tuple(names))
+        services = project.to_change(keys, take_over=take_over)
+        _stop_dependents(project.host, services)
+        ctx.invoke(service.rm, services=tuple(each.service.name for each in services))
         return
 
-    async def check() -> None:
+    async def check() -> list[ServiceDetail]:
         async with connect(project.host) as cluster:
             await project.check_maker(cluster, take_over=take_over)
+            return list((await project.present(cluster)).values())
 
     async def remove() -> bool:
-        await check()
         async with connect(project.host) as cluster:
             return await remove_stack(cluster, project.name, wait=True)
 
@@ -61,10 +65,19 @@ def down(ctx: click.Context, volumes: bool, yes: bool, take_over: bool, keys: Se
         external = _external_volumes(project)
         doomed = run(lambda: _volumes_of(project.host, project.name, external, take_over=take_over))
         _confirm(doomed, asks=not yes)
+    _stop_dependents(project.host, run(check))
     if not run(remove) and not doomed:
         print_notes([f"there is nothing to remove: no stack is called {project.name!r}"])
     if doomed:
         run(lambda: _remove_volumes(project.host, doomed))
+
+
+def _stop_dependents(host: Host, services: Sequence[ServiceDetail]) -> None:
+    """Stop the services that need others while they end. One that does not end must not prevent the removal."""
+    try:
+        stop_in_order(host, dependents_first(services)[:-1])
+    except FailedPrecondition as error:
+        print_warnings([str(error)])
 
 
 def _external_volumes(project: ComposeProject) -> set[str]:

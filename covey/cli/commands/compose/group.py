@@ -31,6 +31,8 @@ from ..stack.builds import build_services
 from ..stack.files import warnings_before_errors
 from ..stack.logs import StackLogs
 from ..stack.makers import take_over_option
+from .data import warn_before_replacing
+from .order import dependents_first, stop_in_order
 from .project import OPTIONS_KEY, ComposeProject
 
 _LAZY = {
@@ -183,9 +185,11 @@ def exec(
 @_services
 @click.pass_context
 def stop(ctx: click.Context, take_over: bool, keys: Sequence[str]) -> None:
-    """Stop the services of the project. `start` or `up` starts them again."""
+    """Stop the services of the project, each before those that it depends on. `start` or `up` starts them again."""
     services = ComposeProject.of(ctx).to_change(keys, take_over=take_over)
-    ctx.invoke(service_start_stop.stop, services=_names(services), quiet=True)
+    warn_before_replacing(ctx.obj, services)
+    stop_in_order(ctx.obj, dependents_first(services))
+    echo("\n".join(_names(services)))
 
 
 @compose.command(epilog=example("covey compose start", "covey compose start web"))
@@ -205,9 +209,11 @@ def start(ctx: click.Context, take_over: bool, keys: Sequence[str]) -> None:
 def restart(ctx: click.Context, take_over: bool, keys: Sequence[str]) -> None:
     """Replace the tasks of the project, and start stopped services. Changes of the files need `up`."""
     services = ComposeProject.of(ctx).to_change(keys, take_over=take_over)
-    for command, stopped in ((service_start_stop.start, True), (service_start_stop.restart, False)):
-        if names := _names([each for each in services if each.service.stopped is stopped]):
-            ctx.invoke(command, services=names, quiet=True)
+    warn_before_replacing(ctx.obj, services)
+    for group in reversed(dependents_first(services)):  # a client ends while its server is up again
+        for command, stopped in ((service_start_stop.start, True), (service_start_stop.restart, False)):
+            if names := _names([each for each in group if each.service.stopped is stopped]):
+                ctx.invoke(command, services=names, quiet=True)
 
 
 @compose.command(epilog=example("covey compose scale web=3"))

@@ -21,15 +21,18 @@ from covey.client.host import Host
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.model.names import listed
 from covey.model.one_offs import NOT_RUN, generated_name, like, on_node
+from covey.model.project_data import with_label
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackMaker, marked_service
 from covey.model.states import MountKind
 from covey.model.volume_doubts import counting
+from covey.model.volumes import FOLDERS_LABEL, folders_label
 
 from ..container.run import volume_option
 from ..stack.builds import Builds
 from ..stack.grants import GrantChanges, allow_option
 from ..stack.makers import take_over_option
+from ..stack.prerequisites import written_folders
 from ..stack.wait import wait_for_stack
 from .project import ComposeProject
 from .up import bring_up, prepared, read_project, resolution, with_only
@@ -109,7 +112,9 @@ def _with_dependencies_up(project: ComposeProject, key: str, options: dict[str, 
     steps = bring_up(project, read, others, resolution(read, "policy"), quiet=True)
     if not wait_for_stack(project.host, read.name, steps, quiet=True):
         raise FailedPrecondition(f"what {key} depends on does not run; --no-deps runs the command without it")
-    return _spec(next(each for each in specs.services if each.name == name), options)
+    service = next(each for each in specs.services if each.name == name)
+    folders = folders_label(written_folders(read.loaded, service))  # it goes to the node that has them
+    return with_label(_spec(service, options), FOLDERS_LABEL, folders)
 
 
 def _spec(service: ServiceSpec, options: dict[str, Any]) -> ServiceSpec:

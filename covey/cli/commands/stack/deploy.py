@@ -28,7 +28,12 @@ from .builds import Builds, with_built_images, with_planned_images
 from .files import compose_files, warnings_before_errors
 from .grants import GrantChanges, find_grants, grant_options
 from .makers import check_maker, take_over_option
-from .prerequisites import check_external, check_relative_binds, warn_of_external_volumes
+from .prerequisites import (
+    check_external,
+    check_relative_binds,
+    warn_of_external_volumes,
+    warn_of_written_folders,
+)
 from .remove import wait_for_networks
 from .restore import restore_stack
 from .wait import wait_for_stack
@@ -176,6 +181,8 @@ def prepare_stack(host: Host, read: ReadStack, builds: Builds, *, quiet: bool) -
         await warn_of_external_volumes(host, read.specs)
 
     run(check)
+    if read.specs.maker is StackMaker.STACK:
+        warn_of_written_folders(read.loaded, read.specs)
     return with_built_images(host, read.name, read.loaded, read.specs, builds, quiet=quiet)
 
 

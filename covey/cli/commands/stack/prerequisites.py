@@ -18,8 +18,9 @@ from covey.compose import LoadedStack, Problem, StackError
 from covey.errors import InvalidArgument, NotFound
 from covey.model import predefined
 from covey.model.names import listed, node_name
-from covey.model.specs import files_of
+from covey.model.specs import Mount, ServiceSpec, files_of
 from covey.model.stacks import StackSpecs
+from covey.model.states import ServiceModeKind
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import HostPaths
 from covey.wording.text import enum_text
@@ -71,6 +72,24 @@ def _binds(name: str, loaded: LoadedStack, specs: StackSpecs) -> Iterator[tuple[
         for mount in spec.task.container.mounts if spec.mode.replicas else ():
             if mount.source in relative and "{{" not in mount.source:
                 yield mount.source, ("services", spec.name.removeprefix(f"{name}_"), "volumes", mount.target)
+
+
+def written_folders(loaded: LoadedStack, spec: ServiceSpec) -> list[Mount]:
+    """List the writable relative bind mounts of a service of one replica: a database may have its only copy there."""
+    if spec.mode.kind is not ServiceModeKind.REPLICATED or spec.mode.replicas > 1 or spec.autoscale:
+        return []
+    mounts = spec.task.container.mounts
+    return [each for each in mounts if each.source in loaded.relative_binds and not each.read_only]
+
+
+def warn_of_written_folders(loaded: LoadedStack, specs: StackSpecs) -> None:
+    """Warn that the tasks of a stack do not stay with the folders that they write to."""
+    print_warnings(
+        f"service {spec.name} writes to {listed([each.source for each in mounts])} of its node, and its next task may "
+        "get another node, as in Swarm; use a named volume or a constraint, or add `:ro` if it only reads"
+        for spec in specs.services
+        if (mounts := written_folders(loaded, spec)) and not spec.task.placement.constraints
+    )
 
 
 def make_relative_binds(name: str, loaded: LoadedStack, specs: StackSpecs) -> None:

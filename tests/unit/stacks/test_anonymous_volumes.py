@@ -1,0 +1,165 @@
+"""The anonymous volumes of a Compose project pass from task to task, and those of a stack do not."""
+
+import pytest
+from msgspec.structs import replace
+
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.objects import Cluster
+from covey.model.project_data import FIRST_GENERATION, GENERATION_LABEL, kept_volumes, with_label
+from covey.model.specs import Canary, Mount, ServiceMode, ServiceSpec
+from covey.model.stacks import StackMaker
+from covey.model.states import MountKind, ServiceModeKind
+from covey.validation.validate import check_service
+from manager.control.services.changes import stop_service
+from manager.control.stacks.deploy import Deployment, services_of
+from manager.control.stacks.stack_server import with_maker_labels
+from manager.store.draft import Draft
+from tests.support.cluster_objects import change
+from tests.support.data_cluster import with_constraints, with_mounts
+from tests.unit.stacks.test_deploy_stack import World, service, stack
+
+CACHE = Mount(MountKind.VOLUME, target="/cache")
+DB = with_mounts(service("db"), CACHE)
+CHANGED = with_mounts(service("db", "web:2"), CACHE)
+
+
+class Project(World):
+    """A store on which the service `db` is deployed, whose image declares `/data`."""
+
+    def __init__(self, level: int = FEATURE_LEVEL) -> None:
+        super().__init__()
+        self.set_level(level)
+
+    def set_level(self, level: int) -> None:
+        (cluster,) = self.tables.all(Cluster)
+        change(self.tables, replace(cluster, feature_level=level))
+
+    def up(
+        self,
+        spec: ServiceSpec = DB,
+        declared: tuple[str, ...] | None = ("/data/",),
+        maker: StackMaker = StackMaker.COMPOSE,
+    ) -> Deployment:
+        done = self.deploy(with_maker_labels(stack(spec, maker=maker, image_volumes={spec.name: declared})))
+        check_service(self.spec("db"), 4789, 2377)
+        return done
+
+    def replaces(self, spec: ServiceSpec = DB, declared: tuple[str, ...] | None = ("/data/",)) -> bool:
+        return self.up(spec, declared).parts[-1].replaces_tasks
+
+    @property
+    def kept(self) -> dict[str, str]:
+        return kept_volumes(self.spec("db"))
+
+
+@pytest.fixture
+def new() -> Project:
+    project = Project()
+    assert not project.up().warnings
+    return project
+
+
+@pytest.fixture
+def old() -> Project:
+    """A project that was deployed before all managers were upgraded."""
+    project = Project(level=3)
+    project.up()
+    project.set_level(FEATURE_LEVEL)
+    assert not project.kept
+    return project
+
+
+def test_each_slot_of_this_service_has_its_own_volumes(new: Project) -> None:
+    assert sorted(new.kept) == ["/cache", "/data"]
+    assert len(set(new.kept.values())) == 2
+    assert all(each.endswith("-{{.Service.ID}}-{{.Task.Slot}}") for each in new.kept.values())
+
+
+def test_a_deploy_of_the_same_files_writes_nothing(new: Project) -> None:
+    index = new.tables.index
+    new.up()
+    assert new.tables.index == index
+
+
+@pytest.mark.parametrize("declared", [("/data",), None])
+def test_changed_settings_keep_the_volumes_even_if_the_image_cannot_be_read(
+    new: Project, declared: tuple[str, ...] | None
+) -> None:
+    before = new.kept
+    assert new.replaces(CHANGED, declared)
+    assert new.kept == before
+    assert not new.replaces(with_label(CHANGED, "a", "b"))
+    new.up(with_label(CHANGED, GENERATION_LABEL, FIRST_GENERATION))
+    assert new.kept == before
+
+
+def test_another_generation_has_new_volumes_that_then_stay(new: Project) -> None:
+    before = new.kept
+    assert new.replaces(with_label(DB, GENERATION_LABEL, "x"))
+    after = new.kept
+    assert after.keys() == before.keys()
+    assert not set(after.values()) & set(before.values())
+    assert not new.replaces()
+    assert new.kept == after
+
+
+def test_a_mount_of_the_files_takes_the_place_of_the_images_volume(new: Project) -> None:
+    new.up(with_mounts(DB, Mount(MountKind.VOLUME, "shop_data", "/data")))
+    assert not new.kept
+
+
+def test_odd_paths_of_an_image_are_left_to_its_containers() -> None:
+    project = Project()
+    project.up(service("db"), ("/", "/a/../b", "/{{x", "rel", "/ü b", "/rel/"))
+    assert sorted(project.kept) == ["/rel", "/ü b"]
+
+
+def test_an_old_project_keeps_its_tasks_while_nothing_changes(old: Project) -> None:
+    index = old.tables.index
+    old.up()
+    assert old.tables.index == index
+    assert not old.replaces(replace(DB, mode=ServiceMode(replicas=2)))
+    assert GENERATION_LABEL not in old.spec("db").labels, "so that commands go on warning"
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [CHANGED, with_constraints(DB, "node.role==worker"), with_label(DB, GENERATION_LABEL, FIRST_GENERATION)],
+)
+def test_an_old_project_gets_lasting_volumes_with_its_next_tasks(old: Project, spec: ServiceSpec) -> None:
+    assert old.replaces(spec), "the plan says so, and `up` asks"
+    assert sorted(old.kept) == ["/cache", "/data"]
+
+
+def test_an_old_project_that_is_stopped_has_nothing_to_lose(old: Project) -> None:
+    draft = Draft(old.tables)
+    stop_service(draft, services_of(draft, "shop")["shop_db"].id)
+    old.tables.commit(draft.transaction())
+    old.up()
+    assert sorted(old.kept) == ["/cache", "/data"]
+
+
+def test_canaries_stay_possible_and_the_volumes_return_without_them(new: Project) -> None:
+    before = new.kept
+    (warning,) = new.up(replace(DB, canary=Canary(1))).warnings
+    assert "without the files in /cache, /data" in warning
+    assert "canaries" in warning
+    assert not new.kept
+    new.up(CHANGED)
+    assert new.kept == before
+
+
+def test_a_job_is_left_alone() -> None:
+    project = Project()
+    job = replace(DB, mode=ServiceMode(ServiceModeKind.REPLICATED_JOB, total_completions=1, max_concurrent=1))
+    assert not project.up(job).warnings
+    assert not project.kept
+    assert GENERATION_LABEL not in project.spec("db").labels, "any change would run it again"
+
+
+def test_a_stack_keeps_the_meaning_of_swarm_and_warns_when_tasks_begin() -> None:
+    project = Project()
+    for spec, warns in ((DB, True), (DB, False), (CHANGED, True)):
+        warnings = project.up(spec, maker=StackMaker.STACK).warnings
+        assert ["without the files in /cache, /data" in each for each in warnings] == [True] * warns
+        assert project.spec("db").task.container.mounts == (CACHE,)

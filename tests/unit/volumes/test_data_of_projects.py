@@ -1,0 +1,143 @@
+"""A service stays with the folder that it writes to, and services that share new volumes begin on one node."""
+
+from itertools import permutations
+
+import pytest
+from msgspec.structs import replace
+
+from covey.errors import FailedPrecondition
+from covey.model.project_data import with_label
+from covey.model.specs import Mount, ServiceSpec
+from covey.model.stacks import NAMESPACE_LABEL
+from covey.model.states import MountKind, NodeState
+from covey.model.volumes import FOLDERS_LABEL
+from manager.control.volumes.move_plan import plan_drain, plan_moves
+from manager.volumes.data_notes import left_notes
+from tests.support.data_cluster import DataCluster, mount, with_mounts
+from tests.support.scenario import FRESH, spec_with
+
+FOLDER = Mount(MountKind.BIND, "/srv/shop/pgdata", "/data")
+
+
+def member(name: str, words: str, *mounts: Mount) -> ServiceSpec:
+    spec = spec_with(replace(FRESH, name=name, labels={NAMESPACE_LABEL: "shop"}), words.split())
+    return with_mounts(spec, *mounts)
+
+
+def tie(cluster: DataCluster, id: str, targets: str = "/data") -> None:
+    cluster.update(id, lambda spec: with_label(spec, FOLDERS_LABEL, targets))
+    cluster.run(1)
+
+
+@pytest.mark.parametrize(
+    ("targets", "stays"), [("/data", True), ("/x:/data", True), ("/dat", False), ("", False)]
+)
+def test_a_running_task_is_tied_to_its_folder_without_being_replaced(targets: str, stays: bool) -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c("db", "", FOLDER)
+    before = [each.id for each in cluster.running(id)]
+    tie(cluster, id, targets)
+    assert [each.id for each in cluster.running(id)] == before
+    cluster.report_volumes("c")
+    cluster.stop(id)
+    cluster.run(1)
+    cluster.new_leader()
+    cluster.stop(id, stopped=False)
+    cluster.run(2)
+    assert (cluster.where(id) == ["c"]) is stays
+
+
+def test_a_stopped_service_is_tied_to_where_it_last_ran() -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c("db", "", FOLDER)
+    cluster.stop(id)
+    cluster.run(1)
+    tie(cluster, id)
+    cluster.stop(id, stopped=False)
+    cluster.run(2)
+    assert cluster.where(id) == ["c"]
+
+
+def test_a_task_waits_for_its_folder_until_its_data_wait_is_over() -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c("db", "", FOLDER)
+    tie(cluster, id)
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.wait(300)
+    (task,) = cluster.waiting(id)
+    assert "folder /srv/shop/pgdata is on node c" in task.status.err
+    assert "covey volume" not in task.status.err
+    cluster.update(
+        id,
+        lambda spec: replace(
+            spec, task=replace(spec.task, placement=replace(spec.task.placement, data_wait_ns=0))
+        ),
+    )
+    cluster.wait(10)
+    assert cluster.where(id) in (["a"], ["b"])
+    (note,) = left_notes(cluster.tables, cluster.service(id), cluster.tasks(id))
+    assert "its earlier data is on node c; to go back, give it the constraint node.hostname==c" in note
+
+
+def test_no_move_leaves_a_folder_behind_unasked() -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c("db", "", FOLDER, mount("data"))
+    tie(cluster, id)
+    with pytest.raises(FailedPrecondition, match=f"no move copies.*--label-rm {FOLDERS_LABEL} db"):
+        plan_moves(cluster.tables, ["data"], "a")
+    with pytest.raises(FailedPrecondition, match="no move copies"):
+        plan_drain(cluster.tables, "c", {})
+    tie(cluster, id, "")
+    assert [each.volumes for each in plan_moves(cluster.tables, ["data"], "a")] == [("data",)]
+
+
+def test_the_folder_of_another_service_does_not_part_a_task_from_its_volume() -> None:
+    cluster = DataCluster()
+    db = cluster.deploy_on_c("db")
+    tie(cluster, cluster.deploy("web", "constraint=node.hostname==a", FOLDER))
+    cluster.update(
+        db, lambda spec: with_label(with_mounts(spec, mount("data"), FOLDER), FOLDERS_LABEL, "/data")
+    )
+    cluster.wait(10)
+    assert cluster.where(db) == ["c"]
+
+
+def start(cluster: DataCluster, *specs: ServiceSpec) -> dict[str, list[str]]:
+    ids = {spec.name: cluster.create(spec) for spec in specs}
+    cluster.run(2)
+    return {name: cluster.where(id) for name, id in ids.items()}
+
+
+@pytest.mark.parametrize("reads", [False, True])
+@pytest.mark.parametrize("constraint", ["", "constraint=node.hostname==b"])
+def test_services_that_share_new_volumes_begin_on_one_node(reads: bool, constraint: str) -> None:
+    specs = (
+        member("app", "", mount("static")),
+        member("certs", constraint, mount("certs")),
+        member("proxy", "", mount("static", read_only=reads), mount("certs", read_only=reads)),
+    )
+    for order in permutations(specs):
+        places = list(start(DataCluster(), *order).values())
+        assert places == [["b"] if constraint else places[0]] * 3
+        assert places[0]
+
+
+def test_a_new_volume_begins_where_its_partners_have_data() -> None:
+    cluster = DataCluster()
+    cluster.deploy_on_c("old", "", mount("static"))
+    places = start(
+        cluster,
+        member("certs", "", mount("certs")),
+        member("proxy", "replicas=1", mount("static"), mount("certs")),
+    )
+    assert places == {"certs": ["c"], "proxy": ["c"]}
+
+
+def test_constraints_part_services_and_others_are_spread() -> None:
+    places = start(
+        DataCluster(),
+        member("one", "constraint=node.hostname==a", mount("data")),
+        member("two", "constraint=node.hostname==b", mount("data")),
+        member("alone", "", mount("own")),
+    )
+    assert places == {"one": ["a"], "two": ["b"], "alone": ["c"]}
