@@ -67,7 +67,8 @@ def all_operations(node: NodeParts) -> Operations:
 
     def service_of(task_id: str) -> str:
         record = node.tasks.records.get(task_id)
-        return record.revision.spec.name if record else ""
+        revision = node.tasks.assignments.revisions.get(record.task.revision_id) if record else None
+        return revision.spec.name if revision else ""
 
     return {
         **ArchiveOperations(node).operations(),
