@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.assignments import KeptVolumes, NamedVolumes, VolumeSources
+from covey.model.canaries import revision_ids_in_force
 from covey.model.objects import Revision, Service, VolumeLocation
 from covey.model.states import MountKind
 from manager.dispatcher.agent_session import AgentSession
@@ -79,11 +80,11 @@ def _is_told(session: AgentSession) -> bool:
 
 
 def _sources(view: View, service_id: str) -> VolumeSources:
-    """Read the volumes that a service names. While a deploy is held, those of the revision that still runs count, too."""
+    """Read the volumes that a service names. During a hold or a trial, those of the revision that still runs, too."""
     service = view.get(Service, service_id)
     if service is None or service.pending_delete:
         return VolumeSources(service_id)
-    ids = (service.revision_id, service.hold.serving_revision_id if service.hold else "")
+    ids = (*revision_ids_in_force(service), service.hold.serving_revision_id if service.hold else "")
     specs = [revision.spec for id in ids if (revision := view.get(Revision, id)) is not None]
     mounts = (mount for spec in specs for mount in spec.task.container.mounts)
     sources = tuple(sorted({each.source for each in mounts if each.kind is MountKind.VOLUME and each.source}))
