@@ -54,6 +54,8 @@ def data_wait_ns(cluster: ClusterSpec, spec: ServiceSpec, node: Node | None = No
         drained = node is not None and node.spec.availability is Availability.DRAIN
         return 0 if drained else limits.data_wait_ns
     replicas = extent(spec.mode)[0] if spec.mode.kind.job else spec.mode.replicas
+    if spec.autoscale is not None:  # load must not cut the wait short
+        replicas = spec.autoscale.min_replicas
     return cluster.data_wait.single_ns if replicas <= 1 else cluster.data_wait.others_ns
 
 

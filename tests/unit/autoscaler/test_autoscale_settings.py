@@ -9,10 +9,13 @@ from covey.docker_json.services import DockerMode, service_spec
 from covey.errors import InvalidArgument
 from covey.model.autoscaling import autoscale_text, with_kept_replicas, with_replicas
 from covey.model.difference import FieldChange, changes
+from covey.model.missing_data import data_wait_ns
 from covey.model.replicas import scale_spec
 from covey.model.specs import (
     Autoscale,
+    ClusterSpec,
     ContainerSpec,
+    DataWait,
     Mount,
     NetworkAttachmentSpec,
     ResourceRequirements,
@@ -141,3 +144,10 @@ def test_a_local_volume_that_all_replicas_write_gets_a_warning(
     mount = Mount(kind=MountKind.VOLUME, source=source, target="/d", read_only=read_only)
     spec = replace(SCALED, task=TaskSpec(ContainerSpec(image="web:1", mounts=(mount,))))
     assert ["local volume d" in doubt for _, doubt in doubts_about(spec)] == [True] * warns
+
+
+def test_the_data_wait_goes_by_the_minimum() -> None:
+    cluster, grown = ClusterSpec(data_wait=DataWait()), with_replicas(SCALED, 3)
+    assert data_wait_ns(cluster, grown) == DataWait().single_ns
+    several = replace(grown, autoscale=autoscale("min=2,max=5,connections=10"))
+    assert data_wait_ns(cluster, several) == DataWait().others_ns
