@@ -21,6 +21,14 @@ def tag(text: str) -> str:
     return image.familiar
 
 
+def familiar_name(text: str) -> str:
+    """Return the name by which an image of a Dockerfile is compared with those that are built; empty if it is none."""
+    try:
+        return tag(text.removeprefix("docker-image://"))
+    except InvalidArgument:
+        return ""
+
+
 def platform(text: str) -> str:
     """Check the platform of a build."""
     if not _PLATFORM.fullmatch(text):

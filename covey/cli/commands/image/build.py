@@ -15,11 +15,12 @@ from covey.client.cluster_images import ClusterImages
 from covey.client.host import Host
 from covey.client.image_loads import load_images
 from covey.client.manager_connection import open_manager
-from covey.model.cluster_images import ListedImage
+from covey.model.cluster_images import ListedImage, is_pinned_name
 from covey.model.quantity import data_size, size_bytes
 from covey.parse import build_options
 
-from .builder import Build, Builder, find_builder, work_folder
+from .builder import Builder, find_builder
+from .builder_process import Build, work_folder
 
 
 @click.command(
@@ -167,6 +168,13 @@ def load_built(
         sent = f"sent {data_size(loaded.sent_bytes)} of {data_size(loaded.size_bytes)}"
     if not quiet:
         echo(f"Built image {', '.join(names) or image_id}: {sent}")
+    if names and not is_pinned_name(name := names[0]):
+        print_notes(
+            [
+                f"`covey run`, `covey service` and a `covey stack deploy` without --build take {name} from its registry; "
+                f"to run this image there, push it (`covey image push {name}`), or give it a name without a host"
+            ]
+        )
     return image_id, digest
 
 

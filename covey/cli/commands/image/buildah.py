@@ -1,65 +1,180 @@
-"""What buildah needs in order to build as Docker does.
+"""Runs buildah so that it builds as Docker does. `buildah_steps` says what that takes."""
 
-* buildah 1.28 takes a step with `RUN --mount=type=bind` from its cache whatever has become of the files, so a changed
-  `requirements.txt` would give the old image. The value of an ARG is a part of the cache key of the steps after it.
-* It finds base images by containers-registries.conf(5), not where Docker's users expect them.
-"""
-
-import hashlib
+import json
 import os
 import re
-import stat
+import shutil
+import sys
+import tarfile
+import tempfile
 import tomllib
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 
+from covey.cli.app import print_notes, print_warnings
 from covey.client.localhost import LocalhostForwards
+from covey.errors import FailedPrecondition, InvalidArgument
+from covey.model.names import listed
+from covey.parse.build_options import familiar_name, is_remote
 
-_RUN = re.compile(
-    r"^[ \t]*RUN[ \t](?:.*\\[ \t\r]*\n(?:[ \t\r]*(?:#.*)?\n)*)*.*", re.IGNORECASE | re.MULTILINE
-)
-_MOUNT = re.compile(r"--mount=([^\s\\]+)")
+from .buildah_steps import Base, BuildahSteps
+from .buildah_syntax import REMEDIES
+from .builder_process import STANDARD_INPUT, Build, build_failed, run_builder
+from .contexts import ContextCopy, ignore_rules
+from .dockerfile import Dockerfile, parse
 
 SETTINGS_VARIABLE = "CONTAINERS_REGISTRIES_CONF"
 _SEARCH = "unqualified-search-registries"
 
 
-def with_bound_files_in_key(dockerfile: str, contexts: Mapping[str, str]) -> str:
-    """Put an ARG with the digest of its bound files before each step that has some.
+class Buildah:
+    """One build by buildah, whose files are in `folder`. Errors call the image `what`."""
 
-    `contexts` are folders by their names in `from=`; the main one has the empty name.
-    """
+    def __init__(
+        self,
+        build: Build,
+        what: str,
+        environment: Mapping[str, str],
+        forwards: LocalhostForwards | None,
+        folder: Path,
+        *,
+        quiet: bool,
+    ) -> None:
+        self._build, self._what, self._folder, self._quiet = build, what, folder, quiet
+        self._environment = dict(environment)
+        if settings := registry_settings(environment, forwards):
+            self._environment[SETTINGS_VARIABLE] = self._write("registries.conf", settings)
+        self._images, self._stage_ids = dict[tuple[str, str], Base](), dict[str, str]()
+        self._version = ""
 
-    def keyed(step: re.Match[str]) -> str:
-        digest = hashlib.sha256()
-        sources = list(_bound_sources(step[0], contexts))
-        for source in sources:
-            for path in sorted((source, *source.rglob("*"))):
-                digest.update(os.fsencode(path.relative_to(source)) + b"\0" + _fingerprint(path))
-        return f"ARG COVEY_BOUND_FILES={digest.hexdigest()}\n{step[0]}" if sources else step[0]
+    def build(self) -> str:
+        """Build the image, and return its id."""
+        if is_remote(self._build.context):
+            return self._build_remote()
+        if self._build.context == STANDARD_INPUT:
+            self._build = self._unpacked()
+        build, path = self._build, self._build.find_dockerfile()
+        dockerfile = parse(build.read_dockerfile())
+        found = re.search(r"(\d+)\.(\d+)\S*", self._ask("--version"))
+        self._version, version = (found[0], (int(found[1]), int(found[2]))) if found else ("", (0, 0))
+        try:
+            rules = ignore_rules(build.context, "" if path == STANDARD_INPUT else path)
+            steps = BuildahSteps(
+                dockerfile,
+                ContextCopy(build.context, rules, self._folder / "context"),
+                build.contexts(),
+                build.build_arguments(self._environment),
+                "".join(build.values("platform")),
+                self,
+                version,
+            )
+            target = steps.add(_target(dockerfile, "".join(build.values("target"))))
+        except OSError as error:
+            raise FailedPrecondition(
+                f"cannot copy {error.filename or build.context} for the build of {self._what}: {error.strerror}; name "
+                "it in .dockerignore if the image does not need it, or set TMPDIR if the disk is full"
+            ) from error
+        print_warnings(f"the Dockerfile of {self._what}, {each}" for each in steps.warnings)
+        return self._build_stage(build, steps, target)
 
-    return _RUN.sub(keyed, dockerfile)
+    def image(self, name: str, platform: str) -> Base:
+        """Return an image of buildah's store, which is pulled if it is missing or the build says so."""
+        if (name, platform) not in self._images:
+            pulls = self._build.pull and familiar_name(name) not in self._build.own_images
+            options = [f"--policy={'always' if pulls else 'missing'}"]
+            options += [f"--platform={platform}"] if platform else []
+            image_id = self._ask("pull", *options, "--", name).split()[-1]
+            described = json.loads(json.loads(self._ask("inspect", "--type=image", image_id))["Config"])
+            config = {key: value for key, value in (described.get("config") or {}).items() if value}
+            self._images[name, platform] = Base(
+                image_id,
+                {key: value for key, _, value in (each.partition("=") for each in config.get("Env", ()))},
+                config.get("WorkingDir", "/"),
+                tuple(config.get("Volumes", ())),
+                tuple(config.get("OnBuild", ())),
+                has_history=bool(described.get("history")),
+            )
+        return self._images[name, platform]
+
+    def stage_id(self, steps: BuildahSteps, name: str) -> str:
+        """Build a stage that a step mounts. The whole build then finds it in the cache."""
+        if name not in self._stage_ids and not self._build.flags.get("no_cache"):
+            alone = replace(self._build, names=(), flags={**self._build.flags, "label": ()})
+            self._stage_ids[name] = self._build_stage(alone, steps, name)
+        return self._stage_ids.get(name, "")
+
+    def _build_stage(self, build: Build, steps: BuildahSteps, target: str) -> str:
+        contexts = steps.contexts()
+        others = tuple(f"{name}={path}" for name, path in contexts.items() if name)
+        build = replace(build, flags={**build.flags, "target": target, "build_context": others})
+        options = [
+            f"--file={self._write('Dockerfile', steps.text())}",
+            f"--ignorefile={self._write('ignore', '')}",  # the copies have only what is not ignored
+        ]
+        lacks = f"buildah {self._version} lacks {listed(steps.lacks, 20)}; {REMEDIES}" if steps.lacks else ""
+        return self._run_build([*build.arguments(), *options, contexts[""]], lacks)
+
+    def _build_remote(self) -> str:
+        """Build a context that buildah fetches. Nothing here sees its steps, so none is taken from the cache."""
+        build = replace(self._build, flags={**self._build.flags, "no_cache": True})
+        text, path = build.read_dockerfile(), build.dockerfile
+        path = self._write("Dockerfile", text) if text else path
+        print_notes(
+            [
+                f"buildah fetches {build.context} itself, so its cache is not used, and mounts also show the files that "
+                ".dockerignore names; to avoid both, build from a folder"
+            ]
+        )
+        options = [*([f"--file={path}"] if path else []), *(["--pull=always"] if build.pull else [])]
+        remedy = f"mend what the builder says above; if it does not know the syntax, {REMEDIES}"
+        return self._run_build([*build.arguments(), *options, build.context], remedy)
+
+    def _run_build(self, arguments: Sequence[str], remedy: str) -> str:
+        # As Docker: a cache of layers, and the format that has HEALTHCHECK and SHELL.
+        argv = ["buildah", "build", "--layers", "--format=docker", f"--iidfile={self._folder / 'id'}"]
+        if code := run_builder([*argv, *arguments], self._environment, quiet=self._quiet):
+            raise build_failed(self._what, "buildah", code, remedy)
+        return (self._folder / "id").read_text().strip()
+
+    def _unpacked(self) -> Build:
+        """Return the build with a folder for standard input, which is an archive or a Dockerfile."""
+        received, context = self._folder / "input", self._folder / "unpacked"
+        with received.open("wb") as file:
+            shutil.copyfileobj(sys.stdin.buffer, file)
+        context.mkdir()
+        if not tarfile.is_tarfile(received):
+            return replace(self._build, context=str(context), dockerfile=str(received))
+        argv = ["tar", "-xpf", str(received), "--no-same-owner", "-C", str(context)]
+        if run_builder(argv, self._environment, quiet=True):
+            raise InvalidArgument("the archive on standard input cannot be unpacked, as tar says above")
+        named = self._build.dockerfile
+        return replace(self._build, context=str(context), dockerfile=named and str(context / named))
+
+    def _ask(self, *words: str) -> str:
+        with tempfile.TemporaryFile(dir=self._folder) as answer:
+            if code := run_builder(["buildah", *words], self._environment, quiet=self._quiet, answer=answer):
+                raise build_failed(self._what, "buildah", code)
+            answer.seek(0)
+            return answer.read().decode()
+
+    def _write(self, name: str, text: str) -> str:
+        (self._folder / name).write_bytes(os.fsencode(text))
+        return str(self._folder / name)
 
 
-def _bound_sources(step: str, contexts: Mapping[str, str]) -> Iterator[Path]:
-    for mount in _MOUNT.findall(step):
-        parts = (option.partition("=") for option in re.sub("[\"']", "", mount).split(","))
-        options = {key: value for key, _, value in parts}
-        context = contexts.get(options.get("from", ""))
-        if options.get("type", "bind") == "bind" and context and os.path.isdir(context):
-            source = os.path.normpath("/" + (options.get("source") or options.get("src") or ""))
-            yield Path(context if "$" in source else context + source).resolve()
-
-
-def _fingerprint(path: Path) -> bytes:
-    try:
-        mode = path.lstat().st_mode
-        if not stat.S_ISREG(mode):
-            return b"%o " % mode + (os.fsencode(path.readlink()) if stat.S_ISLNK(mode) else b"")
-        with path.open("rb") as file:
-            return b"%o " % mode + hashlib.file_digest(file, "sha256").digest()
-    except OSError:
-        return b""  # if the step needs it, the builder says what is wrong
+def _target(dockerfile: Dockerfile, name: str) -> int:
+    names = [stage.name for stage in dockerfile.stages]
+    if not names:
+        raise InvalidArgument("the Dockerfile has no FROM; begin it with one, such as FROM debian:12")
+    if not name:
+        return len(names) - 1
+    if name.isdecimal() and int(name) < len(names):
+        return int(name)
+    if name.lower() not in names:
+        known = listed([each for each in names if each], 20) or "none with a name"
+        raise InvalidArgument(f"the Dockerfile has no stage {name!r}; it has {known}")
+    return names.index(name.lower())
 
 
 def registry_settings(environment: Mapping[str, str], forwards: LocalhostForwards | None) -> str | None:

@@ -6,80 +6,21 @@ Covey builds nothing itself. Both builders take the same flags, keep their own c
 import os
 import shutil
 import subprocess
-import sys
-import tempfile
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from dataclasses import dataclass, field
+from collections.abc import Mapping
 from pathlib import Path
-from typing import IO, NamedTuple
+from typing import NamedTuple
 
+from covey.cli.app import print_notes
 from covey.client.localhost import LocalhostForwards
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.parse.build_options import is_remote
+from covey.model.names import listed
 
-from .buildah import SETTINGS_VARIABLE, registry_settings, with_bound_files_in_key
+from .buildah import Buildah
+from .builder_process import STANDARD_INPUT, Build, build_failed, run_builder, work_folder
 
-STANDARD_INPUT = "-"
 _CHOICE = "COVEY_BUILDER"
-_DOCKERFILES = ("Dockerfile", "dockerfile", "Containerfile")
 _ENGINE_TIMEOUT_S = 10.0
 _IS_COVEY = "docker talks to Covey, which does not build"
-
-_FlagValue = bool | str | tuple[str, ...] | None
-
-
-@dataclass(frozen=True, slots=True)
-class Build:
-    """What to build. `flags` are those that both builders take alike, as click names them: `{"build_arg": ("A=1",)}`.
-
-    `dockerfile_text` takes the place of a file. `variables` are added to the builder's environment, for secrets.
-    """
-
-    context: str
-    names: tuple[str, ...] = ()
-    dockerfile: str = ""
-    dockerfile_text: str = ""
-    pull: bool = False
-    flags: Mapping[str, _FlagValue] = field(default_factory=dict[str, _FlagValue])
-    variables: Mapping[str, str] = field(default_factory=dict[str, str], repr=False)
-
-    def arguments(self) -> Iterator[str]:
-        """Yield the names and the flags for a builder's command line."""
-        for name, value in {"tag": self.names, **self.flags}.items():
-            flag = f"--{name.replace('_', '-')}"
-            if value is True:
-                yield flag
-            elif value and (name, value) != (
-                "network",
-                "default",
-            ):  # buildah would look for a network of that name
-                yield from (f"{flag}={each}" for each in ((value,) if isinstance(value, str) else value))
-
-    def contexts(self) -> dict[str, str]:
-        """Return all contexts by their names. That of the main one is empty."""
-        others = self.flags.get("build_context")
-        named = (each.partition("=") for each in others) if isinstance(others, tuple) else ()
-        return {name: path for name, _, path in named} | {"": self.context}
-
-    def find_dockerfile(self) -> str:
-        """Return the path of the Dockerfile; empty if the builder finds it. Raises `InvalidArgument` if it is missing."""
-        if self.context == STANDARD_INPUT == self.dockerfile:
-            raise InvalidArgument("the context and the Dockerfile cannot both be standard input")
-        if self.context == STANDARD_INPUT or is_remote(self.context):
-            return self.dockerfile
-        if not os.path.isdir(self.context):
-            raise InvalidArgument(f"the build context {self.context} is not a folder; check the path")
-        if self.dockerfile_text or self.dockerfile == STANDARD_INPUT:
-            return self.dockerfile
-        paths = (
-            [self.dockerfile] if self.dockerfile else [os.path.join(self.context, n) for n in _DOCKERFILES]
-        )
-        if found := next((path for path in paths if os.path.exists(path) and not os.path.isdir(path)), None):
-            return os.path.abspath(found)
-        raise InvalidArgument(
-            f"there is no file {os.path.abspath(paths[0])}; write one, or name the Dockerfile"
-        )
 
 
 class Builder(NamedTuple):
@@ -93,49 +34,15 @@ class Builder(NamedTuple):
 
         `forwards` are those of a dev cluster. Raises `FailedPrecondition`, which calls the image `what`, if it fails.
         """
+        environment = {**self.environment, **build.variables}
         with work_folder() as folder:
-            argv = [self.program, "build", f"--iidfile={folder / 'id'}", *self._own_options(build)]
-            argv += [*build.arguments(), *self._dockerfile_options(build, folder)]
-            is_path = build.context != STANDARD_INPUT and not is_remote(build.context)
-            argv.append(os.path.abspath(build.context) if is_path else build.context)
-            variables = dict(build.variables)
-            if self.program == "buildah" and (settings := registry_settings(self.environment, forwards)):
-                (folder / "registries.conf").write_text(settings)
-                variables[SETTINGS_VARIABLE] = str(folder / "registries.conf")
-            if code := self._run(argv, variables, quiet=quiet, reads_input=build.context == STANDARD_INPUT):
-                raise FailedPrecondition(
-                    f"the build of {what} failed ({self.program} ended with exit code {code}), so nothing was changed "
-                    "in the cluster; mend what the builder says above, and try again"
-                )
-            return (folder / "id").read_text().strip()
-
-    def _dockerfile_options(self, build: Build, folder: Path) -> list[str]:
-        """Name the Dockerfile, or a copy in `folder` if it is no file or buildah needs a changed one."""
-        path = build.find_dockerfile()
-        is_file = os.path.isdir(build.context) and path not in ("", STANDARD_INPUT)
-        if not (is_file or build.dockerfile_text or path == STANDARD_INPUT):
-            return [f"--file={path}"] if path else []  # it is in a context that only the builder sees
-        try:
-            data = Path(path).read_bytes() if is_file else sys.stdin.buffer.read() if path else b""
-            text = original = build.dockerfile_text or os.fsdecode(data)
             if self.program == "buildah":
-                text = with_bound_files_in_key(text, build.contexts())
-            if is_file and text == original and os.path.isfile(path):
-                return [f"--file={path}"]
-            (folder / "Dockerfile").write_bytes(os.fsencode(text))
-        except OSError as error:
-            raise FailedPrecondition(f"cannot use {error.filename or path}: {error.strerror}") from error
-        own_ignores = [f"{path}.dockerignore"] if is_file and self.program == "buildah" else []
-        return [
-            f"--file={folder / 'Dockerfile'}",
-            *(f"--ignorefile={each}" for each in own_ignores if os.path.exists(each)),
-        ]
-
-    def _own_options(self, build: Build) -> list[str]:
-        if self.program == "docker":
-            return ["--pull"] if build.pull else []
-        # As Docker: a cache of layers, and the format that has HEALTHCHECK and SHELL.
-        return ["--layers", "--format=docker", *(["--pull=always"] if build.pull else [])]
+                return Buildah(build, what, environment, forwards, folder, quiet=quiet).build()
+            argv = ["docker", "build", f"--iidfile={folder / 'id'}", *_docker_arguments(build, folder)]
+            reads_input = STANDARD_INPUT in (build.context, build.dockerfile)
+            if code := run_builder(argv, environment, quiet=quiet, reads_input=reads_input):
+                raise build_failed(what, "docker", code)
+            return (folder / "id").read_text().strip()
 
     def save(self, image_id: str, archive: Path) -> None:
         """Write an image of the builder's store as an archive. The same image gives the same layers each time."""
@@ -149,46 +56,28 @@ class Builder(NamedTuple):
                 image_id.removeprefix("sha256:"),
                 f"docker-archive:{archive}",
             ]
-        if self._run(argv, {}, quiet=True):
+        if run_builder(argv, self.environment, quiet=True):
             raise FailedPrecondition(
                 f"{self.program} cannot write the image to {archive.parent.parent}, as it says above; if that disk is "
                 "full, set TMPDIR to a folder on another one"
             )
 
-    def _run(
-        self, argv: Sequence[str], variables: Mapping[str, str], *, quiet: bool, reads_input: bool = False
-    ) -> int:
-        """Run the builder until it ends or is interrupted. If `quiet`, its output is shown only when it fails."""
-        output: int | IO[str] = subprocess.PIPE if quiet else sys.stderr
-        try:
-            done = subprocess.run(
-                argv,
-                stdin=None if reads_input else subprocess.DEVNULL,
-                stdout=output,
-                stderr=subprocess.STDOUT,
-                env={**self.environment, **variables},
-                check=False,
-            )
-        except OSError as error:
-            raise FailedPrecondition(f"cannot run {self.program}: {error.strerror}") from error
-        if quiet and done.returncode:
-            sys.stderr.write(done.stdout.decode(errors="replace"))
-        return done.returncode
 
-
-@contextmanager
-def work_folder() -> Iterator[Path]:
-    """A private folder for the time of a build. It is not in /tmp, which often is memory: images are large."""
-    parent = os.environ.get("TMPDIR") or "/var/tmp"  # noqa: S108
-    try:
-        with tempfile.TemporaryDirectory(prefix="covey-build-", dir=parent) as path:
-            yield Path(path)
-    except BrokenPipeError:
-        raise
-    except OSError as error:
-        raise FailedPrecondition(
-            f"cannot work in {parent}: {error.strerror}; set TMPDIR to another folder"
-        ) from error
+def _docker_arguments(build: Build, folder: Path) -> list[str]:
+    path = build.find_dockerfile()
+    if build.dockerfile_text:
+        path = str(folder / "Dockerfile")
+        Path(path).write_bytes(os.fsencode(build.dockerfile_text))
+    if build.pull and build.own_images:
+        print_notes(
+            [f"no base image is pulled, as Docker would also ask a registry for {listed(build.own_images)}"]
+        )
+    return [
+        *(["--pull"] if build.pull and not build.own_images else []),
+        *build.arguments(),
+        *([f"--file={path}"] if path else []),
+        os.path.abspath(build.context) if os.path.isdir(build.context) else build.context,
+    ]
 
 
 def find_builder(environment: Mapping[str, str]) -> Builder:

@@ -24,7 +24,8 @@ from covey.model.states import PullPolicy
 from covey.parse import build_options
 
 from ..image.build import cluster_images, load_built
-from ..image.builder import Build, find_builder
+from ..image.builder import find_builder
+from ..image.builder_process import Build
 from .files import warnings_before_errors
 
 _NOT_BUILT_YET = f"sha256:{'0' * 64}"

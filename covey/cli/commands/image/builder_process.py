@@ -1,0 +1,181 @@
+"""What a builder is told, and how its process is run and ended."""
+
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import IO
+
+from covey.errors import FailedPrecondition, InvalidArgument
+from covey.parse.build_options import is_remote
+
+STANDARD_INPUT = "-"
+_DOCKERFILES = ("Dockerfile", "dockerfile", "Containerfile")
+_END_TIMEOUT_S = 10.0
+
+_FlagValue = bool | str | tuple[str, ...] | None
+
+
+@dataclass(frozen=True, slots=True)
+class Build:
+    """What to build. `flags` are those that both builders take alike, as click names them: `{"build_arg": ("A=1",)}`.
+
+    `dockerfile_text` takes the place of a file. `variables` are added to the builder's environment, for secrets.
+    `own_images` were just built, so `pull` is not about them.
+    """
+
+    context: str
+    names: tuple[str, ...] = ()
+    dockerfile: str = ""
+    dockerfile_text: str = ""
+    pull: bool = False
+    flags: Mapping[str, _FlagValue] = field(default_factory=dict[str, _FlagValue])
+    variables: Mapping[str, str] = field(default_factory=dict[str, str], repr=False)
+    own_images: tuple[str, ...] = ()
+
+    def arguments(self) -> Iterator[str]:
+        """Yield the names and the flags for a builder's command line."""
+        for name, value in {"tag": self.names, **self.flags}.items():
+            flag = f"--{name.replace('_', '-')}"
+            if value is True:
+                yield flag
+            elif value and (name, value) != (
+                "network",
+                "default",
+            ):  # buildah would look for a network of that name
+                yield from (f"{flag}={each}" for each in ((value,) if isinstance(value, str) else value))
+
+    def values(self, flag: str) -> tuple[str, ...]:
+        """Return the values of a flag."""
+        value = self.flags.get(flag)
+        return value if isinstance(value, tuple) else (value,) if value and isinstance(value, str) else ()
+
+    def contexts(self) -> dict[str, str]:
+        """Return the additional contexts by their names."""
+        return {
+            name: path for name, _, path in (each.partition("=") for each in self.values("build_context"))
+        }
+
+    def build_arguments(self, environment: Mapping[str, str]) -> dict[str, str]:
+        """Return the values that are given for ARGs. A name alone means the variable."""
+        pairs = (each.partition("=") for each in self.values("build_arg"))
+        return {
+            name: value if sign else environment[name]
+            for name, sign, value in pairs
+            if sign or name in environment
+        }
+
+    def read_dockerfile(self) -> str:
+        """Return the text of the Dockerfile, unless it is in a context that only the builder sees."""
+        path = self.find_dockerfile()
+        if self.dockerfile_text or not (path == STANDARD_INPUT or os.path.isdir(self.context)):
+            return self.dockerfile_text
+        try:
+            return os.fsdecode(sys.stdin.buffer.read() if path == STANDARD_INPUT else Path(path).read_bytes())
+        except OSError as error:
+            raise FailedPrecondition(f"cannot use {path}: {error.strerror}") from error
+
+    def find_dockerfile(self) -> str:
+        """Return the path of the Dockerfile; empty if the builder finds it. Raises `InvalidArgument` if it is missing."""
+        if self.context == STANDARD_INPUT == self.dockerfile:
+            raise InvalidArgument("the context and the Dockerfile cannot both be standard input")
+        if self.context == STANDARD_INPUT or is_remote(self.context):
+            return self.dockerfile
+        if not os.path.isdir(self.context):
+            raise InvalidArgument(f"the build context {self.context} is not a folder; check the path")
+        if self.dockerfile_text or self.dockerfile == STANDARD_INPUT:
+            return self.dockerfile
+        paths = (
+            [self.dockerfile] if self.dockerfile else [os.path.join(self.context, n) for n in _DOCKERFILES]
+        )
+        if found := next((path for path in paths if os.path.exists(path) and not os.path.isdir(path)), None):
+            return os.path.abspath(found)
+        raise InvalidArgument(
+            f"there is no file {os.path.abspath(paths[0])}; write one, or name the Dockerfile"
+        )
+
+
+def build_failed(what: str, program: str, code: int, remedy: str = "") -> FailedPrecondition:
+    """Return the error for a build that the builder has ended."""
+    return FailedPrecondition(
+        f"the build of {what} failed ({program} ended with exit code {code}), so nothing was changed in the cluster; "
+        + (remedy or "mend what the builder says above, and try again")
+    )
+
+
+def run_builder(
+    argv: Sequence[str],
+    environment: Mapping[str, str],
+    *,
+    quiet: bool,
+    reads_input: bool = False,
+    answer: IO[bytes] | None = None,
+) -> int:
+    """Run a program until it ends, and return its exit code. It is ended if this command is.
+
+    Its output goes to standard error; if `quiet`, only when it fails. `answer` takes its standard output.
+    """
+    with tempfile.TemporaryFile() as held:
+        output = held if quiet else sys.stderr
+        try:
+            process = subprocess.Popen(
+                argv,
+                stdin=None if reads_input else subprocess.DEVNULL,
+                stdout=answer or output,
+                stderr=output,
+                env=environment,
+            )
+        except OSError as error:
+            raise FailedPrecondition(f"cannot run {argv[0]}: {error.strerror}") from error
+        try:
+            code = process.wait()
+        finally:
+            _end(process)
+        if code:
+            held.seek(0)
+            sys.stderr.write(held.read().decode(errors="replace"))
+    return code
+
+
+def _end(process: subprocess.Popen[bytes]) -> None:
+    """End a builder that still runs. On SIGTERM it ends the step that it is in, which SIGKILL would leave running."""
+    process.terminate()
+    with suppress(subprocess.TimeoutExpired):
+        process.wait(_END_TIMEOUT_S)
+    process.kill()
+    process.wait()
+
+
+@contextmanager
+def _ended_by_sigterm() -> Iterator[None]:
+    """Let SIGTERM end this command as an exception does, unless the command handles it itself."""
+    is_main = threading.current_thread() is threading.main_thread()
+    if not is_main or signal.getsignal(signal.SIGTERM) != signal.SIG_DFL:
+        yield
+        return
+    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+
+
+@contextmanager
+def work_folder() -> Iterator[Path]:
+    """A private folder for the time of a build. It is not in /tmp, which often is memory: images are large."""
+    parent = os.environ.get("TMPDIR") or "/var/tmp"  # noqa: S108
+    try:
+        with _ended_by_sigterm(), tempfile.TemporaryDirectory(prefix="covey-build-", dir=parent) as path:
+            yield Path(path)
+    except BrokenPipeError:
+        raise
+    except OSError as error:
+        raise FailedPrecondition(
+            f"cannot work in {parent}: {error.strerror}; set TMPDIR to another folder"
+        ) from error

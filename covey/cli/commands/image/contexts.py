@@ -1,0 +1,149 @@
+"""Copies what a build reads of a folder, without what `.dockerignore` names. Docker's builder gets such a copy too."""
+
+import hashlib
+import os
+import posixpath
+import re
+import shutil
+import stat
+from collections.abc import Iterator, Sequence
+from fnmatch import fnmatchcase
+from pathlib import Path
+
+from covey.errors import InvalidArgument
+
+_MAX_LINKS = 40  # in one path, as in Linux
+_PATTERN_PIECE = re.compile(r"\*\*/?|\[(?:\\.|[^\]\\])+\]|\\.|.")
+
+
+class IgnoreRules:
+    """The patterns of a `.dockerignore`. The last one that matches a path, or a folder above it, decides."""
+
+    def __init__(self, text: str = "") -> None:
+        self._rules = list[tuple[re.Pattern[str], bool]]()
+        self._exceptions = list[str]()  # of each, what comes before its first wildcard
+        for line in text.removeprefix("\ufeff").splitlines():
+            if line.startswith("#") or not (pattern := line.strip().removeprefix("!").strip()):
+                continue
+            pattern, ignores = posixpath.normpath(pattern).lstrip("/"), not line.strip().startswith("!")
+            try:
+                expression = re.compile("".join(_expression(pattern)) + "(/.*)?", re.DOTALL)
+            except re.error as error:
+                raise InvalidArgument(
+                    f"{line!r} in .dockerignore is no valid pattern: {error.msg}"
+                ) from error
+            self._rules.append((expression, ignores))
+            if not ignores:
+                self._exceptions.append(re.split(r"[*?[\\]", pattern)[0])
+
+    def ignores(self, path: str) -> bool:
+        """Return whether a path, relative to the context, is left out."""
+        return next((ignores for rule, ignores in reversed(self._rules) if rule.fullmatch(path)), False)
+
+    def ignores_all_in(self, folder: str) -> bool:
+        """Return whether a folder need not be looked into."""
+        inside = f"{folder}/"
+        excepted = any(each.startswith(inside) or inside.startswith(each) for each in self._exceptions)
+        return self.ignores(folder) and not excepted
+
+
+def _expression(pattern: str) -> Iterator[str]:
+    for match in _PATTERN_PIECE.finditer(pattern):
+        piece = match[0]
+        if piece.startswith("**"):
+            is_suffix = match.span() == (0, 2) and not re.search(r"[*?[\\]", pattern[2:])  # as `**.pem`
+            yield ".*" if is_suffix or match.end() == len(pattern) else "(.*/)?"
+        elif piece.startswith("["):
+            yield "[" + piece[1:].replace("[", r"\[")
+        else:
+            yield {"*": "[^/]*", "?": "[^/]"}.get(piece, re.escape(piece[-1]))
+
+
+def ignore_rules(context: str, dockerfile: str = "") -> list[IgnoreRules]:
+    """Read the rules of a context: those beside its Dockerfile, or else its own.
+
+    What `.containerignore` names is left out as well, as users of buildah expect.
+    """
+    own = Path(f"{dockerfile}.dockerignore")
+    general = [Path(context, ".dockerignore"), Path(context, ".containerignore")]
+    paths = [own] if dockerfile and own.is_file() else general
+    paths += [Path(f"{dockerfile}.containerignore")] if dockerfile else []
+    return [IgnoreRules(os.fsdecode(path.read_bytes())) for path in paths if path.is_file()]
+
+
+class ContextCopy:
+    """A copy of the folder `original` in `path`. It has only what was taken, so large folders cost nothing."""
+
+    def __init__(self, original: str, rules: Sequence[IgnoreRules], path: Path) -> None:
+        self.original, self.rules, self.path = Path(original), rules, path
+        self._folders, self._files = {""}, set[str]()
+        path.mkdir()
+        self._own = path.parent.stat()  # with TMPDIR in the context, the copies are in it too
+
+    def take(self, source: str) -> list[str]:
+        """Copy a source of COPY or of a mount, which may have wildcards, with what links on its way point at.
+
+        Returns the paths that it consists of. Raises `OSError`.
+        """
+        taken = list(self._find("", _parts(source), _MAX_LINKS))
+        for path in taken:
+            self._copy(path)
+        for folder in self._folders:  # afterwards, as they may be read-only
+            shutil.copystat(self.original / folder, self.path / folder)
+        return taken
+
+    def digest(self, paths: Sequence[str]) -> str:
+        """Return the digest of the names, modes and contents of paths that were taken."""
+        digest = hashlib.sha256()
+        for name in paths:
+            path = self.path / name
+            mode = path.lstat().st_mode
+            digest.update(b"%s\0%o\0" % (os.fsencode(name), mode))
+            if stat.S_ISLNK(mode):
+                digest.update(os.fsencode(path.readlink()) + b"\0")
+            elif stat.S_ISREG(mode):
+                with path.open("rb") as file:
+                    digest.update(hashlib.file_digest(file, "sha256").digest())
+        return digest.hexdigest()
+
+    def _find(self, folder: str, parts: Sequence[str], links: int) -> Iterator[str]:
+        """Yield what `parts` mean in a folder. Without any, that is all in it, and links are not followed."""
+        for name in sorted(os.listdir(self.original / folder)):
+            if parts and name != parts[0] and not fnmatchcase(name, parts[0].replace("[^", "[!")):
+                continue
+            path = posixpath.join(folder, name)
+            status = (self.original / path).lstat()
+            if stat.S_ISSOCK(status.st_mode) or os.path.samestat(status, self._own):
+                continue
+            if is_kept := not any(each.ignores(path) for each in self.rules):
+                yield path
+            if stat.S_ISDIR(status.st_mode):
+                if not any(each.ignores_all_in(path) for each in self.rules):
+                    yield from self._find(path, parts[1:], links)
+            elif stat.S_ISLNK(status.st_mode) and is_kept and parts and links:
+                target = posixpath.join("/", folder, os.readlink(self.original / path), *parts[1:])
+                yield from self._find("", _parts(target), links - 1)
+
+    def _copy(self, path: str) -> None:
+        if path in self._folders or path in self._files:
+            return
+        self._copy(posixpath.dirname(path))
+        source, target = self.original / path, self.path / path
+        status = source.lstat()
+        if not os.access(target.parent, os.W_OK):
+            target.parent.chmod(0o700)
+        if stat.S_ISDIR(status.st_mode):
+            target.mkdir()
+            self._folders.add(path)
+            return
+        if stat.S_ISREG(status.st_mode) or stat.S_ISLNK(status.st_mode):
+            shutil.copy2(source, target, follow_symlinks=False)
+        else:
+            os.mknod(target, status.st_mode, status.st_rdev)
+            shutil.copystat(source, target)
+        self._files.add(path)
+
+
+def _parts(source: str) -> list[str]:
+    """Split a path. `..` cannot leave the context."""
+    return [part for part in posixpath.normpath(f"/{source}").split("/") if part]

@@ -1,0 +1,166 @@
+"""Reads a Dockerfile as far as is needed to know what its steps read. What is wrong with it, the builder says."""
+
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from itertools import takewhile
+
+_DIRECTIVE = re.compile(r"\s*#\s*(\w+)\s*=\s*(\S+)\s*")
+_WORD = r"""(?:"(?:\\.|[^"\\])*"|'[^']*'|\\.|\S)+"""
+_FLAG = re.compile(rf"(--{_WORD})\s*")
+_HERE_DOCUMENT = re.compile(r"""<<(-?)[ \t]*["']?([\w.-]+)["']?|"(?:\\.|[^"\\])*"|'[^']*'""")
+_VARIABLE = r"\$(?P<bare>\w+)|\$\{(?P<name>\w+)(?P<modifier>(?:[^{}]|\{[^{}]*\})*)\}"
+_PIECE = re.compile(rf"""\\(?P<escaped>.)|'(?P<single>[^']*)'|"(?P<double>(?:\\.|[^"\\])*)"|{_VARIABLE}""")
+_QUOTED_PIECE = re.compile(rf"""\\(?P<escaped>["$\\])|{_VARIABLE}""")
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """One instruction, with its lines joined. `body` has the lines of its here-documents."""
+
+    line: int
+    instruction: str
+    flags: tuple[str, ...] = ()
+    rest: str = ""
+    body: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        return "\n".join((" ".join((self.instruction, *self.flags, self.rest)), *self.body))
+
+    def flag(self, name: str) -> str:
+        """Return the value of `--name=`; empty without it."""
+        return next((each.partition("=")[2] for each in self.flags if each.startswith(f"--{name}=")), "")
+
+    def words(self) -> list[str]:
+        """Return what follows the flags, be it a JSON list or words. Words keep their quotes."""
+        with suppress(ValueError):
+            if self.rest.startswith("["):
+                return [str(each) for each in json.loads(self.rest)]
+        return re.findall(_WORD, self.rest)
+
+
+@dataclass(frozen=True, slots=True)
+class Stage:
+    """A FROM, and the steps up to the next one."""
+
+    start: Step
+    steps: tuple[Step, ...] = ()
+
+    @property
+    def name(self) -> str:
+        """What follows AS, in lower case; empty without it."""
+        words = self.start.words()
+        return words[2].lower() if len(words) == len(("image", "AS", "name")) else ""
+
+
+@dataclass(frozen=True, slots=True)
+class Dockerfile:
+    """`head` are the steps before the first FROM. `escape` is the character that joins lines."""
+
+    escape: str
+    head: tuple[Step, ...]
+    stages: tuple[Stage, ...]
+
+    def global_arguments(self, given: Mapping[str, str]) -> dict[str, str]:
+        """Return the values of the ARGs before the first FROM."""
+        values = dict[str, str]()
+        for step in self.head:
+            values |= declared(step, given, {**given, **values})
+        return values
+
+    def sources(self, given: Mapping[str, str]) -> set[str]:
+        """Return the names after FROM and `from=` that are no stages: images, or other contexts."""
+        values = self.global_arguments(given)
+        steps = [step for stage in self.stages for step in stage.steps]
+        names = [word for stage in self.stages for word in stage.start.words()[:1]]
+        names += re.findall(r"\bfrom=([^,\s]+)", " ".join(flag for step in steps for flag in step.flags))
+        return {expand(name, values) for name in names} - {stage.name for stage in self.stages}
+
+
+def parse(text: str) -> Dockerfile:
+    """Read the text of a Dockerfile."""
+    lines = re.split(r"\r?\n", text.removeprefix("\ufeff"))
+    directives = (each for each in takewhile(bool, map(_DIRECTIVE.fullmatch, lines)) if each)
+    escape = next((each[2] for each in directives if each[1].lower() == "escape"), "\\")
+    head, stages = list[Step](), list[Stage]()
+    for step in read_steps(lines, escape):
+        if step.instruction == "FROM":
+            stages.append(Stage(step))
+        elif stages:
+            stages[-1] = replace(stages[-1], steps=(*stages[-1].steps, step))
+        else:
+            head.append(step)
+    return Dockerfile(escape, tuple(head), tuple(stages))
+
+
+def read_steps(lines: Sequence[str], escape: str = "\\") -> Iterator[Step]:
+    """Yield the instructions of these lines."""
+    at, first, joined = 0, 0, ""
+    while at < len(lines):
+        line, at = lines[at], at + 1
+        if not line.strip() or line.lstrip().startswith("#"):
+            continue
+        first = first if joined else at
+        if line.rstrip().endswith(escape):
+            joined += line.rstrip().removesuffix(escape)
+            continue
+        step, joined = _step(first, joined + line), ""
+        body = _here_documents(step, lines[at:])
+        at += len(body)
+        yield replace(step, body=body)
+    if joined.strip():
+        yield _step(first, joined)
+
+
+def _step(line: int, text: str) -> Step:
+    instruction, *others = text.split(maxsplit=1)
+    flags, rest = list[str](), "".join(others).strip()
+    while flag := _FLAG.match(rest):
+        flags.append(flag[1])
+        rest = rest[flag.end() :]
+    return Step(line, instruction.upper(), tuple(flags), rest)
+
+
+def _here_documents(step: Step, following: Sequence[str]) -> tuple[str, ...]:
+    end = 0
+    if step.instruction in ("RUN", "COPY", "ADD", "ONBUILD"):
+        for dash, name in _HERE_DOCUMENT.findall(step.rest):
+            lines = [line.lstrip("\t") if dash else line for line in following] if name else []
+            if name in lines[end:]:  # else it is the shell's `<<`, as in $((1<<2))
+                end = lines.index(name, end) + 1
+    return tuple(following[:end])
+
+
+def expand(word: str, values: Mapping[str, str], pieces: re.Pattern[str] = _PIECE) -> str:
+    """Put in the variables of a word, and take away its quotes.
+
+    Forms like `${A%b}` are not worked out. They leave a `$`, and a text that changes with their variables.
+    """
+
+    def piece(match: re.Match[str]) -> str:
+        found = match.groupdict()
+        if found.get("double") is not None:
+            return expand(found["double"], values, _QUOTED_PIECE)
+        if not (name := found["bare"] or found["name"]):
+            return found["escaped"] or found.get("single") or ""
+        value, modifier = values.get(name, ""), found["modifier"] or ""
+        is_set = bool(value) if modifier.startswith(":") else name in values
+        sign, other = modifier.removeprefix(":")[:1], expand(modifier.removeprefix(":")[1:], values)
+        known = {"": value, "?": value, "-": value if is_set else other, "+": other if is_set else ""}
+        return known.get(sign, f"{match[0]}({value},{other})")
+
+    return pieces.sub(piece, word)
+
+
+def declared(step: Step, given: Mapping[str, str], values: Mapping[str, str]) -> dict[str, str]:
+    """Return what an ARG or an ENV sets. `given` values take the place of those that it has."""
+    words = step.words()
+    if step.instruction == "ENV" and words and "=" not in words[0]:  # ENV NAME some value
+        words = [f"{words[0]}={' '.join(words[1:])}"]
+    found = dict[str, str]()
+    for name, has_value, value in (word.partition("=") for word in words):
+        if name in given or has_value:
+            found[name] = given[name] if name in given else expand(value, {**values, **found})
+    return found
