@@ -6,6 +6,7 @@ from graphlib import CycleError, TopologicalSorter
 
 from msgspec.structs import replace
 
+from covey.errors import InvalidArgument
 from covey.model import network_options
 from covey.model.expansion import check_container
 from covey.model.log_drivers import check_log
@@ -14,6 +15,7 @@ from covey.model.routes import route_key
 from covey.model.specs import LogConfig, NetworkSpec, PortConfig, ServiceSpec
 from covey.model.states import Protocol, PublishMode
 from covey.model.volumes import options_fault
+from covey.parse import build_options
 from covey.parse.labelled_options import ROUTE, LabelledOption
 
 from .manager_checks import blaming
@@ -24,7 +26,7 @@ _LOG_OPTIONS = ("max-size", "max-file")
 
 
 def with_usable_settings(stack: Stack, problems: Problems) -> Stack:
-    """Return the merged stack without the log options and container names that can have no effect, and warn of these."""
+    """Return the merged stack without the log options, container names and platforms that have no effect, and warn."""
     names = Counter(name for key, each in stack.services.items() for name in _names(key, each))
     services = dict[str, ComposeService]()
     for key, service in stack.services.items():
@@ -36,8 +38,22 @@ def with_usable_settings(stack: Stack, problems: Problems) -> Stack:
             )
             alias = ""
         logging = service.logging and _usable_logging(service.logging, ("services", key, "logging"), problems)
-        services[key] = replace(service, container_name=alias, logging=logging)
+        platform = _usable_platform(service, ("services", key, "platform"), problems)
+        services[key] = replace(service, container_name=alias, logging=logging, platform=platform)
     return replace(stack, services=services)
+
+
+def _usable_platform(service: ComposeService, path: Path, problems: Problems) -> str:
+    if not service.platform:
+        return ""
+    why = "use a constraint such as node.platform.arch == arm64 in deploy.placement"
+    if service.build:
+        try:
+            return build_options.platform(service.platform)
+        except InvalidArgument as error:
+            why = str(error)
+    problems.warn(problems.place_of(path), path, f"this has no effect; {why}")
+    return ""
 
 
 def _names(key: str, service: ComposeService) -> set[str]:

@@ -42,6 +42,8 @@ class LoadedStack(Struct, frozen=True):
     corrected: tuple[tuple[str, str], ...] = ()
     file_data: Mapping[Path, str] = {}
     left_out: tuple[str, ...] = ()
+    unchosen: Mapping[str, ComposeService] = {}
+    """Those of `left_out` that were read, but that a command is not about. Others may need their images."""
 
     @property
     def warnings(self) -> tuple[Problem, ...]:

@@ -8,7 +8,6 @@ import re
 from collections.abc import Mapping
 from dataclasses import replace
 
-from covey.errors import InvalidArgument
 from covey.parse import container
 from covey.parse.build_options import is_remote
 
@@ -28,6 +27,9 @@ from .items import (
 from .read_mounts import file_of_service
 from .stack import ComposeBuild
 
+SERVICE_CONTEXT = "service:"
+"""How an additional context begins that is the image of another service."""
+
 
 def _context(item: StackItem) -> str:
     return _located(item, text(item))
@@ -38,10 +40,10 @@ def _located(item: StackItem, context: str) -> str:
 
 
 def _other_contexts(item: StackItem) -> dict[str, str]:
-    found = pairs(item)
-    if other := next((each for each in found.values() if each.startswith("service:")), None):
-        raise InvalidArgument(f"{other!r} is not supported; use a stage of the same Dockerfile")
-    return {name: _located(item, context) for name, context in found.items()}
+    return {
+        name: context if context.startswith(SERVICE_CONTEXT) else _located(item, context)
+        for name, context in pairs(item).items()
+    }
 
 
 def _arguments(item: StackItem) -> dict[str, str]:

@@ -298,6 +298,8 @@ class ComposeService(ComposePart, frozen=True):
     ulimits: dict[str, ComposeUlimit] = {}
     shm_size: Annotated[Bytes, PassThrough("shm_bytes")] = Bytes(0)
     pull_policy: str = ""
+    platform: str = ""
+    """The default of `build.platforms`."""
     oom_score_adj: Annotated[int, PassThrough("oom_score_adj")] = 0
     dns: tuple[str, ...] = ()
     dns_search: tuple[str, ...] = ()

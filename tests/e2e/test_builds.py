@@ -230,3 +230,56 @@ def test_a_changed_file_that_a_step_only_binds_gives_a_new_image(shop: Workshop)
     assert built("1") == built("1") != built("2")
     shop.dev.create("bound", "bound")
     assert shop.inside("bound", "cat", "/installed") == "2"
+
+
+@pytest.mark.campaign
+def test_a_project_runs_what_it_has_built_also_under_the_name_of_a_registry(shop: Workshop) -> None:
+    def write(more: str = "") -> None:
+        image = f"image: '{shop.dev.web}:2', {QUICK}"
+        shop.write(
+            "compose.yaml",
+            f"name: app\nservices: {{web: {{build: ., {image}{more}}}, job: {{{image}, profiles: [x]}}}}",
+        )
+
+    def up_runs_the_built(*words: str) -> bool:
+        shop.covey("compose", "up", "-d", *words)
+        return "index.html" in shop.inside("app_web", "ls", "/www")
+
+    shop.site(".", "built")
+    write()
+    assert not up_runs_the_built(), "it was never built"
+    assert f"take {shop.dev.web}:2 from its registry" in shop.covey("compose", "build")
+    for service in ("web", "job"):
+        assert "index.html" in shop.covey("compose", "run", "--rm", "--entrypoint=ls", service, "/www")
+    assert up_runs_the_built()
+    assert "No changes" in shop.covey("compose", "up", "-d", "--no-build")
+    assert not up_runs_the_built("--pull=always")
+    assert up_runs_the_built("--pull=always", "--build")
+    write(", pull_policy: always")
+    assert not up_runs_the_built()
+    assert up_runs_the_built("--pull=missing")
+    shop.covey("compose", "down")
+
+
+@pytest.mark.campaign
+def test_images_are_built_after_those_that_they_are_built_on(shop: Workshop) -> None:
+    shop.site("base", "first")
+    shop.write("a/Dockerfile", "FROM app-z\nRUN cp /www/index.html /seen\n")
+    shop.write("b/Dockerfile", "FROM parent\nRUN cp /www/index.html /seen\n")
+    b = "{context: b, additional_contexts: {parent: 'service:z'}}"
+    services = f"a: {{build: a, {QUICK}}}, b: {{build: {b}, {QUICK}}}, z: {{build: base, scale: 0}}"
+    shop.write("compose.yaml", f"name: app\nservices: {{{services}}}")
+    shop.covey("compose", "up", "-d", "b")
+    assert shop.inside("app_b", "cat", "/seen") == "first"
+    shop.site("base", "second")
+    shop.covey("compose", "build", "--pull")
+    shop.covey("compose", "up", "-d")
+    assert [shop.inside(each, "cat", "/seen") for each in ("app_a", "app_b")] == ["second", "second"]
+    shop.covey("compose", "down")
+
+
+@pytest.mark.campaign
+def test_a_service_is_built_for_its_platform(shop: Workshop) -> None:
+    shop.write("Dockerfile", "FROM scratch\nCOPY Dockerfile /\n")
+    shop.write("compose.yaml", "name: app\nservices: {web: {build: ., platform: linux/s390x}}")
+    assert "s390x" in shop.covey("compose", "build", "-q", code=1), "no node has that platform"

@@ -7,9 +7,9 @@ from pathlib import Path
 from devcluster.paths import ClusterPaths
 
 
-def private_buildah(folder: Path, hub: str = "127.0.0.1:1") -> dict[str, str]:
+def private_buildah(folder: Path, hub: str = "127.0.0.1:1", program: str | None = None) -> dict[str, str]:
     """Return the variables with which `covey` finds it. What it would pull from Docker Hub, it pulls from `hub`."""
-    program = shutil.which("buildah")
+    program = program or shutil.which("buildah")
     assert program, "buildah is not installed; run `make setup`"
     (folder / "bin").mkdir(parents=True)
     settings, wrapper = folder / "registries.conf", folder / "bin" / "buildah"

@@ -9,7 +9,12 @@ import pytest
 FOLDERS = "COVEY_CLIENTS"
 """The variable that names folders with these programs, separated by colons. They are searched before PATH."""
 
-_FROM_CONDA_FORGE = {"traefik": "traefik", "docker": "docker-cli", "docker-compose": "docker-compose"}
+_FROM_CONDA_FORGE = {
+    "traefik": "traefik",
+    "docker": "docker-cli",
+    "docker-compose": "docker-compose",
+    "buildah": "buildah",
+}
 _FROM_PYPI = {"ansible-playbook": "ansible docker requests jsondiff"}
 
 

@@ -1,14 +1,18 @@
 """Which builder is taken, and what it is told. Scripts stand for the programs."""
 
-import re
+import os
+import subprocess
+import sys
 import tomllib
 from pathlib import Path
 
 import pytest
 
-from covey.cli.commands.image.buildah import SETTINGS_VARIABLE, registry_settings, with_bound_files_in_key
-from covey.cli.commands.image.builder import Build, find_builder
+from covey.cli.commands.image.buildah import SETTINGS_VARIABLE, registry_settings
+from covey.cli.commands.image.builder import find_builder
+from covey.cli.commands.image.builder_process import Build
 from covey.errors import FailedPrecondition, InvalidArgument
+from tests.support.waiting import TIMEOUT_S, wait_until
 
 ENGINE, GATEWAY, SILENT = "echo Docker Engine", "echo Covey", "exit 1"
 
@@ -82,18 +86,21 @@ def test_short_names_are_on_docker_hub_unless_the_machine_says_otherwise(tmp_pat
     assert settings("[registries.search]\nregistries = ['registry.example.com']") is None
 
 
-def test_a_step_that_binds_files_gets_their_digest(tmp_path: Path) -> None:
-    step = (
-        "RUN --mount=type=cache,target=/c \\\n  # why\n  --mount=type=bind,source=src,target=/s \\\n  make\n"
+def test_sigterm_ends_the_builder_and_removes_its_folder(tmp_path: Path) -> None:
+    builds = f"echo $$ >{tmp_path}/pid; exec /bin/sleep {TIMEOUT_S * 2}"
+    variables = machine(tmp_path, buildah=f'[ "$1" = build ] || exit 0; {builds}') | {"TMPDIR": str(tmp_path)}
+    (tmp_path / "Dockerfile").write_text("FROM scratch\n")
+    script = (
+        f"import os; from {find_builder.__module__} import Build, find_builder; "
+        f"find_builder(os.environ).build(Build('{tmp_path}'), 'web', None, quiet=True)"
     )
-    others = "FROM a\nRUN --mount=type=secret,id=a true\nRUN --mount=from=stage,target=/s true\n"
-    (tmp_path / "src").mkdir()
-
-    def keyed(name: str, content: str) -> str:
-        (tmp_path / name).write_text(content)
-        return with_bound_files_in_key(others + step, {"": str(tmp_path)})
-
-    first = keyed("src/a", "1")
-    assert re.fullmatch(f"{re.escape(others)}ARG \\w+=\\w+\n{re.escape(step)}", first)
-    assert keyed("unrelated", "1") == keyed("src/a", "1") == first
-    assert keyed("src/a", "2") != first
+    pid = tmp_path / "pid"
+    with subprocess.Popen([sys.executable, "-c", script], env=os.environ | variables) as command:
+        try:
+            wait_until("the builder", lambda: pid.exists() and pid.read_text())
+            assert list(tmp_path.glob("covey-build-*"))
+        finally:
+            command.terminate()
+        assert command.wait(TIMEOUT_S) == 143
+    assert not Path("/proc", pid.read_text().strip()).exists()
+    assert not list(tmp_path.glob("covey-build-*"))

@@ -52,6 +52,26 @@ def test_an_address_is_no_path() -> None:
     )
 
 
+def test_a_service_is_no_path() -> None:
+    assert build_of(web("build: {additional_contexts: {a: 'service:b'}}")).additional_contexts == {
+        "a": "service:b"
+    }
+
+
+@pytest.mark.parametrize(
+    ("keys", "platform", "says"),
+    [
+        ("build: ., platform: linux/arm64", "linux/arm64", ""),
+        ("build: ., platform: arm64", "", "write it like linux/arm64"),
+        ("image: a, platform: linux/arm64", "", "use a constraint"),
+    ],
+)
+def test_platform_counts_for_builds(keys: str, platform: str, says: str) -> None:
+    loaded = load(web(keys))
+    assert loaded.stack.services["web"].platform == platform
+    assert [says in str(each) for each in loaded.warnings] == ([True] if says else [])
+
+
 def test_a_printed_build_is_read_as_it_was() -> None:
     keys = 'dockerfile_inline: "FROM a\\nRUN echo $$A\\n", ssh: {k: key}, extra_hosts: {a: 10.0.0.1}, shm_size: 1g'
     stack = load(web(f"build: {{{keys}, secrets: [s]}}", "secrets: {s: {content: x}}")).stack
@@ -65,7 +85,6 @@ def test_a_printed_build_is_read_as_it_was() -> None:
         ("[a]", "a list stands where text should be"),
         ("{dockerfile: a, dockerfile_inline: b}", "leave one out"),
         ("{secrets: [none]}", "the secret 'none' is not on this machine"),
-        ("{additional_contexts: {a: 'service:b'}}", "'service:b' is not supported"),
     ],
 )
 def test_a_wrong_build_refuses_only_a_service_that_needs_it(build: str, says: str) -> None:

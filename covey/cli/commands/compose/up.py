@@ -28,7 +28,7 @@ from covey.model.replicas import scale_spec
 from covey.model.specs import files_of
 from covey.model.stacks import StackMaker, StackSpecs
 
-from ..stack.builds import Builds
+from ..stack.builds import Builds, with_pull_flag
 from ..stack.deploy import (
     ReadStack,
     converted_stack,
@@ -104,6 +104,7 @@ def up(
     read = _scaled(
         with_only(read, keys if no_deps and keys else read.loaded.stack.with_dependencies(keys)), replicas
     )
+    read = dataclasses.replace(read, loaded=with_pull_flag(read.loaded, pull))
     builds = {None: Builds.MISSING, True: Builds.ALL, False: Builds.NONE}[build]
     resolve = resolution(read, pull)
     if dry_run:
@@ -162,11 +163,10 @@ def with_only(read: ReadStack, keys: Collection[str]) -> ReadStack:
         external_networks=tuple(each for each in read.specs.external_networks if each in networks),
     )
     stack = read.loaded.stack
-    others = (key for key in stack.services if key not in keys)
+    others = {key: each for key, each in stack.services.items() if key not in keys}
     stack = replace(stack, services={key: stack.services[key] for key in keys})
-    return ReadStack(
-        read.name, replace(read.loaded, stack=stack, left_out=(*read.loaded.left_out, *others)), specs
-    )
+    loaded = replace(read.loaded, stack=stack, left_out=(*read.loaded.left_out, *others), unchosen=others)
+    return ReadStack(read.name, loaded, specs)
 
 
 def _scaled(read: ReadStack, replicas: Mapping[str, int]) -> ReadStack:

@@ -107,7 +107,8 @@ class Buildah:
     def _build_stage(self, build: Build, steps: BuildahSteps, target: str) -> str:
         contexts = steps.contexts()
         others = tuple(f"{name}={path}" for name, path in contexts.items() if name)
-        build = replace(build, flags={**build.flags, "target": target, "build_context": others})
+        flags = {**build.flags, "target": target, "build_context": others}
+        build = replace(build, flags=flags if steps.can_use_cache else flags | {"no_cache": True})
         options = [
             f"--file={self._write('Dockerfile', steps.text())}",
             f"--ignorefile={self._write('ignore', '')}",  # the copies have only what is not ignored

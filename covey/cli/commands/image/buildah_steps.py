@@ -95,6 +95,7 @@ class BuildahSteps:
         self._added = dict[int, Base]()
         self._copies = {"": main}
         self.warnings, self.lacks = list[str](), list[str]()
+        self.can_use_cache = True
 
     def text(self) -> str:
         """Return the Dockerfile of the stages that were added."""
@@ -115,8 +116,10 @@ class BuildahSteps:
         start, state = self._begin(index)
         inherited, triggers = state.has.argument_steps, state.has.triggers
         state.has = replace(state.has, argument_steps=(), triggers=())
-        for trigger in read_steps(triggers):  # they run before any key, so only a rebuilt base would do
+        known = len(state.inputs)
+        for trigger in read_steps(triggers):
             self._step(trigger, state)
+        self.can_use_cache &= len(state.inputs) == known  # no key can stand before an ONBUILD step
         lines, last = [f"{start} AS {name}"], list[str]()
         for step in (*inherited, *stage.steps):
             changed = self._step(step, state)

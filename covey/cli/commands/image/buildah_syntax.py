@@ -1,4 +1,4 @@
-"""Names the syntax of today's Dockerfiles that an older buildah lacks, so that its errors are not taken for the user's."""
+"""Names the syntax of today's Dockerfiles that an older buildah lacks. Its own errors blame the Dockerfile."""
 
 import re
 from collections.abc import Iterable

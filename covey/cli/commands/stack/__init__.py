@@ -1,5 +1,6 @@
 """`covey stack`: deploys stack files, which `covey.compose` reads.
 
 `group` has the commands that need no files. `deploy` goes through these steps, which `covey compose` uses too: `files`,
-`grants` (access to nodes), `prerequisites` (what must exist), `builds`, `wait`, and after a failure `restore`.
+`grants` (access to nodes), `prerequisites` (what must exist), `builds` (in `build_order`), `wait`, and after a
+failure `restore`.
 """

@@ -1,0 +1,161 @@
+"""Small builds with today's syntax, each with a change after which it is built again. `base` is a busybox."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+Flags = Mapping[str, str | tuple[str, ...]]
+
+
+@dataclass(frozen=True)
+class Case:
+    """`change` is a shell command in the context, and `then` replaces `flags`. `../more` and `../token` exist.
+
+    `base` is a Dockerfile in the context that is built first, as `parent`. `old` is what Covey says if buildah 1.28
+    cannot give Docker's image. `docker` and `buildah` say why Docker 20.10, or a current buildah alone, is no reference.
+    """
+
+    dockerfile: str
+    change: str = "echo 2 >a"
+    files: str = ""
+    flags: Flags = field(default_factory=dict[str, str])
+    then: Flags | None = None
+    base: str = ""
+    old: str = ""
+    docker: str = ""
+    buildah: str = ""
+    is_cached: bool = True
+
+
+def argument(dockerfile: str, first: str = "one", second: str = "two", **others: Any) -> Case:
+    return Case(dockerfile, "", "", {"build_arg": (f"V={first}",)}, {"build_arg": (f"V={second}",)}, **others)
+
+
+def edit(old: str, new: str, file: str = "Dockerfile") -> str:
+    return f"sed -i 's|{old}|{new}|' {file}"
+
+
+TOO_NEW = "it lacks the syntax"
+MORE: Flags = {"build_context": ("more=../more",)}
+SECRETS = "mkdir certs; echo s >.env; echo s >certs/site.pem; echo c >certs/list; "
+
+CASES = {
+    "argument in ENV": argument('FROM base\nARG V\nENV URL=$V\nCMD ["sh"]'),
+    "argument in LABEL": argument("FROM base\nARG V\nLABEL v=${V}\nCOPY a /"),
+    "argument in USER and EXPOSE": argument("FROM base\nARG V\nUSER $V\nEXPOSE $V", "81", "82"),
+    "argument in paths": argument("FROM base\nARG V\nWORKDIR /$V\nCOPY a ./${V:-x}.txt"),
+    "argument by another": argument('FROM base\nARG V\nARG W="<$V>"\nENV W=$W'),
+    "argument of the parent stage": argument("FROM base AS one\nARG V\nFROM one\nENV E=$V\nRUN echo $V >/v"),
+    "argument that chooses a stage": argument(
+        "ARG V\nFROM base AS One\nRUN touch /1\nFROM base AS two\nRUN touch /2\nFROM ${V}\nCOPY a /"
+    ),
+    "default of an argument": Case("ARG V=old\nFROM base\nARG V\nENV E=$V", edit("old", "new")),
+    "arguments of the platform": Case(
+        "FROM --platform=$BUILDPLATFORM base\nARG TARGETARCH\nENV A=$TARGETARCH\nCOPY a /a-$TARGETARCH"
+    ),
+    "labels of the command": Case("FROM base\nCOPY a /", "", flags={"label": ("l=1",)}, then={}),
+    "owner": Case("FROM base\nCOPY --chown=11:11 a d /to/", edit("11:11", "12:12")),
+    "mode": Case("FROM base\nCOPY --chmod=600 a /", edit("600", "755")),
+    "modes, links and names": Case(
+        "FROM base\nCOPY . /app", "chmod +x a; ln -sfn a link; mv d/b d/c; mkdir empty", "ln -s d link"
+    ),
+    "source behind a link": Case("FROM base\nCOPY link/b l* /to/", "echo 2 >d/b", "ln -s d link"),
+    "wildcards": Case('FROM base\nCOPY ["*.txt", "d/?", "/to/"]', "echo 2 >y.txt", "echo 1 >x.txt"),
+    "archive": Case("FROM base\nADD d.tar /to/", "echo 2 >d/b; tar cf d.tar d", "tar cf d.tar d"),
+    "ignored files": Case(
+        "FROM base\nCOPY . /app",
+        "echo d >>.dockerignore",
+        SECRETS + "printf '.env\\n**/*.pem\\n' >.dockerignore",
+    ),
+    "ignored by suffix": Case(
+        "FROM base\nCOPY . /app",
+        files=SECRETS + "echo '**.pem' >.dockerignore",
+        docker="it reads **. otherwise",
+    ),
+    "exceptions": Case(
+        "FROM base\nCOPY . /app", files=SECRETS + "printf '*\\n!a\\n!certs/list\\n' >Dockerfile.dockerignore"
+    ),
+    "mount without ignored files": Case(
+        "FROM base\nRUN --mount=type=bind,target=/src cp -r /src /app",
+        files=SECRETS + "printf '.env\\n**/*.pem\\n' >.dockerignore",
+        buildah="its mounts show ignored files",
+    ),
+    "mount that is written to": Case(
+        "FROM base\nRUN --mount=type=bind,target=/src,rw rm -r /src/d && touch /src/made && ls /src >/seen\n"
+        "COPY . /app"
+    ),
+    "relative mount": Case(
+        "FROM base\nWORKDIR /app\nRUN --mount=type=bind,source=a,target=a \\\n  # why\n  cp a installed"
+    ),
+    "mount without a type": Case("FROM base\nARG S=d\nRUN --mount=src=$S,dst=/s cp /s/b /b", "echo 2 >d/b"),
+    "mounted stage": Case(
+        "FROM base AS one\nCOPY a /out/\nFROM base\nRUN --mount=type=bind,from=one,source=/out,target=/in cp /in/a /"
+    ),
+    "mounted stage from the cache": Case(
+        "FROM base AS one\nRUN echo 1 >/one\nFROM base\nCOPY a /\n"
+        "RUN --mount=type=bind,from=one,target=/in cat /in/one /a >/both"
+    ),
+    "mounted stage that is written to": Case(
+        "FROM base AS one\nCOPY a d /out/\nFROM base\n"
+        "RUN --mount=type=bind,from=one,source=/out,target=/in,rw rm /in/a\nCOPY --from=0 /out /out"
+    ),
+    "mounted image": Case(
+        "FROM base\nRUN --mount=type=bind,from=parent,target=/in cp /in/a /", base="FROM base\nCOPY a /"
+    ),
+    "mounted context": Case(
+        "FROM base\nRUN --mount=type=bind,from=more,target=/in cp /in/m /\nCOPY --from=more m /copied",
+        "echo 2 >../more/m",
+        flags=MORE,
+        docker=TOO_NEW,
+    ),
+    "cache and secret": Case(
+        "FROM base\nCOPY a /\nRUN --mount=type=cache,target=/cache --mount=type=secret,id=t "
+        "touch /cache/x && cat /a /run/secrets/t >/both",
+        flags={"secret": ("id=t,src=../token",)},
+    ),
+    "stages and a target": Case(
+        "FROM base AS unused\nRUN false\nFROM base AS Build\nCOPY a /\nFROM scratch AS app\n"
+        "COPY --from=build /a /\nFROM base\nRUN false",
+        flags={"target": "app"},
+        buildah="it tells Build from build",
+    ),
+    "changed base": Case(
+        "FROM parent\nRUN echo $E >/e", edit("old", "new", "Base"), base="FROM base\nENV E=old"
+    ),
+    "triggers": Case("FROM parent\nRUN cp /a /b", base="FROM base\nONBUILD COPY a /"),
+    "trigger with an argument": argument(
+        "FROM parent\nCOPY a /", base="FROM base\nONBUILD ARG V\nONBUILD ENV E=$V", is_cached=False
+    ),
+    "settings": Case(
+        'FROM base\nSHELL ["/bin/sh", "-ec"]\nHEALTHCHECK --interval=5s CMD true\nSTOPSIGNAL SIGINT\n'
+        'ENTRYPOINT ["sleep"]\nCMD ["5"]',
+        edit("5", "7"),
+    ),
+    "own volume": Case(
+        "FROM base\nVOLUME /data\nCOPY a /\nRUN mkdir -p /data && cp /a /data && chown 77 /data"
+    ),
+    "volume of the base": Case(
+        "FROM parent\nRUN echo x >/data/added",
+        base="FROM base\nRUN mkdir /data\nVOLUME /data",
+        old="drops what RUN steps change in the VOLUME /data",
+    ),
+    "link": Case("FROM base\nCOPY --link a /to/", docker=TOO_NEW),
+    "here-documents": Case(
+        "FROM base\nCOPY a /\nRUN <<EOF\ncp /a /b\necho from >>/b\nEOF\nCOPY <<EOF /c\nFROM text\nEOF",
+        old="lacks a here-document (line 3)",
+        docker=TOO_NEW,
+    ),
+    "here-document that is not needed": Case(
+        "FROM base AS dev\nRUN <<EOF\nfrom x\nEOF\nFROM base\nCOPY a /", docker=TOO_NEW
+    ),
+    "parents": Case("FROM base\nCOPY --parents a d/b /to/", old="lacks --parents (line 2)", docker=TOO_NEW),
+    "no network": Case(
+        "FROM base\nCOPY a /\nRUN --network=none cp /a /b", old="lacks RUN --network (line 3)"
+    ),
+    "secret as a variable": Case(
+        "FROM base\nCOPY a /\nRUN --mount=type=secret,id=t,env=T echo $T >/t",
+        flags={"secret": ("id=t,src=../token",)},
+        old="lacks a secret with env= (line 3)",
+        docker=TOO_NEW,
+    ),
+}

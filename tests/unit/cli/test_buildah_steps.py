@@ -1,0 +1,150 @@
+"""What buildah gets in the place of a Dockerfile and its context. `make clients` compares the images with Docker's."""
+
+import re
+import tempfile
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import pytest
+
+from covey.cli.commands.image.buildah_steps import Base, BuildahSteps
+from covey.cli.commands.image.contexts import ContextCopy, IgnoreRules, ignore_rules
+from covey.cli.commands.image.dockerfile import expand, parse
+from covey.errors import InvalidArgument
+
+
+@dataclass
+class Machine:
+    """A context, and a builder's store with one image and one id for all stages."""
+
+    folder: Path
+    base: Base = field(default_factory=lambda: Base("1"))
+    stage: str = "1"
+
+    def image(self, name: str, platform: str) -> Base:
+        return self.base
+
+    def stage_id(self, steps: BuildahSteps, name: str) -> str:
+        return self.stage
+
+    def write(self, *names: str, text: str = "1") -> None:
+        for path in (self.folder / "context" / name for name in names):
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(text)
+
+    def steps(self, text: str, version: tuple[int, int] = (1, 28), **given: str) -> BuildahSteps:
+        context, dockerfile = str(self.folder / "context"), parse(text)
+        copy = ContextCopy(context, ignore_rules(context), Path(tempfile.mkdtemp(dir=self.folder), "copy"))
+        steps = BuildahSteps(dockerfile, copy, {}, given, "", self, version)
+        steps.add(len(dockerfile.stages) - 1)
+        return steps
+
+    def plain(self, text: str) -> list[str]:
+        return [line for line in self.steps(text).text().splitlines()[1:] if "COVEY_KEY" not in line]
+
+
+@pytest.fixture
+def machine(tmp_path: Path) -> Machine:
+    (tmp_path / "context").mkdir()
+    return Machine(tmp_path)
+
+
+def files(folder: str) -> set[str]:
+    return {str(path.relative_to(folder)) for path in Path(folder).rglob("*") if not path.is_dir()}
+
+
+@pytest.mark.parametrize("step", ["ENV A=$V", "LABEL a=${V%x}", "USER $W", "COPY a /${V:-x}", "WORKDIR $W"])
+def test_an_argument_is_in_the_key_from_its_first_use_on(machine: Machine, step: str) -> None:
+    text = f"ARG V\nFROM a\nARG V\nARG W=${{V#a}}\nCOPY b /\n{step}\n"
+    one, other = (machine.steps(text, V=value).text().partition("COPY b /") for value in "12")
+    assert one[0] == other[0]
+    assert one[2] != other[2]
+    assert machine.steps(text, V="1", UNUSED="2").text() == "".join(one)
+
+
+def test_a_step_that_binds_files_gets_their_digest(machine: Machine) -> None:
+    step = (
+        "RUN --mount=type=cache,target=/c \\\n  # why\n  --mount=type=bind,source=src,target=/s \\\n  make\n"
+    )
+
+    def keyed(name: str, content: str) -> str:
+        machine.write(name, text=content)
+        return machine.steps(f"FROM a\nRUN true\n{step}").text()
+
+    first = keyed("src/a", "1")
+    assert re.search(r"RUN true\nARG COVEY_KEY_\w+=\nRUN --mount", first)
+    assert keyed("unrelated", "1") == keyed(".dockerignore", "src/log") == keyed("src/log", "1") == first
+    assert keyed("src/a", "2") != first
+
+
+def test_the_base_and_a_mounted_stage_are_in_the_key(machine: Machine) -> None:
+    text = "FROM a AS one\nFROM b\nRUN --mount=from=one,target=/s true"
+    first = machine.steps(text).text()
+    machine.stage = "2"
+    second = machine.steps(text).text()
+    machine.base = Base("2")
+    assert len({first, second, machine.steps(text).text()}) == 3
+
+
+def test_steps_see_a_copy_of_what_they_name_without_ignored_files(machine: Machine) -> None:
+    machine.write("src/a", "src/key.pem", "lib/b", "lib/c", "large")
+    machine.write(".dockerignore", text="**.pem")
+    (machine.folder / "context/link").symlink_to("lib")
+    steps = machine.steps("FROM a\nCOPY link/b ../s?c /\nRUN --mount=type=bind,target=/s,rw true")
+    contexts = steps.contexts()
+    assert files(contexts.pop("")) == {"src/a", "lib/b"}
+    ((name, own),) = contexts.items()
+    assert files(own) == {".dockerignore", "src/a", "lib/b", "lib/c", "large"}
+    assert f"from={name},rw " in steps.text()
+
+
+@pytest.mark.parametrize(
+    ("patterns", "ignored", "kept"),
+    [
+        ("*.pem", "a.pem a.pem/b", "d/a.pem"),
+        ("**.pem", "a.pem d/a.pem", "a.pem2"),
+        ("**/cache", "cache d/e/cache/f", "mycache"),
+        ("/d/\n# e\n ./f ", "d d/a f", "e/d e"),
+        ("*\n!src\nsrc/**/*.log", "a src/a.log src/d/a.log", "src src/a"),
+        ("a?[0-9]\n[^a-y]\n\\*", "ab1 z *", "a/1 b"),
+    ],
+)
+def test_patterns_of_dockerignore(patterns: str, ignored: str, kept: str) -> None:
+    rules = IgnoreRules(patterns)
+    assert [path for path in f"{ignored} {kept}".split() if rules.ignores(path)] == ignored.split()
+
+
+def test_a_wrong_pattern_is_named() -> None:
+    with pytest.raises(InvalidArgument, match=r"'\[z-a\]' in .dockerignore"):
+        IgnoreRules("[z-a]")
+
+
+def test_the_plain_cases_are_rewritten(machine: Machine) -> None:
+    machine.base = Base("1", directory="/srv")
+    text = (
+        "FROM a AS unused\nRUN <<EOF\nFROM x\nEOF\nFROM a AS One\nARG V=1\nFROM ONE\nVOLUME /v\nWORKDIR app\n"
+        "COPY --link --from=1 a /\nRUN --mount=src=a,dst=a echo $((1<<2))"
+    )
+    assert machine.plain(text) == [
+        *("FROM a AS one", "ARG V=1", "FROM one AS covey-2", "ARG V=1", "WORKDIR app", "COPY --from=one a /"),
+        *("RUN --mount=type=bind,source=a,target=/srv/app/a echo $((1<<2))", "VOLUME /v"),
+    ]
+    assert not machine.steps(text).lacks
+    assert not machine.steps(text).warnings
+
+
+def test_what_an_old_buildah_lacks_or_drops_is_said(machine: Machine) -> None:
+    machine.base = Base("1", volumes=("/data",))
+    text = "FROM a\nRUN tool --network=x\nRUN <<-'A'\n\techo\n\tA\nCOPY --parents a /\n"
+    old, new = machine.steps(text), machine.steps(text, (1, 43))
+    assert old.lacks == ["a here-document (line 3)", "--parents (line 6)"]
+    assert ["line 2" in each and "VOLUME /data" in each for each in old.warnings] == [True]
+    assert new.lacks == new.warnings == []
+
+
+@pytest.mark.parametrize(
+    ("word", "value"),
+    [("$A/${A}b", "1/1b"), ("${B:-${A}}${A:+x}", "1x"), ("'$A'\\$A", "$A$A"), ("\"it's $A'\"", "it's 1'")],
+)
+def test_variables(word: str, value: str) -> None:
+    assert expand(word, {"A": "1"}) == value
