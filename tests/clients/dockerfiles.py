@@ -87,7 +87,9 @@ CASES = {
     "relative mount": Case(
         "FROM base\nWORKDIR /app\nRUN --mount=type=bind,source=a,target=a \\\n  # why\n  cp a installed"
     ),
-    "mount without a type": Case("FROM base\nARG S=d\nRUN --mount=src=$S,dst=/s cp /s/b /b", "echo 2 >d/b"),
+    "mount without a type": Case(
+        "FROM base\nARG S=d\nRUN --mount=src=$S,dst=/s cp /s/b /b", "echo 2 >d/b", docker=TOO_NEW
+    ),
     "mounted stage": Case(
         "FROM base AS one\nCOPY a /out/\nFROM base\nRUN --mount=type=bind,from=one,source=/out,target=/in cp /in/a /"
     ),

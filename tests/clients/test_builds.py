@@ -39,6 +39,7 @@ SETTINGS = (
     "Env", "Cmd", "Entrypoint", "User", "WorkingDir", "ExposedPorts", "Volumes", "Labels", "Healthcheck", "Shell",
     "StopSignal", "OnBuild",
 )  # fmt: skip
+MOUNT_TARGETS = ("/src", "/in", "/cache")
 OF_THE_RUNTIME = ("dev", "etc", "proc", "run", "sys")
 """Builders differ in which of their own mount points they leave in an image."""
 
@@ -100,6 +101,8 @@ def contents(builder: Builder, image_id: str, archive: Path) -> dict[str, Any]:
             with tarfile.open(fileobj=image.extractfile(name)) as layer:
                 _apply(layer, files)
     archive.unlink()
+    if builder.program == "docker":  # 20.10 leaves the empty targets of mounts in the image
+        files = {path: each for path, each in files.items() if path not in MOUNT_TARGETS}
     config["Labels"] = {k: v for k, v in (config.get("Labels") or {}).items() if k != "io.buildah.version"}
     config["Env"], config["WorkingDir"] = sorted(config["Env"]), config.get("WorkingDir") or "/"
     return files | {key: config[key] for key in SETTINGS if config.get(key)}

@@ -98,10 +98,10 @@ class Buildah:
         return self._images[name, platform]
 
     def stage_id(self, steps: BuildahSteps, name: str) -> str:
-        """Build a stage that a step mounts. The whole build then finds it in the cache."""
+        """Build a stage that a step mounts, unless no cache is used."""
         if name not in self._stage_ids and not self._build.flags.get("no_cache"):
             alone = replace(self._build, names=(), flags={**self._build.flags, "label": ()})
-            self._stage_ids[name] = self._build_stage(alone, steps, name)
+            self._stage_ids[name] = self._build_stage(alone, steps, name).removeprefix("sha256:")
         return self._stage_ids.get(name, "")
 
     def _build_stage(self, build: Build, steps: BuildahSteps, target: str) -> str:

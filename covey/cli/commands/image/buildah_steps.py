@@ -52,7 +52,7 @@ class Store(Protocol):
         ...
 
     def stage_id(self, steps: "BuildahSteps", name: str) -> str:
-        """Return the id of a stage among those that `steps` has so far."""
+        """Return the id of a stage among those that `steps` has so far; empty in a build without cache."""
         ...
 
 
@@ -219,7 +219,7 @@ class BuildahSteps:
             source = self._bound(options.pop("from", ""), options.get("source", ""), writes, state)
             options |= ({"from": source} if source else {}) | ({"rw": ""} if writes else {})
         elif (index := self._stage_called(options.get("from", ""), state.index)) is not None:
-            options["from"] = self.add(index)
+            options["from"] = self._built(index)
         text = ",".join(f"{key}={value}" if value else key for key, value in options.items())
         return f'--mount="{text}"' if " " in text else f"--mount={text}"
 
@@ -233,8 +233,7 @@ class BuildahSteps:
             state.inputs.append(context.digest(context.take(source)))
             return name
         if (index := self._stage_called(name, state.index)) is not None:
-            name = self.add(index)
-            state.inputs.append(self._store.stage_id(self, name))
+            name = self._built(index)
         elif image := self._image_called(name):
             state.inputs.append(self._store.image(image, state.platform).id)
         else:
@@ -243,6 +242,11 @@ class BuildahSteps:
         if writes:
             self._lines.append(f"FROM {name} AS {own}")
         return own if writes else name
+
+    def _built(self, index: int) -> str:
+        """Return the id of a stage, to mount it by. By its name, 1.28 mounts it without the steps that were cached."""
+        name = self.add(index)
+        return self._store.stage_id(self, name) or name
 
     def _warn_of_volumes(self, step: Step, state: _StageState) -> None:
         if state.has.volumes and self._version < _KEEPS_VOLUMES:
