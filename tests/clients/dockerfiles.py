@@ -49,11 +49,14 @@ CASES = {
     "argument that chooses a stage": argument(
         "ARG V\nFROM base AS One\nRUN touch /1\nFROM base AS two\nRUN touch /2\nFROM ${V}\nCOPY a /"
     ),
+    "two arguments in a line": argument("FROM base\nARG U=u V\nENV E=$U$V"),
     "default of an argument": Case("ARG V=old\nFROM base\nARG V\nENV E=$V", edit("old", "new")),
     "arguments of the platform": Case(
         "FROM --platform=$BUILDPLATFORM base\nARG TARGETARCH\nENV A=$TARGETARCH\nCOPY a /a-$TARGETARCH"
     ),
-    "labels of the command": Case("FROM base\nCOPY a /", "", flags={"label": ("l=1",)}, then={}),
+    "labels of the command": Case(
+        "FROM base\nCOPY a /", "", flags={"label": ("l=1",)}, then={"label": ('m="$a" \\ b\nc', "e=")}
+    ),
     "owner": Case("FROM base\nCOPY --chown=11:11 a d /to/", edit("11:11", "12:12")),
     "mode": Case("FROM base\nCOPY --chmod=600 a /", edit("600", "755")),
     "modes, links and names": Case(

@@ -22,7 +22,7 @@ from .buildah_steps import Base, BuildahSteps
 from .buildah_syntax import REMEDIES
 from .builder_process import STANDARD_INPUT, Build, build_failed, run_builder
 from .contexts import ContextCopy, ignore_rules
-from .dockerfile import Dockerfile, parse
+from .dockerfile import Dockerfile, Step, parse
 
 SETTINGS_VARIABLE = "CONTAINERS_REGISTRIES_CONF"
 _SEARCH = "unqualified-search-registries"
@@ -54,8 +54,10 @@ class Buildah:
             return self._build_remote()
         if self._build.context == STANDARD_INPUT:
             self._build = self._unpacked()
+        dockerfile = parse(self._build.read_dockerfile())
+        index = _target(dockerfile, "".join(self._build.values("target")))
+        self._build, dockerfile = _with_labels_as_steps(self._build, dockerfile, index)
         build, path = self._build, self._build.find_dockerfile()
-        dockerfile = parse(build.read_dockerfile())
         found = re.search(r"(\d+)\.(\d+)\S*", self._ask("--version"))
         self._version, version = (found[0], (int(found[1]), int(found[2]))) if found else ("", (0, 0))
         try:
@@ -69,7 +71,7 @@ class Buildah:
                 self,
                 version,
             )
-            target = steps.add(_target(dockerfile, "".join(build.values("target"))))
+            target = steps.add(index)
         except OSError as error:
             raise FailedPrecondition(
                 f"cannot copy {error.filename or build.context} for the build of {self._what}: {error.strerror}; name "
@@ -81,9 +83,10 @@ class Buildah:
     def image(self, name: str, platform: str) -> Base:
         """Return an image of buildah's store, which is pulled if it is missing or the build says so."""
         if (name, platform) not in self._images:
-            pulls = self._build.pull and familiar_name(name) not in self._build.own_images
+            is_own = familiar_name(name) in self._build.own_images
+            pulls = self._build.pull and not is_own
             options = [f"--policy={'always' if pulls else 'missing'}"]
-            options += [f"--platform={platform}"] if platform else []
+            options += [f"--platform={platform}"] if platform and not is_own else []  # it asks a registry
             image_id = self._ask("pull", *options, "--", name).split()[-1]
             described = json.loads(json.loads(self._ask("inspect", "--type=image", image_id))["Config"])
             config = {key: value for key, value in (described.get("config") or {}).items() if value}
@@ -100,7 +103,7 @@ class Buildah:
     def stage_id(self, steps: BuildahSteps, name: str) -> str:
         """Build a stage that a step mounts, unless no cache is used."""
         if name not in self._stage_ids and not self._build.flags.get("no_cache"):
-            alone = replace(self._build, names=(), flags={**self._build.flags, "label": ()})
+            alone = replace(self._build, names=())
             self._stage_ids[name] = self._build_stage(alone, steps, name).removeprefix("sha256:")
         return self._stage_ids.get(name, "")
 
@@ -162,6 +165,22 @@ class Buildah:
     def _write(self, name: str, text: str) -> str:
         (self._folder / name).write_bytes(os.fsencode(text))
         return str(self._folder / name)
+
+
+def _with_labels_as_steps(build: Build, dockerfile: Dockerfile, target: int) -> tuple[Build, Dockerfile]:
+    """Set the labels of `--label` by a last step. buildah would put them into its cache, and so into later builds."""
+    values, labels = dict[str, str](), list[str]()
+    for at, (key, _, value) in enumerate(each.partition("=") for each in build.values("label")):
+        values |= {f"COVEY_LABEL_{at}": key, f"COVEY_VALUE_{at}": value}  # as arguments, they need no quoting
+        labels.append(f'"$COVEY_LABEL_{at}"="$COVEY_VALUE_{at}"')
+    if not labels:
+        return build, dockerfile
+    stages = list(dockerfile.stages)
+    added = (Step(0, "ARG", rest=" ".join(values)), Step(0, "LABEL", rest=" ".join(labels)))
+    stages[target] = replace(stages[target], steps=(*stages[target].steps, *added))
+    arguments = (*build.values("build_arg"), *(f"{name}={value}" for name, value in values.items()))
+    flags = {**build.flags, "label": (), "build_arg": arguments}
+    return replace(build, flags=flags), replace(dockerfile, stages=tuple(stages))
 
 
 def _target(dockerfile: Dockerfile, name: str) -> int:
