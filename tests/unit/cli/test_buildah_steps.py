@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from covey.cli.commands.image.buildah_steps import Base, BuildahSteps
+from covey.cli.commands.image.buildah_steps import BuildahSteps, StageBase
 from covey.cli.commands.image.contexts import ContextCopy, IgnoreRules, ignore_rules
 from covey.cli.commands.image.dockerfile import expand, parse
 from covey.errors import InvalidArgument
@@ -18,10 +18,10 @@ class Machine:
     """A context, and a builder's store with one image and one id for all stages."""
 
     folder: Path
-    base: Base = field(default_factory=lambda: Base("1"))
+    base: StageBase = field(default_factory=lambda: StageBase("1"))
     stage: str = "1"
 
-    def image(self, name: str, platform: str) -> Base:
+    def image(self, name: str, platform: str) -> StageBase:
         return self.base
 
     def stage_id(self, steps: BuildahSteps, name: str) -> str:
@@ -82,7 +82,7 @@ def test_the_base_and_a_mounted_stage_are_in_the_key(machine: Machine) -> None:
     first = machine.steps(text).text()
     machine.stage = "2"
     second = machine.steps(text).text()
-    machine.base = Base("2")
+    machine.base = StageBase("2")
     assert len({first, second, machine.steps(text).text()}) == 3
 
 
@@ -120,7 +120,7 @@ def test_a_wrong_pattern_is_named() -> None:
 
 
 def test_the_plain_cases_are_rewritten(machine: Machine) -> None:
-    machine.base = Base("1", directory="/srv")
+    machine.base = StageBase("1", directory="/srv")
     text = (
         "FROM a AS unused\nRUN <<EOF\nFROM x\nEOF\nFROM a AS One\nARG V=1\nFROM ONE\nVOLUME /v\nWORKDIR app\n"
         "COPY --link --from=1 a /\nRUN --mount=src=a,dst=a echo $((1<<2))"
@@ -134,7 +134,7 @@ def test_the_plain_cases_are_rewritten(machine: Machine) -> None:
 
 
 def test_what_an_old_buildah_lacks_or_drops_is_said(machine: Machine) -> None:
-    machine.base = Base("1", volumes=("/data",))
+    machine.base = StageBase("1", volumes=("/data",))
     text = "FROM a\nRUN tool --network=x\nRUN <<-'A'\n\techo\n\tA\nCOPY --parents a /\n"
     old, new = machine.steps(text), machine.steps(text, (1, 43))
     assert old.lacks == ["a here-document (line 3)", "--parents (line 6)"]

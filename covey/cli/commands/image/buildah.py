@@ -18,11 +18,11 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed
 from covey.parse.build_options import familiar_name, is_remote
 
-from .buildah_steps import Base, BuildahSteps
+from .buildah_steps import BuildahSteps, StageBase
 from .buildah_syntax import REMEDIES
 from .builder_process import STANDARD_INPUT, Build, build_failed, run_builder
 from .contexts import ContextCopy, ignore_rules
-from .dockerfile import Dockerfile, Step, parse
+from .dockerfile import BuildStep, Dockerfile, parse
 
 SETTINGS_VARIABLE = "CONTAINERS_REGISTRIES_CONF"
 _SEARCH = "unqualified-search-registries"
@@ -45,7 +45,7 @@ class Buildah:
         self._environment = dict(environment)
         if settings := registry_settings(environment, forwards):
             self._environment[SETTINGS_VARIABLE] = self._write("registries.conf", settings)
-        self._images, self._stage_ids = dict[tuple[str, str], Base](), dict[str, str]()
+        self._images, self._stage_ids = dict[tuple[str, str], StageBase](), dict[str, str]()
         self._version = ""
 
     def build(self) -> str:
@@ -80,7 +80,7 @@ class Buildah:
         print_warnings(f"the Dockerfile of {self._what}, {each}" for each in steps.warnings)
         return self._build_stage(build, steps, target)
 
-    def image(self, name: str, platform: str) -> Base:
+    def image(self, name: str, platform: str) -> StageBase:
         """Return an image of buildah's store, which is pulled if it is missing or the build says so."""
         if (name, platform) not in self._images:
             is_own = familiar_name(name) in self._build.own_images
@@ -90,7 +90,7 @@ class Buildah:
             image_id = self._ask("pull", *options, "--", name).split()[-1]
             described = json.loads(json.loads(self._ask("inspect", "--type=image", image_id))["Config"])
             config = {key: value for key, value in (described.get("config") or {}).items() if value}
-            self._images[name, platform] = Base(
+            self._images[name, platform] = StageBase(
                 image_id,
                 {key: value for key, _, value in (each.partition("=") for each in config.get("Env", ()))},
                 config.get("WorkingDir", "/"),
@@ -176,7 +176,7 @@ def _with_labels_as_steps(build: Build, dockerfile: Dockerfile, target: int) -> 
     if not labels:
         return build, dockerfile
     stages = list(dockerfile.stages)
-    added = (Step(0, "ARG", rest=" ".join(values)), Step(0, "LABEL", rest=" ".join(labels)))
+    added = (BuildStep(0, "ARG", rest=" ".join(values)), BuildStep(0, "LABEL", rest=" ".join(labels)))
     stages[target] = replace(stages[target], steps=(*stages[target].steps, *added))
     arguments = (*build.values("build_arg"), *(f"{name}={value}" for name, value in values.items()))
     flags = {**build.flags, "label": (), "build_arg": arguments}

@@ -23,7 +23,7 @@ from covey.model.names import listed
 
 from .buildah_syntax import ADDS_GIT, GIT_SOURCE, REMEDIES, Version, lacking
 from .contexts import ContextCopy, ignore_rules
-from .dockerfile import Dockerfile, Step, declared, expand, read_steps
+from .dockerfile import BuildStep, Dockerfile, declared, expand, read_steps
 
 _KEEPS_VOLUMES: Version = (1, 37)
 _IMAGE_PREFIXES = ("docker-image://", "container-image://", "docker://")
@@ -32,7 +32,7 @@ _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm/v7", "i6
 
 
 @dataclass(frozen=True, slots=True)
-class Base:
+class StageBase:
     """What a stage begins with, and what it leaves to those that are built on it. Only an image has an `id`."""
 
     id: str = ""
@@ -41,13 +41,13 @@ class Base:
     volumes: tuple[str, ...] = ()
     triggers: tuple[str, ...] = ()
     has_history: bool = True
-    argument_steps: tuple[Step, ...] = ()
+    argument_steps: tuple[BuildStep, ...] = ()
 
 
-class Store(Protocol):
+class BuilderStore(Protocol):
     """What only buildah can say."""
 
-    def image(self, name: str, platform: str) -> Base:
+    def image(self, name: str, platform: str) -> StageBase:
         """Return an image, which is pulled if need be."""
         ...
 
@@ -62,7 +62,7 @@ class _StageState:
 
     index: int
     platform: str
-    has: Base
+    has: StageBase
     arguments: dict[str, str] = field(default_factory=dict[str, str])
     inputs: list[object] = field(default_factory=list[object])
 
@@ -84,7 +84,7 @@ class BuildahSteps:
         contexts: Mapping[str, str],
         arguments: Mapping[str, str],
         platform: str,
-        store: Store,
+        store: BuilderStore,
         version: Version,
     ) -> None:
         self._file, self._store, self._version, self._platform = dockerfile, store, version, platform
@@ -92,7 +92,7 @@ class BuildahSteps:
         automatic = _platform_arguments(platform)
         self._globals = automatic | dockerfile.global_arguments({**automatic, **arguments})
         self._lines = [f"# escape={dockerfile.escape}", *map(str, dockerfile.head)]
-        self._added = dict[int, Base]()
+        self._added = dict[int, StageBase]()
         self._copies = {"": main}
         self.warnings, self.lacks = list[str](), list[str]()
         self.can_use_cache = True
@@ -144,7 +144,7 @@ class BuildahSteps:
         platform = (
             "" if own == self._globals["BUILDPLATFORM"] and not self._platform else own or self._platform
         )
-        state = _StageState(index, platform, Base(), inputs=[platform] if platform else [])
+        state = _StageState(index, platform, StageBase(), inputs=[platform] if platform else [])
         if "$" in name:  # it may be any stage, or any image
             for earlier in range(index):
                 self.add(earlier)
@@ -161,7 +161,7 @@ class BuildahSteps:
             self.lacks.append(f"FROM with a folder (line {start.line})")
         return " ".join(("FROM", *([f"--platform={own}"] if own else []), name)), state
 
-    def _step(self, step: Step, state: _StageState) -> Step:
+    def _step(self, step: BuildStep, state: _StageState) -> BuildStep:
         """Note what a step reads and sets, and return it as buildah gets it."""
         has, values = state.has, {**state.arguments, **state.has.environment}
         if step.instruction == "RUN":
@@ -186,7 +186,7 @@ class BuildahSteps:
             return self._copy(step, state)
         return step
 
-    def _copy(self, step: Step, state: _StageState) -> Step:
+    def _copy(self, step: BuildStep, state: _StageState) -> BuildStep:
         flags = [each for each in step.flags if each.partition("=")[0] != "--link"]
         name = expand(step.flag("from"), {**self._globals, **state.arguments})
         if (index := self._stage_called(name, state.index)) is not None:
@@ -248,7 +248,7 @@ class BuildahSteps:
         name = self.add(index)
         return self._store.stage_id(self, name) or name
 
-    def _warn_of_volumes(self, step: Step, state: _StageState) -> None:
+    def _warn_of_volumes(self, step: BuildStep, state: _StageState) -> None:
         if state.has.volumes and self._version < _KEEPS_VOLUMES:
             self.warnings.append(
                 f"line {step.line}: this buildah drops what RUN steps change in the VOLUME {listed(state.has.volumes)}, "

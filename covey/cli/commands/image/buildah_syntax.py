@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable
 
-from .dockerfile import Step
+from .dockerfile import BuildStep
 
 Version = tuple[int, int]
 
@@ -28,7 +28,7 @@ _SYNTAX: tuple[tuple[str, str, Version], ...] = (
 """What it is called, how a step with it begins, and from which version on it is not blamed. It refuses no build."""
 
 
-def lacking(steps: Iterable[Step], version: Version) -> list[str]:
+def lacking(steps: Iterable[BuildStep], version: Version) -> list[str]:
     """Return what this version of buildah lacks of these steps, each with its first line."""
     found = dict[str, int]()
     for step in steps:

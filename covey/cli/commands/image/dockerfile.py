@@ -17,7 +17,7 @@ _QUOTED_PIECE = re.compile(rf"""\\(?P<escaped>["$\\])|{_VARIABLE}""")
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class BuildStep:
     """One instruction, with its lines joined. `body` has the lines of its here-documents."""
 
     line: int
@@ -42,11 +42,11 @@ class Step:
 
 
 @dataclass(frozen=True, slots=True)
-class Stage:
+class BuildStage:
     """A FROM, and the steps up to the next one."""
 
-    start: Step
-    steps: tuple[Step, ...] = ()
+    start: BuildStep
+    steps: tuple[BuildStep, ...] = ()
 
     @property
     def name(self) -> str:
@@ -60,8 +60,8 @@ class Dockerfile:
     """`head` are the steps before the first FROM. `escape` is the character that joins lines."""
 
     escape: str
-    head: tuple[Step, ...]
-    stages: tuple[Stage, ...]
+    head: tuple[BuildStep, ...]
+    stages: tuple[BuildStage, ...]
 
     def global_arguments(self, given: Mapping[str, str]) -> dict[str, str]:
         """Return the values of the ARGs before the first FROM."""
@@ -84,10 +84,10 @@ def parse(text: str) -> Dockerfile:
     lines = re.split(r"\r?\n", text.removeprefix("\ufeff"))
     directives = (each for each in takewhile(bool, map(_DIRECTIVE.fullmatch, lines)) if each)
     escape = next((each[2] for each in directives if each[1].lower() == "escape"), "\\")
-    head, stages = list[Step](), list[Stage]()
+    head, stages = list[BuildStep](), list[BuildStage]()
     for step in read_steps(lines, escape):
         if step.instruction == "FROM":
-            stages.append(Stage(step))
+            stages.append(BuildStage(step))
         elif stages:
             stages[-1] = replace(stages[-1], steps=(*stages[-1].steps, step))
         else:
@@ -95,7 +95,7 @@ def parse(text: str) -> Dockerfile:
     return Dockerfile(escape, tuple(head), tuple(stages))
 
 
-def read_steps(lines: Sequence[str], escape: str = "\\") -> Iterator[Step]:
+def read_steps(lines: Sequence[str], escape: str = "\\") -> Iterator[BuildStep]:
     """Yield the instructions of these lines."""
     at, first, joined = 0, 0, ""
     while at < len(lines):
@@ -114,16 +114,16 @@ def read_steps(lines: Sequence[str], escape: str = "\\") -> Iterator[Step]:
         yield _step(first, joined)
 
 
-def _step(line: int, text: str) -> Step:
+def _step(line: int, text: str) -> BuildStep:
     instruction, *others = text.split(maxsplit=1)
     flags, rest = list[str](), "".join(others).strip()
     while flag := _FLAG.match(rest):
         flags.append(flag[1])
         rest = rest[flag.end() :]
-    return Step(line, instruction.upper(), tuple(flags), rest)
+    return BuildStep(line, instruction.upper(), tuple(flags), rest)
 
 
-def _here_documents(step: Step, following: Sequence[str]) -> tuple[str, ...]:
+def _here_documents(step: BuildStep, following: Sequence[str]) -> tuple[str, ...]:
     end = 0
     if step.instruction in ("RUN", "COPY", "ADD", "ONBUILD"):
         for dash, name in _HERE_DOCUMENT.findall(step.rest):
@@ -154,7 +154,7 @@ def expand(word: str, values: Mapping[str, str], pieces: re.Pattern[str] = _PIEC
     return pieces.sub(piece, word)
 
 
-def declared(step: Step, given: Mapping[str, str], values: Mapping[str, str]) -> dict[str, str]:
+def declared(step: BuildStep, given: Mapping[str, str], values: Mapping[str, str]) -> dict[str, str]:
     """Return what an ARG or an ENV sets. `given` values take the place of those that it has."""
     words = step.words()
     if step.instruction == "ENV" and words and "=" not in words[0]:  # ENV NAME some value
