@@ -2,10 +2,12 @@
 
 import asyncio
 import dataclasses
+import signal
 import time
-from collections.abc import Collection, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Collection, Generator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from functools import partial
+from types import FrameType
 
 import click
 from click import echo
@@ -16,7 +18,6 @@ from covey.cli.options import example
 from covey.cli.service_urls import print_routes, print_urls
 from covey.cli.show.stacks import done_lines, left_over, summary_text
 from covey.cli.spec.apply_options import parse_scale_argument
-from covey.cli.wait_for import stop_target, wait_for
 from covey.client.cluster import ClusterClient, connect
 from covey.client.localhost import is_dev_cluster
 from covey.client.retry import retry_on_conflict
@@ -43,6 +44,8 @@ from ..stack.logs import StackLogs
 from ..stack.makers import take_over_option
 from ..stack.prerequisites import make_relative_binds
 from ..stack.wait import stack_outcome, wait_for_stack
+from .data import marked, note_tied_services, with_data_kept
+from .order import dependents_first, stop_in_order
 from .project import ComposeProject
 
 ENDED_POLL_S = 1.0  # while the logs are followed
@@ -67,12 +70,21 @@ ENDED_POLL_S = 1.0  # while the logs are followed
     help="always: look for newer images of the same tags. never: ask no registry for digests.",
 )
 @click.option("--force-recreate", is_flag=True, help="Replace the tasks even if nothing has changed.")
+@click.option(
+    "-V",
+    "--renew-anon-volumes",
+    "renews",
+    is_flag=True,
+    help="Replace the tasks, and give them new anonymous volumes.",
+)
 @click.option("--no-deps", is_flag=True, help="Leave out the services that the named ones depend on.")
 @click.option("--remove-orphans", is_flag=True, help="Remove services that the files no longer have.")
 @click.option("--dry-run", is_flag=True, help="Show what would change, without changing anything.")
 @click.option("--timestamps", is_flag=True, help="Print the time of each line of the logs.")
 @click.option("--no-log-prefix", "raw", is_flag=True, help="Print the logs without the names of their tasks.")
-@click.option("-y", "--yes", is_flag=True, hidden=True, expose_value=False)  # nothing is asked
+@click.option(
+    "-y", "--yes", is_flag=True, help="Do not ask before the files of a project of release 0.3.0 are lost."
+)
 @grant_options
 @take_over_option
 @click.argument("keys", nargs=-1, metavar="[SERVICE]...")
@@ -85,6 +97,8 @@ def up(
     scales: Sequence[str],
     pull: str,
     force_recreate: bool,
+    renews: bool,
+    yes: bool,
     no_deps: bool,
     remove_orphans: bool,
     dry_run: bool,
@@ -96,7 +110,7 @@ def up(
 ) -> None:
     """Create, update and start the services of the project.
 
-    Without -d it then shows their logs until all have ended. Ctrl-C stops them; `down` removes them.
+    Without -d it then shows their logs until all have ended. Ctrl-C or SIGTERM stops them; `down` removes them.
     """
     replicas = as_usage_error(lambda: dict(map(parse_scale_argument, scales)))
     project = ComposeProject.of(ctx)
@@ -107,18 +121,13 @@ def up(
     read = dataclasses.replace(read, loaded=with_pull_flag(read.loaded, pull))
     builds = {None: Builds.MISSING, True: Builds.ALL, False: Builds.NONE}[build]
     resolve = resolution(read, pull)
+    anew = {"recreates": force_recreate or renews, "renews": renews}
     if dry_run:
+        read = dataclasses.replace(read, specs=marked(project.host, read, read.specs, **anew))
         print_plan(project.host, read, builds, resolve, prune=remove_orphans and not read.loaded.left_out)
         return
-    began_ns = time.time_ns()
-    steps = bring_up(
-        project,
-        read,
-        prepared(project, read, builds),
-        resolve,
-        removes=remove_orphans,
-        recreates=force_recreate,
-    )
+    began_ns, specs = time.time_ns(), prepared(project, read, builds)
+    steps = bring_up(project, read, specs, resolve, removes=remove_orphans, asks=not yes, **anew)
     if detach:
         if not wait_for_stack(project.host, read.name, steps, quiet=False):
             raise SomeFailedError
@@ -208,14 +217,20 @@ def bring_up(
     *,
     removes: bool = False,
     recreates: bool = False,
+    renews: bool = False,
+    asks: bool = True,
     quiet: bool = False,
 ) -> list[StackStep]:
     """Deploy specs, and start what is stopped or has ended. Returns the steps of these services, to wait for them."""
     prunes = removes and not read.loaded.left_out  # managers would also remove what is only left out
+    specs = with_data_kept(
+        project.host, read, specs, resolve, prunes=prunes, recreates=recreates, renews=renews, asks=asks
+    )
     done = send_stack(project.host, read.name, specs, resolve, prune=prunes)
     print_messages(done, read, prunes=removes)
     if not quiet or any(step.action is not StackAction.KEEP for step in done.steps):
         echo("\n".join(done_lines(read.name, done)), err=True)
+    note_tied_services(project.host, done.steps)
     others = left_over(done, specs)
 
     async def work() -> list[StackStep]:
@@ -269,6 +284,21 @@ async def _wait_ended(cluster: ClusterClient, service_id: str) -> None:
             await asyncio.sleep(ENDED_POLL_S)
 
 
+@contextmanager
+def _sigterm_interrupts() -> Generator[None, None, None]:
+    """Treat SIGTERM, which systemd and CI send, like Ctrl-C, even if that is ignored."""
+
+    def interrupt(_number: int, frame: FrameType | None) -> None:
+        handler = signal.getsignal(signal.SIGINT)  # within `run`, it cancels the work
+        (handler if callable(handler) else signal.default_int_handler)(signal.SIGINT, frame)
+
+    before = signal.signal(signal.SIGTERM, interrupt)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGTERM, before)
+
+
 def _attach(
     project: ComposeProject, steps: Sequence[StackStep], began_ns: int, looks: Mapping[str, bool]
 ) -> None:
@@ -294,18 +324,16 @@ def _attach(
             logs = StackLogs(cluster, project.name, await own(cluster), all_to_stdout=True, **looks)
             return await logs.follow_during(wanted, until_ended(cluster))
 
-    async def stop() -> list[ServiceDetail]:
+    async def present() -> list[ServiceDetail]:
         async with connect(project.host) as cluster:
-            services = await own(cluster)
-            for each in services:
-                await cluster.stop_service(each.service.id)
-            return services
+            return await own(cluster)
 
-    with suppress(KeyboardInterrupt):
-        if not run(follow):
-            raise SomeFailedError
-        return
-    echo("\nStopping the services; press Ctrl-C again not to wait for that.", err=True)
-    wait_for(project.host, [stop_target(each) for each in run(stop)], quiet=True)
+    with _sigterm_interrupts():
+        with suppress(KeyboardInterrupt):
+            if not run(follow):
+                raise SomeFailedError
+            return
+        echo("\nStopping the services; press Ctrl-C again not to wait for that.", err=True)
+        stop_in_order(project.host, dependents_first(run(present)))
     echo("Stopped. `covey compose up` starts them again, and `covey compose down` removes them.", err=True)
     raise click.exceptions.Exit(INTERRUPTED)
