@@ -115,11 +115,14 @@ def _hand_over(ctx: ServiceContext, slot: Slot, leaving: list[Task]) -> None:
 
 
 def _is_last_serving(ctx: ServiceContext, slot: Slot) -> bool:
-    """Tell whether no other slot has a task that serves, but one has a task that soon will. Previews never do."""
+    """Tell whether no other slot has a task that serves, but one has a task that soon will.
+
+    Canaries do not count: previews get no requests, and a rollback or an update may stop the others at any moment.
+    """
     others = False
     for other in ctx.slots.values():
         for task in other.live if other is not slot else ():
-            if ctx.is_preview(task):
+            if task.canary:
                 continue
             if is_serving(task):
                 return False

@@ -178,8 +178,14 @@ def _tracker_of(
 
 
 def _stop_replaced(ctx: ServiceContext, rollout: RolloutTracker, tasks: Mapping[SlotKey, LiveTasks]) -> None:
-    """Stop old tasks whose replacements are ready, and duplicates: a slot keeps one old and one new task at most."""
-    start_first = config_of(ctx).order is UpdateOrder.START_FIRST
+    """Stop old tasks whose replacements are ready, and duplicates: a slot keeps one old and one new task at most.
+
+    A rollout may have taken over more slots than its parallelism, such as those of canaries that do not serve yet. No
+    more than that many are without a task that serves.
+    """
+    config = config_of(ctx)
+    start_first = config.order is UpdateOrder.START_FIRST
+    down = sum(not _serves(ctx.slots[key]) for key in rollout.updating if key in ctx.slots)
     for key, slot in ctx.slots.items():
         if len(slot.live) < 2:
             continue
@@ -188,10 +194,17 @@ def _stop_replaced(ctx: ServiceContext, rollout: RolloutTracker, tasks: Mapping[
             if start_first and new[0].desired_state < TaskState.RUNNING:
                 ctx.set_desired(slot, new[:1], TaskState.RUNNING)
             may_stop = _may_stop_old(ctx, new[0], old, start_first=start_first)
-            if may_stop and not lingering.serves_last(ctx, rollout, slot):
+            goes_down = _serves(slot) and not drain.is_serving(new[0])
+            is_too_many = goes_down and 0 < config.parallelism <= down
+            if may_stop and not is_too_many and not lingering.serves_last(ctx, rollout, slot):
                 ctx.set_desired(slot, old, TaskState.SHUTDOWN)
+                down += goes_down
         for kind in (new, old):
             keep_one(ctx, slot, [task for task in slot.live if task in kind])
+
+
+def _serves(slot: Slot) -> bool:
+    return any(map(drain.is_serving, slot.live))
 
 
 def _may_stop_old(ctx: ServiceContext, new: Task, old: tuple[Task, ...], *, start_first: bool) -> bool:

@@ -58,7 +58,11 @@ def adopt_update(
     elif revision.spec.canary is not None:
         trial = _continued(draft, service, current, revision, scale=scale)
     draft.put(revision)
-    return replace(adopt(service, current, revision), trial=trial, previous_revision_id=stable.id)
+    after = replace(adopt(service, current, revision), trial=trial, previous_revision_id=stable.id)
+    keeps_stable = trial is not None or revision.restart_generation == stable.restart_generation
+    if keeps_stable and service.trial.renews and service.update_status.state.in_progress:
+        return replace(after, update_status=service.update_status)  # it is that of a rollout which goes on
+    return after
 
 
 def _continued(view: View, service: Service, current: Revision, revision: Revision, *, scale: bool) -> Trial:

@@ -15,7 +15,7 @@ from covey.feature_level import DOCKER_WORDING, cluster_level
 from covey.ids import new_id
 from covey.model import network_options, predefined, reference
 from covey.model.addressing import is_ipv6
-from covey.model.autoscaling import with_kept_replicas
+from covey.model.autoscaling import scales_itself, with_kept_replicas
 from covey.model.canaries import until_trial_ends
 from covey.model.objects import Cluster, Network, Revision, Service, UpdateStatus
 from covey.model.routes import uses_ingress
@@ -113,7 +113,8 @@ def update_service(
     ):
         draft.put(trials.adopt_renewal(draft, without_hold(service), _restarted, rng, author))
         return
-    mode, spec = spec.mode, requested_spec(draft, current, spec, force=force)
+    mode = spec.mode
+    spec = requested_spec(draft, current, _with_serving_number(draft, service, spec), force=force)
     if scale := scale and service.trial is not None:
         spec = replace(spec, mode=mode)  # also if the candidate is to scale itself
     if spec == current.spec and not (scale and mode != stable_revision(draft, service).spec.mode):
@@ -133,6 +134,14 @@ def update_service(
     if service.schedule is not None and spec.task.force_update > current.spec.task.force_update:
         service = replace(service, schedule=replace(service.schedule, requested_by=author or "somebody"))
     draft.put(service)
+
+
+def _with_serving_number(view: View, service: Service, spec: ServiceSpec) -> ServiceSpec:
+    """Return a spec that turns autoscaling on with at least the replicas that serve. A candidate may have had fewer."""
+    if not scales_itself(spec) or scales_itself(current_revision(view, service).spec):
+        return spec
+    replicas = max(spec.mode.replicas, stable_revision(view, service).spec.mode.replicas)
+    return replace(spec, mode=replace(spec.mode, replicas=replicas))
 
 
 def _restarted(spec: ServiceSpec) -> ServiceSpec:

@@ -124,11 +124,14 @@ class DeployOrder:
         return not why
 
     def _gets_new_tasks(self, service: Service) -> bool:
-        """Tell whether this deploy creates a service, or gives it another restart generation."""
+        """Tell whether this deploy creates a service, or gives it a restart generation that it does not run yet.
+
+        Going back to the stable revision only stops the canaries.
+        """
         before, revision = self._before.get(service.id), self._plan.revision
         if before is None:
             return not service.meta.version
-        return (
-            revision(before.revision_id).restart_generation
-            != revision(service.revision_id).restart_generation
-        )
+        present = revision(before.revision_id), stable_revision(before, revision)
+        return revision(service.revision_id).restart_generation not in {
+            each.restart_generation for each in present
+        }

@@ -339,3 +339,11 @@ def test_the_rollback_of_a_canary_does_not_release_its_dependents(restarted: boo
     world.run(15)
     assert running(world) == ["app:1"]
     assert "api was rolled back" in paused_for(world)
+
+
+def test_a_deploy_that_only_stops_canaries_holds_nothing() -> None:
+    world = deployed(app="canary=1")
+    update(world, "image=app:2")
+    assert running(world) == ["app:1", "app:2"]
+    world.play("deploy app image=app:1; migrate image=m:2\nrun 1s")
+    assert (world.service("svc-app").hold, running(world)) == (None, ["app:1"])

@@ -1,0 +1,60 @@
+"""Commands that reach a service while its canaries, or its old tasks, are still on their way."""
+
+from msgspec.structs import replace
+
+from covey.model.specs import Autoscale
+from covey.model.states import Availability, TaskState
+from covey.parse.canary import canary
+from manager.control.services import changes
+from tests.unit.orchestrator.test_stable_revision import Shop, _gathered
+
+
+def start_nothing(shop: Shop) -> None:
+    shop.holds = lambda task, state: state is TaskState.RUNNING
+
+
+def start_everything(shop: Shop) -> None:
+    shop.holds = lambda task, state: False
+    shop.run(30)
+
+
+def test_a_drain_does_not_leave_the_requests_to_canaries() -> None:
+    shop = _gathered(settings="all")
+    start_nothing(shop)
+    shop.set_node("x", availability=Availability.DRAIN)
+    shop.run(6)
+    shop.go_back()
+    assert shop.served() == ["v1"]
+    start_everything(shop)
+    assert shop.served() == ["v1"] * 3
+
+
+def test_a_forced_promotion_of_canaries_that_do_not_serve_keeps_to_the_parallelism() -> None:
+    shop = Shop()
+    start_nothing(shop)
+    shop.deploy("v2")
+    shop.write(lambda draft: changes.promote_service(draft, shop.id, shop.now_ns(), force=True))
+    shop.run(5)
+    assert shop.served() == ["v1"] * 2
+    start_everything(shop)
+    assert shop.served() == ["v2"] * 3
+
+
+def test_a_further_candidate_does_not_hurry_the_restart_of_the_old_tasks() -> None:
+    shop = Shop()
+    shop.deploy("v2")
+    start_nothing(shop)
+    shop.ask(shop.spec, force=True)
+    assert shop.served() == ["v1"] * 2
+    shop.deploy("v3")
+    assert shop.served() == ["v1"] * 2
+    start_everything(shop)
+    assert shop.images() == {"v1": 3, "v3*": 3}
+
+
+def test_autoscaling_begins_with_the_tasks_that_serve_if_a_candidate_had_fewer() -> None:
+    shop = Shop()
+    shop.deploy("v2", replicas=1)
+    shop.ask(replace(shop.spec, autoscale=Autoscale(1, 5, connections=10), canary=canary("1")))
+    shop.promote()
+    assert shop.images() == {"v2": 3}
