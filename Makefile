@@ -60,6 +60,7 @@ vm: setup  ## what only a host with systemd can show, on one that is emulated he
 
 sim: python  ## tens of thousands of simulated runs; COVEY_SIM_RUNS=n COVEY_SIM_FIRST=seed
 	@$(BIN)/python -m tests.sim --many $${COVEY_SIM_RUNS:-30000} $${COVEY_SIM_FIRST:-1}
+	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 10 + 1)) $${COVEY_SIM_FIRST:-1} operator
 
 proto: python  ## generate covey/v1 from proto/covey/v1
 	@$(BIN)/python -m grpc_tools.protoc -Iproto --python_out=. --pyi_out=. $(PROTOS)

@@ -21,6 +21,7 @@ from manager.control.rebalancing import request_rebalance
 from manager.control.services.changes import promote_service
 from manager.control.stacks.deploy import WantedStack, deploy_stack
 from manager.store.draft import Draft
+from manager.store.revisions import stable_revision
 from manager.store.view import BY_SERVICE
 from tests.sim.operations import stack
 from tests.sim.operations.told import Typed, inspect
@@ -58,12 +59,10 @@ def deploy_again(operator: "Operator", draft: Draft) -> Typed:
 # --- services ---
 
 
-def _update(
-    operator: "Operator", draft: Draft, service: Service, spec: ServiceSpec, force: bool = False
-) -> None:
+def _update(operator: "Operator", draft: Draft, service: Service, spec: ServiceSpec, **options: bool) -> None:
     version = service.meta.version
     services.update_service(
-        draft, service.id, version, _checked(spec), operator.rng, force=force, author=_AUTHOR
+        draft, service.id, version, _checked(spec), operator.rng, author=_AUTHOR, **options
     )
 
 
@@ -87,10 +86,11 @@ def scale(operator: "Operator", draft: Draft) -> Typed | None:
     service = operator.choose(draft, lambda _, spec: spec.mode.kind is ServiceModeKind.REPLICATED)
     if service is None:
         return None
-    present = inspect(draft, service).spec
+    present, stable = inspect(draft, service).spec, stable_revision(draft, service).spec
     number = operator.rng.choice((0, 1, 1) if stack.volume_of(present) else (0, 1, 2, 2, 3, 4))
-    if (spec := scale_spec(present, number)) != present or service.hold is None:
-        _update(operator, draft, service, spec)
+    spec = replace(present, mode=scale_spec(stable, number).mode)
+    if service.hold is None or (spec, spec.mode) != (present, stable.mode):
+        _update(operator, draft, service, spec, scale=True)
     return Typed("scale", service.name, number=number)
 
 
@@ -128,6 +128,16 @@ def start(operator: "Operator", draft: Draft) -> Typed | None:
     return Typed("start", service.name)
 
 
+def remove(operator: "Operator", draft: Draft) -> Typed | None:
+    """Remove a service, and mostly deploy the stack again soon."""
+    if (service := operator.choose(draft)) is None:
+        return None
+    services.remove_service(draft, service.id)
+    return Typed(
+        "rm", service.name, then=lambda: operator.follow_up(deploy_again, chance=0.9, within_ms=4_000)
+    )
+
+
 def suspend_or_resume(operator: "Operator", draft: Draft) -> Typed | None:
     if (service := operator.choose(draft, lambda _, spec: spec.schedule is not None)) is None:
         return None
@@ -142,7 +152,7 @@ def run(operator: "Operator", draft: Draft) -> Typed | None:
     if (service := operator.choose(draft)) is None:
         return None
     rng = operator.rng
-    spec = one_offs.like(inspect(draft, service).spec, mounts=rng.random() < 0.8)
+    spec = one_offs.like(stable_revision(draft, service).spec, mounts=rng.random() < 0.8)
     spec = replace(stack.with_container(spec, image="job:run"), name=operator.world.new_name("run"))
     if rng.random() < 0.6:
         spec = one_offs.on_node(spec, rng.choice(operator.world.agents).name)
@@ -165,15 +175,16 @@ def _set_availability(draft: Draft, node: Node, availability: Availability) -> N
 
 
 def drain(operator: "Operator", draft: Draft) -> Typed | None:
-    """Drain a node, unless it is the last active one, and mostly activate it again soon."""
+    """Drain or pause a node, unless it is the last active one, and mostly activate it again soon."""
     if len(active := operator.workers(draft, Availability.ACTIVE)) < 2:
         return None
-    _set_availability(draft, node := operator.rng.choice(active), Availability.DRAIN)
-    return Typed("drain", node.id, then=lambda: operator.follow_up(activate, chance=0.7))
+    wanted = Availability.DRAIN if operator.rng.random() < 0.8 else Availability.PAUSE
+    _set_availability(draft, node := operator.rng.choice(active), wanted)
+    return Typed(wanted.name.lower(), node.id, then=lambda: operator.follow_up(activate, chance=0.7))
 
 
 def activate(operator: "Operator", draft: Draft) -> Typed | None:
-    if not (drained := operator.workers(draft, Availability.DRAIN)):
+    if not (drained := operator.workers(draft, Availability.DRAIN, Availability.PAUSE)):
         return None
     _set_availability(draft, node := operator.rng.choice(drained), Availability.ACTIVE)
     return Typed("activate", node.id)
@@ -208,5 +219,26 @@ def mend(operator: "Operator", draft: Draft) -> Typed | None:
     if (service := operator.choose(draft, has_failed)) is None:
         return None
     spec = stack.with_constraints(stack.good_image(operator.rng, inspect(draft, service).spec))
+    _update(operator, draft, service, spec)
+    return Typed("update", service.name, {service.name: spec})
+
+
+def go_on(operator: "Operator", draft: Draft) -> Typed | None:
+    """`service update` without an option: stop waiting for a dependency that has failed."""
+    service = operator.choose(
+        draft, lambda each, _: each.hold is not None and each.update_status.state.paused
+    )
+    if service is None:
+        return None
+    _update(operator, draft, service, inspect(draft, service).spec)
+    return Typed("go on", service.name)
+
+
+def limit_time(operator: "Operator", draft: Draft) -> Typed | None:
+    """End a run that hangs, by a time limit."""
+    service = operator.choose(draft, lambda each, _: operator.world.hangs(operator.world.told[each.name]))
+    if service is None:
+        return None
+    spec = stack.time_limit(operator.rng, inspect(draft, service).spec)
     _update(operator, draft, service, spec)
     return Typed("update", service.name, {service.name: spec})

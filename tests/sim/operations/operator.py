@@ -30,6 +30,7 @@ COMMANDS: dict[Command, int] = {
     commands.scale: 2,
     commands.stop: 1,
     commands.start: 1,
+    commands.remove: 1,
     commands.suspend_or_resume: 1,
     commands.run: 2,
     commands.drain: 3,
@@ -49,6 +50,8 @@ _MENDS: tuple[Command, ...] = (
     commands.start,
     commands.mend,
     commands.promote,
+    commands.go_on,
+    commands.limit_time,
     data_commands.use_newest_copy,
 )
 _PAUSES_MS = (60, 400, 1_500, 1_500, 3_000, 3_000, 7_000)
@@ -66,6 +69,7 @@ class Operator:
         self._commands.setdefault(commands.deploy, 2)
         self._sent: list[tuple[Transaction, Typed]] = []
         self._waits = False
+        self.accepted: set[Command] = set()  # those that were not refused at least once
 
     @property
     def now_ns(self) -> int:
@@ -79,10 +83,10 @@ class Operator:
         fitting = [service for service in found if fits(service, inspect(draft, service).spec)]
         return self.rng.choice(fitting) if fitting else None
 
-    def workers(self, draft: Draft, availability: Availability) -> list[Node]:
-        """List the workers with an availability."""
+    def workers(self, draft: Draft, *availability: Availability) -> list[Node]:
+        """List the workers with one of these availabilities."""
         found = (draft.get(Node, agent.name) for agent in self.world.agents)
-        return [node for node in found if node.spec.availability is availability]
+        return [node for node in found if node.spec.availability in availability]
 
     # --- what is typed when ---
 
@@ -131,6 +135,7 @@ class Operator:
             return False
         if typed is None:
             return False
+        self.accepted.add(command)
         if transaction := draft.transaction():
             self._sent.append((transaction, typed))
             self._waits = True

@@ -10,6 +10,7 @@ from covey.model.objects import Cluster, Node, Task
 from covey.model.specs import UpdateConfig
 from covey.model.states import Availability, NodeState, ServiceModeKind, UpdateOrder
 from manager.store.transaction import Commit
+from manager.store.view import View
 from tests.sim.checkers import InvariantViolation
 from tests.sim.operations.promise import Promise
 from tests.sim.operations.stack import CONNECTIONS, REPLICAS_MAX, WINDOW_MS, is_bad, volume_of
@@ -100,7 +101,7 @@ class EnoughTasksServe(Promise):
         specs = [each for each in (now.asked, now.stable, before.stable) if each is not None]
         configs = [config for spec in specs for config in (spec.update, spec.rollback)]
         allowed.stops_first |= any(each.order is UpdateOrder.STOP_FIRST for each in configs)
-        if not now.holds or typed.verb == "revoke" or allowed.updating:
+        if not now.holds or typed.verb in ("revoke", "restart") or allowed.updating:
             allowed.updating = max(allowed.updating, *map(_may_be_down, configs))
         if now.replicas is not None:
             self._note_number(now.name, before.replicas, now.replicas)
@@ -121,7 +122,7 @@ class EnoughTasksServe(Promise):
             tasks = wanted_tasks(tables, told)
             if told.replicas is None and _slots(tasks) != allowed.replicas:
                 del self._allowed[name]  # the autoscaler has a promise of its own
-            elif (serving := sum(serves(tables, task) for task in tasks)) < allowed.least:
+            elif (serving := sum(_counts(tables, task, told) for task in tasks)) < allowed.least:
                 raise InvariantViolation(
                     f"{serving} tasks of {name} serve, and {allowed.least} must: {allowed}"
                 )
@@ -133,6 +134,7 @@ class EnoughTasksServe(Promise):
             return
         tasks = [task for task in wanted_tasks(tables, told) if not task.canary]
         busy = self.world.service(told).update_status.state.unfinished and not told.holds
+        busy = busy or (told.holds and self.world.service(told).trial.renews)
         busy = busy or any(cluster.rebalance.in_progress for cluster in tables.all(Cluster))
         specs = [self.world.history.revisions[task.revision_id].spec for task in tasks]
         drained = any(self.world.availability(task.node_id) is Availability.DRAIN for task in tasks)
@@ -142,6 +144,11 @@ class EnoughTasksServe(Promise):
             orders = {spec.update.order for spec in (*specs, told.asked, told.stable or told.asked)}
             self._allowed[told.name] = _Allowance(len(tasks), stops_first=UpdateOrder.STOP_FIRST in orders)
         yield from ()
+
+
+def _counts(view: View, task: Task, told: Told) -> bool:
+    """Whether a task serves, and is no canary that a rollback may take away at any moment."""
+    return serves(view, task) and not (task.canary and told.holds)
 
 
 def _may_be_down(config: UpdateConfig) -> int:
@@ -190,9 +197,16 @@ class LoadIsCarried(Promise):
         self._slots.clear()
         self._began.clear()
 
+    def on_command(self, typed: Typed, commit: Commit) -> None:
+        if typed.verb == "rm":
+            self._slots.pop(typed.name, None)
+            self._began.pop(typed.name, None)
+
     def on_change(self, before: Told, now: Told, typed: Typed) -> None:
         now_ms = self.world.clock.now_ms
-        if before.replicas and now.asked.autoscale and not before.asked.autoscale:
+        if typed.verb == "scale" and typed.name == now.name:
+            self._began[now.name] = now_ms, typed.number
+        elif before.replicas and now.asked.autoscale and not before.asked.autoscale:
             self._began[now.name] = now_ms, before.replicas
         elif before.replicas is not None or now.replicas is not None or before.stopped:
             self._began[now.name] = now_ms, 0

@@ -41,6 +41,7 @@ NO_NODE = "node.hostname==nowhere"
 REPLICAS_MAX = 5
 CONNECTIONS = 600  # the target of autoscaling, for each task
 WINDOW_MS = 4_000
+TIME_LIMIT_MS = 7_000
 BAD_IMAGES = ("crash", "absent")
 
 _MS = 1_000_000
@@ -150,6 +151,15 @@ def bad_image(rng: Random, spec: ServiceSpec) -> ServiceSpec:
     return with_container(spec, image=f"{rng.choice(BAD_IMAGES)}:{rng.getrandbits(32):08x}")
 
 
+def hanging_image(rng: Random, spec: ServiceSpec) -> ServiceSpec:
+    """Give a job an image that never exits."""
+    return with_container(spec, image=f"good:{rng.getrandbits(32):08x}")
+
+
+def time_limit(rng: Random, spec: ServiceSpec) -> ServiceSpec:
+    return replace(spec, time_limit_ns=0 if spec.time_limit_ns else TIME_LIMIT_MS * _MS)
+
+
 def update_options(rng: Random, spec: ServiceSpec) -> ServiceSpec:
     config = UpdateConfig(
         parallelism=rng.choice((0, 1, 1, 2)),
@@ -207,6 +217,8 @@ def edited(rng: Random, spec: ServiceSpec) -> ServiceSpec:
         chances |= {replicas: 0.25, endpoint: 0.25, network: 0.15, canary: 0.1, autoscale: 0.15}
     if not spec.mode.kind.job:
         chances[update_options] = 0.1
+    if spec.schedule is not None:
+        chances |= {hanging_image: 0.1, time_limit: 0.2}
     if spec.schedule is not None and not volume_of(spec):  # a constraint would be the word to leave the data
         chances[constraint] = 0.4
     for edit, chance in chances.items():

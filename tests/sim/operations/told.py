@@ -86,7 +86,7 @@ def serves(view: View, task: Task) -> bool:
 
 def after(before: Told | None, typed: Typed, view: View, service: Service) -> Told:
     """Return what the operator believes after a command, or after the leader has changed a service."""
-    revision, holds = inspect(view, service), service.trial is not None
+    revision, holds = inspect(view, service), service.trial is not None and not service.trial.promoted
     asked = revision.spec
     if before is None:
         number = None if asked.autoscale else asked.mode.replicas
@@ -109,16 +109,14 @@ def _with_replicas(before: Told, now: Told, typed: Typed) -> Told:
     scales_itself = any(spec.autoscale for spec in (now.asked, now.stable) if spec is not None)
     if typed.verb == "scale" and typed.name == now.name:
         number = later = typed.number
-    elif sent is not None and sent.autoscale and before.asked.autoscale and before.replicas == 0:
-        pass  # only `scale` ends a suspension of autoscaling
-    elif sent is not None and not now.holds:
-        number = sent.mode.replicas
-    elif sent is not None and before.holds and _differ_in_number_only(before.asked, now.asked):
-        number = later = sent.mode.replicas
+    elif typed.verb == "deploy" and sent.autoscale and before.asked.autoscale and before.replicas == 0:
+        pass  # no deploy ends a suspension of autoscaling
     elif sent is not None:
         later = sent.mode.replicas
+        if not now.holds or before.replicas == 0 or _differ_in_number_only(before.asked, now.asked):
+            number = later
     elif before.holds and not now.holds and now.revision == before.revision:
-        number = later
+        number = None if before.replicas is None else later  # the autoscaler's number outlasts the promotion
     if (scales_itself and number != 0) or (now.holds and now.stable is None and before.replicas is None):
         number = None
     elif number is None and not now.holds:

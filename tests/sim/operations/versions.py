@@ -46,7 +46,7 @@ class StableIsReached(Promise):
         if spec is None or spec.mode.kind.job:
             return
         for agent in self.world.agents:
-            for table in agent.applied_tables.values():
+            for table in (each for (kind, _), each in agent.disk.items() if kind == "table"):
                 if (found := _reached_by(table, told)) != (wanted := _promised(table.network_id, spec)):
                     when = " while it holds" * told.holds
                     yield f"is reached{when} by {found} in {table.network_id}, not by {wanted}"
@@ -103,6 +103,8 @@ class SameDeployChangesNothing(Promise):
             self._deployed[name] = spec, number
             if not is_same or change is None or (spec.mode.kind.job and not spec.schedule):
                 continue  # a job that has failed may run again
+            if not spec.autoscale and spec.mode != told.asked.mode:
+                continue  # the autoscaler of the stable revision has set the number, as `scale` would
             if number != told.revision or (change.before.trial is None) != (change.after.trial is None):
                 raise InvariantViolation(f"the same deploy again changes {name}")
 

@@ -13,15 +13,17 @@ from msgspec.structs import replace
 
 from covey.model.objects import Cluster, Network, Node, Object, Revision, Service, StoredFile, Task
 from covey.model.specs import DataWait, NetworkSpec, StoredFileSpec
-from covey.model.states import Availability, NodeState
+from covey.model.states import Availability, NodeState, ServiceModeKind
 from manager.control.files.changes import create_file
 from manager.group.bootstrap.content import restored_content
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
+from manager.volumes.inventory import write_inventory
 from tests.sim.checkers import InvariantViolation, SafetyChecker, check_valid
 from tests.sim.clock import Periods
 from tests.sim.containers import ContainerChecker, RunningContainer
+from tests.sim.host import behavior_of
 from tests.sim.logs import LogChecker
 from tests.sim.manager import Manager
 from tests.sim.operations import commands, data, jobs, replicas, versions
@@ -93,7 +95,6 @@ class OperatorWorld(World):
         self.operator = Operator(self)
         self.told: dict[str, Told] = {}
         self.promises = [kind(self) for kind in PROMISES]
-        self.typed: list[str] = []  # the verbs of all commands that took effect
         self.backup: tuple[list[Object], dict[str, Told]] | None = None
         self.restoring = False
         self.disturbed_ms = 0.0  # when a fault was last seen
@@ -206,7 +207,6 @@ class OperatorWorld(World):
         """Tell the model and the checkers of a command."""
         sent = " ".join(f"{name}={image_of(spec)}*{spec.mode.replicas}" for name, spec in typed.specs.items())
         self.trace(f"$ {typed.verb} {sent or typed.name} {typed.number or ''}")
-        self.typed.append(typed.verb)
         for promise in self.promises:
             promise.on_command(typed, commit)
         self._update_told(typed)
@@ -215,6 +215,7 @@ class OperatorWorld(World):
     def _update_told(self, typed: Typed) -> None:
         for name in self.operator.file:
             if (service := find_service(self.tables, name)) is None:
+                self.told.pop(name, None)
                 continue
             before = self.told.get(name)
             now = self.told[name] = after(before, typed, self.tables, service)
@@ -253,10 +254,23 @@ class OperatorWorld(World):
             self.managers["m1"], self.told, self.restoring = manager, dict(told), False
             self.faults.kinds = kinds
             manager.stop_leading()  # its components start anew, on the whole state
+            self.clock.after(100, self._report_no_volumes)
             for promise in self.promises:
                 promise.on_restore()
 
         self.clock.after(1_500, lambda: manager.update(write, begin))
+
+    def _report_no_volumes(self) -> None:
+        """Stand in for the agent of the restored manager, which is not simulated."""
+
+        def again(result: Commit | Exception) -> None:
+            if not isinstance(result, Commit):
+                self.clock.after(500, self._report_no_volumes)
+
+        if (leader := self.leader()) is None or leader.leading is None:
+            self.clock.after(500, self._report_no_volumes)
+        else:
+            leader.update(lambda draft: write_inventory(draft, "m1", ()), again)
 
     # --- what checkers and commands look up ---
 
@@ -290,16 +304,20 @@ class OperatorWorld(World):
         found = (self.containers.secret_versions.get(each.task.id, oldest) for each in self.running(told))
         return any(version < oldest for version in found)
 
+    def hangs(self, told: Told) -> bool:
+        """Whether a job without a time limit has a task that never exits."""
+        images = (image_of(each.revision.spec) for each in self.running(told))
+        endless = any(behavior_of(image).exits_after_ms is None for image in images)
+        return told.asked.mode.kind.job and not told.asked.time_limit_ns and endless
+
     def is_stuck(self, told: Told) -> bool:
         """Whether a service cannot go on, for a reason that the operator is shown and has to mend."""
         tasks = wanted_tasks(self.tables, told)
         specs = [told.asked, *(self.history.revisions[task.revision_id].spec for task in tasks)]
         has_bad_version = any(map(is_bad, specs if told.holds else specs[:1]))
-        volume = volume_of(told.asked)
-        drained = (self.availability(node) is Availability.DRAIN for node in self.disks.newest(volume))
-        return (
-            has_bad_version
-            or self.service(told).hold is not None
-            or self.waits_for_data(told)
-            or any(drained)
-        )
+        nodes = self.disks.newest(volume_of(told.asked))
+        if told.asked.mode.kind is ServiceModeKind.GLOBAL:
+            nodes = [task.node_id for task in tasks]  # one on a paused node is not replaced
+        lacks_node = any(self.availability(node) is not Availability.ACTIVE for node in nodes)
+        waits = self.service(told).hold is not None or self.waits_for_data(told)
+        return has_bad_version or lacks_node or waits or self.hangs(told)
