@@ -2,10 +2,6 @@
 
 from .docker_words import DockerFlag
 
-_WATCH = (
-    "nothing watches files; after a change run covey compose up -d --build, or on a dev cluster mount the folder "
-    "(volumes: [./src:/app])"
-)
 _JOB = "use covey compose run --rm SERVICE, which exits with the code of its command"
 _TASK = "the service web of the project shop is shop_web"
 
@@ -32,7 +28,6 @@ COMPOSE_INSTEAD = {
     "compose version": "it is a part of Covey; use covey version",
     "compose volumes": "use covey volume ls --filter label=com.docker.stack.namespace=PROJECT",
     "compose wait": f"covey compose up without -d ends when all tasks have; or {_JOB}",
-    "compose watch": _WATCH,
 }
 
 
@@ -47,7 +42,7 @@ _BY_NAMES = {
     "-f --file -p --project-name --project-directory --env-file --profile": DockerFlag(
         "write this before the command, as in covey compose -f FILE -p NAME up"
     ),
-    "-w --watch": _switch(_WATCH),
+    "-w --watch": _switch("only up has it; or use covey compose watch"),
     "--abort-on-container-exit --abort-on-container-failure": _switch(_JOB),
     "--exit-code-from": DockerFlag(_JOB),
     "--attach --no-attach": DockerFlag("use covey compose up -d, and then covey compose logs -f SERVICE..."),

@@ -69,6 +69,10 @@ class NodeCall:
         """Tell the size of our terminal."""
         await self._requests.put(NodeCallRequest(resize=TerminalSize(rows=rows, columns=columns)))
 
+    async def release_start(self, task_id: str) -> None:
+        """Let a task start that this call holds back."""
+        await self._requests.put(NodeCallRequest(release_start=task_id))
+
     async def signal(self, number: int) -> None:
         """Send a signal to the command."""
         await self._requests.put(NodeCallRequest(signal=number))

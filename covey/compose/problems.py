@@ -86,6 +86,11 @@ class Problems:
         """The problems of the key `build`, which count only when something is built."""
         return Problems()
 
+    @cached_property
+    def of_watch(self) -> "Problems":
+        """The problems of the key `develop`, which count only when files are watched."""
+        return Problems()
+
     def error(self, place: Place, path: Path, message: str) -> None:
         """Note an error at a known place."""
         if path in self.variables:

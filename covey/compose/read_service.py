@@ -43,6 +43,7 @@ from .items import (
 )
 from .read_build import build
 from .read_deploy import cpus, deploy, device, generic
+from .read_develop import develop
 from .read_devices import DEVICE_KEYS
 from .read_mounts import file_of_service, published, tmpfs, volume
 from .stack import (
@@ -77,10 +78,6 @@ NO_EFFECT: Mapping[str, str] = {
     "cpu_shares": _LIMITS,
     "cpuset": _LIMITS,
     "credential_spec": "it is for Windows; leave it out",
-    "develop": (
-        "nothing watches files; after a change run `covey compose up --build`, or on a dev cluster bind the folder "
-        "(./src:/app)"
-    ),
     "device_cgroup_rules": "name the devices themselves, in devices",
     "domainname": "write the whole name into hostname",
     "driver_opts": "write them into the networks of the stack",
@@ -330,6 +327,7 @@ _OWN: Mapping[str, Reader] = {
     **{key: _READERS_BY_TYPE[kind] for key, (kind, _) in PASS_THROUGH.items()},
     "image": checked(container.image),
     "build": build,
+    "develop": develop,
     "platform": text,
     "command": _command,
     "entrypoint": _entrypoint,

@@ -262,6 +262,38 @@ class ComposeBuild(ComposePart, frozen=True):
     shm_size: Bytes = Bytes(0)
 
 
+class ComposeWatchCommand(ComposePart, frozen=True):
+    """What `sync+exec` runs in each task."""
+
+    command: tuple[str, ...] = ()
+    user: str = ""
+    working_dir: str = ""
+    environment: dict[str, str] = {}
+
+
+class ComposeWatchRule(ComposePart, frozen=True):
+    """What to do when files change at the absolute `path`. The patterns of `ignore` and `include` begin there."""
+
+    path: str = ""
+    action: str = ""
+    target: str = ""
+    ignore: tuple[str, ...] = ()
+    include: tuple[str, ...] = ()
+    initial_sync: bool = False
+    exec: ComposeWatchCommand | None = None
+
+    @property
+    def syncs(self) -> bool:
+        """Whether files are copied to `target`."""
+        return self.action.startswith("sync")
+
+
+class ComposeDevelop(ComposePart, frozen=True):
+    """The rules of `covey compose watch`."""
+
+    watch: tuple[ComposeWatchRule, ...] = ()
+
+
 class ComposeService(ComposePart, frozen=True):
     """A service. In `environment`, None stands for a variable of the image that is removed."""
 
@@ -313,6 +345,7 @@ class ComposeService(ComposePart, frozen=True):
     canary: str = field(default="", name=CANARY.key)
     place: str = field(default="", name=PLACE.key)
     build: ComposeBuild | None = None
+    develop: ComposeDevelop | None = None
     route: str = field(default="", name=ROUTE.key)
     devices: tuple[str, ...] = ()
     privileged: Annotated[bool, PassThrough("privileged")] = False

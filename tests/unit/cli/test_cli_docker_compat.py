@@ -61,7 +61,7 @@ def test_boolean_flags_after_a_name_can_have_values() -> None:
         ("service create -v data:/data img", "-v: use --mount type=volume,source=data"),
         ("service create --restart=always img", "--restart: use --restart-condition any"),
         ("swarm", "There is no `covey swarm`: use covey init, join"),
-        ("compose watch", "covey compose up -d --build"),
+        ("compose commit", "covey compose up --build"),
         ("exec --privileged web sh", "--privileged: commands have the capabilities of their container"),
         (
             "network connect a b",

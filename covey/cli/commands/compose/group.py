@@ -41,6 +41,10 @@ _LAZY = {
         "compose.run", "Run a command once, in a new container of a service as the files have it."
     ),
     "down": LazyCommand("compose.down", "Remove the services, networks, secrets and configs of the project."),
+    "watch": LazyCommand(
+        "compose.watch.command",
+        "Start the project, and sync, restart or rebuild its services when files change.",
+    ),
 }
 _services = click.argument("keys", nargs=-1, metavar="[SERVICE]...")
 

@@ -20,6 +20,7 @@ from covey.compose import (
     project_name,
     read_file,
 )
+from covey.compose.files import STANDARD_INPUT
 from covey.errors import NotFound
 from covey.model.names import listed
 from covey.model.stacks import StackMaker, maker_of, stack_of
@@ -37,12 +38,13 @@ class ComposeProject:
 
     host: Host
     project: Project
+    options: ProjectOptions
 
     @classmethod
     def of(cls, ctx: click.Context) -> "ComposeProject":
         """Find the project by the options of the group, the variables and the working directory."""
         options: ProjectOptions = ctx.meta[OPTIONS_KEY]
-        return cls(ctx.obj, find_project(options, os.environ, read_file, os.getcwd()))
+        return cls(ctx.obj, find_project(options, os.environ, read_file, os.getcwd()), options)
 
     @cached_property
     def name(self) -> str:
@@ -58,6 +60,19 @@ class ComposeProject:
         if self._files.get(path) is None:
             self._files[path] = read_file(path, required)
         return self._files[path]
+
+    def command_line(self) -> tuple[list[str], bytes]:
+        """Return the first arguments, and the input, with which another `covey compose` means this project."""
+        host, options = self.host, self.options
+        return [
+            f"--host={host.remote or f'unix://{host.daemon_socket}'}",
+            "compose",
+            f"--project-name={self.name}",
+            f"--project-directory={options.directory}",
+            *(f"--file={each}" for each in options.files),
+            *(f"--env-file={each}" for each in options.env_files),
+            *(f"--profile={each}" for each in options.profiles),
+        ], self._files.get(STANDARD_INPUT) or b""
 
     def load(self, keys: Collection[str] = ()) -> LoadedStack:
         """Read the files, with these services whatever their profiles. Raises `NotFound` if one is not in them."""

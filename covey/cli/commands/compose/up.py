@@ -8,6 +8,7 @@ from collections.abc import Collection, Generator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from types import FrameType
+from typing import TYPE_CHECKING
 
 import click
 from click import echo
@@ -48,6 +49,9 @@ from .data import marked, note_tied_services, with_data_kept
 from .order import dependents_first, stop_in_order
 from .project import ComposeProject
 
+if TYPE_CHECKING:
+    from .watch.session import WatchSession
+
 ENDED_POLL_S = 1.0  # while the logs are followed
 
 
@@ -79,6 +83,9 @@ ENDED_POLL_S = 1.0  # while the logs are followed
 )
 @click.option("--no-deps", is_flag=True, help="Leave out the services that the named ones depend on.")
 @click.option("--remove-orphans", is_flag=True, help="Remove services that the files no longer have.")
+@click.option(
+    "-w", "--watch", is_flag=True, help="Also sync, restart or rebuild when files change, as `watch` does."
+)
 @click.option("--dry-run", is_flag=True, help="Show what would change, without changing anything.")
 @click.option("--timestamps", is_flag=True, help="Print the time of each line of the logs.")
 @click.option("--no-log-prefix", "raw", is_flag=True, help="Print the logs without the names of their tasks.")
@@ -101,6 +108,7 @@ def up(
     yes: bool,
     no_deps: bool,
     remove_orphans: bool,
+    watch: bool,
     dry_run: bool,
     allow: Sequence[str],
     revoke: Sequence[str],
@@ -119,6 +127,8 @@ def up(
         with_only(read, keys if no_deps and keys else read.loaded.stack.with_dependencies(keys)), replicas
     )
     read = dataclasses.replace(read, loaded=with_pull_flag(read.loaded, pull))
+    session = _watch_session(project, read, detach=detach) if watch else None
+    read = session.with_builds(read) if session and build is None else read
     builds = {None: Builds.MISSING, True: Builds.ALL, False: Builds.NONE}[build]
     resolve = resolution(read, pull)
     anew = {"recreates": force_recreate or renews, "renews": renews}
@@ -134,7 +144,17 @@ def up(
         print_urls(project.host, [step.name for step in steps])
     print_routes(project.host, read.specs.services)
     if not detach:
-        _attach(project, steps, began_ns, looks)
+        _attach(project, steps, began_ns, looks, session)
+
+
+def _watch_session(project: ComposeProject, read: ReadStack, *, detach: bool) -> "WatchSession":
+    if detach:
+        raise click.UsageError(
+            "--watch needs the command to go on; leave out -d, or use `covey compose watch`"
+        )
+    from .watch.session import WatchSession  # here, because only it needs the library that watches files
+
+    return WatchSession(project, read.loaded)
 
 
 def read_project(
@@ -285,7 +305,7 @@ async def _wait_ended(cluster: ClusterClient, service_id: str) -> None:
 
 
 @contextmanager
-def _sigterm_interrupts() -> Generator[None, None, None]:
+def sigterm_interrupts() -> Generator[None, None, None]:
     """Treat SIGTERM, which systemd and CI send, like Ctrl-C, even if that is ignored."""
 
     def interrupt(_number: int, frame: FrameType | None) -> None:
@@ -299,8 +319,20 @@ def _sigterm_interrupts() -> Generator[None, None, None]:
         signal.signal(signal.SIGTERM, before)
 
 
+async def report_outcome(project: ComposeProject, cluster: ClusterClient, steps: Sequence[StackStep]) -> bool:
+    """Wait for the services without showing progress, and say what runs. Returns whether all do."""
+    services, missing = await stack_outcome(cluster, steps, quiet=True)
+    echo(summary_text(project.name, services, missing), err=True)
+    print_urls(project.host, [step.name for step in steps])
+    return not missing
+
+
 def _attach(
-    project: ComposeProject, steps: Sequence[StackStep], began_ns: int, looks: Mapping[str, bool]
+    project: ComposeProject,
+    steps: Sequence[StackStep],
+    began_ns: int,
+    looks: Mapping[str, bool],
+    session: "WatchSession | None",
 ) -> None:
     """Show the logs until all tasks have ended. Ctrl-C stops the services, and another one ends the waiting for that."""
     # Nodes have their own clocks, so nothing is left out where nothing is old.
@@ -312,12 +344,12 @@ def _attach(
         return [each for each in await cluster.services() if each.service.id in wanted]
 
     async def until_ended(cluster: ClusterClient) -> bool:
-        services, missing = await stack_outcome(cluster, steps, quiet=True)
-        echo(summary_text(project.name, services, missing), err=True)
-        print_urls(project.host, [step.name for step in steps])
+        if session:
+            await session.run(report_outcome(project, cluster, steps))
+        all_run = await report_outcome(project, cluster, steps)
         for service_id in wanted:
             await _wait_ended(cluster, service_id)
-        return not missing
+        return all_run
 
     async def follow() -> bool:
         async with connect(project.host) as cluster:
@@ -328,7 +360,7 @@ def _attach(
         async with connect(project.host) as cluster:
             return await own(cluster)
 
-    with _sigterm_interrupts():
+    with sigterm_interrupts():
         with suppress(KeyboardInterrupt):
             if not run(follow):
                 raise SomeFailedError
@@ -336,4 +368,6 @@ def _attach(
         echo("\nStopping the services; press Ctrl-C again not to wait for that.", err=True)
         stop_in_order(project.host, dependents_first(run(present)))
     echo("Stopped. `covey compose up` starts them again, and `covey compose down` removes them.", err=True)
+    if session:
+        session.note_end()
     raise click.exceptions.Exit(INTERRUPTED)

@@ -4,19 +4,19 @@ import asyncio
 import os
 import stat
 import sys
-from collections.abc import AsyncGenerator, AsyncIterator, Generator
+from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing
 from functools import partial
 
 import click
 
 from covey.archives.faults import naming
-from covey.archives.packing import ARCHIVE_READ_BYTES, Packing, batches
+from covey.archives.packing import ARCHIVE_READ_BYTES, Packing
 from covey.archives.unpacking import Unpacking, UnpackRules
 from covey.cli.app import as_usage_error, print_warnings, run
 from covey.cli.find_task import find_task
 from covey.cli.options import example
-from covey.client.archives import send_archive
+from covey.client.archives import archive_pieces, send_archive
 from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
@@ -144,8 +144,7 @@ class _Copy:
         place, source = _open_source(self._source.path, follow_link=self._follow_link)
         try:
             folder, name = place_copy(source, stat.S_ISDIR(os.fstat(place).st_mode), target, there)
-            pieces = batches(Packing(place, os.fsencode(name)).pieces())
-            async with OwnThread("pack", pieces.close) as thread, aclosing(_steps(thread, pieces)) as data:
+            async with aclosing(archive_pieces(Packing(place, os.fsencode(name)).pieces())) as data:
                 return await self._send(folder, data)
         finally:
             os.close(place)
@@ -221,11 +220,6 @@ def _existing(target: CopyPlace, mode: int) -> Existing:
             f"{target} is neither a file nor a folder; choose another DEST, or - for an archive"
         )
     return Existing.FOLDER if stat.S_ISDIR(mode) else Existing.FILE
-
-
-async def _steps(thread: OwnThread, pieces: Generator[bytes, None, None]) -> AsyncGenerator[bytes, None]:
-    while (piece := await thread.run(partial(next, pieces, None))) is not None:
-        yield piece
 
 
 async def _standard_input() -> AsyncGenerator[bytes, None]:

@@ -19,7 +19,7 @@ _PATTERN_PIECE = re.compile(r"\*\*/?|\[(?:\\.|[^\]\\])+\]|\\.|.")
 class IgnoreRules:
     """The patterns of a `.dockerignore`. The last one that matches a path, or a folder above it, decides."""
 
-    def __init__(self, text: str = "") -> None:
+    def __init__(self, text: str = "", source: str = ".dockerignore") -> None:
         self._rules = list[tuple[re.Pattern[str], bool]]()
         self._exceptions = list[str]()  # of each, what comes before its first wildcard
         for line in text.removeprefix("\ufeff").splitlines():
@@ -29,9 +29,7 @@ class IgnoreRules:
             try:
                 expression = re.compile("".join(_expression(pattern)) + "(/.*)?", re.DOTALL)
             except re.error as error:
-                raise InvalidArgument(
-                    f"{line!r} in .dockerignore is no valid pattern: {error.msg}"
-                ) from error
+                raise InvalidArgument(f"{line!r} in {source} is no valid pattern: {error.msg}") from error
             self._rules.append((expression, ignores))
             if not ignores:
                 self._exceptions.append(re.split(r"[*?[\\]", pattern)[0])

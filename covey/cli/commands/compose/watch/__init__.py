@@ -1,0 +1,12 @@
+"""`covey compose watch` and `up --watch`: bring changes of local files into the tasks, by the rules of `develop.watch`.
+
+* `rules`: which files a rule is about, and where they belong in a container.
+* `file_tree`: what these files are like now. Events only say where to look again (`file_events`), so files that come and
+  go, moves and lost events need no cases of their own.
+* `changes`: decides. Differences go in; what each task lacks, and whether to restart or rebuild, comes out.
+* `task_sync`: sends each task what it lacks. `start_holds` has nodes wait for that before a new task starts, so a restart
+  is an ordinary replacement of tasks, and needs no new image.
+* `replacements`: restarts and rebuilds. `session` runs all of these, and `command` is the command.
+
+The changes are known only to this process. Once it has ended, new tasks have the files of their image.
+"""

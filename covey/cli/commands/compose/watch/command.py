@@ -1,0 +1,52 @@
+"""`covey compose watch`."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+import click
+
+from covey.cli.app import INTERRUPTED, run
+from covey.cli.options import example
+from covey.client.cluster import connect
+from covey.client.views import StackStep
+
+from ...stack.builds import Builds
+from ...stack.grants import GrantChanges, allow_option
+from ...stack.makers import take_over_option
+from ..project import ComposeProject
+from ..up import bring_up, prepared, read_project, report_outcome, resolution, sigterm_interrupts, with_only
+from .session import WatchSession
+
+
+@click.command(epilog=example("covey compose watch", "covey compose watch --no-up web"))
+@click.option("--no-up", is_flag=True, help="Do not build and start the services first.")
+@click.option("--prune", is_flag=True, hidden=True, expose_value=False)  # the cluster prunes images itself
+@allow_option
+@take_over_option
+@click.argument("keys", nargs=-1, metavar="[SERVICE]...")
+@click.pass_context
+def watch(ctx: click.Context, no_up: bool, allow: Sequence[str], take_over: bool, keys: Sequence[str]) -> int:
+    """Start the project, and sync, restart or rebuild its services when files change.
+
+    The rules are in `develop.watch` of the services. Ctrl-C leaves them running; `up --watch` also shows their logs.
+    """
+    project = ComposeProject.of(ctx)
+    read = read_project(project, keys, GrantChanges(allow, (), False), take_over=take_over)
+    read = with_only(read, read.loaded.stack.with_dependencies(keys))
+    session, steps = WatchSession(project, read.loaded, keys), list[StackStep]()
+    if no_up:
+        project.to_change(list(session.changes), take_over=take_over)
+    else:
+        specs = prepared(project, session.with_builds(read), Builds.MISSING)
+        steps = bring_up(project, read, specs, resolution(read, "policy"))
+
+    async def report() -> None:
+        if steps:
+            async with connect(project.host) as cluster:
+                await report_outcome(project, cluster, steps)
+
+    with sigterm_interrupts(), suppress(KeyboardInterrupt):
+        run(lambda: session.run(report()))
+    click.echo("\nStopped watching. The services go on; `covey compose stop` stops them.", err=True)
+    session.note_end()
+    return INTERRUPTED
