@@ -37,7 +37,7 @@ from covey.model.objects import (
     VolumeLocation,
 )
 from covey.model.route_certificates import CERTIFICATE_LABEL
-from covey.model.specs import ClusterSpec, EndpointSpec, StoredFileSpec
+from covey.model.specs import ClusterSpec, EndpointSpec, ServiceSpec, StoredFileSpec
 from covey.option import DeclaredField, Option, fields_of
 
 S = TypeVar("S", bound=Struct)
@@ -85,6 +85,8 @@ ONE_OFFS = _feature(Service, "unstarted", "one-off tasks")
 REBALANCING = _feature(Cluster, "rebalance", "rebalancing")
 ROUTES = _feature(EndpointSpec, "routes", "routes")
 COMPOSE = Feature(3, "covey compose")
+EMPTY_ENTRYPOINT = Feature(4, "an empty entrypoint")  # earlier agents take the empty word for a program
+SERVICE_INPUT = Feature(4, "open-stdin for services")  # earlier managers refuse each update of such a service
 PROJECT_DATA = Feature(4, "anonymous volumes and folders that stay with the services of a project")
 VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volumes")
 RESTORED_VOLUMES = _feature(Cluster, "unheard_nodes", "the comparison of volumes with a restored backup")
@@ -106,12 +108,16 @@ def needed_by_managers(value: Struct) -> Feature:
     """Return the newest option that is set in a spec; `BASELINE` if the first release knows them all."""
     if isinstance(value, StoredFileSpec) and CERTIFICATE_LABEL in value.labels:
         return ROUTE_CERTIFICATES
-    return _newest_option(value, fields_of(type(value), _is_new), BASELINE, for_agents=False)
+    has_input = isinstance(value, ServiceSpec) and value.one_off is None and value.task.container.open_stdin
+    least = SERVICE_INPUT if has_input else BASELINE
+    return _newest_option(value, fields_of(type(value), _is_new), least, for_agents=False)
 
 
 def needed_by_agents(value: Struct) -> Feature:
     """Return the newest option in a spec that agents act on. An older agent would ignore it."""
-    return _newest_option(value, fields_of(type(value), _is_new), BASELINE, for_agents=True)
+    lacks_entrypoint = isinstance(value, ServiceSpec) and value.task.container.command == ("",)
+    least = EMPTY_ENTRYPOINT if lacks_entrypoint else BASELINE
+    return _newest_option(value, fields_of(type(value), _is_new), least, for_agents=True)
 
 
 def without_newer_fields(value: S, level: int) -> S:

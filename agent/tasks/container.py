@@ -81,7 +81,7 @@ def build_container(
         log=log_limits(log),
         image_id=image.id,
         exposed_ports=image.config.exposed_ports,
-        entrypoint=spec.command or image.config.entrypoint,
+        entrypoint=_entrypoint(spec, image.config),
     )
     return replace(container, log_origin=_log_origin(container, log, task, revision, node))
 
@@ -137,11 +137,15 @@ def _stop_signal(spec: ContainerSpec, image: ImageConfig) -> str:
     return stop_signal
 
 
+def _entrypoint(spec: ContainerSpec, image: ImageConfig) -> tuple[str, ...]:
+    return () if spec.command == ("",) else spec.command or image.entrypoint
+
+
 def _argv(spec: ContainerSpec, image: ImageConfig) -> tuple[str, ...]:
-    if spec.command:
+    if spec.command not in ((), ("",)):
         argv = spec.command + spec.args
     else:
-        argv = image.entrypoint + (spec.args or image.cmd)
+        argv = _entrypoint(spec, image) + (spec.args or image.cmd)
     if not argv:
         raise InvalidArgument(f"image {spec.image} has no command; give the service a command")
     return argv

@@ -15,7 +15,8 @@ files) → `read_service` and its neighbours (`stack`, the typed form) → `merg
 `docker stack deploy` would create them), or `write` (a stack file again).
 
 `manager_checks` runs the managers' validation early, and finds the key for what it refuses.
-For `covey compose`, `project` finds the files, and `load_project` reads them by Compose's rules where these differ.
+For `covey compose`, `project` finds the files, and `load_project` reads them by Compose's rules where these differ;
+`links` and `literal_variables` are only for projects.
 
 Nothing here talks to a cluster, and only `files` reads files.
 

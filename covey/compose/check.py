@@ -1,13 +1,16 @@
 """Checks that the parts of a stack fit together, and refuses with a place what managers would refuse without one."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
+from difflib import get_close_matches
 from graphlib import CycleError, TopologicalSorter
 
 from msgspec.structs import replace
 
+from covey import limits
 from covey.errors import InvalidArgument
-from covey.model import network_options
+from covey.model import network_options, predefined
 from covey.model.expansion import check_container
 from covey.model.log_drivers import check_log
 from covey.model.names import is_alias, name_fault
@@ -16,7 +19,7 @@ from covey.model.specs import LogConfig, NetworkSpec, PortConfig, ServiceSpec
 from covey.model.states import Protocol, PublishMode
 from covey.model.volumes import options_fault
 from covey.parse import build_options
-from covey.parse.labelled_options import ROUTE, LabelledOption
+from covey.parse.labelled_options import ROUTE, LabelledOption, misspelled_labels
 
 from .manager_checks import blaming
 from .problems import Path, Problems
@@ -27,7 +30,7 @@ _LOG_OPTIONS = ("max-size", "max-file")
 
 def with_usable_settings(stack: Stack, problems: Problems) -> Stack:
     """Return the merged stack without the log options, container names and platforms that have no effect, and warn."""
-    names = Counter(name for key, each in stack.services.items() for name in _names(key, each))
+    names = Counter(name for key, each in stack.services.items() for name in names_of(key, each))
     services = dict[str, ComposeService]()
     for key, service in stack.services.items():
         alias, path = service.container_name, ("services", key, "container_name")
@@ -39,6 +42,7 @@ def with_usable_settings(stack: Stack, problems: Problems) -> Stack:
             alias = ""
         logging = service.logging and _usable_logging(service.logging, ("services", key, "logging"), problems)
         platform = _usable_platform(service, ("services", key, "platform"), problems)
+        service = _usable_isolation(service, ("services", key), problems)
         services[key] = replace(service, container_name=alias, logging=logging, platform=platform)
     return replace(stack, services=services)
 
@@ -56,7 +60,24 @@ def _usable_platform(service: ComposeService, path: Path, problems: Problems) ->
     return ""
 
 
-def _names(key: str, service: ComposeService) -> set[str]:
+def _usable_isolation(service: ComposeService, path: Path, problems: Problems) -> ComposeService:
+    """Check `network_mode: none`. Earlier releases ignored it, so a service that also needs a network keeps that."""
+    if service.network_mode != predefined.NONE:
+        return service
+    with suppress(InvalidArgument):  # `_check_label` notes it
+        if service.networks or ROUTE.parse(service.route or service.deploy.labels.get(ROUTE.label, "")):
+            at, other = (*path, "network_mode"), "networks" if service.networks else "routes"
+            problems.warn(
+                problems.place_of(at), at, f"none has no effect, as the service has {other}; leave one out"
+            )
+            return replace(service, network_mode="")
+    if service.ports:
+        at = (*path, "ports")
+        problems.warn(problems.place_of(at), at, "this has no effect with network_mode: none; leave one out")
+    return replace(service, ports=())
+
+
+def names_of(key: str, service: ComposeService) -> set[str]:
     """Return the names by which others find a service."""
     aliases = (alias for network in service.networks.values() for alias in network.aliases)
     return {name.lower() for name in (key, service.container_name, *aliases)}
@@ -74,8 +95,11 @@ def _usable_logging(logging: ComposeLogging, path: Path, problems: Problems) -> 
     return logging
 
 
-def check_stack(stack: Stack, problems: Problems) -> None:
-    """Note what services name and the stack does not have, and what cannot go together."""
+def check_stack(stack: Stack, left_out: Collection[str], problems: Problems) -> None:
+    """Note what services name and the stack does not have, and what cannot go together.
+
+    `left_out` are the services whose profiles are not chosen.
+    """
     for name, service in stack.services.items():
         path = ("services", name)
         is_wrong = any(problems.has_error((*path, key)) for key in ("image", "extends"))
@@ -89,6 +113,8 @@ def check_stack(stack: Stack, problems: Problems) -> None:
                 f"a {service.deploy.mode} service runs on every node; leave this out",
             )
         _check_names(stack, service, path, problems)
+        _check_dependencies(stack, service, left_out, (*path, "depends_on"), problems)
+        _check_label_names(service, path, problems)
         _check_restart(service, (*path, "restart"), problems)
         for option in service.labelled_options():
             _check_label(option, service, path, problems)
@@ -187,13 +213,22 @@ def _check_order(stack: Stack, problems: Problems) -> None:
 
 
 def check_spec_names(
-    services: Mapping[str, ServiceSpec], networks: Mapping[str, NetworkSpec], problems: Problems
+    services: Mapping[str, ServiceSpec],
+    networks: Mapping[str, NetworkSpec],
+    problems: Problems,
+    *,
+    is_project: bool,
 ) -> None:
     """Note the names that managers would refuse. The specs are by the names in the file."""
+    shorter = "give a shorter one with -p" if is_project else "choose a shorter one"
     for section, specs in (("services", services), ("networks", networks)):
         for key, spec in specs.items():
             if fault := name_fault(spec.name):
                 or_name = ", or give the network a valid `name`" if section == "networks" else ""
+                if len(spec.name) > limits.name_length_chars_max >= len(key) + 2 and spec.name.endswith(
+                    f"_{key}"
+                ):
+                    or_name = f"; the stack's name is a part of it, so {shorter}{or_name}"
                 _error(problems, (section, key), f"{spec.name!r} {fault}{or_name}")
 
 
@@ -240,13 +275,38 @@ def _check_names(stack: Stack, service: ComposeService, path: Path, problems: Pr
         for file in getattr(service, section):
             if file.source not in known:
                 _missing(problems, (*path, section, file.source), noun, file.source, known)
-    for other in service.depends_on:
-        if other not in stack.services:
-            problems.warn(
-                problems.place_of((*path, "depends_on", other)),
-                (*path, "depends_on"),
-                f"the stack has no service {other!r}, so nothing waits for it; leave it out",
+
+
+def _check_dependencies(
+    stack: Stack, service: ComposeService, left_out: Collection[str], path: Path, problems: Problems
+) -> None:
+    for other, dependency in service.depends_on.items():
+        is_required, at = dependency.required, path
+        if other in stack.services:
+            at = (*path, other, "required")
+            said = (
+                "false has no effect: tasks wait for this service as for any other; leave the dependency out"
             )
+            said = "" if is_required else said
+        elif other in left_out:
+            said = f"no profile of {other!r} is chosen, so nothing waits for it; choose one, or write required: false"
+            said = said if is_required else ""
+        else:
+            close = get_close_matches(other, [*stack.services, *left_out], 1)
+            remedy = f"did you mean {close[0]}?" if close else "leave it out"
+            said = f"the stack has no service {other!r}, so nothing waits for it; {remedy}"
+        if said:
+            problems.warn(problems.place_of((*at, other)), at, said)
+
+
+def _check_label_names(service: ComposeService, path: Path, problems: Problems) -> None:
+    for key, labels, where in (
+        (("deploy", "labels"), service.deploy.labels, ""),
+        (("labels",), service.labels, ", in deploy.labels"),
+    ):
+        for label, meant in misspelled_labels(labels):
+            at = (*path, *key, label)
+            problems.warn(problems.place_of(at), at, f"this has no effect; did you mean {meant}{where}?")
 
 
 def _missing(problems: Problems, path: Path, noun: str, name: str, known: Iterable[str]) -> None:

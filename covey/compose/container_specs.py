@@ -54,6 +54,7 @@ def container_spec(stack: Stack, service: ComposeService, name: str) -> model.Co
         stop_grace_ns=number_or(service.stop_grace_period, model.ContainerSpec().stop_grace_ns),
         mounts=tuple(_mount(stack, each, name) for each in service.volumes),
         init=bool(service.init),
+        open_stdin=service.stdin_open and not service.tty,  # a terminal is an input that stays open
         capability_add=added,
         capability_drop=tuple(each for each in dropped if each not in added),
         ulimits=tuple(

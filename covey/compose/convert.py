@@ -3,7 +3,7 @@
 So `covey stack` and `docker stack` see the same stacks, and redeploying with the other command changes nothing.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from enum import IntEnum
 from typing import TypeVar
 
@@ -33,6 +33,7 @@ from .check import check_services, check_spec_names
 from .container_specs import container_spec, full_name, number_or
 from .files import ReadFile
 from .grants import needed_grants, with_grants
+from .literal_variables import with_literal_variables
 from .load import LoadedStack
 from .manager_checks import check_as_managers
 from .problems import Path, Problems
@@ -61,13 +62,15 @@ def convert(loaded: LoadedStack, name: str, read: ReadFile, grants: Collection[s
     if fault := name_fault(name):
         raise InvalidArgument(f"the stack's name {name!r} {fault}")
     stack, problems = with_grants(loaded.stack, grants, loaded.problems), loaded.problems
+    needed = _needed_files(loaded)
     files = tuple(
         NewFile(_file_spec(kind, file, key, name), _data(loaded, (section, key), kind, file, read))
-        for section, kind, key, file in _files(stack)
+        for section, kind, key, file in needed
         if not file.external
     )
     services, networks = _specs(stack, name)
-    check_spec_names(services, networks, problems)
+    services = _as_meant(services, loaded)
+    check_spec_names(services, networks, problems, is_project=loaded.is_project)
     check_services(services, problems)
     services = {key: _with_security(spec, stack, key, read, problems) for key, spec in services.items()}
     check_as_managers(services, networks, problems)
@@ -79,7 +82,7 @@ def convert(loaded: LoadedStack, name: str, read: ReadFile, grants: Collection[s
         external_networks=tuple(
             sorted(each.name for each in _used_networks(stack).values() if each.external)
         ),
-        external_files=tuple((kind, file.name) for _, kind, _, file in _files(stack) if file.external),
+        external_files=tuple((kind, file.name) for _, kind, _, file in needed if file.external),
         external_volumes=_external_volumes(stack, name),
     )
 
@@ -92,7 +95,8 @@ def check_convertible(loaded: LoadedStack, *, whole: bool = False) -> None:
     """
     name, problems = "STACK" if name_fault(loaded.stack.name) else loaded.stack.name, loaded.problems
     services, networks = _specs(with_grants(loaded.stack, (), problems), name)
-    check_spec_names(services, networks, problems)
+    services = _as_meant(services, loaded)
+    check_spec_names(services, networks, problems, is_project=loaded.is_project)
     problems.check()
     check_services(services, problems)
     if not whole:
@@ -131,13 +135,23 @@ def _external_volumes(stack: Stack, name: str) -> tuple[str, ...]:
     return tuple(sorted(full_name(each.name, key, name) for key, each in external))
 
 
-def _files(stack: Stack) -> Iterable[tuple[str, FileKind, str, ComposeFile]]:
+def _as_meant(services: dict[str, model.ServiceSpec], loaded: LoadedStack) -> dict[str, model.ServiceSpec]:
+    if not loaded.is_project:
+        return services
+    return {key: with_literal_variables(spec, key, loaded.problems) for key, spec in services.items()}
+
+
+def _needed_files(loaded: LoadedStack) -> list[tuple[str, FileKind, str, ComposeFile]]:
+    """Return all secrets and configs of a stack; of a project, those that the services of the command mount."""
+    stack, found = loaded.stack, list[tuple[str, FileKind, str, ComposeFile]]()
+    services = [stack.services[key] for key in stack.with_dependencies(loaded.named)]
     for section, kind, files in (
         ("secrets", FileKind.SECRET, stack.secrets),
         ("configs", FileKind.CONFIG, stack.configs),
     ):
-        for key in sorted(files):
-            yield section, kind, key, files[key]
+        used = {file.source for each in services for file in getattr(each, section)}
+        found += ((section, kind, key, files[key]) for key in sorted(used if loaded.is_project else files))
+    return found
 
 
 def _file_spec(kind: FileKind, file: ComposeFile, key: str, stack: str) -> model.StoredFileSpec:
@@ -163,8 +177,8 @@ def _data(loaded: LoadedStack, path: Path, kind: FileKind, file: ComposeFile, re
             raise InvalidArgument(
                 f"the variable {file.environment} is not set; set it in the shell or in .env"
             )
-        if not 0 < len(data) <= most:
-            raise InvalidArgument(f"the data has {len(data)} bytes; it can have 1 to {most}")
+        if not (least := 0 if loaded.is_project else 1) <= len(data) <= most:
+            raise InvalidArgument(f"the data has {len(data)} bytes; it can have {least} to {most}")
         return data
     return b""
 

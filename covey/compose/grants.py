@@ -4,6 +4,7 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
+from covey.model import predefined
 from covey.model.node_access import DEVICES, HOST_IPC, HOST_PID, PRIVILEGED
 from covey.model.stacks import HOST_NETWORK
 from covey.parse.devices import device
@@ -23,7 +24,11 @@ _KEYS = {
 
 def needed_grants(service: ComposeService) -> tuple[str, ...]:
     """Return the grants that the keys of a service ask for."""
-    return tuple(grant for grant, (key, _) in _KEYS.items() if getattr(service, key))
+    return tuple(
+        grant
+        for grant, (key, _) in _KEYS.items()
+        if getattr(service, key) and getattr(service, key) != predefined.NONE
+    )
 
 
 def with_grants(stack: Stack, grants: Collection[str], problems: Problems) -> Stack:
@@ -54,7 +59,7 @@ def _granted(
             device(said)
             valid.append(said)
     service = replace(service, devices=tuple(valid))
-    return _on_host_network(service, path, problems) if service.network_mode else service
+    return _on_host_network(service, path, problems) if service.network_mode == predefined.HOST else service
 
 
 def _on_host_network(service: ComposeService, path: Path, problems: Problems) -> ComposeService:

@@ -7,6 +7,7 @@ they take back causes neither errors nor warnings. `merge` then lays the definit
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from dataclasses import replace as replace_field
+from functools import reduce
 from posixpath import basename, dirname, join, normpath
 from typing import Any
 
@@ -15,6 +16,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.io.text_files import decode_text
+from covey.parse.labelled_options import AUTOSCALE
 
 from .files import ReadFile
 from .items import Reader, Scope, StackItem, fields, text, texts
@@ -56,6 +58,32 @@ class Layer:
         )
 
 
+def with_one_autoscale(layers: Sequence[Layer]) -> list[Layer]:
+    """Merge the maps `x-autoscale` of a service into the last definition that has one. Only the whole can be parsed."""
+    key = AUTOSCALE.key
+    said = {
+        at: node
+        for at, each in enumerate(layers)
+        if (node := each.item.node.get(key)) and node.value is not None
+    }
+    if len(said) < 2:
+        return list(layers)
+    found, last = [each.without([(key,)]) for each in layers], max(said)
+    item, merged = layers[last].item, reduce(YamlNode.under, said.values())
+    least, most = (node.value if (node := merged.get(each)) else None for each in ("min", "max"))
+    if isinstance(least, int) and isinstance(most, int) and least > most and not said[last].get("min"):
+        item.problems.warn(
+            said[last].place,
+            (*item.path, key),
+            f"the earlier min, {least}, is above this max and does not count; write min here",
+        )
+        merged = merged.without(("min",))
+    assert isinstance(item.node.value, dict), "it has the key"
+    node = replace(item.node, value=item.node.value | {key: merged})
+    found[last] = replace_field(layers[last], item=replace_field(item, node=node))
+    return found
+
+
 class Layers:
     """Reads the files of one stack. `sections` has the definitions of each name, the earliest first."""
 
@@ -75,15 +103,18 @@ class Layers:
                 return "" if node.value is None else text(StackItem(node, ("name",), self._scope(source)))
         return ""
 
-    def add_file(self, source: StackSource) -> None:
-        """Add a file of the command, with what it includes."""
-        self._file_number += 1
-        self._add(source, ())
+    def add_files(self, sources: Sequence[StackSource]) -> None:
+        """Add the files of the command, with what they include. All but one may be empty."""
+        if all(self._parse(source).value is None for source in sources):
+            raise InvalidArgument(f"{sources[0].shown} is empty; write services into it")
+        for source in sources:
+            self._file_number += 1
+            self._add(source, ())
 
     def _add(self, source: StackSource, including: tuple[str, ...]) -> None:
         root = StackItem(self._tree(source), (), self._scope(source))
-        if root.node.value is None:
-            raise InvalidArgument(f"{source.shown} is empty; write services into it")
+        if root.node.value is None:  # such as an override file that is commented out
+            return
         if not isinstance(root.node.value, dict):
             raise InvalidArgument(
                 f"{root.place}: a stack file is a map with services; this is something else"

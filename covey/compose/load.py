@@ -15,7 +15,8 @@ from covey.errors import InvalidArgument, Refused
 from .check import check_stack, with_usable_settings
 from .files import STANDARD_INPUT, ReadFile
 from .items import StackItem, texts
-from .layers import Layer, Layers, StackSource
+from .layers import Layer, Layers, StackSource, with_one_autoscale
+from .links import with_links
 from .merge import MergeRules, merge_services, replacing_paths
 from .problems import Path, Problem, Problems, StackError, in_order
 from .project import FILE_NAMES, Project
@@ -42,6 +43,9 @@ class LoadedStack(Struct, frozen=True):
     corrected: tuple[tuple[str, str], ...] = ()
     file_data: Mapping[Path, str] = {}
     left_out: tuple[str, ...] = ()
+    is_project: bool = False
+    named: tuple[str, ...] = ()
+    """The services of a project that the command names. It is about these and their dependencies, or else all."""
     unchosen: Mapping[str, ComposeService] = {}
     """Those of `left_out` that were read, but that a command is not about. Others may need their images."""
 
@@ -79,8 +83,7 @@ def load_stack(
     own_name = _name_in(sources, layers)
     if own_name:  # Docker's stacks refuse such a file. In all others they leave the variable unset.
         variables.name_project(name or own_name)
-    for source in sources:
-        layers.add_file(source)
+    layers.add_files(sources)
     profiles = {each.strip() for each in (variables.lookup("COMPOSE_PROFILES") or "").split(",")}
     return _loaded(own_name, layers, profiles, variables, problems)
 
@@ -103,12 +106,13 @@ def load_project(project: Project, read: ReadFile, named: Collection[str] = ()) 
     layers, (variables, sources) = Layers(read, problems), _project_sources(project, read, problems)
     name = project.named(_name_in(sources, layers))
     variables.name_project(name)
-    for source in sources:
-        layers.add_file(source)
+    layers.add_files(sources)
     of_named = (layer for key in named for layer in layers.sections["services"].get(key, ()))
     profiles = {*project.profiles, *(profile for layer in of_named for profile in _profiles(layer.item))}
     loaded = _loaded(name, layers, profiles, variables, problems)
-    return replace(loaded, corrected=())  # earlier releases had no projects
+    return replace(
+        loaded, corrected=(), is_project=True, named=tuple(named)
+    )  # earlier releases had no projects
 
 
 def _project_sources(
@@ -148,8 +152,8 @@ def _loaded(
         secrets=_objects(sections["secrets"], stack_file),
         configs=_objects(sections["configs"], stack_file),
     )
-    stack = with_usable_settings(stack, problems)
-    check_stack(stack, problems)
+    stack = with_links(with_usable_settings(stack, problems), problems)
+    check_stack(stack, left_out, problems)
     problems.check()
     data = _file_data(stack, layers)
     used, corrected = sorted(variables.from_dotenv), sorted(variables.corrected)
@@ -195,7 +199,9 @@ def _services(
             continue
         with problems.collect(layers[-1].item.place, path):
             merged = None
-            for _, of_file in groupby(layers, lambda layer: 0 if as_compose else layer.file_number):
+            for _, of_file in groupby(
+                with_one_autoscale(layers), lambda layer: 0 if as_compose else layer.file_number
+            ):
                 new = _service_of_file(list(of_file), name, problems)
                 new = _with_compose_restart(new) if as_compose else new
                 merged = merge_services(merged, new, MergeRules.DOCKER, name, problems)

@@ -85,7 +85,6 @@ NO_EFFECT: Mapping[str, str] = {
     "external_links": _NO_SUCH_NETWORK,
     "isolation": "it is for Windows; leave it out",
     "label_file": "write the labels into labels",
-    "links": _NO_SUCH_NETWORK,
     "mac_address": "leave it out",
     "mem_swappiness": _LIMITS,
     "memswap_limit": _LIMITS,
@@ -95,7 +94,6 @@ NO_EFFECT: Mapping[str, str] = {
     "pre_stop": "use stop_signal and stop_grace_period",
     "provider": "leave it out",
     "runtime": "leave it out",
-    "stdin_open": "services have no input; use tty if the program needs a terminal",
     "storage_opt": "leave it out",
     "use_api_socket": "mount /var/run/docker.sock",
     "userns_mode": "leave it out",
@@ -112,11 +110,25 @@ def _command(item: StackItem) -> tuple[str, ...]:
 
 def _entrypoint(item: StackItem) -> tuple[str, ...]:
     found = _command(item)
+    if not found and item.scope.variables.as_compose:
+        return ("",)
     if not found:
         item.warn(
             "this is empty, so the image's entrypoint stays, as in Docker's stacks; write the program here"
         )
     return found
+
+
+def _only_in_projects(read: Reader, unset: object, remedy: str) -> Reader:
+    """Return the reader of a key that Docker's stacks ignore, and that counts for `covey compose`."""
+
+    def reader(item: StackItem) -> object:
+        if item.scope.variables.as_compose:
+            return read(item)
+        item.problems.warn(item.problems.place_of(item.path), item.path, f"this has no effect; {remedy}")
+        return unset
+
+    return reader
 
 
 def _health_test(item: StackItem) -> tuple[str, ...]:
@@ -149,17 +161,10 @@ def _health(item: StackItem) -> ComposeHealthCheck:
     return found
 
 
-def _required(item: StackItem) -> None:
-    if not truth(item):
-        item.warn(
-            "false has no effect: tasks wait for this service as for any other; leave the dependency out"
-        )
-
-
 _CONDITIONS = ("service_started", "service_healthy", "service_completed_successfully")
 _DEPENDENCY = part(
     ComposeDependency,
-    {"condition": word(*_CONDITIONS), "required": _required},
+    {"condition": word(*_CONDITIONS), "required": truth},
     {"restart": "a service is not restarted when one that it depends on is updated"},
 )
 
@@ -192,9 +197,11 @@ def _networks(item: StackItem) -> dict[str, ComposeServiceNetwork]:
 
 def _network_mode(item: StackItem) -> str:
     said = item.node.value
-    if said in (predefined.HOST, ""):
+    as_compose = item.scope.variables.as_compose
+    if said in (predefined.HOST, "") or (said == predefined.NONE and as_compose):
         return str(said)
-    item.warn("this has no effect; use networks. Only host can count, for the node's own network")
+    counting = "none and host can count" if as_compose else "host can count, for the node's own network"
+    item.warn(f"this has no effect; use networks. Only {counting}")
     return ""
 
 
@@ -357,6 +364,10 @@ _OWN: Mapping[str, Reader] = {
     "dns_opt": texts,
     "extra_hosts": _extra_hosts,
     "profiles": texts,
+    "links": _only_in_projects(texts, (), _NO_SUCH_NETWORK),
+    "stdin_open": _only_in_projects(
+        truth, False, "services have no input; use tty if the program needs a terminal"
+    ),
     **DEVICE_KEYS,
 }
 

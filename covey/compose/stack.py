@@ -112,9 +112,13 @@ class ComposeServiceNetwork(ComposePart, frozen=True):
 
 
 class ComposeDependency(ComposePart, frozen=True):
-    """What a service waits for in one that it depends on. No condition is as good as `service_started`."""
+    """What a service waits for in one that it depends on. No condition is as good as `service_started`.
+
+    One that is not `required` may be missing.
+    """
 
     condition: str = ""
+    required: bool = True
 
 
 STARTED = ComposeDependency("service_started")
@@ -295,7 +299,10 @@ class ComposeDevelop(ComposePart, frozen=True):
 
 
 class ComposeService(ComposePart, frozen=True):
-    """A service. In `environment`, None stands for a variable of the image that is removed."""
+    """A service. In `environment`, None stands for a variable of the image that is removed.
+
+    An `entrypoint` of one empty word stands for none, not even the image's.
+    """
 
     image: str = ""
     command: Annotated[tuple[str, ...], PassThrough("args")] = ()
@@ -338,6 +345,8 @@ class ComposeService(ComposePart, frozen=True):
     dns_opt: tuple[str, ...] = ()
     extra_hosts: Annotated[tuple[str, ...], PassThrough("hosts")] = ()
     profiles: tuple[str, ...] = ()
+    links: tuple[str, ...] = ()
+    stdin_open: bool = False
     data_wait: str = field(default="", name=DATA_WAIT.key)
     linger: str = field(default="", name=LINGER.key)
     autoscale: str = field(default="", name=AUTOSCALE.key)

@@ -252,7 +252,8 @@ class ContainerSpec(Spec, frozen=True):
 
     `image` is what the user wrote. `image_digest` is the digest (`sha256:...`) of that image when the service
     was created or updated, empty if the registry did not answer. `command` replaces the entrypoint of the image
-    and `args` its command, as in `docker service create`. With `tty`, all output is stdout.
+    and `args` its command, as in `docker service create`; one empty word removes the entrypoint.
+    With `tty`, all output is stdout.
     `shm_bytes` is the size of /dev/shm, 0 the default of 64 MiB. With `host` as `pid_mode` or `ipc_mode`, it shares the
     processes or the shared memory of its node.
     `seccomp_profile` is the text of a profile (JSON), and `apparmor_profile` the name of one that the node has, or
@@ -305,7 +306,7 @@ class ContainerSpec(Spec, frozen=True):
     apparmor_profile: Annotated[str, Option(since=2)] = ""
     pull: Annotated[PullPolicy, Option(since=2)] = PullPolicy.MISSING
     image_from_cluster: Annotated[bool, Option(since=3, label="image-from-cluster")] = False
-    open_stdin: Annotated[bool, Option(since=3, in_stack_files=False)] = False  # only of one-off tasks
+    open_stdin: Annotated[bool, Option(since=3)] = False  # of services from level 4 on
     stdin_once: Annotated[bool, Option(since=3, in_stack_files=False)] = False  # closed after one caller
     devices: Annotated[tuple[Device, ...], Option(since=3, label="device")] = ()
     privileged: Annotated[bool, Option(since=3, docker="Privileged")] = False

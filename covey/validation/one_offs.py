@@ -6,12 +6,12 @@ from covey.model.specs import ServiceSpec
 
 
 def check_one_off(spec: ServiceSpec) -> None:
-    """Refuse input for a service, and what a one-off task cannot have."""
+    """Refuse what only a one-off task can have, and what it cannot have."""
     container = spec.task.container
     if spec.one_off is None:
-        if container.open_stdin or container.stdin_once:
+        if container.stdin_once:
             raise InvalidArgument(
-                "open-stdin: services have no input; use `covey run -i`", field="open-stdin"
+                "stdin-once: the input of a service is never closed; use `covey run -i`", field="stdin-once"
             )
         return
     if spec.mode != mode_for(spec.task.restart) or spec.autoscale is not None:

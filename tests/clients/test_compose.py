@@ -15,13 +15,14 @@ from tests.support.compose_projects import PROJECTS
 from tests.support.dev_cluster import DevCluster
 from tests.support.docker_command import environment_for, shown
 from tests.support.real_programs import program
+from tests.unit.compose.test_compose_project_keys import project, specs, web
 
 USES_P = app("environment: {P: '${P:-}'}")
 
 
-def compose_config(case: Case, folder: Path) -> subprocess.CompletedProcess[str]:
+def compose_config(case: Case, folder: Path, form: str = "json") -> subprocess.CompletedProcess[str]:
     files = [word for name in case.write(folder) for word in ("-f", name)]
-    command = [str(program("docker-compose")), "-p", "shop", *files, "config", "--format", "json"]
+    command = [str(program("docker-compose")), "-p", "shop", *files, "config", "--format", form]
     shell = {**DOTENV_SHELL, "HOME": str(folder)}
     return subprocess.run(
         command, cwd=folder, env=shell, capture_output=True, text=True, timeout=60, check=False
@@ -83,6 +84,23 @@ def test_projects(name: str, tmp_path: Path) -> None:
     found = json.loads(done.stdout.replace("$$", "$"))
     assert {key: each.get("environment", {}) for key, each in found["services"].items()} == case.services
     assert found["name"] == case.name
+
+
+@pytest.mark.parametrize(
+    ("base", "override"),
+    [
+        ("links: ['db:database'], stdin_open: true, entrypoint: [a]", "entrypoint: '', links: [db]"),
+        ("network_mode: none, stdin_open: true", "stdin_open: false"),
+        ("x-autoscale: {min: 2, max: 10, connections: 100}", "x-autoscale: {max: 4}"),
+    ],
+)
+def test_a_project_gives_the_specs_of_what_compose_makes_of_it(
+    base: str, override: str, tmp_path: Path
+) -> None:
+    files = {"a.yml": web(base), "b.yml": web(override)}
+    done = compose_config(Case(files, ""), tmp_path, "yaml")  # its JSON has no extensions
+    assert done.returncode == 0, done.stderr
+    assert specs(project(done.stdout)).services == specs(project(*files.values())).services
 
 
 def test_each_command_and_flag_works_or_has_a_hint() -> None:

@@ -59,6 +59,16 @@ PROJECTS = {
     "an override file of another name": ProjectCase(
         {"compose.yaml": one("a"), "docker-compose.override.yml": one("b")}, _AB
     ),
+    "an override file that is commented out": ProjectCase(
+        {"compose.yaml": one("a"), "compose.override.yaml": "# services:\n"}, _A
+    ),
+    "a dependency that is not required, of a profile that is off": ProjectCase(
+        {
+            "compose.yaml": "services: {b: {image: a, profiles: [x]}, "
+            "a: {image: a, depends_on: {b: {condition: service_started, required: false}}}}"
+        },
+        _A,
+    ),
     "the first override file": ProjectCase(
         {"compose.yaml": one("a"), "compose.override.yml": one("b"), "compose.override.yaml": one("c")}, _AB
     ),

@@ -67,6 +67,8 @@ def made(
         ((), (), ("/entry", "serve")),
         ((), ("debug",), ("/entry", "debug")),
         (("/other",), (), ("/other",)),
+        (("",), (), ("serve",)),
+        (("",), ("debug",), ("debug",)),
         (("/other", "-x"), ("y",), ("/other", "-x", "y")),
     ],
 )

@@ -92,6 +92,7 @@ NOT_SET_BY_PEOPLE = (
     "task.container.secrets.version",  # managers set these
     "task.container.configs.version",
     "task.container.image_from_cluster",
+    "task.container.open_stdin",  # only in projects
     "task.placement.platforms",
     "task.resources.limits.generic",  # managers refuse these
     "task.resources.reservations.pids",

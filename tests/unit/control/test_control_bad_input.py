@@ -466,7 +466,7 @@ BAD: dict[str, object] = {
     "task.networks[].aliases": ("a b",),
     "grants": ("everything",),
     "one_off.auto_remove": True,  # with restarts
-    "task.container.open_stdin": True,
+    "task.container.open_stdin": None,
     "task.container.stdin_once": True,
     "task.placement.constraints": ("x > 3",),
     "task.placement.preferences[].spread": "zone",

@@ -46,6 +46,7 @@ from ..stack.makers import take_over_option
 from ..stack.prerequisites import make_relative_binds
 from ..stack.wait import stack_outcome, wait_for_stack
 from .data import marked, note_tied_services, with_data_kept
+from .earlier_services import for_level, specs_to_send
 from .order import dependents_first, stop_in_order
 from .project import ComposeProject
 
@@ -133,8 +134,7 @@ def up(
     resolve = resolution(read, pull)
     anew = {"recreates": force_recreate or renews, "renews": renews}
     if dry_run:
-        read = dataclasses.replace(read, specs=marked(project.host, read, read.specs, **anew))
-        print_plan(project.host, read, builds, resolve, prune=remove_orphans and not read.loaded.left_out)
+        _print_dry_run(project, read, builds, resolve, removes=remove_orphans, **anew)
         return
     began_ns, specs = time.time_ns(), prepared(project, read, builds)
     steps = bring_up(project, read, specs, resolve, removes=remove_orphans, asks=not yes, **anew)
@@ -145,6 +145,22 @@ def up(
     print_routes(project.host, read.specs.services)
     if not detach:
         _attach(project, steps, began_ns, looks, session)
+
+
+def _print_dry_run(
+    project: ComposeProject,
+    read: ReadStack,
+    builds: Builds,
+    resolve: ResolveImages,
+    *,
+    removes: bool,
+    recreates: bool,
+    renews: bool,
+) -> None:
+    prunes = removes and not read.loaded.left_out
+    specs = specs_to_send(project, read, read.specs, resolve, prune=prunes, recreates=recreates)
+    specs = marked(project.host, read, specs, recreates=recreates, renews=renews)
+    print_plan(project.host, dataclasses.replace(read, specs=specs), builds, resolve, prune=prunes)
 
 
 def _watch_session(project: ComposeProject, read: ReadStack, *, detach: bool) -> "WatchSession":
@@ -163,18 +179,20 @@ def read_project(
     """Read the files of a project. Refuses at once, before anything is built, a stack that is not its own."""
     loaded = project.load(keys)
 
-    async def check() -> None:
+    async def check() -> int:
         async with connect(project.host) as cluster:
-            if (await cluster.cluster()).feature_level < COMPOSE.level:  # they would record no maker
+            level = (await cluster.cluster()).feature_level
+            if level < COMPOSE.level:  # they would record no maker
                 raise FailedPrecondition(
                     f"{COMPOSE.name} works once all managers are upgraded; until then, use `covey stack deploy`"
                 )
             await project.check_maker(cluster, take_over=take_over)
+            return level
 
-    run(check)
+    level = run(check)
     read = converted_stack(project.host, loaded, loaded.stack.name, grants)
     return dataclasses.replace(
-        read, specs=replace(read.specs, maker=StackMaker.COMPOSE, takes_over=take_over)
+        read, specs=replace(for_level(read.specs, level), maker=StackMaker.COMPOSE, takes_over=take_over)
     )
 
 
@@ -243,6 +261,7 @@ def bring_up(
 ) -> list[StackStep]:
     """Deploy specs, and start what is stopped or has ended. Returns the steps of these services, to wait for them."""
     prunes = removes and not read.loaded.left_out  # managers would also remove what is only left out
+    specs = specs_to_send(project, read, specs, resolve, prune=prunes, recreates=recreates)
     specs = with_data_kept(
         project.host, read, specs, resolve, prunes=prunes, recreates=recreates, renews=renews, asks=asks
     )

@@ -1,0 +1,33 @@
+"""Variables of a project that have `{{`. Compose has no templates, and Covey fills in those that it knows."""
+
+import re
+
+from msgspec.structs import replace
+
+from covey.errors import InvalidArgument
+from covey.model import template
+from covey.model.specs import ServiceSpec
+
+from .problems import Problems
+
+_OWN_FIELD = re.compile(r"\{\{[^}]{0,20}\.(Service|Node|Task)\.")
+
+
+def with_literal_variables(spec: ServiceSpec, key: str, problems: Problems) -> ServiceSpec:
+    """Return a service whose variables reach the program as they are written, unless they are templates of Covey's.
+
+    Many programs take templates of their own, such as `{{range .}}{{.Message}}{{end}}`.
+    """
+    env = list[str]()
+    for variable in spec.task.container.env:
+        name, equals, value = variable.partition("=")
+        try:
+            template.check(name, value)
+        except InvalidArgument:
+            if _OWN_FIELD.search(value):
+                path = ("services", key, "environment", name)
+                said = f"this is no template of Covey's, so it stays as it is; there are {', '.join(template.FIELDS)}"
+                problems.warn(problems.place_of(path), path, said)
+            value = value.replace("{{", '{{"{{"}}')
+        env.append(f"{name}{equals}{value}")
+    return replace(spec, task=replace(spec.task, container=replace(spec.task.container, env=tuple(env))))
