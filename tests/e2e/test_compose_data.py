@@ -237,7 +237,7 @@ def test_a_project_of_the_last_release_loses_nothing_unasked(tmp_path: Path) -> 
         assert "this command loses them" in shop.compose("up", "-d")
         assert shop.is_empty()
         shop.fill()
-        assert "warning" not in shop.compose("restart")
+        assert "Warning" not in shop.compose("restart")
         release.run(*old, "--force-recreate", COVEY_HOST=shop.variables["COVEY_HOST"])
         assert shop.rows() == 1000, "with the agent and the command of that release"
 

@@ -17,7 +17,7 @@ from covey.client.views import ResolveImages, ServiceDetail, StackAction, StackS
 from covey.client.volumes import ask_nodes
 from covey.errors import FailedPrecondition
 from covey.feature_level import PROJECT_DATA
-from covey.model.names import listed, node_name, task_name
+from covey.model.names import listed, node_name
 from covey.model.project_data import (
     FIRST_GENERATION,
     GENERATION_LABEL,
@@ -36,7 +36,7 @@ from ..stack.prerequisites import written_folders
 
 
 class UnkeptFiles(NamedTuple):
-    """A volume that still goes with the container of a running task. `task` is its name."""
+    """A volume that still goes with the container of a running task. `task` is what `covey cp` calls it."""
 
     service: str
     task: str
@@ -127,11 +127,16 @@ async def unkept_files(host: Host, services: Sequence[ServiceDetail]) -> list[Un
     )
     containers = node_containers(each for _, answer in asked.answers for each in answer.containers.containers)
     return sorted(
-        UnkeptFiles(names[each.task.service_id], task_name(each.revision.spec, each.task), target)
+        UnkeptFiles(names[each.task.service_id], _as_typed(each), target)
         for each in containers
         if each.task.id in live
         for target in _anonymous(each)
     )
+
+
+def _as_typed(container: NodeContainer) -> str:
+    task = container.task
+    return f"{container.revision.spec.name}.{task.slot}" if task.slot else task.id
 
 
 def _anonymous(container: NodeContainer) -> list[str]:
