@@ -287,7 +287,7 @@ def start_service(draft: Draft, service_id: str) -> None:
     service = get_service(draft, service_id)
     _refuse_one_off(draft, service)
     if service.stopped:
-        awaited = current_revision(draft, service).spec.depends_on
+        awaited = stable_revision(draft, service).spec.depends_on
         draft.put(replace(service, stopped=False, awaited=awaited))
 
 
