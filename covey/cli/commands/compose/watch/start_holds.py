@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from covey.cli.app import print_warnings
 from covey.client.cluster import ClusterClient
 from covey.client.node_calls import NodeCall, call_node
-from covey.errors import CoveyError, InvalidArgument
+from covey.errors import CoveyError, InvalidArgument, Unavailable
 from covey.io.waiting import cancel_and_wait
 from covey.model.names import node_name
 from covey.model.objects import Node
@@ -71,6 +71,10 @@ class NodeHolds:
                 "older release; upgrade it"
             )
             return
+        except Unavailable:
+            self._warn(
+                f"{node_name(node)} does not answer; until it does, its new tasks start without the changed files"
+            )
         except CoveyError as error:
             self._warn(
                 f"for now, new tasks on {node_name(node)} get changed files only after their start: {error}"
