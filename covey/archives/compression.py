@@ -6,6 +6,7 @@ follow each one. A stream's checksum is at its end, so only `require_end` says t
 
 import bz2
 import lzma
+import sys
 import zlib
 from collections.abc import Generator, Iterator
 from typing import Protocol
@@ -28,6 +29,31 @@ class _Decompressor(Protocol):
     def unused_data(self) -> bytes: ...
 
     def decompress(self, data: bytes, max_length: int = ..., /) -> bytes: ...
+
+
+class _Zstd:
+    """A frame of zstd, which raises `OSError` for damaged data, as bzip2 does."""
+
+    def __init__(self) -> None:
+        if sys.version_info >= (3, 14):  # here, because few archives need it
+            from compression import zstd
+        else:
+            from backports import zstd
+        self._frame, self._error = zstd.ZstdDecompressor(), zstd.ZstdError
+
+    @property
+    def eof(self) -> bool:
+        return self._frame.eof
+
+    @property
+    def unused_data(self) -> bytes:
+        return self._frame.unused_data
+
+    def decompress(self, data: bytes, max_length: int = -1, /) -> bytes:
+        try:
+            return self._frame.decompress(data, max_length)
+        except self._error as error:
+            raise OSError(str(error)) from None
 
 
 class Decompression:
@@ -98,7 +124,7 @@ def _plain(stream: _Decompressor, data: bytes) -> Generator[bytes, None, bytes]:
 
 
 def is_compressed(head: bytes) -> bool:
-    """Return whether an archive with these first bytes is compressed. Raises `InvalidArgument` for zstd."""
+    """Return whether an archive with these first bytes is compressed."""
     return _decompressor(head) is not None
 
 
@@ -110,7 +136,5 @@ def _decompressor(head: bytes) -> _Decompressor | None:
     if head.startswith(_XZ_HEADS):
         return lzma.LZMADecompressor()
     if head.startswith(_ZSTD_HEADS):
-        raise InvalidArgument(
-            "the archive is compressed with zstd, which is not read; unpack it with zstd -d first"
-        )
+        return _Zstd()
     return None

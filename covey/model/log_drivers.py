@@ -1,6 +1,7 @@
 """The log drivers that send a container's output to a collector, and what their options mean. The names are Docker's."""
 
 import re
+import warnings
 from collections.abc import Callable, Mapping
 from urllib.parse import urlsplit
 
@@ -164,11 +165,13 @@ def _one_of(*words: str) -> _Check:
 
 
 def _check_pattern(value: str) -> None:
+    """Refuse what Python cannot compile: agents of release 0.3.0 match with it."""
     try:
         if "[:" in value:  # Python would read it as something else
             raise re.error("classes such as [:alpha:] are not supported")
-        re.compile(value)
-    except (re.error, RecursionError, OverflowError) as error:
+        with warnings.catch_warnings(action="ignore"):  # of syntax that may change
+            re.compile(value)
+    except (re.error, RecursionError, OverflowError, ValueError) as error:
         raise InvalidArgument(
             f"{value!r} is not a regular expression ({error}); write it like ^(APP|TEAM)_"
         ) from None

@@ -1,7 +1,7 @@
 """What collectors are told about the container of a line: its names, its `tag`, and chosen labels and variables."""
 
-import re
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.gotemplate import Fields, parse
+from covey.patterns import searcher
 
 from .specs import LogConfig
 
@@ -49,12 +50,11 @@ def check_tag(text: str) -> None:
 
 
 def _chosen(values: Mapping[str, str], options: Mapping[str, str], option: str) -> dict[str, str]:
-    names, pattern = options.get(option, "").split(","), options.get(f"{option}-regex")
-    return {
-        name: value
-        for name, value in values.items()
-        if name and (name in names or (pattern and re.search(pattern, name)))
-    }
+    names = set(options.get(option, "").split(","))
+    if pattern := options.get(f"{option}-regex"):
+        with suppress(InvalidArgument):  # it chooses nothing, and `log_doubts` tells people so
+            names.update(filter(searcher(pattern), values))
+    return {name: value for name, value in values.items() if name and name in names}
 
 
 def _fields(origin: LogOrigin, labels: Mapping[str, str], env: Sequence[str]) -> Fields:

@@ -1,10 +1,11 @@
 """Checks what a service's spec says of its containers, with their devices and the namespaces that they share."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from ipaddress import ip_address
 
 from covey import limits
+from covey.errors import InvalidArgument
 from covey.model import expansion, reference
 from covey.model.address import HOST_GATEWAY
 from covey.model.capability import CAPABILITIES
@@ -16,6 +17,7 @@ from covey.model.specs import (
     ContainerSpec,
     Device,
     HealthCheck,
+    LogConfig,
     Mount,
     RegistryAuth,
     ServiceSpec,
@@ -24,6 +26,7 @@ from covey.model.specs import (
 from covey.model.states import MountKind
 from covey.model.volumes import options_fault
 from covey.option import checking
+from covey.patterns import searcher
 
 from .errors import (
     check_labels,
@@ -332,3 +335,15 @@ def _check_rates(container: ContainerSpec) -> None:
                 problem = f"is out of range; use {_RATE_MIN} to {most}, or leave it out for no limit"
                 raise invalid(f"{field} {each.path}", each.rate, problem)
         check_unique(field, [each.path for each in rates], "is given twice; give it once")
+
+
+def log_doubts(log: LogConfig | None) -> Iterator[str]:
+    """Yield warnings of checked log options that do not count as they are written."""
+    for option, value in log.options.items() if log else ():
+        if option.endswith("max-file") and int(value.lstrip("0")[:9]) > limits.container_log_files_max:
+            yield f"{option} is above the maximum, so {limits.container_log_files_max} files are kept; write that or less"
+        if option.endswith("-regex"):
+            try:
+                searcher(value)
+            except InvalidArgument as error:
+                yield f"{option} chooses nothing ({error}); write it in the syntax of RE2, as for Docker"

@@ -20,7 +20,7 @@ from covey.model.stacks import GRANTS
 from covey.model.states import Affinity, EndpointMode, MeshMode, Protocol, PublishMode
 
 from .autoscale import autoscale_doubts, check_autoscale
-from .containers import check_container
+from .containers import check_container, log_doubts
 from .errors import (
     check_alias,
     check_bounds,
@@ -78,6 +78,7 @@ def doubts_about(spec: ServiceSpec) -> list[tuple[str, str]]:
     return [
         *(("autoscale", text) for text in autoscale_doubts(spec)),
         *(("schedule", text) for text in schedule_doubts(spec)),
+        *(("log-opt", text) for text in log_doubts(spec.task.container.log)),
     ]
 
 

@@ -1,12 +1,12 @@
 """Finds objects as Docker does: by id or name, and by the filters of a query. Pure."""
 
-import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TypeVar
 
 import msgspec
 
 from covey.errors import InvalidArgument, NotFound
+from covey.patterns import searcher
 
 DockerFilters = Mapping[str, Sequence[str]]
 """The values of each filter."""
@@ -52,8 +52,8 @@ def contains(filters: DockerFilters, key: str, value: str) -> bool:
 
 def _found(pattern: str, value: str) -> bool:
     try:
-        return re.search(pattern, value) is not None
-    except re.error:
+        return searcher(pattern)(value)
+    except InvalidArgument:
         return pattern in value
 
 

@@ -23,6 +23,7 @@ from covey.model.schedules import explained_run_text, last_run, running_run, sch
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState, RunState, ServiceModeKind, TaskState, UpdateOrder
 from covey.model.volumes import local_mounts, writes_files
+from covey.validation.containers import log_doubts
 from manager.orchestrator.dependency_graph import find_cycle, find_named
 from manager.store.view import BY_FIREWALL, BY_NAME, BY_SERVICE, View
 
@@ -175,6 +176,7 @@ def service_notes(view: View, service: Service, revision: Revision) -> list[str]
                 autoscale_note(revision.spec),
                 canary_note(revision.spec),
                 placement_note(view, revision.spec),
+                *(f"log-opt {text}" for text in log_doubts(revision.spec.task.container.log)),
                 *route_notes(view, revision.spec),
                 *schedule_notes(service, revision.spec),
                 time_limit_note(service, revision.spec),

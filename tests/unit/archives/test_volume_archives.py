@@ -286,7 +286,7 @@ def test_a_compressed_archive_is_checked_to_its_end(
         (bytes(10_240), "nothing but zeros"),
         (member("a") + END + member("b") + END, "several were joined"),
         (member("a") + END + b"Done.\n", "data follow its end marker"),
-        (b"\x28\xb5\x2f\xfd" + bytes(20), "unpack it with zstd -d first"),
+        (b"\x28\xb5\x2f\xfd" + b"\xff" * 20, "compressed archive is damaged"),
         (member("a/../../b") + END, "leads out of the volume"),
         (member("/a") + END, "leads out of the volume"),
         (member("a", type=tarfile.LNKTYPE, linkname="../../outside/file") + END, "leads out of the volume"),

@@ -58,6 +58,7 @@ ALL = (
         ({"name": ["/web.1"]}, "t2"),
         ({"name": ["^db"]}, "u3"),
         ({"label": ["a=b", "com.docker.swarm.service.name=web"]}, "t2"),
+        ({"name": ["^(.?){60}.{60}x"]}, ""),  # backtracking would take hours
         ({"health": ["none"]}, "u3"),
         ({"network": ["front"]}, "t2"),
         ({"volume": ["/data"]}, "t2"),

@@ -6,6 +6,7 @@ import gzip
 import json
 import lzma
 import os
+import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack
 from dataclasses import replace
@@ -22,6 +23,11 @@ from covey.images.archives.spool import open_contents
 from covey.images.archives.writing import archive_parts
 from tests.support import image_archives as made
 from tests.support.image_archives import Files, SampleImage, digest, new_docker, oci, old_docker, tar
+
+if sys.version_info >= (3, 14):
+    from compression import zstd
+else:
+    from backports import zstd
 
 BASE, TOP = tar({"base": b"1"}), tar({"top": b"2"})
 WEB = SampleImage([BASE, TOP, BASE], ["web:1", "registry.example.com/team/web:2"])
@@ -58,6 +64,13 @@ def read(source: bytes | Path) -> list[NamedImages]:
     return asyncio.run(work())
 
 
+def like_pzstd(data: bytes) -> bytes:
+    """Several frames, each after one that is skipped."""
+    return b"".join(
+        b"\x50\x2a\x4d\x18\4\0\0\0size" + zstd.compress(each) for each in (data[:700], data[700:])
+    )
+
+
 def whole(blob: Extent | bytes) -> bytes:
     return blob if isinstance(blob, bytes) else b"".join(blob.pieces())
 
@@ -81,7 +94,9 @@ def test_old_and_new_docker_give_the_same_digest() -> None:
     assert read(tar(old_docker(WEB))) == read(tar(new_docker(WEB)))
 
 
-@pytest.mark.parametrize("pack", [bytes, gzip.compress, bz2.compress, lzma.compress])
+@pytest.mark.parametrize(
+    "pack", [bytes, gzip.compress, bz2.compress, lzma.compress, zstd.compress, like_pzstd]
+)
 def test_files_streams_and_compression_change_nothing(pack: Callable[[bytes], bytes], tmp_path: Path) -> None:
     plain = tar({f"./{name}": data for name, data in new_docker(WEB).items()})
     (tmp_path / "file").write_bytes(pack(plain))
@@ -136,8 +151,9 @@ def test_an_archive_that_is_cut_anywhere_is_refused() -> None:
     for size in (*range(0, end, 1024), 700, end - 1, end + 512):
         with pytest.raises(InvalidArgument, match=r"ends in the middle"):
             read(archive[:size])
-    with pytest.raises(InvalidArgument, match="ends in the middle"):
-        read(gzip.compress(archive)[:-4])
+    for pack in (gzip.compress, zstd.compress):
+        with pytest.raises(InvalidArgument, match="ends in the middle"):
+            read(pack(archive)[:-4])
 
 
 def listed(**changed: object) -> Files:
@@ -157,7 +173,7 @@ BAD = {
         "no archive of images.*docker export",
     ),
     "no tar": (b"FROM scratch\n" * 100, "no tar archive"),
-    "zstd": (b"\x28\xb5\x2f\xfd" + bytes(600), "zstd -d"),
+    "zstd": (b"\x28\xb5\x2f\xfd" + b"\xff" * 600, "compressed archive is damaged"),
     "a small zip": (b"PK\x03\x04" + bytes(100), "a zip archive"),
     "compressed twice": (gzip.compress(gzip.compress(tar({"a": b""}))), "compressed twice"),
     "two joined": (tar(oci(WEB)) * 2, "several were joined"),

@@ -1,6 +1,7 @@
 """The options of the log drivers that send to collectors: what they mean, and which are refused."""
 
 import re
+import warnings
 
 import pytest
 
@@ -8,6 +9,7 @@ from covey.errors import InvalidArgument
 from covey.feature_level import needed_by_agents, needed_by_managers
 from covey.model.log_drivers import check_log, collector_address, with_node_default
 from covey.model.specs import ContainerSpec, LogConfig
+from covey.validation.containers import log_doubts
 from tests.support.forwarded_log import TASK, origin
 
 
@@ -65,6 +67,7 @@ def test_addresses(driver: str, written: str, meant: str) -> None:
         ("journald", {"tag": "{{.Name"}, "log-opt tag: template '{{.Name'"),
         ("journald", {"tag": "{{.Service}}"}, "there is no .Service; use one of .ID, .FullID, .Name"),
         ("journald", {"env-regex": "("}, "'(' is not a regular expression"),
+        ("journald", {"env-regex": "(?a)(?u)x"}, "is not a regular expression"),
         ("journald", {"cache-disabled": "true"}, "use cache-max-size to keep less"),
         ("journald", {"cache-max-file": "0"}, "not a number from 1 to 100"),
         ("", {"tag": "x"}, "leave it out, or name the driver that has it"),
@@ -112,3 +115,42 @@ def test_older_managers_and_agents_get_no_such_driver() -> None:
     spec = ContainerSpec(log=LogConfig("journald"))
     assert needed_by_managers(spec) == needed_by_agents(spec) == (3, "log-driver journald")
     assert needed_by_agents(ContainerSpec(log=LogConfig("none"))).level == 2
+
+
+NAMES = ("APP_NAME", "APP_SECRET", "SECRET_KEY", "TEAM", "a[", "Ünicode", "line\nend")
+
+
+@pytest.mark.parametrize(
+    "pattern",
+    [
+        *("^(APP|TEAM)", "(?i)secret", r"KEY\Z", r"\\Z", "^[A-Z]{,4}$", "[[a]", "Ü", "^.nicode", "(?P<a>M)E"),
+        *("^(?!SECRET_)", "^(?!.*(SECRET|KEY)).*$", "^(?!APP_S|SEC)(APP|SEC)"),
+    ],
+)
+def test_a_pattern_chooses_what_it_chose_in_pythons_syntax(pattern: str) -> None:
+    log = LogConfig("journald", {"labels-regex": pattern})
+    check_log(log)
+    assert not list(log_doubts(log))
+    with warnings.catch_warnings(action="ignore"):
+        chosen = {name for name in NAMES if re.search(pattern, name)}
+    assert set(origin("journald", log.options, dict.fromkeys(NAMES, "")).attributes) == chosen
+
+
+@pytest.mark.timeout(20)  # with backtracking it never ends
+def test_a_pattern_takes_linear_time() -> None:
+    labels = {"A" * 5_000: "1", "A_B_TAG": "2"}
+    assert origin("journald", {"labels-regex": "^([A-Z]+_?)+_TAG$"}, labels).attributes == {"A_B_TAG": "2"}
+
+
+@pytest.mark.parametrize("pattern", [r"(A+)+\1", "(?<!X)A", "^(?!B)C|A", "(.?){1000}" * 3])
+def test_a_pattern_that_needs_more_stays_valid_and_chooses_nothing_with_a_warning(pattern: str) -> None:
+    log = LogConfig("journald", {"labels": "b", "labels-regex": pattern})
+    check_log(log)
+    (doubt,) = log_doubts(log)
+    assert doubt.startswith("labels-regex chooses nothing")
+    assert origin("journald", log.options, {"AA": "1", "b": "2"}).attributes == {"b": "2"}
+
+
+def test_more_files_than_the_maximum_are_warned_of() -> None:
+    (doubt,) = log_doubts(LogConfig(options={"max-file": "0000000019999"}))
+    assert "so 100 files are kept" in doubt

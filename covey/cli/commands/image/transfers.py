@@ -52,8 +52,8 @@ _quiet = click.option("-q", "--quiet", is_flag=True, help="Do not show progress.
 def load(host: Host, file: Path | None, names: Sequence[str], platform: str, quiet: bool) -> None:
     """Load the images of an archive into the cluster, so that all nodes can run them.
 
-    The archive is from `docker save`, or an OCI archive. It may be compressed with gzip, bzip2 or xz. Only the layers
-    that the cluster lacks are sent.
+    The archive is from `docker save`, or an OCI archive. It may be compressed with gzip, bzip2, xz or zstd. Only the
+    layers that the cluster lacks are sent.
     """
     from_input = file is None or str(file) == "-"
     if from_input and sys.stdin.isatty():

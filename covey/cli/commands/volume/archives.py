@@ -91,7 +91,7 @@ def restore(host: Host, name: str, file: Path | None, force: bool, node: str) ->
     """Replace all files of a volume by those of a tar archive: FILE, or standard input.
 
     The volume is created if it does not exist. Until the archive has come whole, its files stay as they are. One that is
-    cut or damaged is refused. It may be compressed with gzip, bzip2 or xz.
+    cut or damaged is refused. It may be compressed with gzip, bzip2, xz or zstd.
     """
     if file is None and sys.stdin.isatty():
         raise click.UsageError("standard input is a terminal; name a file, or use a pipe")
