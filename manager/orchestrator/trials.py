@@ -19,8 +19,8 @@ from covey.errors import FailedPrecondition
 from covey.feature_level import cluster_level, storable
 from covey.model.autoscaling import scales_itself, with_replicas
 from covey.model.canaries import settings_revision_id
-from covey.model.objects import Cluster, Revision, Service, Task, Trial, UpdateStatus
-from covey.model.specs import ServiceSpec
+from covey.model.objects import Cluster, FileContent, Revision, Service, Task, Trial, UpdateStatus, content_id
+from covey.model.specs import ServiceSpec, files_of
 from covey.model.states import UpdateState
 from covey.model.task_changes import needs_new_tasks
 from covey.validation.trials import check_beside
@@ -47,7 +47,10 @@ def adopt_update(
         if stable is None:
             draft.put(revision)
             return adopt(service, current, revision)
-        service = replace(service, trial=Trial(stable.id, settings_revision_id=stable.id))
+        revokes = _has_revoked_data(draft, stable) and not _has_revoked_data(draft, current)
+        renews = revokes and not service.update_status.state.paused  # no hold may stop that rollout
+        stable = current if renews else stable
+        service = replace(service, trial=Trial(stable.id, settings_revision_id=stable.id, renews=renews))
     else:
         mark_candidates(draft, service)
     assert service.trial is not None, "it has begun"
@@ -63,6 +66,11 @@ def adopt_update(
     if keeps_stable and service.trial.renews and service.update_status.state.in_progress:
         return replace(after, update_status=service.update_status)  # it is that of a rollout which goes on
     return after
+
+
+def _has_revoked_data(view: View, revision: Revision) -> bool:
+    files = files_of(revision.spec)
+    return any(view.get(FileContent, content_id(each.file, each.version)) is None for each in files)
 
 
 def _continued(view: View, service: Service, current: Revision, revision: Revision, *, scale: bool) -> Trial:

@@ -58,3 +58,14 @@ def test_autoscaling_begins_with_the_tasks_that_serve_if_a_candidate_had_fewer()
     shop.ask(replace(shop.spec, autoscale=Autoscale(1, 5, connections=10), canary=canary("1")))
     shop.promote()
     assert shop.images() == {"v2": 3}
+
+
+def test_a_hold_that_begins_during_a_revocation_does_not_stop_it() -> None:
+    shop = Shop()
+    start_nothing(shop)
+    shop.new_secret(b"fresh")
+    shop.run(3)
+    shop.deploy("v2")
+    assert shop.served() == ["v1"] * 2
+    start_everything(shop)
+    assert (shop.images(), shop.versions()) == ({"v1": 3, "v2*": 3}, {2})
