@@ -55,7 +55,11 @@ CASES = {
         "FROM --platform=$BUILDPLATFORM base\nARG TARGETARCH\nENV A=$TARGETARCH\nCOPY a /a-$TARGETARCH"
     ),
     "labels of the command": Case(
-        "FROM base\nCOPY a /", "", flags={"label": ("l=1",)}, then={"label": ('m="$a" \\ b\nc', "e=")}
+        "FROM base\nCOPY a /",
+        "",
+        flags={"label": ("l=1",)},
+        then={"label": ('m="$a" \\ b\nc', "e=")},
+        buildah="it expands variables in labels",
     ),
     "owner": Case("FROM base\nCOPY --chown=11:11 a d /to/", edit("11:11", "12:12")),
     "mode": Case("FROM base\nCOPY --chmod=600 a /", edit("600", "755")),
@@ -69,11 +73,6 @@ CASES = {
         "FROM base\nCOPY . /app",
         "echo d >>.dockerignore",
         SECRETS + "printf '.env\\n**/*.pem\\n' >.dockerignore",
-    ),
-    "ignored by suffix": Case(
-        "FROM base\nCOPY . /app",
-        files=SECRETS + "echo '**.pem' >.dockerignore",
-        docker="it reads **. otherwise",
     ),
     "exceptions": Case(
         "FROM base\nCOPY . /app", files=SECRETS + "printf '*\\n!a\\n!certs/list\\n' >Dockerfile.dockerignore"

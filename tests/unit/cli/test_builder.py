@@ -86,8 +86,15 @@ def test_short_names_are_on_docker_hub_unless_the_machine_says_otherwise(tmp_pat
     assert settings("[registries.search]\nregistries = ['registry.example.com']") is None
 
 
-def test_sigterm_ends_the_builder_and_removes_its_folder(tmp_path: Path) -> None:
-    builds = f"echo $$ >{tmp_path}/pid; exec /bin/sleep {TIMEOUT_S * 2}"
+def runs(pid: str) -> bool:
+    try:
+        return bool(Path("/proc", pid, "cmdline").read_bytes())
+    except (FileNotFoundError, ProcessLookupError):
+        return False
+
+
+def test_sigterm_ends_the_builder_with_its_step_and_removes_its_folder(tmp_path: Path) -> None:
+    builds = f"trap '' TERM; /bin/sleep {TIMEOUT_S * 4} & trap - TERM; echo $$ $! >{tmp_path}/pid; wait"
     variables = machine(tmp_path, buildah=f'[ "$1" = build ] || exit 0; {builds}') | {"TMPDIR": str(tmp_path)}
     (tmp_path / "Dockerfile").write_text("FROM scratch\n")
     script = (
@@ -102,5 +109,5 @@ def test_sigterm_ends_the_builder_and_removes_its_folder(tmp_path: Path) -> None
         finally:
             command.terminate()
         assert command.wait(TIMEOUT_S) == 143
-    assert not Path("/proc", pid.read_text().strip()).exists()
+    wait_until("the end of the builder and its step", lambda: not any(map(runs, pid.read_text().split())))
     assert not list(tmp_path.glob("covey-build-*"))

@@ -104,7 +104,7 @@ def config(ctx: click.Context, quiet: bool, only: str | None, keys: Sequence[str
 @click.option("-q", "--quiet", is_flag=True, help="Do not show the output of the builder.")
 @_services
 @click.pass_context
-def build(ctx: click.Context, /, args: Sequence[str], keys: Sequence[str], **options: bool) -> None:
+def build(ctx: click.Context, /, args: Sequence[str], keys: Sequence[str], **options: Any) -> None:
     """Build the images of the services that have `build`, and load them. The next `up` rolls them out."""
     loaded = ComposeProject.of(ctx).load(keys)
     values = {name: value for name, _, value in (each.partition("=") for each in args if each)}

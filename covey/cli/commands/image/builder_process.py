@@ -7,7 +7,7 @@ import sys
 import tempfile
 import threading
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
@@ -144,12 +144,39 @@ def run_builder(
 
 
 def _end(process: subprocess.Popen[bytes]) -> None:
-    """End a builder that still runs. On SIGTERM it ends the step that it is in, which SIGKILL would leave running."""
-    process.terminate()
-    with suppress(subprocess.TimeoutExpired):
-        process.wait(_END_TIMEOUT_S)
-    process.kill()
-    process.wait()
+    """End a builder that still runs, and what it has started: buildah leaves its step running.
+
+    They have no process group of their own, because then they could not ask for a password on the terminal.
+    """
+    if process.poll() is not None:
+        return
+    with ExitStack() as stack:
+        started = list[int]()
+        for pid in _descendants(process.pid):
+            with suppress(ProcessLookupError):
+                started.append(os.pidfd_open(pid))
+                stack.callback(os.close, started[-1])
+        for number in (
+            signal.SIGTERM,
+            signal.SIGKILL,
+        ):  # a step is process 1 of its namespace, and ignores the first
+            for each in started:
+                with suppress(ProcessLookupError, PermissionError):  # it has ended, or is `sudo` or the like
+                    signal.pidfd_send_signal(each, number)
+            process.send_signal(number)
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(_END_TIMEOUT_S)
+
+
+def _descendants(pid: int) -> list[int]:
+    parents = dict[int, int]()
+    for path in Path("/proc").glob("[0-9]*"):
+        with suppress(FileNotFoundError, ProcessLookupError, PermissionError):
+            parents[int(path.name)] = int((path / "stat").read_bytes().rpartition(b")")[2].split()[1])
+    found = [pid]
+    for each in found:  # which grows
+        found += [child for child, parent in parents.items() if parent == each]
+    return found[1:]
 
 
 @contextmanager
