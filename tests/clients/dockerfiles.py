@@ -154,12 +154,6 @@ CASES = {
     ),
     "parents": Case("FROM base\nCOPY --parents a d/b /to/", old="lacks --parents (line 2)", docker=TOO_NEW),
     "no network": Case(
-        "FROM base\nCOPY a /\nRUN --network=none cp /a /b", old="lacks RUN --network (line 3)"
-    ),
-    "secret as a variable": Case(
-        "FROM base\nCOPY a /\nRUN --mount=type=secret,id=t,env=T echo $T >/t",
-        flags={"secret": ("id=t,src=../token",)},
-        old="lacks a secret with env= (line 3)",
-        docker=TOO_NEW,
+        "FROM base\nCOPY a /\nRUN --network=none cp /a /b", old="lacks RUN --network (line 3)", docker=TOO_NEW
     ),
 }

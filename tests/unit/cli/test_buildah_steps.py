@@ -140,6 +140,8 @@ def test_what_an_old_buildah_lacks_or_drops_is_said(machine: Machine) -> None:
     assert old.lacks == ["a here-document (line 3)", "--parents (line 6)"]
     assert ["line 2" in each and "VOLUME /data" in each for each in old.warnings] == [True]
     assert new.lacks == new.warnings == []
+    secret = machine.steps("FROM a\nRUN --mount=type=secret,id=a,env=A true", (1, 43))
+    assert secret.lacks == ["a secret with env= (line 2)"]
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ _SYNTAX: tuple[tuple[str, str, Version], ...] = (
     ("a here-document", r".*\n", (1, 34)),
     ("RUN --network", r"RUN .*--network=", (1, 31)),
     ("RUN --security", r"RUN .*--security=", (2, 0)),
-    ("a secret with env=", r"RUN .*--mount=(?=\S*type=secret)\S*\benv=", (1, 39)),
+    ("a secret with env=", r"RUN .*--mount=(?=\S*type=secret)\S*\benv=", (1, 44)),
     ("--parents", r"COPY .*--parents", (1, 40)),
     ("--exclude", r"(COPY|ADD) .*--exclude=", (1, 38)),
     ("--chmod with letters", r"(COPY|ADD) .*--chmod=[ugoa+=-]", (1, 44)),

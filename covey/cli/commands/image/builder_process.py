@@ -13,6 +13,8 @@ from pathlib import Path
 from typing import IO
 
 from covey.errors import FailedPrecondition, InvalidArgument
+from covey.io.process import open_pidfd
+from covey.io.syscalls import pidfd_send_signal
 from covey.parse.build_options import is_remote
 
 STANDARD_INPUT = "-"
@@ -154,15 +156,13 @@ def _end(process: subprocess.Popen[bytes]) -> None:
         started = list[int]()
         for pid in _descendants(process.pid):
             with suppress(ProcessLookupError):
-                started.append(os.pidfd_open(pid))
+                started.append(open_pidfd(pid))
                 stack.callback(os.close, started[-1])
-        for number in (
-            signal.SIGTERM,
-            signal.SIGKILL,
-        ):  # a step is process 1 of its namespace, and ignores the first
+        # A step is process 1 of its namespace, so it ignores SIGTERM.
+        for number in (signal.SIGTERM, signal.SIGKILL):
             for each in started:
                 with suppress(ProcessLookupError, PermissionError):  # it has ended, or is `sudo` or the like
-                    signal.pidfd_send_signal(each, number)
+                    pidfd_send_signal(each, number)
             process.send_signal(number)
             with suppress(subprocess.TimeoutExpired):
                 process.wait(_END_TIMEOUT_S)
