@@ -52,8 +52,9 @@ class FileTree:
         """Walk a path. `encode` raises for names that are not UTF-8, which no call to a node can carry."""
         found, left = dict[str, FileState](), [top]
         while left:
+            path = left.pop()
             try:
-                status = os.lstat(path := left.pop())
+                status = os.lstat(path)
                 if stat.S_ISDIR(status.st_mode):
                     if self.rule.enters(path) and path.encode():
                         left += [os.path.join(path, name) for name in os.listdir(path)]
