@@ -44,6 +44,7 @@ class AgentStream:
         self.agent, self.manager, self.number = agent, manager, number
         self.connection = connection
         self.session_id = ""
+        self.has_session = False  # the leader has accepted the agent
         self.leading: SimulatedLeader | None = None
         connection.on_break += [self._broken_at_agent, self._broken_at_manager]
 
@@ -90,6 +91,7 @@ class AgentStream:
 
     def send_to_agent(self, message: messages.IncomingMessage) -> None:
         """Send a message from the manager to the agent."""
+        self.has_session = self.has_session or isinstance(message, messages.SessionStarted)
         self.connection.send(
             self.manager.name, lambda: self.agent.feed(session_events.MessageReceived(self.number, message))
         )

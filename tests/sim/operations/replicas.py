@@ -95,7 +95,8 @@ class EnoughTasksServe(Promise):
         self._changed_ms = self.world.clock.now_ms
         if (allowed := self._allowed.get(now.name)) is None:
             return
-        if now.stopped or (now.replicas is None) != (before.replicas is None):
+        has_unknown_options = now.serving is None or before.serving is None
+        if now.stopped or has_unknown_options or (now.replicas is None) != (before.replicas is None):
             del self._allowed[now.name]
             return
         specs = [each for each in (now.asked, now.stable, before.stable) if each is not None]

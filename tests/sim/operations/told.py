@@ -94,7 +94,7 @@ def after(before: Told | None, typed: Typed, view: View, service: Service) -> To
     now = replace_told(before, asked=asked, revision=revision.number, holds=holds)
     if holds and not before.holds:
         shown = view.get(Revision, service.trial.stable_revision_id).spec
-        is_last = shown.task.container == before.asked.task.container
+        is_last = _tasks_of(shown) == _tasks_of(before.asked)
         now = replace_told(now, stable=before.asked if is_last else None, at_promotion=before.replicas)
     if not holds:
         now = replace_told(now, stable=None, accepted=now.accepted | {image_of(asked)})
@@ -122,6 +122,13 @@ def _with_replicas(before: Told, now: Told, typed: Typed) -> Told:
     elif number is None and not now.holds:
         number = now.asked.mode.replicas  # where the autoscaler has left it
     return replace_told(now, replicas=number, at_promotion=later)
+
+
+def _tasks_of(spec: ServiceSpec) -> object:
+    """Return what running tasks cannot change."""
+    networks = [each.target for each in spec.task.networks]
+    is_published = bool(spec.endpoint.ports or spec.endpoint.routes)
+    return spec.task.container, spec.task.force_update, networks, is_published
 
 
 def _differ_in_number_only(one: ServiceSpec, other: ServiceSpec) -> bool:

@@ -55,7 +55,8 @@ class StableIsReached(Promise):
     def _strangers(self, table: NetworkTable, told: Told) -> Iterator[str]:
         for row in table.endpoints:
             task = self.world.history.tasks.get(row.task_id)
-            if task is not None and task.service_id != told.id and row.hostname == told.name:
+            is_one_off = task is not None and self.world.history.revisions[task.revision_id].spec.one_off
+            if is_one_off and row.hostname == told.name:
                 yield "shares its name with a one-off task"
 
 

@@ -183,6 +183,7 @@ class OperatorWorld(World):
         return all(
             agent.stream is not None
             and agent.stream.leading is self._leading
+            and agent.stream.has_session
             and not agent.stream.connection.broken
             and self.tables.get(Node, agent.name).status.state is NodeState.READY
             for agent in self.agents
