@@ -189,7 +189,9 @@ class LoadIsCarried(Promise):
             serving = [task for task in tasks if serves(world.tables, task)]
             for task in tasks if told.replicas is None else ():
                 share = loads[-1][1] * CONNECTIONS // len(serving) if task in serving else 0
-                samples.setdefault(task.node_id, []).append(UsageSample(task.id, 0, 0, share, 60_000))
+                samples.setdefault(world.containers.running[task.id].node, []).append(
+                    UsageSample(task.id, 0, 0, share, 60_000)
+                )
         for node, of_node in samples.items():
             world.agent(node).feed(UsageSampled(tuple(of_node)))
         world.clock.after(limits.autoscale_period_ms, self._sample)

@@ -117,7 +117,8 @@ def _with_replicas(before: Told, now: Told, typed: Typed) -> Told:
             number = later
     elif before.holds and not now.holds and now.revision == before.revision:
         number = None if before.replicas is None else later  # the autoscaler's number outlasts the promotion
-    if (scales_itself and number != 0) or (now.holds and now.stable is None and before.replicas is None):
+    is_unknown = now.holds and now.stable is None and before.replicas is None
+    if (scales_itself or is_unknown) and number != 0:
         number = None
     elif number is None and not now.holds:
         number = now.asked.mode.replicas  # where the autoscaler has left it
