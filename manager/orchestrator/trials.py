@@ -47,8 +47,7 @@ def adopt_update(
         if stable is None:
             draft.put(revision)
             return adopt(service, current, revision)
-        revokes = _has_revoked_data(draft, stable) and not _has_revoked_data(draft, current)
-        renews = revokes and not service.update_status.state.paused  # no hold may stop that rollout
+        renews = _must_go_on(draft, service, current, stable)
         stable = current if renews else stable
         service = replace(service, trial=Trial(stable.id, settings_revision_id=stable.id, renews=renews))
     else:
@@ -66,6 +65,13 @@ def adopt_update(
     if keeps_stable and service.trial.renews and service.update_status.state.in_progress:
         return replace(after, update_status=service.update_status)  # it is that of a rollout which goes on
     return after
+
+
+def _must_go_on(view: View, service: Service, current: Revision, majority: Revision) -> bool:
+    """Tell whether `current` is being rolled out after a promotion, a rollback or a revocation. No hold undoes that."""
+    state = service.update_status.state
+    revokes = _has_revoked_data(view, majority) and not _has_revoked_data(view, current)
+    return (revokes and not state.paused) or (state.in_progress and current.spec.canary is not None)
 
 
 def _has_revoked_data(view: View, revision: Revision) -> bool:

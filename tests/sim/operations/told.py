@@ -37,7 +37,8 @@ class Told:
     """One service.
 
     `asked` is what `inspect` shows. While an update `holds` at its canaries, `stable` is the service; it is None if
-    the hold began amid another rollout. `replicas` is None while the autoscaler chooses. `at_promotion` is the number
+    the hold began amid a rollout that is not of a promoted revision (`rolls_out_promoted`).
+    `replicas` is None while the autoscaler chooses. `at_promotion` is the number
     that a promotion brings. `accepted` are the images that have been the service's own.
     """
 
@@ -49,6 +50,7 @@ class Told:
     replicas: int | None = None
     at_promotion: int | None = None
     stopped: bool = False
+    rolls_out_promoted: bool = False
     accepted: frozenset[str] = frozenset()
 
     @property
@@ -91,10 +93,13 @@ def after(before: Told | None, typed: Typed, view: View, service: Service) -> To
     if before is None:
         number = None if asked.autoscale else asked.mode.replicas
         before = Told(service.id, asked, replicas=number)
-    now = replace_told(before, asked=asked, revision=revision.number, holds=holds)
+    rolls_out = not holds and asked.canary is not None and service.update_status.state.in_progress
+    now = replace_told(
+        before, asked=asked, revision=revision.number, holds=holds, rolls_out_promoted=rolls_out
+    )
     if holds and not before.holds:
         shown = view.get(Revision, service.trial.stable_revision_id).spec
-        is_last = _tasks_of(shown) == _tasks_of(before.asked)
+        is_last = before.rolls_out_promoted or _tasks_of(shown) == _tasks_of(before.asked)
         now = replace_told(now, stable=before.asked if is_last else None, at_promotion=before.replicas)
     if not holds:
         now = replace_told(now, stable=None, accepted=now.accepted | {image_of(asked)})

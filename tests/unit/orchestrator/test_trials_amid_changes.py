@@ -6,7 +6,7 @@ from covey.model.specs import Autoscale
 from covey.model.states import Availability, TaskState
 from covey.parse.canary import canary
 from manager.control.services import changes
-from tests.unit.orchestrator.test_stable_revision import Shop, _gathered
+from tests.unit.orchestrator.test_stable_revision import Shop, _gathered, endpoint
 
 
 def start_nothing(shop: Shop) -> None:
@@ -69,3 +69,18 @@ def test_a_hold_that_begins_during_a_revocation_does_not_stop_it() -> None:
     assert shop.served() == ["v1"] * 2
     start_everything(shop)
     assert (shop.images(), shop.versions()) == ({"v1": 3, "v2*": 3}, {2})
+
+
+def test_a_hold_that_begins_right_after_a_promotion_keeps_what_was_promoted() -> None:
+    shop = Shop("1,preview=next")
+    shop.scale_to(5)
+    shop.deploy("v2", endpoint=endpoint(80, 9090, "new.test"))
+    start_nothing(shop)
+    shop.promote(seconds=1)
+    assert shop.images()["v1"] == 3
+    shop.deploy("v3")
+    assert shop.reached()[:2] == ["9090->80", "new.test->80"]
+    start_everything(shop)
+    assert shop.images() == {"v2": 5, "v3*": 1}
+    shop.go_back()
+    assert shop.images() == {"v2": 5}
