@@ -205,7 +205,10 @@ def test_a_snapshot_that_is_outdated_when_it_arrives_is_followed_by_another() ->
         group.network.partition([1, 2], [3])
         await grow(chunks=2_000)
         group.network.heal()
-        await wait_until_async("a snapshot to start arriving", lambda: slow._loop._arriving is not None)
+        while (
+            slow._loop._arriving is None
+        ):  # it arrives for 2,000 turns of the loop, which one pause can miss
+            await asyncio.sleep(0)
         await grow(chunks=1)  # the log no longer reaches back to the first one
         await wait_until_async("a member to catch up", lambda: slow.applied == leader.applied)
         assert group.network.snapshots_sent == 2
