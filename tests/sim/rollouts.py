@@ -203,7 +203,9 @@ class RolloutChecker:
             return
         if stopped and revision.spec.mode.kind is ServiceModeKind.REPLICATED:
             self._check_scale_down(service, revision, stopped, tables)
-        config = revision.spec.rollback if service.update_status.state.rollback else revision.spec.update
+        # A rollout during a hold is that of the stable revision, and goes by the settings of that.
+        own = (service.trial and tables.get(Revision, service.trial.settings_revision_id)) or revision
+        config = own.spec.rollback if service.update_status.state.rollback else own.spec.update
         taken_down = [task for task in stopped if self._taken_down(task, service, revision, config, tables)]
         if not taken_down:
             return
