@@ -12,6 +12,7 @@ from devcluster import nodes
 from devcluster.images import oci_layout
 from devcluster.paths import address_of
 from tests.support.dev_cluster import DevCluster
+from tests.support.docker_command import docker
 from tests.support.loaded_images import manager_host, remove_name
 from tests.support.managers import several_managers
 from tests.support.released import V0_3, Release
@@ -50,6 +51,16 @@ def test_a_one_off_task_elsewhere_leaves_a_job_its_data(dev: DevCluster) -> None
     assert ("data of report.0" in listing, "old copy" in listing) == (True, False)
     dev.covey("service", "restart", "report")
     assert rows(dev) == {home: 2}
+
+
+@pytest.mark.campaign
+def test_docker_run_says_where_the_data_is(dev: DevCluster) -> None:
+    job = ("--name", "report", "--mode", "replicated-job", "--constraint", "node.hostname==w2")
+    dev.covey("service", "create", *job, *MOUNT, dev.tools, "sh", "-c", APPEND)
+    done = docker(dev.paths.docker_socket("m1"), "run", "--rm", "-v", "rows:/data", dev.tools, "ls", "/data")
+    assert (done.returncode, done.stdout) == (0, "")
+    assert "volume rows is empty on the task's node: its data is on node w2" in done.stderr
+    assert rows(dev) == {"w2": 1}
 
 
 @pytest.mark.campaign

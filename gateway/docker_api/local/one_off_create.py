@@ -19,6 +19,7 @@ from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honour
 from covey.errors import AlreadyExists, InvalidArgument, NotFound
 from covey.io.architecture import architecture
 from covey.model.cluster_images import is_pinned_name
+from covey.model.missing_data import borrowed_text, left_data
 from covey.model.names import default_name
 from covey.model.one_offs import generated_name, on_node
 from covey.model.reference import parse
@@ -84,7 +85,7 @@ async def _prepare(
     if removes:
         hold_until_started(request.host, made.service_id, made.task_id)
     try:
-        await runs.wait_prepared(made.service_id, made.task_id)
+        left = left_data(await runs.wait_prepared(made.service_id, made.task_id))
         if spec.task.container.tty and len(console) == 2 and all(0 < each <= 0xFFFF for each in console):
             await resize_terminal(request, made.task_id, console[0], console[1])
     except BaseException as error:
@@ -92,7 +93,7 @@ async def _prepare(
         if isinstance(error, NotStarted):
             raise start_error(error) from error
         raise
-    return made.service_id, made.warnings
+    return made.service_id, (*made.warnings, *([borrowed_text(left)] if left else []))
 
 
 def _check_platform(wanted: str) -> None:
