@@ -29,7 +29,7 @@ from manager.scheduler.feasibility import fits_in_place_of
 from . import data_wait, drain, lingering, monitor, rollout_outcome, task_moves
 from .rollout_outcome import config_of
 from .service_context import ServiceContext
-from .slots import LiveTasks, Slot, SlotKey, age_key
+from .slots import LiveTasks, Slot, SlotKey, age_key, is_live
 from .trackers import RolloutTracker
 
 
@@ -172,6 +172,11 @@ def _tracker_of(
         )
         if new and (old or (in_progress and unfinished)):
             rollout.start_slot(key, new[0].id, now_ms)
+    if rollout.updating and not rollback:
+        left_down = (task for slot in outdated if not _serves(slot) for task in slot.live)
+        rollout.old_starting = [
+            task.id for task in left_down if task.status.state >= TaskState.READY and not task.quick_ends
+        ]
     changed = len(slots) if begun_by_another_leader else len(outdated) + len(rollout.updating)
     rollout.slots_total = max(changed, 1)
     return rollout
@@ -181,11 +186,12 @@ def _stop_replaced(ctx: ServiceContext, rollout: RolloutTracker, tasks: Mapping[
     """Stop old tasks whose replacements are ready, and duplicates: a slot keeps one old and one new task at most.
 
     A rollout may have taken over more slots than its parallelism, such as those of canaries that do not serve yet. No
-    more than that many are without a task that serves.
+    more than that many are without a task that serves, counting those that the rollout before it has left so.
     """
     config = config_of(ctx)
     start_first = config.order is UpdateOrder.START_FIRST
     down = sum(not _serves(ctx.slots[key]) for key in rollout.updating if key in ctx.slots)
+    down += sum(_is_starting(ctx, id) for id in rollout.old_starting)
     for key, slot in ctx.slots.items():
         if len(slot.live) < 2:
             continue
@@ -201,6 +207,11 @@ def _stop_replaced(ctx: ServiceContext, rollout: RolloutTracker, tasks: Mapping[
                 down += goes_down
         for kind in (new, old):
             keep_one(ctx, slot, [task for task in slot.live if task in kind])
+
+
+def _is_starting(ctx: ServiceContext, task_id: str) -> bool:
+    task = ctx.plan.draft.get(Task, task_id)
+    return task is not None and is_live(task) and not drain.is_serving(task)
 
 
 def _serves(slot: Slot) -> bool:

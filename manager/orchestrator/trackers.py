@@ -73,6 +73,8 @@ class RolloutTracker:
     """When each new task was first seen running, by its id; None if it was not yet."""
     failed: dict[str, str] = field(default_factory=dict[str, str])
     """The new tasks that failed, by their ids, each with the reason. The last one is the newest."""
+    old_starting: list[str] = field(default_factory=list[str])
+    """The ids of old tasks that were starting when this took over canaries. Their slots are down meanwhile."""
 
     def start_slot(self, key: SlotKey, task_id: str, now_ms: int) -> None:
         """Wait for a new task in a slot."""

@@ -40,6 +40,21 @@ def test_a_forced_promotion_of_canaries_that_do_not_serve_keeps_to_the_paralleli
     assert shop.served() == ["v2"] * 3
 
 
+def test_a_forced_promotion_counts_the_slot_that_a_restart_has_taken_down() -> None:
+    shop = Shop("1,preview=next")
+    shop.deploy("v2")
+    shop.holds = lambda task, state: (
+        state is TaskState.RUNNING and (task.slot == 2 or shop.spec_of(task).task.container.image == "v2")
+    )
+    shop.ask(shop.spec, seconds=10, force=True)
+    assert shop.served() == ["v1"] * 2
+    shop.write(lambda draft: changes.promote_service(draft, shop.id, shop.now_ns(), force=True))
+    shop.run(5)
+    assert shop.served() == ["v1"] * 2
+    start_everything(shop)
+    assert shop.served() == ["v2"] * 3
+
+
 def test_a_further_candidate_does_not_hurry_the_restart_of_the_old_tasks() -> None:
     shop = Shop()
     shop.deploy("v2")
