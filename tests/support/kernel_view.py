@@ -58,10 +58,10 @@ def links(path: Path) -> dict[str, Any]:
 
 def addresses(path: Path, family: int = socket.AF_UNSPEC) -> dict[str, str]:
     """Map each global address, with its prefix length, to its link."""
-    names = _names(path)
+    found, names = _with_names(path, "addr", family=family)
     return {
         f"{each.get('address')}/{each['prefixlen']}": names[each["index"]]
-        for each in seen(path, "addr", family=family)
+        for each in found
         if each["scope"] == _GLOBAL
     }
 
@@ -77,7 +77,7 @@ def link_local(path: Path, link: str) -> str:
 
 def routes(path: Path) -> set[tuple[str, str, str]]:
     """The main table's routes: destination, gateway and link."""
-    found = _routes(path, _names(path))
+    found = _routes(path)
     return {(each.cidr, each.via, each.link) for each in found if each.table == MAIN_TABLE}
 
 
@@ -89,7 +89,7 @@ def read_netns(path: Path) -> Netns:
     return Netns(
         links={name: _link(each, names) for name, each in links(path).items()},
         addresses=frozenset(Address(link, each) for each, link in addresses(path).items()),
-        routes=frozenset(each for each in _routes(path, names) if each.via or each.table == LOCAL_TABLE),
+        routes=frozenset(each for each in _routes(path) if each.via or each.table == LOCAL_TABLE),
         routing_rules=frozenset(_rules(path)),
         bridge_fdb=frozenset(
             (link, mac)
@@ -113,6 +113,13 @@ def _names(path: Path) -> dict[int, str]:
     return {each["index"]: name for name, each in links(path).items()}
 
 
+def _with_names(path: Path, what: str, **filters: Any) -> tuple[list[Any], dict[int, str]]:
+    """Read entries that refer to links, and the names of those. A link may come or go between two reads."""
+    before = _names(path)
+    found = list(seen(path, what, **filters))
+    return found, before | _names(path)
+
+
 def _link(found: Any, names: dict[int, str]) -> Link:
     name, mtu, up = found.get("ifname"), found.get("mtu"), bool(found["flags"] & _UP)
     if (info := found.get("linkinfo")) is None:
@@ -133,9 +140,10 @@ def _link(found: Any, names: dict[int, str]) -> Link:
     )
 
 
-def _routes(path: Path, names: dict[int, str]) -> Iterator[Route]:
+def _routes(path: Path) -> Iterator[Route]:
     """Unicast routes, and local ones of IPv6 loopback over other links than that."""
-    for each in seen(path, "route"):
+    found, names = _with_names(path, "route")
+    for each in found:
         ipv6, link = each["family"] == socket.AF_INET6, names[each.get("oif")]
         cidr = f"{each.get('dst') or ('::' if ipv6 else '0.0.0.0')}/{each['dst_len']}"
         if each["type"] == _UNICAST or (each["type"] == _LOCAL and cidr == "::1/128" and link != "lo"):
