@@ -156,7 +156,7 @@ def stop_replacements_of_lost_tasks(patch: pytest.MonkeyPatch) -> None:
 
 def keep_needless_replacements(patch: pytest.MonkeyPatch) -> None:
     """The replacement of a task on a drained node stays when the node is activated again."""
-    patch.setattr(rollout, "_keep_one", lambda ctx, slot, tasks: None)
+    patch.setattr(rollout, "keep_one", lambda ctx, slot, tasks: None)
 
 
 def report_failures_as_complete(patch: pytest.MonkeyPatch) -> None:
@@ -205,7 +205,7 @@ def ignore_volumes(patch: pytest.MonkeyPatch) -> None:
 
 def never_wait_for_data(patch: pytest.MonkeyPatch) -> None:
     """A task leaves its data as soon as the node cannot take it."""
-    patch.setattr(ServiceVolumes, "wait_ns", lambda self, node_id: 0)
+    patch.setattr(ServiceVolumes, "wait_ns", lambda self, node_id, data: 0)
 
 
 def start_beside_removed_tasks(patch: pytest.MonkeyPatch) -> None:
