@@ -176,7 +176,7 @@ def test_how_long_a_sync_takes(shop: Watched) -> None:
         for number in range(20):
             began_s = time.monotonic()
             shop.save(f"src/{number}.py", "x" * 10_000)
-            shop.dev.until("three syncs", lambda name=f"/app/{number}.py": shop.said().count(name) == 3)  # type: ignore[misc]
+            shop.dev.until("three syncs", lambda name=f"/app/{number}.py": shop.said().count(name) == 3)
             times_s.append(time.monotonic() - began_s)
         shop.until_all("ls /app | wc -l", "20", 3)
     print(

@@ -19,6 +19,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Protocol
 
+from covey.io.architecture import architecture
 from covey.model.names import listed
 
 from .buildah_syntax import ADDS_GIT, GIT_SOURCE, REMEDIES, Version, lacking
@@ -28,7 +29,6 @@ from .dockerfile import BuildStep, Dockerfile, declared, expand, read_steps
 _KEEPS_VOLUMES: Version = (1, 37)
 _IMAGE_PREFIXES = ("docker-image://", "container-image://", "docker://")
 _OPTION_NAMES = {"src": "source", "dst": "target", "destination": "target", "readwrite": "rw"}
-_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm/v7", "i686": "386"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -280,10 +280,10 @@ class BuildahSteps:
 
 def _platform_arguments(platform: str) -> dict[str, str]:
     """Return the ARGs that builders set themselves."""
-    machine = os.uname().machine
-    own, found = f"linux/{_ARCHITECTURES.get(machine, machine)}", dict[str, str]()
+    machine = architecture()
+    own, found = "linux/arm/v7" if machine == "arm" else f"linux/{machine}", dict[str, str]()
     for prefix, value in (("BUILD", own), ("TARGET", platform or own)):
-        system, architecture, variant, *_ = f"{value}//".split("/")
-        parts = {"PLATFORM": value, "OS": system, "ARCH": architecture, "VARIANT": variant}
+        system, processor, variant, *_ = f"{value}//".split("/")
+        parts = {"PLATFORM": value, "OS": system, "ARCH": processor, "VARIANT": variant}
         found |= {prefix + name: each for name, each in parts.items()}
     return found
