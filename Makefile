@@ -81,4 +81,4 @@ clean:  ## remove this checkout's dev clusters and test leftovers; .venv stays
 
 lock: python  ## resolve the dependencies anew into requirements.lock, and those of hosts into requirements-host.lock
 	@$(COMPILE) --group dev -o requirements.lock
-	@$(COMPILE) --extra acme --extra etcd --extra otel --group build -o requirements-host.lock
+	@$(COMPILE) --extra acme --extra etcd --extra notify --extra otel --group build -o requirements-host.lock

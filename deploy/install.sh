@@ -29,6 +29,7 @@ runtime=(
 # A node works without these, but for one feature.
 optional=(
     haproxy=haproxy                              # HTTP routes
+    restic=restic                                # scheduled backups
 )
 # The oldest versions that will do. Programs that are not named may have any.
 declare -A oldest=([runc]=1.1 [crun]=1.4 [conmon]=2.1 [skopeo]=1.4 [python3]=3.11)

@@ -52,7 +52,7 @@ install_python_packages() (
     export PIP_CONFIG_FILE=/dev/null PIP_NO_INDEX=1
     cd "$work"
     "${pip[@]}" wheel --find-links wheels --no-deps -w wheels "$checkout"
-    "${pip[@]}" --python "$venv/bin/python" install --find-links wheels --no-compile 'covey[acme,etcd,otel]'
+    "${pip[@]}" --python "$venv/bin/python" install --find-links wheels --no-compile 'covey[acme,etcd,notify,otel]'
 )
 
 make_relocatable() { # Nothing may name the folder of this build.

@@ -20,7 +20,8 @@ release=trixie disk_size=8G
 inside=/opt/covey # where the docs put Covey on a host
 tools=(debootstrap qemu-system-x86 e2fsprogs)
 packages=(linux-image-amd64 systemd-sysv dbus udev kmod python3 python3-venv git ca-certificates
-    apparmor crun docker.io firewalld haproxy iptables nfs-kernel-server rsyslog bash-completion fish zsh)
+    apparmor crun docker.io firewalld haproxy iptables nfs-kernel-server openssh-server rsyslog sudo ufw
+    bash-completion fish zsh)
 
 fail() { printf 'vm.sh: %s\n' "$*" >&2; exit 1; }
 running() { [[ $(ps -o stat=,comm= -p "$(cat "$folder/pid" 2>/dev/null)" 2>/dev/null) == [^Z]*qemu-system* ]]; }
@@ -57,7 +58,7 @@ build() {
     rm -rf "$root"/{var/cache/apt/archives,root/.cache,var/lib/apt/lists/*,etc/resolv.conf}
     echo vm >"$root/etc/hostname"
     echo '127.0.0.1 localhost vm' >"$root/etc/hosts"
-    in_root systemctl disable docker.socket docker containerd firewalld nfs-server rsyslog # tests start them
+    in_root systemctl disable docker.socket docker containerd firewalld nfs-server rsyslog ufw # tests start them
     cp "$root"/boot/vmlinuz-* "$folder/kernel"
     cp "$root"/boot/initrd.img-* "$folder/initrd"
     mke2fs -q -t ext4 -d "$root" "$folder/disk" "$disk_size"

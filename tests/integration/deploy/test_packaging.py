@@ -61,7 +61,7 @@ def installed(
     python = folder / "venv" / "bin" / "python"
     install = (sys.executable, "-m", "uv", "pip", "install", "-q", "--python", python)
     if request.param == "oldest":
-        run(*install, "--resolution", "lowest-direct", f"covey[acme,etcd,otel] @ file://{wheel}")
+        run(*install, "--resolution", "lowest-direct", f"covey[acme,etcd,notify,otel] @ file://{wheel}")
     else:
         run(*install, "--offline", "--no-deps", wheel)
         (folder / "venv" / "lib" / PYTHON / "site-packages" / "borrowed.pth").write_text(f"{borrowed}\n")
