@@ -109,7 +109,12 @@ def create_cluster(
     certificate = sign_request(root, request, identity, now_ns, spec.node_certificate_ns)
     cluster = Cluster(
         id=cluster_id,
-        spec=replace(spec, data_wait=spec.data_wait or DataWait(), autolock=bool(unlock_key) or None),
+        spec=replace(
+            spec,
+            data_wait=spec.data_wait or DataWait(),
+            autolock=bool(unlock_key) or None,
+            closed_ingress=True,
+        ),
         unlock_keys=UnlockKeys(current=unlock_key),
         feature_level=FEATURE_LEVEL,
         root_ca=RootCa(

@@ -716,6 +716,9 @@ class ClusterSpec(Spec, frozen=True):
     An update without `docker` or `routes` keeps these, too.
 
     `rebalance_after_ns` is how long a node must have been well before tasks move to it. An update turns that off with 0.
+
+    With `closed_ingress`, a task reaches another on the ingress network only where everybody may. Clusters that earlier
+    releases created have None, and are open. An update with None keeps it as it is.
     """
 
     address_pools: tuple[str, ...] = (limits.address_pool_default,)
@@ -741,3 +744,4 @@ class ClusterSpec(Spec, frozen=True):
         None
     )
     routes: Annotated[RouteSettings | None, Option(since=3, label="settings of routes")] = None
+    closed_ingress: Annotated[bool | None, Option(since=4, label="--ingress")] = None

@@ -51,6 +51,8 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
     check_cluster(spec)
     if spec.data_wait is None:  # an older client, which does not know the setting
         spec = replace(spec, data_wait=present.spec.data_wait)
+    if spec.closed_ingress is None:
+        spec = replace(spec, closed_ingress=present.spec.closed_ingress)
     autolock = present.spec.autolock if spec.autolock is None else spec.autolock
     keys = present.unlock_keys if autolock else UnlockKeys()
     if autolock and not present.spec.autolock:

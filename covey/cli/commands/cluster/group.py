@@ -38,6 +38,7 @@ _NEWER_SETTINGS = {
     "rebalance_after_ns": "--rebalance-after",
     "autolock": "--autolock",
     "routes": "routes",
+    "closed_ingress": "--ingress",
 }
 
 _LAZY = {
@@ -99,6 +100,12 @@ def status(host: Host, form: str | ListTemplate) -> int:
     type=ParsedType("duration", duration_ns),
     help="Move tasks to a node once it has been well for this long, as `covey cluster rebalance` does; 0: never.",
 )
+@click.option(
+    "--ingress",
+    type=click.Choice(["closed", "open"]),
+    help="On a closed ingress network, a task reaches another only at the targets of ports that are published for "
+    "everybody. On an open one it reaches all its ports.",
+)
 @click.option("--route-http-port", type=_PORT, help="Port on which nodes serve routes by HTTP. [default: 80]")
 @click.option(
     "--route-https-port", type=_PORT, help="Port on which nodes serve routes by HTTPS. [default: 443]"
@@ -115,6 +122,8 @@ def update(host: Host, /, **options: Any) -> None:
     chosen = settings_in_fields(given_options(options))
     of_routes = {name: value for name in _ROUTE_SETTINGS if (value := options[f"route_{name}"]) is not None}
     chosen = {name: value for name, value in chosen.items() if not name.startswith("route_")}
+    if ingress := chosen.pop("ingress", None):
+        chosen["closed_ingress"] = ingress == "closed"
 
     async def work() -> ClusterSpec:
         async with connect(host) as manager:
@@ -180,6 +189,7 @@ def _print_settings(spec: ClusterSpec) -> None:
     echo(f"Encryption keys: replaced every {duration_text(spec.tunnel_rotation_ns)}")
     echo(f"Data wait: {_data_wait_text(spec.data_wait)}")
     echo(f"Autolock: {'on' if spec.autolock else 'off'}")
+    echo(f"Ingress network: {'closed' if spec.closed_ingress else 'open'}")
     after_ns = spec.rebalance_after_ns
     echo(f"Rebalancing: {f'once a node has been well for {duration_text(after_ns)}' if after_ns else 'off'}")
     routes = spec.routes or RouteSettings()
