@@ -2,6 +2,7 @@
 
 * `desired`: what the proxy should serve, from the table of the ingress network.
 * `config`: HAProxy's configuration. It has no route in it, only maps to look them up in, and spare backends.
+* `client_address`: its rules that find the client behind load balancers.
 * `state`: what a running HAProxy has, read from its answers.
 * `plan`: the commands that lead from the one to the other.
 * `node_proxy`: repeats that whenever something changes, and starts and stops HAProxy (`io/`).

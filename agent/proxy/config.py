@@ -8,6 +8,8 @@ from hashlib import sha256
 from covey import limits
 from covey.model.specs import RouteSettings
 
+from .client_address import CLIENT_RULES, TRUSTED
+
 CONFIG_FILE = "haproxy.cfg"
 EMPTY_ROOT = "empty"
 SOCKET = "proxy.sock"  # beside the directory, because the path of a socket must be short
@@ -21,8 +23,6 @@ ROUTES = "routes.map"
 FILLED = "/"
 CHALLENGES = "challenges.map"
 """From a host to the thumbprint with which its ACME challenges are answered."""
-TRUSTED = "trusted.map"
-"""The subnets of trusted load balancers."""
 DIGESTS = "digests.map"
 """From the name of a certificate to a digest of what was loaded. Only the agent reads it."""
 CERTIFICATES = "certificates.list"
@@ -61,20 +61,6 @@ defaults
     option http-ignore-probes
 """
 
-_FORWARDED_HEADERS = f"""\
-    http-request set-var(txn.trusted) src,map_ip({TRUSTED})
-    acl trusted var(txn.trusted) -m found
-    # Many frameworks read _ as -.
-    http-request del-header '^(forwarded|x[-_]real[-_]ip|x[-_]forwarded[-_].*)$' -m reg unless trusted
-    acl forwarded req.fhdr(x-forwarded-for) -m found
-    http-request set-header x-real-ip %[req.hdr(x-forwarded-for,-1)] if forwarded
-    http-request set-header x-real-ip %[src] unless forwarded
-    http-request set-header x-forwarded-for "%[req.fhdr(x-forwarded-for,-1)], %[src]" if forwarded
-    http-request set-header x-forwarded-for %[src] unless forwarded
-    http-request set-header x-forwarded-proto %[ssl_fc,iif(https,http)] unless {{ req.fhdr(x-forwarded-proto) -m found }}
-    http-request set-header x-forwarded-host %[req.fhdr(host)] unless {{ req.fhdr(x-forwarded-host) -m found }}
-"""
-
 _TEXT = "content-type text/plain hdr x-content-type-options nosniff"
 _NO_ROUTE = f'status 404 {_TEXT} string "no route for this host and path\\n"'
 
@@ -110,7 +96,7 @@ def configuration(settings: RouteSettings, *, ipv6: bool) -> tuple[str, str]:
         _GLOBAL,
         "\nfrontend routes\n",
         *(f"    bind {each}\n" for each in binds),
-        _FORWARDED_HEADERS,
+        CLIENT_RULES,
         _LOOK_UP,
         *_redirects(settings),
         "    use_backend %[var(txn.route),field(1,:)]\n\n",

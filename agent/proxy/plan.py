@@ -13,7 +13,8 @@ from zlib import crc32
 
 from msgspec import Struct
 
-from .config import BACKENDS, CERTIFICATES, CHALLENGES, DIGESTS, FILLED, ROUTES, TRUSTED
+from .client_address import TRUSTED
+from .config import BACKENDS, CERTIFICATES, CHALLENGES, DIGESTS, FILLED, ROUTES
 from .desired import ServedCertificates, ServedRoutes
 from .state import ProxyState, RequestCounts, RouteEntry, ServerPhase, certificate_name
 

@@ -7,7 +7,8 @@ from pathlib import Path
 
 from covey.errors import FailedPrecondition, Unavailable
 
-from ..config import BUFFER_BYTES, CERTIFICATES, CHALLENGES, DIGESTS, ROUTES, TRUSTED
+from ..client_address import TRUSTED
+from ..config import BUFFER_BYTES, CERTIFICATES, CHALLENGES, DIGESTS, ROUTES
 from ..plan import AbortTransaction, ProxyChange, ProxyCommand, ReplaceMap
 from ..state import (
     ProxyState,

@@ -4,7 +4,6 @@ import os
 import signal
 import ssl
 import subprocess
-from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
@@ -18,7 +17,7 @@ from covey import limits
 from covey.errors import Unavailable
 from covey.model import conditions
 from covey.model.specs import RouteSettings
-from tests.support.proxy_bed import ProxyBed, proxy_bed, route, table_of
+from tests.support.proxy_bed import ProxyBed, route, table_of
 from tests.support.route_clients import ask, echoes, posting
 from tests.support.waiting import wait_until
 
@@ -26,12 +25,6 @@ pytestmark = pytest.mark.root
 
 SHOP = {"shop": ([route("shop.test")], [1])}
 CHALLENGE = "/.well-known/acme-challenge/" + "t" * 43
-
-
-@pytest.fixture
-def bed() -> Iterator[ProxyBed]:
-    with proxy_bed() as made:
-        yield made
 
 
 def serve_shop(bed: ProxyBed) -> None:
