@@ -36,7 +36,7 @@ from covey.model.objects import (
     Task,
     VolumeLocation,
 )
-from covey.model.route_certificates import CERTIFICATE_LABEL
+from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME
 from covey.model.specs import ClusterSpec, EndpointSpec, ServiceSpec, StoredFileSpec
 from covey.option import DeclaredField, Option, fields_of
 
@@ -92,6 +92,7 @@ VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volume
 RESTORED_VOLUMES = _feature(Cluster, "unheard_nodes", "the comparison of volumes with a restored backup")
 CLUSTER_IMAGES = Feature(KINDS_SINCE[ClusterImage], "images that the cluster keeps")
 ROUTE_CERTIFICATES = Feature(KINDS_SINCE[RouteCertificate], "certificates for routes")
+STAND_INS = _feature(RouteCertificate, "stand_in", f"the label {CERTIFICATE_LABEL}={UNTIL_ACME}")
 
 
 def cluster_level(clusters: Iterable[Cluster]) -> int:
@@ -107,7 +108,7 @@ def newest(features: Iterable[Feature]) -> Feature:
 def needed_by_managers(value: Struct) -> Feature:
     """Return the newest option that is set in a spec; `BASELINE` if the first release knows them all."""
     if isinstance(value, StoredFileSpec) and CERTIFICATE_LABEL in value.labels:
-        return ROUTE_CERTIFICATES
+        return STAND_INS if value.labels[CERTIFICATE_LABEL].lower() == UNTIL_ACME else ROUTE_CERTIFICATES
     has_input = isinstance(value, ServiceSpec) and value.one_off is None and value.task.container.open_stdin
     least = SERVICE_INPUT if has_input else BASELINE
     return _newest_option(value, fields_of(type(value), _is_new), least, for_agents=False)

@@ -8,6 +8,8 @@ from .states import CertificateIssuer
 
 CERTIFICATE_LABEL: Final = "covey.route-certificate"
 """Marks a secret that has a certificate with its key, for the routes whose hosts it names."""
+UNTIL_ACME: Final = "until-acme"
+"""As the value of that label: the certificate serves each host only until the ACME CA has issued one for it."""
 
 
 class CertificateStatus(Part, frozen=True):

@@ -17,7 +17,7 @@ from covey.model.objects import (
     RouteAuthority,
     RouteCertificate,
 )
-from covey.model.route_certificates import AcmeRegistration
+from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME, AcmeRegistration
 from covey.model.states import CertificateIssuer
 from manager.store.draft import Draft
 from manager.store.view import View
@@ -48,6 +48,12 @@ def find_account(view: View) -> AcmeAccount | None:
     """Return the ACME account; None if ACME is off."""
     authority = find_authority(view)
     return authority.account if authority is not None else None
+
+
+def takes_acme(certificate: RouteCertificate) -> bool:
+    """Tell whether the cluster orders for a host while ACME is on. No CA can validate a `.localhost` name."""
+    keeps_its_own = certificate.issuer is CertificateIssuer.SECRET and not certificate.stand_in
+    return not (certificate.unused or keeps_its_own or certificate.id.rpartition(".")[2] == "localhost")
 
 
 def ensure_authority(draft: Draft, keys: KeyMaker, now_ns: int) -> RouteAuthority:
@@ -105,7 +111,7 @@ def set_account(draft: Draft, account: AcmeAccount | None, keys: KeyMaker, now_n
     is_same = before is not None and account is not None and before.url == account.url
     draft.put(replace(authority, account=account))
     for each in list(draft.all(RouteCertificate)):
-        if each.issuer is not CertificateIssuer.SECRET:
+        if each.issuer is not CertificateIssuer.SECRET or each.stand_in:
             order = each.order if is_same else None
             draft.put(replace(each, order=order, failures=0, problem=None, retry_at_ns=now_ns + DELIVERY_NS))
 
@@ -115,10 +121,12 @@ def renew_now(draft: Draft, host: str) -> None:
     certificate = draft.get(RouteCertificate, host)
     if certificate is None or certificate.unused:
         raise NotFound(f"no route with HTTPS has the host {host[:300]!r}; `covey route ls` lists the routes")
-    if certificate.issuer is CertificateIssuer.SECRET:
+    is_ordered = takes_acme(certificate) and find_account(draft) is not None
+    if certificate.issuer is CertificateIssuer.SECRET and not is_ordered:
         name = certificate.source
         raise FailedPrecondition(
-            f"the certificate of {host} is from secret {name}; give that a new one: covey secret update {name} FILE"
+            f"the certificate of {host} is from secret {name}; give that a new one: covey secret update {name} FILE. "
+            f"To switch to ACME, turn that on, and give the secret the label {CERTIFICATE_LABEL}={UNTIL_ACME}"
         )
     if certificate.issuer is CertificateIssuer.ACME and find_account(draft) is None:
         raise FailedPrecondition(

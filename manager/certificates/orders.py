@@ -8,7 +8,8 @@ Each step is committed before the next call. A leader that dies between the CA's
 leaves an order behind for which nothing was validated or issued.
 
 The back-off (`limits.acme_retry_minutes`) and the rate (`limits.acme_orders_burst`) keep within the limits of Let's
-Encrypt: 5 failed validations of a host in an hour, and 300 orders of an account in three hours.
+Encrypt: 5 failed validations of a host in an hour, and 300 orders of an account in three hours. Its limit of 50 new
+certificates for a registered domain in a week is not counted here: the CA's refusal says when to try again.
 """
 
 from collections.abc import Callable
@@ -22,7 +23,7 @@ from manager.store.draft import Draft
 from manager.store.view import View
 
 from . import problems
-from .authority import SECOND_NS, KeyMaker, find_account, find_authority
+from .authority import SECOND_NS, KeyMaker, find_account, find_authority, takes_acme
 from .calls import (
     AdvanceOrder,
     AskForHint,
@@ -42,13 +43,16 @@ NODES_AWAITED_NS = 30 * SECOND_NS  # then an order begins although some nodes la
 POLL_NS = (SECOND_NS, 60 * SECOND_NS)  # the shortest and longest pause between reads of an order
 HINT_NS = (60 * SECOND_NS, 86_400 * SECOND_NS)  # the same between requests for ARI hints (RFC 9773, 4.3.2)
 HINT_USUAL_NS = 6 * 3_600 * SECOND_NS
+RETRY_PARTS = 8  # a pause takes at most one of so many parts of the time until a certificate ends
+RETRY_NS_NEAR_END = (
+    15 * 60 * SECOND_NS
+)  # but may take this long: Let's Encrypt forgives a failure every 12 minutes
 RETRY_NS_MAX = 7 * 86_400 * SECOND_NS  # caps Retry-After. A later time was written with a wrong clock
 
 
 def wants_order(certificate: RouteCertificate, account: AcmeAccount | None, now_ns: int) -> bool:
-    """Tell whether a host should get a new certificate from the CA. No CA can validate a `.localhost` name."""
-    is_local = certificate.id.rpartition(".")[2] == "localhost"
-    if account is None or certificate.unused or certificate.issuer is CertificateIssuer.SECRET or is_local:
+    """Tell whether a host should get a new certificate from the CA."""
+    if account is None or not takes_acme(certificate):
         return False
     return certificate.source != account.settings.directory_url or certificate.renew_at_ns <= now_ns
 
@@ -180,8 +184,7 @@ def _is_overdue(order: AcmeOrder, now_ns: int) -> bool:
 def _after_failure(
     view: View, present: RouteCertificate, call: PlaceOrder | AdvanceOrder, failure: CallFailed, now_ns: int
 ) -> RouteCertificate:
-    minutes = limits.acme_retry_minutes[min(present.failures, len(limits.acme_retry_minutes) - 1)]
-    pause_ns = _clamp((minutes * 60 * SECOND_NS, RETRY_NS_MAX), failure.retry_at_ns - now_ns)
+    pause_ns = _clamp((_backoff_ns(present, now_ns), RETRY_NS_MAX), failure.retry_at_ns - now_ns)
     goes_on = (
         isinstance(call, AdvanceOrder) and not failure.ends_order and not _is_overdue(call.order, now_ns)
     )
@@ -192,6 +195,13 @@ def _after_failure(
         retry_at_ns=now_ns + pause_ns,
         problem=problems.of_failure(view, failure),
     )
+
+
+def _backoff_ns(present: RouteCertificate, now_ns: int) -> int:
+    """Return the pause after a failure. It is short around the certificate's end, and grows again long after it."""
+    minutes = limits.acme_retry_minutes[min(present.failures, len(limits.acme_retry_minutes) - 1)]
+    fitting_ns = max(abs(present.served.expires_at_ns - now_ns) // RETRY_PARTS, RETRY_NS_NEAR_END)
+    return min(minutes * 60 * SECOND_NS, fitting_ns)
 
 
 def _after_hint(present: RouteCertificate, answer: CaAnswer, now_ns: int) -> RouteCertificate:

@@ -1,16 +1,27 @@
 """Certificates that users provide: secrets with the label `covey.route-certificate`."""
 
+from typing import NamedTuple
+
 from covey.errors import InvalidArgument
 from covey.model.file_template import InvalidFile
-from covey.model.objects import FileContent, StoredFile, content_id
-from covey.model.route_certificates import CERTIFICATE_LABEL
+from covey.model.objects import FileContent, KeyedCertificate, StoredFile, content_id
+from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME
 from covey.model.specs import StoredFileSpec
 from covey.model.states import FileKind
 from manager.store.view import View
 
 from .pem import NamedCertificate, check_valid_now, read_keyed_certificate
 
-_ON, _OFF = ("", "true"), "false"
+_ON, _OFF = ("", "true", UNTIL_ACME), "false"
+
+
+class OwnCertificate(NamedTuple):
+    """The certificate in a secret. With `until_acme`, its owner wants the ACME CA's in its place."""
+
+    secret: str
+    keyed: KeyedCertificate
+    names: frozenset[str]
+    until_acme: bool
 
 
 def is_own_certificate(spec: StoredFileSpec) -> bool:
@@ -19,7 +30,7 @@ def is_own_certificate(spec: StoredFileSpec) -> bool:
 
 
 def check_certificate_label(spec: StoredFileSpec) -> None:
-    """Refuse the label on configs and templates, and with a value other than true or false."""
+    """Refuse the label on configs and templates, and with a value that it does not have."""
     value = spec.labels.get(CERTIFICATE_LABEL, _OFF)
     if value.lower() == _OFF:
         return
@@ -29,8 +40,8 @@ def check_certificate_label(spec: StoredFileSpec) -> None:
         )
     if value.lower() not in _ON:
         raise InvalidArgument(
-            f"secret {spec.name}: the label {CERTIFICATE_LABEL} is {value!r}; use true or false: the certificate itself "
-            "names its hosts"
+            f"secret {spec.name}: the label {CERTIFICATE_LABEL} is {value!r}; use true or false, or {UNTIL_ACME}: "
+            "the certificate itself names its hosts"
         )
     if spec.templated:
         raise InvalidArgument(
@@ -56,7 +67,7 @@ class OwnCertificates:
     def __init__(self) -> None:
         self.unreadable: dict[str, str] = {}
         self._parsed: dict[str, NamedCertificate | str] = {}
-        self._by_name: dict[str, list[tuple[str, NamedCertificate]]] = {}
+        self._by_name: dict[str, list[OwnCertificate]] = {}
 
     def read(self, view: View) -> None:
         """Load the certificates from the secrets of a view."""
@@ -69,15 +80,17 @@ class OwnCertificates:
             if isinstance(found, str):
                 self.unreadable[file.spec.name] = found
                 continue
+            until_acme = file.spec.labels[CERTIFICATE_LABEL].lower() == UNTIL_ACME
+            own = OwnCertificate(file.spec.name, found.keyed, found.names, until_acme)
             for name in found.names:
-                self._by_name.setdefault(name, []).append((file.spec.name, found))
+                self._by_name.setdefault(name, []).append(own)
 
-    def best_for(self, host: str, now_ns: int) -> tuple[str, NamedCertificate] | None:
-        """Choose a secret for a host: one that has not expired, then one without a wildcard, then the latest expiry."""
+    def best_for(self, host: str, now_ns: int) -> OwnCertificate | None:
+        """Choose a secret for a host: not expired, then not `until_acme`, then no wildcard, then the latest end."""
 
-        def rank(each: tuple[str, NamedCertificate]) -> tuple[bool, bool, int, str]:
-            end_ns = each[1].keyed.expires_at_ns
-            return end_ns > now_ns, host in each[1].names, end_ns, each[0]
+        def rank(each: OwnCertificate) -> tuple[bool, bool, bool, int, str]:
+            end_ns = each.keyed.expires_at_ns
+            return end_ns > now_ns, not each.until_acme, host in each.names, end_ns, each.secret
 
         found = (each for name in names_covering(host) for each in self._by_name.get(name, ()))
         return max(found, key=rank, default=None)

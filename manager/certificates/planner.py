@@ -3,22 +3,31 @@
 from msgspec.structs import replace
 
 from covey import limits
-from covey.model.objects import CertificateProblem, KeyedCertificate, RouteAuthority, RouteCertificate
+from covey.feature_level import STAND_INS, cluster_level
+from covey.model.objects import (
+    CertificateProblem,
+    Cluster,
+    KeyedCertificate,
+    RouteAuthority,
+    RouteCertificate,
+)
 from covey.model.states import CertificateIssuer
 from manager.store.draft import Draft
 from manager.store.routes import current_routes
 
 from . import problems
-from .authority import DELIVERY_NS, SECOND_NS, KeyMaker, ensure_authority
-from .own_certificates import OwnCertificates
+from .authority import DELIVERY_NS, SECOND_NS, KeyMaker, ensure_authority, takes_acme
+from .own_certificates import OwnCertificate, OwnCertificates
 
 CHANGES_PER_PLAN = 25  # each may need a new key, and has up to 28 kB
 FAILURES_KEPT_NS = 3_600 * SECOND_NS  # after the next attempt was due, for a host that has lost its route
+SHORT_LIFETIME_NS = 10 * 86_400 * SECOND_NS  # below it, Let's Encrypt advises renewal at half time
 
 
 def renewal_time(keyed: KeyedCertificate, now_ns: int) -> int:
-    """Return when a certificate that is new now is renewed, unless its CA says otherwise: with a third of it left."""
-    return now_ns + (keyed.expires_at_ns - now_ns) * 2 // 3
+    """Return when to renew a new certificate, unless its CA says when: with a third left, or half of a short one."""
+    left_ns = keyed.expires_at_ns - now_ns
+    return now_ns + (left_ns // 2 if left_ns < SHORT_LIFETIME_NS else left_ns * 2 // 3)
 
 
 class CertificatePlanner:
@@ -36,13 +45,15 @@ class CertificatePlanner:
             return
         authority, changes = ensure_authority(draft, self._keys, now_ns), 0
         self.own.read(draft)
+        has_stand_ins = cluster_level(draft.all(Cluster)) >= STAND_INS.level
         for host in sorted(hosts | stored.keys()):
             if changes == CHANGES_PER_PLAN:
                 return
             before = stored.get(host)
             after: RouteCertificate | None
             if host in hosts:
-                after = self._for_route(before or RouteCertificate(host, unused=True), authority, now_ns)
+                present = before or RouteCertificate(host, unused=True)
+                after = self._for_route(present, authority, has_stand_ins, now_ns)
             else:
                 after = _without_route(stored[host], now_ns)
             if after is None:
@@ -52,21 +63,20 @@ class CertificatePlanner:
             changes += after != before
 
     def _for_route(
-        self, present: RouteCertificate, authority: RouteAuthority, now_ns: int
+        self, present: RouteCertificate, authority: RouteAuthority, has_stand_ins: bool, now_ns: int
     ) -> RouteCertificate:
         host = present.id
         if (own := self.own.best_for(host, now_ns)) is not None:
-            name, keyed = own[0], own[1].keyed
-            problem = _ending(keyed, now_ns, f"give the secret a new one: covey secret update {name} FILE")
-            return RouteCertificate(
-                host, present.meta, keyed, CertificateIssuer.SECRET, name, problem=problem
-            )
-        if present.issuer is CertificateIssuer.SECRET:
-            present = RouteCertificate(host, present.meta)
-        if present.unused:
-            present = replace(
-                present, unused=False, retry_at_ns=max(present.retry_at_ns, now_ns + DELIVERY_NS)
-            )
+            if not has_stand_ins or (own.keyed.expires_at_ns > now_ns and not own.until_acme):
+                name, problem = own.secret, _own_ending(own, now_ns)
+                return RouteCertificate(
+                    host, present.meta, own.keyed, CertificateIssuer.SECRET, name, problem=problem
+                )
+            if present.issuer is not CertificateIssuer.ACME or present.served.expires_at_ns <= now_ns:
+                return _standing_in(_announced(present, now_ns), own, authority, now_ns)
+        present = _announced(present, now_ns)
+        if present.issuer is CertificateIssuer.SECRET:  # at once: its key may have leaked
+            present = _only_attempts(present)
         served = present.served
         if present.issuer is CertificateIssuer.ACME:
             if authority.account is not None:
@@ -82,6 +92,45 @@ class CertificatePlanner:
             return present
         served = self._keys.sign(authority.root, host, now_ns)
         return replace(present, served=served, renew_at_ns=renewal_time(served, now_ns))
+
+
+def _announced(present: RouteCertificate, now_ns: int) -> RouteCertificate:
+    """Put off the order for a host whose challenges the nodes have not answered so far, until they know of it."""
+    if present.unused or (present.issuer is CertificateIssuer.SECRET and not present.stand_in):
+        return replace(present, unused=False, retry_at_ns=max(present.retry_at_ns, now_ns + DELIVERY_NS))
+    return present
+
+
+def _only_attempts(present: RouteCertificate) -> RouteCertificate:
+    """Drop what is served. The order under way and the back-off stay, because the CA's limits do."""
+    return RouteCertificate(
+        present.id,
+        present.meta,
+        order=present.order,
+        failures=present.failures,
+        retry_at_ns=present.retry_at_ns,
+        problem=present.problem if present.failures else None,
+    )
+
+
+def _standing_in(
+    present: RouteCertificate, own: OwnCertificate, authority: RouteAuthority, now_ns: int
+) -> RouteCertificate:
+    """Serve a secret's certificate while one is ordered to replace it."""
+    after = replace(
+        _only_attempts(present),
+        served=own.keyed,
+        issuer=CertificateIssuer.SECRET,
+        source=own.secret,
+        stand_in=True,
+    )
+    if authority.account is None or not takes_acme(after):
+        return replace(after, problem=_own_ending(own, now_ns))
+    return after
+
+
+def _own_ending(own: OwnCertificate, now_ns: int) -> CertificateProblem | None:
+    return _ending(own.keyed, now_ns, f"give the secret a new one: covey secret update {own.secret} FILE")
 
 
 def _without_route(present: RouteCertificate, now_ns: int) -> RouteCertificate | None:

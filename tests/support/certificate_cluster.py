@@ -6,6 +6,7 @@ from random import Random
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
+from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import (
     AcmeAccount,
     AcmeSettings,
@@ -32,7 +33,7 @@ from manager.certificates.io.keys import KEYS
 from manager.certificates.orders import Orders, begin_orders, record
 from manager.certificates.pem import read_keyed_certificate
 from manager.certificates.planner import CertificatePlanner
-from manager.control.files.changes import create_file, update_file
+from manager.control.files.changes import create_file, remove_file, update_file
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
@@ -44,13 +45,14 @@ DIRECTORY = "https://ca.test/directory"
 class CertificateCluster:
     """`calls` are all that the CA got, each with its time; `ca` answers them."""
 
-    def __init__(self) -> None:
+    def __init__(self, level: int = FEATURE_LEVEL) -> None:
         self.tables, self.now_ns, self.rng = Tables(), 1_800_000_000 * SECOND_NS, Random(1)
         self.commits = list[Commit]()
         self.calls = list[tuple[int, CaCall]]()
         self.ca: Callable[[CaCall], CaAnswer] = self.willing_ca
         self.are_nodes_ready = True
-        self.write(lambda draft: draft.put(Cluster(id="c", feature_level=3)))
+        self.lifetime_days = 90.0
+        self.write(lambda draft: draft.put(Cluster(id="c", feature_level=level)))
         self.elect()
 
     def elect(self) -> None:
@@ -76,11 +78,11 @@ class CertificateCluster:
         self.plan()
         return spec
 
-    def secret(self, name: str, *names: str, days: tuple[float, float] = (-1, 90)) -> str:
+    def secret(self, name: str, *names: str, days: tuple[float, float] = (-1, 90), label: str = "") -> str:
         """Create or update a secret with a certificate, and plan. Returns the certificate."""
         certificate, key = host_certificate(*names, days=days, now_s=self.now_ns / 1e9)
         self.put_secret(
-            StoredFileSpec(name=name, labels={CERTIFICATE_LABEL: ""}), (certificate + key).encode()
+            StoredFileSpec(name=name, labels={CERTIFICATE_LABEL: label}), (certificate + key).encode()
         )
         return certificate
 
@@ -94,6 +96,11 @@ class CertificateCluster:
                     draft, file.id, file.meta.version, spec, data, self.rng, self.now_ns
                 )
             )
+        self.plan()
+
+    def remove_secret(self, name: str) -> None:
+        (file,) = (each for each in self.tables.all(StoredFile) if each.spec.name == name)
+        self.write(lambda draft: remove_file(draft, file.id))
         self.plan()
 
     def acme(self, directory: str = DIRECTORY) -> None:
@@ -143,7 +150,7 @@ class CertificateCluster:
             return HintReceived(0, self.now_ns + 6 * 3_600 * SECOND_NS)
         key = load_pem_private_key(call.order.key_pem.encode(), None)
         assert isinstance(key, ec.EllipticCurvePrivateKey)
-        pair = host_certificate(call.host, days=(0, 90), key=key, now_s=self.now_ns / 1e9)
+        pair = host_certificate(call.host, days=(0, self.lifetime_days), key=key, now_s=self.now_ns / 1e9)
         return OrderCompleted(read_keyed_certificate("".join(pair).encode()).keyed)
 
     @property

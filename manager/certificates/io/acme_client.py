@@ -214,19 +214,34 @@ def _authorize(ca: _CaSession, url: str, may_begin: bool) -> CallFailed | None:
         challenge = messages.ChallengeBody.from_json(fields)
         if not isinstance(challenge.chall, challenges.HTTP01):
             continue
-        if authorization.status == messages.STATUS_INVALID and challenge.error is not None:
-            code, detail = _code(challenge.error), _detail(challenge.error)
-            if code == "unauthorized":
-                code = problems.WRONG_ANSWER
-            elif "could not resolve" in detail:  # pebble counts it as a failed connection
-                code = "dns"
-            return CallFailed(code, detail, True, address=_dialled(fields, detail))
         if may_begin and authorization.status == challenge.status == messages.STATUS_PENDING:
-            ca.post(challenge.uri, challenge.chall.response(ca.key))
-        return None
+            # step-ca validates before it answers, which can take 30 s. A later read finds its error.
+            with suppress(requests.ReadTimeout):
+                return _challenge_failure(
+                    ca.post(challenge.uri, challenge.chall.response(ca.key)).json(), False
+                )
+        return _challenge_failure(fields, not may_begin or authorization.status == messages.STATUS_INVALID)
     if authorization.status == messages.STATUS_PENDING:
         return CallFailed("rejectedIdentifier", "it offers no challenge by HTTP", True)
     return None
+
+
+def _challenge_failure(fields: dict[str, Any], is_final: bool) -> CallFailed | None:
+    """Return why validation has failed. A challenge that is not finished can have an error, too (RFC 8555, 8.2)."""
+    challenge = messages.ChallengeBody.from_json(fields)
+    is_invalid = challenge.status == messages.STATUS_INVALID
+    if challenge.error is None or challenge.status == messages.STATUS_VALID:
+        return (
+            CallFailed(problems.UNFINISHED, "the challenge is invalid, and the CA gives no reason", True)
+            if is_invalid
+            else None
+        )
+    code, detail = _code(challenge.error), _detail(challenge.error)
+    if code in ("unauthorized", "rejectedIdentifier"):  # the second is step-ca's word for it
+        code = problems.WRONG_ANSWER
+    elif "could not resolve" in detail:  # pebble counts it as a failed connection
+        code = "dns"
+    return CallFailed(code, detail, is_final or is_invalid, address=_dialled(fields, detail))
 
 
 def _dialled(challenge: dict[str, Any], detail: str) -> str:

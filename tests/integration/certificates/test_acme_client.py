@@ -86,13 +86,19 @@ def test_an_account_is_bound_and_gets_a_certificate(tmp_path: Path) -> None:
 
 @pytest.fixture
 def scripted() -> Iterator[tuple[AcmeAccount, Script]]:
-    """An account at a server that gives the scripted status, headers and body for the first part of a path."""
+    """An account at a server that gives the scripted status, headers and body for the first part of a path.
+
+    With the status 0 it does not answer.
+    """
     script: Script = {}
 
     class Handler(BaseHTTPRequestHandler):
         def answer(self) -> None:
             self.rfile.read(int(self.headers.get("Content-Length", 0)))
             status, headers, body = script[self.path.split("/")[1]]
+            if not status:
+                self.rfile.read()  # until the client gives up
+                return
             self.send_response(status)
             for name, value in {"Replay-Nonce": "bm9uY2U", **headers}.items():
                 self.send_header(name, value)
@@ -163,6 +169,42 @@ def test_the_address_of_a_failed_validation_is_read(scripted: tuple[AcmeAccount,
     script["authz"] = 200, {}, {"status": "invalid", "challenges": [{"type": "new-01"}, challenge]}
     failure = make_call(AdvanceOrder(HOST, account, AcmeOrder(url=f"{account.url}/order")))
     assert failure == CallFailed("connection", "Timeout during connect", True, address="2001:db8::1")
+
+
+def http_challenge(url: str, status: str, error: str = "") -> dict[str, object]:
+    failed = {"error": {"type": f"{ERROR}{error}", "detail": "its words"}} if error else {}
+    return {"type": "http-01", "url": f"{url}/challenge", "token": "a" * 43, "status": status, **failed}
+
+
+@pytest.mark.parametrize(
+    ("read", "answered", "expected"),
+    [
+        (("pending",), ("pending", "connection"), CallFailed("connection", "its words")),
+        (
+            ("pending",),
+            ("invalid", "rejectedIdentifier"),
+            CallFailed(problems.WRONG_ANSWER, "its words", True),
+        ),
+        (("pending",), None, OrderPending()),
+        (("pending", "connection"), None, CallFailed("connection", "its words")),
+        (("pending", "connection"), ("valid",), OrderPending()),
+        (("processing", "dns"), None, CallFailed("dns", "its words")),
+        (("invalid", "dns"), None, CallFailed("dns", "its words", True)),
+    ],
+)
+def test_a_challenge_tells_its_error_while_its_authorization_is_pending(
+    scripted: tuple[AcmeAccount, Script],
+    monkeypatch: pytest.MonkeyPatch,
+    read: tuple[str, ...],
+    answered: tuple[str, ...] | None,
+    expected: object,
+) -> None:
+    account, script = scripted
+    script["order"] = 200, {}, {"status": "pending", "authorizations": [f"{account.url}/authz"]}
+    script["authz"] = 200, {}, {"status": "pending", "challenges": [http_challenge(account.url, *read)]}
+    script["challenge"] = (200, {}, http_challenge(account.url, *answered)) if answered else (0, {}, "")
+    monkeypatch.setattr("manager.certificates.io.acme_client.REQUEST_TIMEOUT_S", 1)
+    assert make_call(AdvanceOrder(HOST, account, AcmeOrder(url=f"{account.url}/order"))) == expected
 
 
 def test_a_call_that_stalls_is_left_behind(monkeypatch: pytest.MonkeyPatch) -> None:

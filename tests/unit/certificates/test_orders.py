@@ -134,6 +134,30 @@ def test_failures_back_off_within_the_limits_of_the_ca(elect: bool) -> None:
     ]
 
 
+@pytest.mark.parametrize("away_h", [4, 8, 11.5])
+def test_a_short_certificate_does_not_expire_if_the_ca_is_back_before_its_end(away_h: float) -> None:
+    cluster = ordering()
+    cluster.lifetime_days = 1
+    cluster.run(5)
+    first, cluster.ca = cluster.of(HOST).served, lambda _: CallFailed(problems.UNREACHABLE)
+    cluster.run((12 + away_h) * HOUR_S)
+    assert cluster.ordered_s[1] - cluster.ordered_s[0] == pytest.approx(12 * HOUR_S, abs=5)
+    cluster.ca = cluster.willing_ca
+    cluster.run((first.expires_at_ns - cluster.now_ns) / SECOND_NS - 1)
+    assert cluster.of(HOST).served != first
+
+
+def test_attempts_around_the_end_keep_within_the_limits_and_become_rare_again() -> None:
+    cluster = ordering()
+    cluster.run(5)
+    cluster.ca = lambda call: CLOSED if isinstance(call, AdvanceOrder) else cluster.willing_ca(call)
+    cluster.skip(89.5)
+    cluster.run(24 * HOUR_S)
+    assert most_within(cluster.ordered_s, HOUR_S) == 5
+    cluster.skip(3)
+    assert cluster.of(HOST).retry_at_ns // SECOND_NS - cluster.ordered_s[-1] == 6 * HOUR_S
+
+
 def test_many_hosts_keep_within_the_limit_of_the_account() -> None:
     cluster = ordering(*(f"h{number}.test" for number in range(70)), answer=CLOSED)
     cluster.run(30)

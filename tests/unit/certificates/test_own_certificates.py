@@ -19,7 +19,7 @@ from covey.model.states import CertificateIssuer, FileKind
 from manager.certificates.authority import find_authority, renew_now
 from manager.certificates.pem import read_keyed_certificate
 from manager.certificates.status import certificate_advice, statuses
-from manager.control.files.changes import check_file, remove_file
+from manager.control.files.changes import check_file
 from tests.support.certificate_cluster import CertificateCluster
 from tests.support.cluster_objects import change
 from tests.support.host_certificates import example_root, host_certificate
@@ -174,16 +174,13 @@ def test_a_host_follows_its_secret_until_that_is_removed() -> None:
     with pytest.raises(FailedPrecondition, match="covey secret update tls FILE"):
         cluster.write(lambda draft: renew_now(draft, HOST))
     key = cluster.of(HOST).served.key_pem
-    (file,) = cluster.tables.all(StoredFile)
-    cluster.write(lambda draft: remove_file(draft, file.id))
-    cluster.plan()
+    cluster.remove_secret("tls")
     assert cluster.of(HOST).issuer is CertificateIssuer.CLUSTER
     assert cluster.of(HOST).served.key_pem != key
 
 
 def test_people_are_told_before_and_after_their_certificate_ends() -> None:
     cluster = CertificateCluster()
-    cluster.acme()
     cluster.secret("tls", HOST)
     spec = cluster.route(HOST)
 

@@ -98,7 +98,9 @@ def enable(
     """Register at a CA, and order the certificates of all routes there.
 
     Each host must point at the cluster, whose port 80 the CA must reach. Hosts with a certificate from a secret keep
-    it. Run it again to change the settings; with another directory, all certificates are ordered anew.
+    it until it expires, unless the secret has the label covey.route-certificate=until-acme.
+
+    Run it again to change the settings; with another directory, all certificates are ordered anew.
     """
 
     async def work() -> None:
