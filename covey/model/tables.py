@@ -53,6 +53,10 @@ class ServiceRow(Part, frozen=True):
     affinity: Affinity = Affinity.NONE
     routes: tuple[HttpRoute, ...] = ()
     route_settings: RouteSettings | None = None
+    allow_from: tuple[str, ...] = ()
+    """On the ingress network, the allow list in force; empty for everybody. IPv4 first, and no two subnets overlap."""
+    route_login: str = ""
+    """The name of the login that its routes ask for."""
 
 
 class PeerRow(Part, frozen=True):

@@ -64,6 +64,11 @@ def check_predefined(spec: ServiceSpec) -> None:
     if kind != predefined.BRIDGE and spec.endpoint.routes:
         problem = f"cannot reach tasks on network {kind}; remove one of them"
         raise invalid("route", spec.endpoint.routes[0].host, problem)
+    if kind == predefined.HOST and spec.endpoint.allow_from:
+        problem = (
+            "has no effect on network host, where the task's ports are the node's; use the node's firewall"
+        )
+        raise invalid("allow-from", spec.endpoint.allow_from[0], problem)
     for name in spec.task.container.sysctls if kind == predefined.HOST else ():
         if name.replace("/", ".").startswith("net."):
             raise invalid(

@@ -19,6 +19,7 @@ from covey.model.specs import (
 from covey.model.stacks import GRANTS
 from covey.model.states import Affinity, EndpointMode, MeshMode, Protocol, PublishMode
 
+from .access import check_access
 from .autoscale import autoscale_doubts, check_autoscale
 from .containers import check_container, log_doubts
 from .errors import (
@@ -60,6 +61,7 @@ def check_service(
     _check_endpoint(spec.endpoint)
     _check_own_ports(spec.endpoint, vxlan_port, control_port)
     check_routes(spec)
+    check_access(spec)
     _check_dependencies(spec)
     check_one_off(spec)
     for grant in spec.grants:

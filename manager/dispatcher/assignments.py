@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
+from covey.model.access import merged
 from covey.model.assignments import Assignments, AssignmentSet
 from covey.model.canaries import settings_revision_id
 from covey.model.changes import changes
@@ -31,6 +32,7 @@ from covey.model.objects import (
 from covey.model.specs import NodeSpec
 from covey.model.states import EndpointState, SilenceState, TaskState, UpdateOrder
 from manager.allocator.ports import with_numbers
+from manager.store.revisions import access_in_force
 from manager.store.view import BY_NODE, BY_TASK, View
 
 T = TypeVar("T", Revision, Network)
@@ -69,7 +71,8 @@ def assignment_set(view: View, node_id: str) -> AssignmentSet:
                 silence=SilenceState.NONE,
             )
         )
-        revisions[revision.id] = _with_current_settings(revision, view)
+        if revision.id not in revisions:
+            revisions[revision.id] = _with_allow_list(_with_current_settings(revision, view), view)
         for endpoint in view.find(Endpoint, BY_TASK, task.id):
             endpoints[endpoint.id] = endpoint
     for endpoint in view.find(Endpoint, BY_NODE, node_id):
@@ -120,6 +123,15 @@ def _with_current_settings(revision: Revision, view: View) -> Revision:
         return revision
     known = replace(endpoint, ports=with_numbers(endpoint.ports, service), drain_ns=drain_ns)
     return replace(revision, spec=replace(revision.spec, endpoint=known))
+
+
+def _with_allow_list(revision: Revision, view: View) -> Revision:
+    """Return a revision with the allow list in force, so that a port in host mode never arrives without it."""
+    service, endpoint = view.get(Service, revision.service_id), revision.spec.endpoint
+    allowed = merged(endpoint.allow_from if service is None else access_in_force(view, service).allow_from)
+    if allowed == endpoint.allow_from:
+        return revision
+    return replace(revision, spec=replace(revision.spec, endpoint=replace(endpoint, allow_from=allowed)))
 
 
 def _orders(revision: Revision) -> tuple[UpdateOrder, UpdateOrder]:

@@ -7,10 +7,12 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from covey.model import network_options
+from covey.model.access import access_revision_ids
 from covey.model.canaries import revision_ids_in_force, settings_revision_id
 from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Service, Task
 from covey.model.states import TaskState
 from manager.dispatcher.network_table import awaits_health, is_probed
+from manager.store.revisions import access_in_force
 from manager.store.transaction import Change, Commit
 from manager.store.view import BY_INGRESS, BY_NETWORK, BY_NODE, BY_ROUTED, BY_SERVICE, BY_TASK, View
 
@@ -90,7 +92,7 @@ class DirtySet:
             self.nodes.update((before.node_id, after.node_id))  # assignments do not have the state
 
     def _add_service(self, view: View, change: Change) -> None:
-        if _autoscale(view, change.before) != _autoscale(view, change.after):  # agents begin or end sampling
+        if _for_tasks(view, change.before) != _for_tasks(view, change.after):
             self.nodes.update(task.node_id for task in view.find(Task, BY_SERVICE, change.id))
         for item in (change.before, change.after):
             if isinstance(item, Service):
@@ -103,9 +105,17 @@ class DirtySet:
                     self._add_routes(view, [item])
 
 
-def _autoscale(view: View, item: object) -> object:
-    revision = view.get(Revision, settings_revision_id(item)) if isinstance(item, Service) else None
-    return revision and revision.spec.autoscale
+def _for_tasks(view: View, item: object) -> object:
+    """Return what agents must learn at once for running tasks: whether to sample them, and who may connect.
+
+    The view may be ahead and lack a revision of the service as it was. Then that is unknown, and differs.
+    """
+    if not isinstance(item, Service):
+        return None, ()
+    if any(view.get(Revision, id) is None for id in access_revision_ids(item)):
+        return object()
+    revision = view.get(Revision, settings_revision_id(item))
+    return revision and revision.spec.autoscale, access_in_force(view, item).allow_from
 
 
 def _is_own_report(change: Change) -> bool:

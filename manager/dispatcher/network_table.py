@@ -4,6 +4,7 @@ from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
 from covey.model import network_options
+from covey.model.access import merged
 from covey.model.addressing import is_ipv6
 from covey.model.canaries import preview_name
 from covey.model.expansion import hostname_of
@@ -14,7 +15,7 @@ from covey.model.specs import PortConfig, ServiceSpec
 from covey.model.states import EndpointMode, EndpointState, HealthState, NodeState, PublishMode, TaskState
 from covey.model.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
 from covey.model.tunnels import tunnel_address
-from manager.store.revisions import stable_revision
+from manager.store.revisions import access_in_force, stable_revision
 from manager.store.view import BY_NETWORK, BY_ROUTED, View
 
 
@@ -83,14 +84,18 @@ class RowBuilder:
         if service is None or service.pending_delete:
             return None
         revision = stable_revision(self._view, service)
-        if network.spec.ingress and (routes := revision.spec.endpoint.routes):
-            row = _service_row(service, revision.spec, network)
-            return replace(row, routes=routes, route_settings=route_settings(self._view.all(Cluster)))
         if network.spec.ingress:
-            is_here = any(port.publish_mode is PublishMode.INGRESS for port in service.ports)
-        else:
-            is_here = any(each.target == network.id for each in revision.spec.task.networks)
+            return self._ingress_row(service, revision.spec)
+        is_here = any(each.target == network.id for each in revision.spec.task.networks)
         return _service_row(service, revision.spec, network) if is_here else None
+
+    def _ingress_row(self, service: Service, spec: ServiceSpec) -> ServiceRow | None:
+        row, access = _service_row(service, spec, self._network), access_in_force(self._view, service)
+        row = replace(row, allow_from=merged(access.allow_from))
+        if routes := spec.endpoint.routes:
+            settings = route_settings(self._view.all(Cluster))
+            return replace(row, routes=routes, route_settings=settings, route_login=access.route_login)
+        return row if row.ports else None
 
     def peer_row(self, node_id: str) -> PeerRow | None:
         """Describe the tunnel of a node that has an endpoint's row, if the network is encrypted."""

@@ -33,6 +33,8 @@ _OWN_RULES = (
     "data_wait",
     "linger",
     "time_limit",
+    "allow_from",
+    "route_login",
 )
 
 
