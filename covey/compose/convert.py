@@ -28,6 +28,7 @@ from covey.model.states import (
     UpdateOrder,
 )
 from covey.parse import amounts, security
+from covey.parse.labelled_options import ROUTE_LOGIN
 
 from .check import check_services, check_spec_names
 from .container_specs import container_spec, full_name, number_or
@@ -142,7 +143,7 @@ def _as_meant(services: dict[str, model.ServiceSpec], loaded: LoadedStack) -> di
 
 
 def _needed_files(loaded: LoadedStack) -> list[tuple[str, FileKind, str, ComposeFile]]:
-    """Return all secrets and configs of a stack; of a project, those that the services of the command mount."""
+    """Return all secrets and configs of a stack; of a project, those that the services of the command use."""
     stack, found = loaded.stack, list[tuple[str, FileKind, str, ComposeFile]]()
     services = [stack.services[key] for key in stack.with_dependencies(loaded.named)]
     for section, kind, files in (
@@ -150,6 +151,8 @@ def _needed_files(loaded: LoadedStack) -> list[tuple[str, FileKind, str, Compose
         ("configs", FileKind.CONFIG, stack.configs),
     ):
         used = {file.source for each in services for file in getattr(each, section)}
+        if kind is FileKind.SECRET:
+            used |= files.keys() & map(_login_of, services)
         found += ((section, kind, key, files[key]) for key in sorted(used if loaded.is_project else files))
     return found
 
@@ -249,7 +252,13 @@ def _service(stack: Stack, key: str, name: str) -> model.ServiceSpec:
     )
     for labelled, text in service.labelled_options().items():
         spec = labelled.put(spec, labelled.parse(text) if text else labelled.labelled(deploy.labels))
+    if (login := _login_of(service)) in stack.secrets:  # any other is the name that the cluster has
+        spec = ROUTE_LOGIN.put(spec, full_name(stack.secrets[login].name, login, name))
     return spec
+
+
+def _login_of(service: ComposeService) -> str:
+    return (service.route_login or service.deploy.labels.get(ROUTE_LOGIN.label, "")).strip()
 
 
 def _attachments(

@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from covey.errors import InvalidArgument
 from covey.model.quantity import duration_ns, size_bytes
-from covey.parse.labelled_options import option_like
+from covey.parse.labelled_options import ALLOW_FROM, ROUTE_LOGIN, option_like
 
 from .problems import Path, Place, Problems
 from .scalars import as_text
@@ -114,6 +114,9 @@ def fields(item: StackItem, known: Mapping[str, Reader], no_effect: Mapping[str,
             if entry.node.value is not None:  # a key without a value is as good as none
                 with item.problems.collect(entry.place, entry.path):
                     found[key] = known[key](entry)
+            elif key in (ALLOW_FROM.key, ROUTE_LOGIN.key):
+                problem = "there is no value; write one, or leave the key out to admit everybody"
+                item.problems.error(place, entry.path, problem)
         elif key in no_effect:
             item.problems.warn(place, entry.path, f"this has no effect; {no_effect[key]}")
         elif not key.startswith("x-"):

@@ -10,12 +10,14 @@ from covey.errors import InvalidArgument
 from covey.model import predefined
 from covey.parse import addresses, container
 from covey.parse.labelled_options import (
+    ALLOW_FROM,
     AUTOSCALE,
     CANARY,
     DATA_WAIT,
     LINGER,
     PLACE,
     ROUTE,
+    ROUTE_LOGIN,
     SCHEDULE,
     TIME_LIMIT,
 )
@@ -389,6 +391,8 @@ _ELSEWHERE: Mapping[str, Reader] = {
     TIME_LIMIT.key: checked(TIME_LIMIT.parse),
     CANARY.key: checked(CANARY.parse),
     PLACE.key: checked(PLACE.parse),
+    ALLOW_FROM.key: checked(ALLOW_FROM.parse, lambda item: ",".join(texts(item))),
+    ROUTE_LOGIN.key: checked(ROUTE_LOGIN.parse),
     ROUTE.key: checked(ROUTE.parse, lambda item: ",".join(texts(item)) or "none"),
 }
 """Keys whose values belong to fields with other names. Most are those of plain Compose files."""
@@ -414,6 +418,8 @@ def service(item: StackItem) -> tuple[ComposeService, dict[str, str | None]]:
         canary=found.get(CANARY.key, ""),
         route=found.get(ROUTE.key, ""),
         place=found.get(PLACE.key, ""),
+        allow_from=found.get(ALLOW_FROM.key, ""),
+        route_login=found.get(ROUTE_LOGIN.key, ""),
     )
     of_files = _env_file(found["env_file"], complete.environment) if "env_file" in found else {}
     return complete, _with_values(item, of_files)

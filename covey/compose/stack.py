@@ -12,12 +12,14 @@ from typing import Annotated, Any, get_args, get_origin, get_type_hints
 from msgspec import Struct, field
 
 from covey.parse.labelled_options import (
+    ALLOW_FROM,
     AUTOSCALE,
     CANARY,
     DATA_WAIT,
     LINGER,
     PLACE,
     ROUTE,
+    ROUTE_LOGIN,
     SCHEDULE,
     TIME_LIMIT,
     LabelledOption,
@@ -362,6 +364,8 @@ class ComposeService(ComposePart, frozen=True):
     ipc: Annotated[str, PassThrough("ipc_mode")] = ""
     blkio_config: ComposeBlkio = ComposeBlkio()
     time_limit: str = field(default="", name=TIME_LIMIT.key)
+    allow_from: str = field(default="", name=ALLOW_FROM.key)
+    route_login: str = field(default="", name=ROUTE_LOGIN.key)
 
     def labelled_options(self) -> dict[LabelledOption, str]:
         """Return what the keys of the options that also have labels say; empty for those that are left out."""
@@ -374,6 +378,8 @@ class ComposeService(ComposePart, frozen=True):
             PLACE: self.place,
             ROUTE: self.route,
             TIME_LIMIT: self.time_limit,
+            ALLOW_FROM: self.allow_from,
+            ROUTE_LOGIN: self.route_login,
         }
 
 

@@ -16,6 +16,7 @@ from covey.errors import InvalidArgument
 from covey.model.quantity import duration_ns
 from covey.model.specs import HttpRoute, PlacementRules, Schedule, ServiceSpec
 
+from .access import allow_list, login_name
 from .autoscale import autoscale
 from .canary import canary
 from .data_wait import service_wait_ns
@@ -93,6 +94,14 @@ def _put_routes(spec: ServiceSpec, wanted: tuple[HttpRoute, ...] | None) -> Serv
     return replace(spec, endpoint=replace(spec.endpoint, routes=wanted or ()))
 
 
+def _put_allow_list(spec: ServiceSpec, subnets: tuple[str, ...] | None) -> ServiceSpec:
+    return replace(spec, endpoint=replace(spec.endpoint, allow_from=subnets or ()))
+
+
+def _put_login(spec: ServiceSpec, name: str | None) -> ServiceSpec:
+    return replace(spec, endpoint=replace(spec.endpoint, route_login=name or ""))
+
+
 def _put_schedule(spec: ServiceSpec, wanted: Schedule | None) -> ServiceSpec:
     if wanted is not None and spec.schedule is not None:
         wanted = replace(wanted, suspended=spec.schedule.suspended)
@@ -109,17 +118,32 @@ ROUTE: Final = LabelledOption("route", routes, _put_routes)
 TIME_LIMIT: Final = LabelledOption(
     "time-limit", _time_limit_ns, lambda spec, ns: replace(spec, time_limit_ns=ns or 0)
 )
-LABELLED_OPTIONS: Final = (DATA_WAIT, LINGER, AUTOSCALE, SCHEDULE, CANARY, PLACE, ROUTE, TIME_LIMIT)
+ALLOW_FROM: Final = LabelledOption("allow-from", allow_list, _put_allow_list)
+ROUTE_LOGIN: Final = LabelledOption("route-login", login_name, _put_login)
+LABELLED_OPTIONS: Final = (
+    DATA_WAIT,
+    LINGER,
+    AUTOSCALE,
+    SCHEDULE,
+    CANARY,
+    PLACE,
+    ROUTE,
+    TIME_LIMIT,
+    ALLOW_FROM,
+    ROUTE_LOGIN,
+)
 
 
 _BY_WORD: Final = {
     **{each.name: each for each in LABELLED_OPTIONS},
+    "allow-list": ALLOW_FROM,
     "autoscaling": AUTOSCALE,
     "canaries": CANARY,
     "canary": CANARY,
     "cron": SCHEDULE,
     "crontab": SCHEDULE,
     "placement": PLACE,
+    "route-auth": ROUTE_LOGIN,
     "routing": ROUTE,
     "scheduling": SCHEDULE,
 }

@@ -9,7 +9,7 @@ from covey.model.specs import ServiceSpec
 
 from .errors import check_unique, invalid
 
-NO_SECRET_NAME = (  # without the value, which may be a password
+NOT_A_NAME = (  # without the value, which may be a password
     "this is not the name of a secret; put lines of USER:PASSWORD into one with `covey secret create NAME FILE`, "
     "and give its name"
 )
@@ -32,7 +32,7 @@ def check_access(spec: ServiceSpec) -> None:
             raise invalid("allow-from", text, f"is not in its usual form; write {usual}")
     check_unique("allow-from", subnets, "is given twice; give it once")
     if spec.endpoint.route_login and not is_secret_name(spec.endpoint.route_login):
-        raise InvalidArgument(f"route-login: {NO_SECRET_NAME}", field="route-login")
+        raise InvalidArgument(f"route-login: {NOT_A_NAME}", field="route-login")
     if spec.endpoint.route_login and spec.one_off is not None:
         raise invalid(
             "route-login", spec.endpoint.route_login, "is only for services; use `covey service create`"

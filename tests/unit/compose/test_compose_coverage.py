@@ -79,6 +79,8 @@ services:
     image: web:1
     x-autoscale: max=3,cpu=50%,memory=50%
     x-route: [http://shop.example.com/api=8080]
+    x-allow-from: [192.0.2.0/24]
+    x-route-login: staff
     x-place: pack,near=a,away=b
     x-update-canary: 2,preview=next,promote=1m
     deploy: {resources: {reservations: {cpus: "1", memory: 1g}}}

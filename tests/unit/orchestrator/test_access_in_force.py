@@ -8,8 +8,7 @@ from covey.model.objects import Node
 from covey.model.specs import PortConfig, ServiceSpec
 from covey.model.states import PublishMode
 from manager.dispatcher.assignments import assignment_set
-
-from .test_stable_revision import Shop, with_image
+from tests.unit.orchestrator.test_stable_revision import Shop, with_image
 
 OFFICE, HOME, BOTH = ("192.0.2.0/24",), ("2001:db8::/32",), ("192.0.2.0/24", "2001:db8::/32")
 

@@ -27,6 +27,7 @@ from covey.model.stacks import StackMaker, marked_service
 from covey.model.states import MountKind
 from covey.model.volume_doubts import counting
 from covey.model.volumes import FOLDERS_LABEL, folders_label
+from covey.parse.labelled_options import ALLOW_FROM
 
 from ..container.run import volume_option
 from ..stack.builds import Builds
@@ -120,8 +121,10 @@ def _with_dependencies_up(project: ComposeProject, key: str, options: dict[str, 
 def _spec(service: ServiceSpec, options: dict[str, Any]) -> ServiceSpec:
     base = like(marked_service(service, StackMaker.COMPOSE), mounts=True)
     if options["service_ports"]:
-        base = replace(base, endpoint=replace(service.endpoint, routes=()))
+        base = replace(base, endpoint=replace(service.endpoint, routes=(), route_login=""))
     chosen = flattened(given_options(options)) | {"mount": options["volume"]}
+    if chosen.get("publish"):
+        base = ALLOW_FROM.put(base, service.endpoint.allow_from)
     chosen.pop("allow", None)  # it is about the files
     chosen.setdefault("name", generated_name(f"{service.name}-run", SystemRandom()))
     words, entrypoint = options["words"], options["entrypoint"]

@@ -202,6 +202,7 @@ def with_only(read: ReadStack, keys: Collection[str]) -> ReadStack:
     services = tuple(each for each in read.specs.services if each.name in names)
     networks = {network.target for each in services for network in each.task.networks}
     files = {reference.file for each in services for reference in files_of(each)}
+    files |= {each.endpoint.route_login for each in services}
     specs = replace(
         read.specs,
         services=services,

@@ -28,11 +28,13 @@ from covey.client.host import Host
 from covey.client.views import ServiceDetail
 from covey.errors import CoveyError, InvalidArgument
 from covey.model import predefined
+from covey.model.access import access_of, without_loosening
 from covey.model.names import default_name
 from covey.model.node_access import flags_text, needs_of
 from covey.model.one_offs import NOT_RUN, generated_name, like
 from covey.model.specs import ServiceSpec
 from covey.parse import container, mounts
+from covey.parse.labelled_options import ALLOW_FROM
 
 _FIRST = (
     *("--env", "--publish", "--network --net", "--secret", "--config", "--mount", "--constraint"),
@@ -143,6 +145,9 @@ def spec_of(options: dict[str, Any], model: ServiceDetail | None) -> ServiceSpec
     if (flag := misplaced_option(run, chosen.get("args", ()))) is not None:
         app.print_warnings([f"{flag} is passed to the container; put options of covey before the image"])
     base = like(model.stable.spec) if model else ServiceSpec()
+    if model and chosen.get("publish"):  # it runs the same program, with the same secrets
+        in_force = without_loosening(access_of(model.stable.spec), access_of(model.revision.spec))
+        base = ALLOW_FROM.put(base, in_force.allow_from)
     chosen.setdefault(
         "name",
         generated_name(

@@ -34,6 +34,7 @@ async def check_external(cluster: ClusterClient, specs: StackSpecs) -> None:
     Managers would refuse each service that uses one.
     """
     used = {reference.file for spec in specs.services for reference in files_of(spec)}
+    used |= {spec.endpoint.route_login for spec in specs.services}
     files = [(kind, name) for kind, name in specs.external_files if name in used]
     if not specs.external_networks and not files:
         return

@@ -1,0 +1,32 @@
+"""The values of `--allow-from` and `--route-login`. An empty one is refused: it may be a variable that was not set."""
+
+import re
+
+from covey.errors import InvalidArgument
+from covey.validation.access import NOT_A_NAME, allowed_subnet, is_secret_name
+
+_REMEDY = "name addresses or subnets, like 192.0.2.0/24; any admits everybody, and 127.0.0.1 only the nodes themselves"
+
+
+def allow_list(text: str) -> tuple[str, ...]:
+    """Parse addresses and subnets with commas or spaces between them; `any` has none, and admits everybody."""
+    words = re.findall(r"[^,\s]+", text)
+    lowered = {word.lower() for word in words}
+    if not words:
+        raise InvalidArgument(f"the list is empty; {_REMEDY}")
+    if unclear := lowered & {"none", "off"}:
+        raise InvalidArgument(f"{min(unclear)!r} could mean nobody or no limit; {_REMEDY}")
+    if "any" in lowered and len(lowered) > 1:
+        raise InvalidArgument(
+            "any admits everybody, so the subnets would have no effect; give one or the other"
+        )
+    return () if "any" in lowered else tuple(dict.fromkeys(map(allowed_subnet, words)))
+
+
+def login_name(text: str) -> str:
+    """Parse the name of a login's secret; `none` gives the empty one."""
+    if not (name := text.strip()):
+        raise InvalidArgument("the name is empty; name a secret, or write none for routes without a login")
+    if not is_secret_name(name):
+        raise InvalidArgument(NOT_A_NAME)
+    return "" if name.lower() == "none" else name
