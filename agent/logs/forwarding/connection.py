@@ -10,8 +10,10 @@ import socket
 import ssl
 import sys
 import termios
-from collections.abc import Sequence
+import time
+from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Executor
+from functools import partial
 from typing import Any, Protocol, cast
 
 from covey import limits
@@ -25,6 +27,9 @@ from .formats import Messages
 
 LOG_FIRST_SEND_WAIT_S = 0.5
 """The first messages count only if the connection lasts this long: proxies and servers of TLS 1.3 refuse late."""
+
+LOG_LOOKUP_PERIOD_S = 60.0
+"""How often the name of a collector is looked up again for UDP, where a former address may stay silent."""
 
 _DATAGRAMS_AT_ONCE = 32  # more would overflow the buffer of a receiver that keeps up
 _POLL_S, _POLL_S_MAX = 0.001, 0.1
@@ -70,19 +75,14 @@ async def connect(address: CollectorAddress, log: LogConfig, threads: Executor) 
     loop = asyncio.get_running_loop()
     async with asyncio.timeout(limits.log_collector_timeout_s):
         if address.port:
-            kind = socket.SOCK_DGRAM if address.scheme == "udp" else socket.SOCK_STREAM
-            found = await loop.run_in_executor(
-                threads, socket.getaddrinfo, address.host, address.port, 0, kind
-            )
-            found.sort(key=lambda each: each[0] != socket.AF_INET)  # UDP cannot tell which one works
-            sock = await _first_connected([(each[0], kind, each[4]) for each in found])
+            sock = await _connected_by_name(address, threads)
         else:  # as syslog(3), which finds out the type of /dev/log by trying
             kinds = (
                 (socket.SOCK_STREAM,) if log.driver == "fluentd" else (socket.SOCK_DGRAM, socket.SOCK_STREAM)
             )
             sock = await _first_connected([(socket.AF_UNIX, kind, address.host) for kind in kinds])
         if sock.type == socket.SOCK_DGRAM:
-            return _Datagrams(sock)
+            return _Datagrams(sock, partial(_connected_by_name, address, threads) if address.port else None)
         try:
             context = await loop.run_in_executor(threads, tls_context, log) if address.has_tls else None
         except BaseException:
@@ -90,6 +90,15 @@ async def connect(address: CollectorAddress, log: LogConfig, threads: Executor) 
             raise
         name = address.host if context else None
         return (await loop.create_connection(_Stream, sock=sock, ssl=context, server_hostname=name))[1]
+
+
+async def _connected_by_name(address: CollectorAddress, threads: Executor) -> socket.socket:
+    kind = socket.SOCK_DGRAM if address.scheme == "udp" else socket.SOCK_STREAM
+    found = await asyncio.get_running_loop().run_in_executor(
+        threads, socket.getaddrinfo, address.host, address.port, 0, kind
+    )
+    found.sort(key=lambda each: each[0] != socket.AF_INET)  # UDP cannot tell which one works
+    return await _first_connected([(each[0], kind, each[4]) for each in found])
 
 
 async def _first_connected(choices: Sequence[tuple[int, int, Any]]) -> socket.socket:
@@ -114,11 +123,27 @@ async def _first_connected(choices: Sequence[tuple[int, int, Any]]) -> socket.so
 class _Datagrams:
     """UDP says only that a port is closed. A local socket makes us wait while its receiver is behind."""
 
-    def __init__(self, sock: socket.socket) -> None:
+    def __init__(self, sock: socket.socket, look_up: Callable[[], Awaitable[socket.socket]] | None) -> None:
         self._socket = sock
+        self._look_up, self._looked_up_s = look_up, time.monotonic()
         self._is_new = sock.family != socket.AF_UNIX
 
+    async def _follow_name(self) -> None:
+        if self._look_up is None or time.monotonic() - self._looked_up_s < LOG_LOOKUP_PERIOD_S:
+            return
+        try:
+            async with asyncio.timeout(limits.log_collector_timeout_s):
+                other = await self._look_up()
+        except OSError:
+            return  # a name server that fails says nothing about the collector
+        finally:
+            self._looked_up_s = time.monotonic()
+        if other.getpeername() != self._socket.getpeername():
+            self._socket, other, self._is_new = other, self._socket, True
+        other.close()
+
     async def send(self, batch: Sequence[Messages]) -> int:
+        await self._follow_name()
         too_large = 0
         for number, piece in enumerate((piece for each in batch for piece in each.pieces), 1):
             try:

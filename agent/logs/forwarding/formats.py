@@ -18,11 +18,13 @@ from agent.logs.lines import OutputLine
 from covey import limits
 from covey.model.log_drivers import SYSLOG_FACILITIES, CollectorAddress, is_set
 from covey.model.log_origin import LogOrigin
+from covey.wording.text import date
 
 _INFO, _ERROR = 6, 3  # severities of RFC 5424
 _GELF_DATAGRAM_BYTES = 1420
 _GELF_CHUNK_BYTES = _GELF_DATAGRAM_BYTES - 12  # without its header
 _GELF_CHUNKS_MAX = 128
+_APP_NAME_CHARS, _MSGID_CHARS = 48, 32  # at most (RFC 5424, 6); strict receivers refuse more
 _SYSLOG_FRAMING = re.compile(rb"[\0\r\n]")  # what some receiver takes for the end of a message
 
 
@@ -55,8 +57,11 @@ class Messages(NamedTuple):
 class LogEncoder:
     """Makes the messages of one container. `pid` is that of the sender; `unique` differs for each of these objects."""
 
-    def __init__(self, origin: LogOrigin, address: CollectorAddress, pid: int, unique: bytes) -> None:
+    def __init__(
+        self, origin: LogOrigin, created_ns: int, address: CollectorAddress, pid: int, unique: bytes
+    ) -> None:
         self._origin = origin
+        self._created = date(created_ns)
         self._options = origin.log.options
         self._address = address
         self._pid = pid
@@ -148,7 +153,7 @@ class LogEncoder:
             at = _utc(entry.at_ns).astimezone()
             if form.startswith("rfc5424"):
                 written = at.isoformat(timespec="seconds" if form == "rfc5424" else "microseconds")
-                head = f"1 {written} {host} {tag} {self._pid} {tag} - "
+                head = f"1 {written} {host} {tag[:_APP_NAME_CHARS]} {self._pid} {tag[:_MSGID_CHARS]} - "
             else:
                 head = f"{at.ctime()[4:19]} {host + ' ' if form else ''}{tag}[{self._pid}]: "
             text = _SYSLOG_FRAMING.sub(lambda found: b"#%03o" % ord(found[0]), entry.data)
@@ -196,6 +201,7 @@ class LogEncoder:
             "_image_name": origin.image_name,
             "_command": " ".join(origin.command),
             "_tag": origin.tag,
+            "_created": self._created,
         }
         texts = [
             msgspec.json.encode(

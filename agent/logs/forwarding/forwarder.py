@@ -57,6 +57,7 @@ class _Sender:
 
     task_id: str
     origin: LogOrigin
+    created_ns: int
     address: CollectorAddress
     backlog: Backlog
     wake: asyncio.Event = field(default_factory=asyncio.Event)
@@ -86,17 +87,18 @@ class LogForwarder:
     def take_over(self, containers: Mapping[str, ContainerFacts]) -> None:
         """Go on with the containers of the previous agent."""
         for task_id, facts in containers.items():
-            self.add(task_id, facts.log_origin)
+            self.add(task_id, facts.log_origin, facts.created_ns)
 
     async def check(self, origin: LogOrigin | None) -> None:
         """Raise `InvalidArgument` if this node lacks a file that the options name. The collector is not asked."""
         if origin is not None and collector_address(origin.log).has_tls:
             await asyncio.to_thread(tls_context, origin.log)
 
-    def add(self, task_id: str, origin: LogOrigin | None) -> None:
-        """Begin to forward a container's log, if it has a driver for that."""
+    def add(self, task_id: str, origin: LogOrigin | None, created_ns: int = 0) -> None:
+        """Begin to forward a container's log, if it has a driver for that. Without `created_ns`, it is new."""
         if origin is not None:
-            sender = _Sender(task_id, origin, collector_address(origin.log), Backlog(self._log_path(task_id)))
+            address, backlog = collector_address(origin.log), Backlog(self._log_path(task_id))
+            sender = _Sender(task_id, origin, created_ns or time.time_ns(), address, backlog)
             self._refresh(sender)
             self._senders[sender] = asyncio.create_task(self._forward(sender), name=f"log of {task_id}")
 
@@ -187,7 +189,7 @@ class LogForwarder:
                     os.close(file.fd)
 
     async def _send_all(self, sender: _Sender) -> None:
-        form = LogEncoder(sender.origin, sender.address, os.getpid(), os.urandom(16))
+        form = LogEncoder(sender.origin, sender.created_ns, sender.address, os.getpid(), os.urandom(16))
         while True:
             sender.wake.clear()
             over = sender.removed_s is not None or self._ended(sender.task_id)

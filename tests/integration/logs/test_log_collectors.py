@@ -4,18 +4,22 @@ import asyncio
 import socket
 import tempfile
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 
 import msgspec
 import pytest
 
 from agent.logs.forwarding import connection
+from agent.logs.forwarding.formats import Messages
 from agent.logs.forwarding.forwarder import ForwardingStats, LogForwarder
 from agent.runtime.runtime import Container
 from agent.tasks.io.database import Database
 from agent.tasks.io.stop import stop_everything
 from covey import limits
 from covey.errors import InvalidArgument
+from covey.model.log_drivers import collector_address
 from tests.fakes.fake_networks import FakeNetworks
 from tests.fakes.fake_runtime import FakeRuntime
 from tests.support.container_log import ContainerLog
@@ -199,3 +203,37 @@ def test_fluentd_gets_again_what_it_has_not_acknowledged(tmp_path: Path) -> None
 
     asyncio.run(case())
     assert received == ["a", "a"]
+
+
+def test_udp_follows_a_name_that_moves_and_outlasts_its_name_server(monkeypatch: pytest.MonkeyPatch) -> None:
+    addresses = list[tuple[str, int]]()
+
+    def look_up(*_: object) -> list[tuple[object, ...]]:
+        if not addresses:
+            raise socket.gaierror(socket.EAI_AGAIN, "no answer")
+        return [(socket.AF_INET, socket.SOCK_DGRAM, 0, "", each) for each in addresses]
+
+    monkeypatch.setattr(socket, "getaddrinfo", look_up)
+    monkeypatch.setattr(connection, "LOG_FIRST_SEND_WAIT_S", 0)
+
+    async def scenario(old: socket.socket, new: socket.socket, threads: ThreadPoolExecutor) -> None:
+        log = origin("syslog", {"syslog-address": "udp://logs.test"}).log
+        addresses.append(old.getsockname())
+        with closing(await connection.connect(collector_address(log), log, threads)) as sender:
+            addresses[0] = new.getsockname()
+            await sender.send([Messages([b"within the minute"])])
+            monkeypatch.setattr(connection, "LOG_LOOKUP_PERIOD_S", 0)
+            await sender.send([Messages([b"moved"])])
+            addresses.clear()
+            await sender.send([Messages([b"no name"])])
+
+    with (
+        socket.socket(type=socket.SOCK_DGRAM) as old,
+        socket.socket(type=socket.SOCK_DGRAM) as new,
+        ThreadPoolExecutor(1) as threads,
+    ):
+        for each in (old, new):
+            each.bind(("127.0.0.1", 0))
+            each.settimeout(10)
+        asyncio.run(scenario(old, new, threads))
+        assert [each.recv(99) for each in (old, new, new)] == [b"within the minute", b"moved", b"no name"]

@@ -20,7 +20,7 @@ FORGED = "x\nPRIORITY=0\n<0>forged"
 def encoded(driver: str, options: dict[str, str], *texts: bytes, **labels: str) -> Messages:
     found = origin(driver, options, labels)
     lines = [OutputLine(AT_NS, stderr=True, data=text) for text in texts]
-    return LogEncoder(found, collector_address(found.log), 7, b"unique").messages(lines)
+    return LogEncoder(found, AT_NS - 10**9, collector_address(found.log), 7, b"unique").messages(lines)
 
 
 def journal_fields(datagram: bytes) -> list[tuple[str, bytes]]:
@@ -53,6 +53,11 @@ def test_neither_text_nor_tag_ends_a_message_of_syslog() -> None:
     assert re.fullmatch(
         rb"<27>1 2023-11-1\S+:20\.123456\S{6} n1 %s 7 %s - a#015<0>b#000c\n" % (tag, tag), message
     )
+
+
+def test_a_long_tag_is_cut_to_the_fields_of_rfc_5424() -> None:
+    (message,) = encoded("syslog", {"tag": "t" * 60, "syslog-format": "rfc5424"}, b"a").pieces
+    assert message.split()[3:6] == [b"t" * 48, b"7", b"t" * 32]
 
 
 def test_a_long_line_is_sent_in_numbered_parts_of_whole_characters() -> None:
@@ -90,6 +95,7 @@ def test_gelf_over_tcp_has_one_zero_byte_for_each_message() -> None:
         b"",
     )
     assert (fields["host"], fields["_STAGE"], fields["_command"]) == ("n1", "test", "serve --all")
+    assert fields["_created"] == "2023-11-14T22:13:19.123456789Z"
 
 
 def test_gelf_over_udp_is_compressed_and_chunked() -> None:
