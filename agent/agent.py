@@ -339,7 +339,7 @@ class Agent:
                 self._parts.note_clone(reason)
             case session_events.ServeCertificates(certificates):
                 if self._parts.proxy is not None:
-                    self._parts.proxy.set_certificates(certificates.by_host, certificates.thumbprint)
+                    self._parts.proxy.set_certificates(certificates)
             case session_events.AnswerCall(call):
                 self._calls.answer(call)
             case (

@@ -35,16 +35,6 @@ class ServedRoutes(Struct, frozen=True):
         return {each.route.host for each in self.routes.values() if not each.route.plain_http}
 
 
-class ServedCertificates(Struct, frozen=True):
-    """See `Proxy.set_certificates`."""
-
-    by_host: Mapping[str, bytes]
-    thumbprint: str
-
-    def __repr__(self) -> str:
-        return f"<certificates of {len(self.by_host)} hosts>"  # the keys must not reach a log
-
-
 def served_routes(table: NetworkTable) -> ServedRoutes | None:
     """Return the routes in a table; None if it has none.
 

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import os
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -15,6 +15,7 @@ from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
 from covey.io.waiting import within
 from covey.model import conditions
+from covey.model.assignments import ProxyCertificates
 from covey.model.audit import Finding
 from covey.model.objects import NodeCondition
 from covey.model.tables import NetworkTable
@@ -22,7 +23,7 @@ from covey.statemachine.backoff import Backoff
 from covey.v1.route_traffic_pb2 import RouteTraffic
 
 from .config import ROUTES, configuration
-from .desired import ServedCertificates, ServedRoutes, served_routes
+from .desired import ServedRoutes, served_routes
 from .io.haproxy_process import HaproxyProcess, ProxyFault, failed
 from .io.runtime_api import RuntimeApi
 from .plan import ProxyChange, choose_backends, pem_digest, plan_certificates, plan_routes
@@ -51,7 +52,7 @@ class NodeProxy:
         self._api = RuntimeApi(self._process.socket)
         self._enabled, self._ipv6 = enabled, ipv6
         self._served: ServedRoutes | None = None
-        self._certificates: ServedCertificates | None = None
+        self._certificates: ProxyCertificates | None = None
         self._has_table = False  # until then, what the previous agent left stays as it is
         self._wanted = self._applied = 0  # changes of the routes: made, and in force
         self._draining = frozenset[str]()
@@ -74,9 +75,9 @@ class NodeProxy:
             self._wanted += 1
             self._changed.set()
 
-    def set_certificates(self, by_host: Mapping[str, bytes], thumbprint: str) -> None:
+    def set_certificates(self, certificates: ProxyCertificates) -> None:
         """See `Proxy`."""
-        if (certificates := ServedCertificates(dict(by_host), thumbprint)) != self._certificates:
+        if certificates != self._certificates:
             self._certificates = certificates
             self._changed.set()
 
@@ -141,19 +142,23 @@ class NodeProxy:
         try:
             while True:
                 self._changed.clear()
-                most_s = await self._pass() if self._has_table or not self._enabled else None
+                most_s = await self._pass() if self._has_table or not self._may_serve else None
                 pause_s = backoff_s.take()
                 if await within(most_s and min(pause_s, most_s), self._changed.wait()):
                     backoff_s.reset()
         finally:
             self._forget_process()
 
+    @property
+    def _may_serve(self) -> bool:
+        return self._enabled and not (self._certificates and self._certificates.denied)
+
     async def _pass(self) -> float | None:
         """Apply what is wanted now. Returns the longest pause until the next pass; None if none is needed."""
         async with self._passing:
             wanted, most_s = self._wanted, None
             try:
-                most_s = await self._reconcile(self._served, self._certificates)
+                most_s = await self._reconcile(self._served if self._may_serve else None, self._certificates)
                 self._fault, self._applied = None, wanted
             except Unavailable as error:
                 self._fault = (error if isinstance(error, ProxyFault) else failed(str(error))).condition
@@ -165,11 +170,11 @@ class NodeProxy:
         return most_s
 
     async def _reconcile(
-        self, served: ServedRoutes | None, certificates: ServedCertificates | None
+        self, served: ServedRoutes | None, certificates: ProxyCertificates | None
     ) -> float | None:
         if served is None:
             if self._running:
-                log.info("stopping HAProxy: the cluster has no routes")
+                log.info("stopping HAProxy: the cluster has no routes, or has denied them to this node")
             self._forget_process()
             self._draining, self._refused = frozenset(), {}
             await self._process.stop(at_once=False)
@@ -226,7 +231,7 @@ class NodeProxy:
         self._pidfd, self._running = None, ""
 
     def _plan(
-        self, served: ServedRoutes, certificates: ServedCertificates | None
+        self, served: ServedRoutes, certificates: ProxyCertificates | None
     ) -> tuple[ProxyState, list[ProxyChange]]:
         """Read what HAProxy has, and plan. A certificate that it has refused is not offered again."""
         state = self._api.read_state()
@@ -240,9 +245,7 @@ class NodeProxy:
         ]
         return state, changes
 
-    def _apply(
-        self, served: ServedRoutes, certificates: ServedCertificates | None
-    ) -> tuple[ProxyState, bool]:
+    def _apply(self, served: ServedRoutes, certificates: ProxyCertificates | None) -> tuple[ProxyState, bool]:
         """Make the changes, also if some fail. Returns what HAProxy has then, and whether more are to be made."""
         pems = certificates.by_host if certificates else {}
         self._refused = {

@@ -13,9 +13,11 @@ from zlib import crc32
 
 from msgspec import Struct
 
+from covey.model.assignments import ProxyCertificates
+
 from .client_address import TRUSTED
 from .config import BACKENDS, CERTIFICATES, CHALLENGES, DIGESTS, FILLED, ROUTES
-from .desired import ServedCertificates, ServedRoutes
+from .desired import ServedRoutes
 from .state import ProxyState, RequestCounts, RouteEntry, ServerPhase, certificate_name
 
 _POOL = "pool-max-conn -1 pool-purge-delay 5s"  # without these, an added server keeps no connections
@@ -139,13 +141,15 @@ def pem_digest(pem: bytes) -> str:
 
 
 def plan_certificates(
-    served: ServedRoutes, certificates: ServedCertificates | None, state: ProxyState
+    served: ServedRoutes, certificates: ProxyCertificates | None, state: ProxyState
 ) -> list[ProxyChange]:
     """Plan certificates and the answers to challenges. While `certificates` are not known, HAProxy keeps what it has."""
     if certificates is None:
         return []
     hosts, digests = served.https_hosts, state.maps.get(DIGESTS, {})
-    answered = hosts if _THUMBPRINT.fullmatch(certificates.thumbprint) else ()
+    answered = (
+        hosts.difference(certificates.unordered) if _THUMBPRINT.fullmatch(certificates.thumbprint) else ()
+    )
     changes = list(_replace_map(CHALLENGES, dict.fromkeys(answered, certificates.thumbprint), state))
     wanted = {certificate_name(host): host for host in sorted(hosts & certificates.by_host.keys())}
     for name, host in wanted.items():

@@ -1,9 +1,10 @@
 """What the rest of the agent needs of the proxy for routes."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from agent.audit_result import AuditResult
+from covey.model.assignments import ProxyCertificates
 from covey.model.objects import NodeCondition
 from covey.model.tables import NetworkTable
 from covey.v1.route_traffic_pb2 import RouteTraffic
@@ -24,11 +25,10 @@ class Proxy(Protocol):
         """Wait until no request goes to a task that has left that table. Raises `Unavailable` after a bounded time."""
         ...
 
-    def set_certificates(self, by_host: Mapping[str, bytes], thumbprint: str) -> None:
-        """Serve exactly these from now on: for each host one PEM text with its chain and its key.
+    def set_certificates(self, certificates: ProxyCertificates) -> None:
+        """Serve exactly these from now on; if the node is `denied`, stop the proxy.
 
-        `thumbprint` is that of the cluster's ACME account, or empty. Until the first call, the proxy keeps what the
-        previous agent gave it.
+        Until the first call, the proxy keeps what the previous agent gave it.
         """
         ...
 

@@ -110,7 +110,8 @@ class ProxyCertificates(Part, frozen=True):
     """What the proxies of all nodes need for TLS: everything (`full`), or what has changed. Nodes never store it.
 
     `by_host` has PEM: the chain, then the key. `thumbprint` is that of the ACME account, or empty. `digest` stands for
-    the state after this message.
+    the state after this message. `unordered` are those hosts of `by_host` for which the cluster orders nothing: their
+    ACME challenges go to their tasks. A node that is `denied` gets no keys, and serves no routes.
     """
 
     full: bool = False
@@ -118,13 +119,20 @@ class ProxyCertificates(Part, frozen=True):
     removed: tuple[str, ...] = ()
     thumbprint: str = ""
     digest: bytes = b""
+    unordered: tuple[str, ...] = ()
+    denied: bool = False
 
     def after(self, message: "ProxyCertificates") -> "ProxyCertificates":
         """Return everything, as it is after a further message."""
         by_host = {} if message.full else dict(self.by_host)
         for host in message.removed:
             by_host.pop(host, None)
-        return ProxyCertificates(True, by_host | message.by_host, (), message.thumbprint, message.digest)
+        kept = (host for host in self.unordered if host in by_host and host not in message.by_host)
+        unordered = tuple(sorted((*kept, *message.unordered)))
+        by_host |= message.by_host
+        return ProxyCertificates(
+            True, by_host, (), message.thumbprint, message.digest, unordered, message.denied
+        )
 
     def __repr__(self) -> str:
         """Leave out the keys."""

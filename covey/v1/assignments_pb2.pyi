@@ -118,7 +118,7 @@ class KeptVolumes(_message.Message):
     def __init__(self, reasons: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class ProxyCertificates(_message.Message):
-    __slots__ = ("full", "by_host", "removed", "thumbprint", "digest")
+    __slots__ = ("full", "by_host", "removed", "thumbprint", "digest", "unordered", "denied")
     class ByHostEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -131,9 +131,13 @@ class ProxyCertificates(_message.Message):
     REMOVED_FIELD_NUMBER: _ClassVar[int]
     THUMBPRINT_FIELD_NUMBER: _ClassVar[int]
     DIGEST_FIELD_NUMBER: _ClassVar[int]
+    UNORDERED_FIELD_NUMBER: _ClassVar[int]
+    DENIED_FIELD_NUMBER: _ClassVar[int]
     full: bool
     by_host: _containers.ScalarMap[str, bytes]
     removed: _containers.RepeatedScalarFieldContainer[str]
     thumbprint: str
     digest: bytes
-    def __init__(self, full: _Optional[bool] = ..., by_host: _Optional[_Mapping[str, bytes]] = ..., removed: _Optional[_Iterable[str]] = ..., thumbprint: _Optional[str] = ..., digest: _Optional[bytes] = ...) -> None: ...
+    unordered: _containers.RepeatedScalarFieldContainer[str]
+    denied: bool
+    def __init__(self, full: _Optional[bool] = ..., by_host: _Optional[_Mapping[str, bytes]] = ..., removed: _Optional[_Iterable[str]] = ..., thumbprint: _Optional[str] = ..., digest: _Optional[bytes] = ..., unordered: _Optional[_Iterable[str]] = ..., denied: _Optional[bool] = ...) -> None: ...

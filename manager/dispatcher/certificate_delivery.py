@@ -6,10 +6,11 @@ an election nothing is sent again.
 
 from collections.abc import Iterable, Iterator
 from hashlib import sha256
+from typing import NamedTuple
 
 from covey.model.assignments import ProxyCertificates
 from covey.model.objects import RouteAuthority, RouteCertificate
-from manager.certificates.authority import find_authority
+from manager.certificates.authority import find_authority, takes_acme
 from manager.dispatcher.agent_session import AgentSession
 from manager.dispatcher.events import SendUpdate
 from manager.store.transaction import Commit
@@ -42,20 +43,24 @@ class CertificateDelivery:
         """Read the account and these hosts again. Returns what has changed, if anything has."""
         if (authority := find_authority(self._view)) is None:
             return None
-        changed, removed = dict[str, bytes](), list[str]()
+        changed, removed, unordered = dict[str, bytes](), list[str](), list[str]()
         for host in hosts:
-            before, now = self._whole.by_host.get(host, b""), _pem(self._view.get(RouteCertificate, host))
-            if now != before:
-                self._hosts_digest ^= _digest(host, before) ^ _digest(host, now)
-                if now:
-                    changed[host] = now
-                else:
-                    removed.append(host)
+            before = _Delivered(self._whole.by_host.get(host, b""), host in self._whole.unordered)
+            now = _delivered(self._view.get(RouteCertificate, host))
+            if now == before:
+                continue
+            self._hosts_digest ^= _digest(host, before) ^ _digest(host, now)
+            if now.pem:
+                changed[host] = now.pem
+            else:
+                removed.append(host)
+            if now.is_unordered:
+                unordered.append(host)
         thumbprint = authority.account.thumbprint if authority.account is not None else ""
         digest = sha256(f"{self._hosts_digest} {thumbprint}".encode()).digest()
         if digest == self._whole.digest:
             return None
-        delta = ProxyCertificates(False, changed, tuple(removed), thumbprint, digest)
+        delta = ProxyCertificates(False, changed, tuple(removed), thumbprint, digest, tuple(unordered))
         self._whole = self._whole.after(delta)
         return delta
 
@@ -65,11 +70,20 @@ def _serves_routes(session: AgentSession) -> bool:
     return session.description.networking.serves_routes
 
 
-def _pem(certificate: RouteCertificate | None) -> bytes:
+class _Delivered(NamedTuple):
+    """What nodes know of one host."""
+
+    pem: bytes = b""
+    is_unordered: bool = False
+
+
+def _delivered(certificate: RouteCertificate | None) -> _Delivered:
     if certificate is None or certificate.unused:
-        return b""
-    return (certificate.served.chain_pem + certificate.served.key_pem).encode()
+        return _Delivered()
+    served = certificate.served
+    return _Delivered((served.chain_pem + served.key_pem).encode(), not takes_acme(certificate))
 
 
-def _digest(host: str, pem: bytes) -> int:
-    return int.from_bytes(sha256(host.encode() + pem).digest()) if pem else 0
+def _digest(host: str, delivered: _Delivered) -> int:
+    mark = b"unordered" if delivered.is_unordered else b""
+    return int.from_bytes(sha256(host.encode() + delivered.pem + mark).digest()) if delivered.pem else 0

@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
@@ -26,6 +26,7 @@ from agent.proxy.io.haproxy_process import HaproxyProcess
 from agent.proxy.io.runtime_api import RuntimeApi
 from agent.proxy.node_proxy import NodeProxy
 from covey.io import netns
+from covey.model.assignments import ProxyCertificates
 from covey.model.specs import HttpRoute, RouteSettings
 from covey.model.states import EndpointState
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
@@ -118,8 +119,9 @@ class ProxyBed:
 
         self.wait(apply)
 
-    def set_certificates(self, by_host: Mapping[str, bytes], thumbprint: str = "") -> None:
-        self._loop.call_soon_threadsafe(self.proxy.set_certificates, by_host, thumbprint)
+    def set_certificates(self, by_host: Mapping[str, bytes], thumbprint: str = "", **more: Any) -> None:
+        certificates = ProxyCertificates(True, dict(by_host), thumbprint=thumbprint, **more)
+        self._loop.call_soon_threadsafe(self.proxy.set_certificates, certificates)
         wait_until("the certificates to be loaded", lambda: not self.wait(self.proxy.audit).findings)
 
     @property

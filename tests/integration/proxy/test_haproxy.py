@@ -288,6 +288,23 @@ def test_it_ends_when_the_node_opts_out_or_leaves(bed: ProxyBed) -> None:
     assert not list(bed.run.glob("proxy*"))
 
 
+def test_the_challenges_of_a_host_that_is_not_ordered_for_go_to_its_tasks(bed: ProxyBed) -> None:
+    serve_shop(bed)
+    bed.set_certificates({"shop.test": bed.certificate("shop.test")}, "thumb", unordered=("shop.test",))
+    assert bed.client.get(f"http://shop.test{CHALLENGE}")[::2] == (308, f"https://shop.test{CHALLENGE}")
+    assert bed.client.get(f"https://shop.test{CHALLENGE}").task == "1"
+
+
+def test_it_ends_while_the_node_is_denied_routes(bed: ProxyBed) -> None:
+    serve_shop(bed)
+    bed.set_certificates({}, denied=True)
+    bed.apply(table_of({"shop": ([route("shop.test"), route("shop.test/api")], [1])}))
+    assert not bed.api.is_listening()
+    assert not kinds(bed)
+    bed.set_certificates({"shop.test": bed.certificate("shop.test")})
+    wait_until("an answer", lambda: bed.client.get("https://shop.test/api").task == "1")
+
+
 @pytest.mark.campaign
 def test_the_most_routes_are_served_and_can_all_be_replaced(bed: ProxyBed) -> None:
     bed.start_tasks(1)

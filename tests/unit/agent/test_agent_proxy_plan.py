@@ -4,9 +4,10 @@ import pytest
 from msgspec.structs import replace
 
 from agent.proxy.config import FILLED, ROUTES
-from agent.proxy.desired import ServedCertificates, served_routes
+from agent.proxy.desired import served_routes
 from agent.proxy.plan import ProxyCommand, choose_backends, plan_certificates, plan_routes
 from agent.proxy.state import ProxyState, ServerPhase, ServerState
+from covey.model.assignments import ProxyCertificates
 from covey.model.specs import HttpRoute
 from covey.model.states import EndpointState
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
@@ -55,11 +56,14 @@ def test_what_could_become_a_command_is_left_out(text: str) -> None:
     served = served_routes(replace(TABLE, services=(ServiceRow("s", "shop", routes=routes),)))
     assert served
     assert list(served.routes) == ["shop.test"]
-    assert plan_certificates(served, ServedCertificates({text: b"pem"}, text), ProxyState()) == []
+    assert (
+        plan_certificates(served, ProxyCertificates(True, {text: b"pem"}, thumbprint=text), ProxyState())
+        == []
+    )
 
 
 def test_keys_are_in_no_text_of_an_object() -> None:
-    served, certificates = served_routes(TABLE), ServedCertificates({"shop.test": b"SECRET"}, "")
+    served, certificates = served_routes(TABLE), ProxyCertificates(True, {"shop.test": b"SECRET"})
     assert served
     (change,) = plan_certificates(served, certificates, ProxyState())
     assert "SECRET" not in f"{change} {certificates}"

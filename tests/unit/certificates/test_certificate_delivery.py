@@ -16,6 +16,8 @@ from covey.model.objects import (
     RouteAuthority,
     RouteCertificate,
 )
+from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME
+from covey.model.specs import StoredFileSpec
 from covey.v1.dispatcher_pb2 import ManagerMessage
 from manager.api.feed.history import CommitHistory
 from manager.certificates.authority import SECOND_NS
@@ -76,6 +78,23 @@ def test_nodes_that_serve_routes_follow_every_change_and_others_get_nothing() ->
     assert nodes.held["a"].thumbprint == ""
     nodes.elect()
     assert nodes.held["out"] == ProxyCertificates()
+
+
+def test_nodes_answer_challenges_only_for_hosts_that_the_cluster_orders_for() -> None:
+    nodes = Nodes("a")
+    nodes.cluster.acme()
+    nodes.cluster.secret("tls", "own.test")
+    nodes.cluster.route("own.test", "ordered.test", "localhost")
+    nodes.deliver()
+    nodes.cluster.run(5)
+    nodes.deliver()
+    assert nodes.held["a"].unordered == ("localhost", "own.test")
+    nodes.cluster.put_secret(StoredFileSpec(name="tls", labels={CERTIFICATE_LABEL: UNTIL_ACME}), None)
+    nodes.cluster.route("own.test")
+    nodes.deliver()
+    assert (list(nodes.held["a"].by_host), nodes.held["a"].unordered) == (["own.test"], ())
+    nodes.elect()
+    assert not nodes.sent
 
 
 def test_a_change_is_encoded_once_for_a_thousand_nodes_and_an_election_sends_nothing() -> None:
