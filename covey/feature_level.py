@@ -37,6 +37,7 @@ from covey.model.objects import (
     VolumeLocation,
 )
 from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME
+from covey.model.routes import is_wildcard
 from covey.model.specs import ClusterSpec, EndpointSpec, ServiceSpec, StoredFileSpec
 from covey.option import DeclaredField, Option, fields_of
 
@@ -87,6 +88,7 @@ ROUTES = _feature(EndpointSpec, "routes", "routes")
 COMPOSE = Feature(3, "covey compose")
 EMPTY_ENTRYPOINT = Feature(4, "an empty entrypoint")  # earlier agents take the empty word for a program
 SERVICE_INPUT = Feature(4, "open-stdin for services")  # earlier managers refuse each update of such a service
+WILDCARD_HOSTS = Feature(4, "a wildcard host")
 PROJECT_DATA = Feature(4, "anonymous volumes and folders that stay with the services of a project")
 VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volumes")
 RESTORED_VOLUMES = _feature(Cluster, "unheard_nodes", "the comparison of volumes with a restored backup")
@@ -111,6 +113,8 @@ def needed_by_managers(value: Struct) -> Feature:
         return STAND_INS if value.labels[CERTIFICATE_LABEL].lower() == UNTIL_ACME else ROUTE_CERTIFICATES
     has_input = isinstance(value, ServiceSpec) and value.one_off is None and value.task.container.open_stdin
     least = SERVICE_INPUT if has_input else BASELINE
+    if isinstance(value, ServiceSpec) and any(is_wildcard(each.host) for each in value.endpoint.routes):
+        least = WILDCARD_HOSTS
     return _newest_option(value, fields_of(type(value), _is_new), least, for_agents=False)
 
 

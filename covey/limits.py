@@ -9,6 +9,9 @@ name_length_chars_max = 63  # length of a DNS label: service and network names b
 alias_length_chars_max = 253  # of a DNS name
 routes_max = 1_000  # in a cluster: a proxy has a fixed number of backends
 route_path_chars_max = 256  # of the path prefix of a route
+route_timeout_ns_max = 24 * 3_600 * 1_000_000_000  # of the option `timeout` of a route
+route_hsts_ns = 365 * 24 * 3_600 * 1_000_000_000  # how long browsers insist on HTTPS, with `hsts=true`
+route_hsts_ns_max = 2 * route_hsts_ns  # of the option `hsts` of a route
 route_trusted_proxies_max = 256  # subnets of load balancers whose forwarded headers count
 allow_from_subnets_max = 256  # of one service
 route_login_users_max = 100  # lines of the secret of a login

@@ -282,10 +282,12 @@ REPEATED_OPTIONS = (
     ),
     RepeatedOption(
         "--route",
-        ParsedType("host[/path][=port]", routes.route),
+        ParsedType("host[/path][=port][,...]", routes.route),
         ParsedType("route", routes.route_to_remove),
         "Serve a host name by HTTPS on every node, from a port of the container (80): shop.example.com=8080, or "
-        "shop.example.com/api for a path prefix. With http:// in front, by plain HTTP only.",
+        "shop.example.com/api for a path prefix. With http:// in front, by plain HTTP only. *.example.com is for "
+        "all names one level below. Options follow after commas: sticky=true, redirect=HOST, hsts=true, "
+        "strip-prefix=true, timeout=10m, acme=false.",
         "HOST[/PATH]",
         "Remove a route.",
     ),

@@ -19,7 +19,7 @@ from .canaries import canary_text
 from .objects import Part
 from .placement_rules import rules_text
 from .quantity import cpus_text, size_text, wait_text
-from .routes import route_key
+from .routes import option_texts, route_key
 from .schedules import schedule_text
 from .specs import (
     Autoscale,
@@ -178,7 +178,10 @@ def _port(port: PortConfig) -> tuple[str, str]:
 
 
 def _route(route: HttpRoute) -> tuple[str, str]:
-    return route_key(route), f"{'HTTP' if route.plain_http else 'HTTPS'} to port {route.target_port}"
+    target = "" if route.redirect_host else f" to port {route.target_port}"
+    return route_key(route), ", ".join(
+        (("HTTP" if route.plain_http else "HTTPS") + target, *option_texts(route))
+    )
 
 
 def _mount(mount: Mount) -> tuple[str, str]:

@@ -5,17 +5,28 @@ them on the ingress network.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from covey import limits
 
 from .conditions import why_no_routes
 from .names import listed, node_name
 from .objects import Cluster, Node
+from .quantity import duration_text
 from .specs import EndpointSpec, HttpRoute, RouteSettings
 from .states import NodeState, PublishMode
 
 _USUAL_PORTS = {"http": 80, "https": 443}
+DEFAULT_COOKIE = "covey_task"
+OPTION_EXAMPLES = {
+    "sticky": "sticky=true",
+    "redirect": "redirect=example.com",
+    "hsts": "hsts=720h",
+    "strip-prefix": "strip-prefix=true",
+    "timeout": "timeout=10m",
+    "acme": "acme=false",
+}
+"""By the names of the options of a route."""
 
 
 def uses_ingress(endpoint: EndpointSpec) -> bool:
@@ -35,7 +46,54 @@ def route_key(route: HttpRoute) -> str:
 
 def route_text(route: HttpRoute) -> str:
     """Return a route as `--route` takes it."""
-    return f"{'http://' if route.plain_http else ''}{route_key(route)}={route.target_port}"
+    port = "" if route.redirect_host else f"={route.target_port}"
+    return ",".join(
+        (f"{'http://' if route.plain_http else ''}{route_key(route)}{port}", *option_texts(route))
+    )
+
+
+def option_texts(route: HttpRoute) -> list[str]:
+    """Return the options that a route has, as `--route` takes them."""
+    hsts = "" if route.hsts_ns is None else duration_text(route.hsts_ns)
+    values = {
+        "sticky": "true" if route.sticky_cookie == DEFAULT_COOKIE else route.sticky_cookie,
+        "redirect": route.redirect_host,
+        "hsts": "true" if route.hsts_ns == limits.route_hsts_ns else hsts,
+        "strip-prefix": "true" if route.strip_prefix else "",
+        "timeout": duration_text(route.timeout_ns) if route.timeout_ns else "",
+        "acme": "false" if route.no_acme else "",
+    }
+    return [f"{name}={value}" for name, value in values.items() if value]
+
+
+def is_wildcard(host: str) -> bool:
+    """Tell whether a host stands for all names with one word in place of its `*`."""
+    return host.startswith("*.")
+
+
+def redirect_loops(routes: Iterable[HttpRoute]) -> dict[str, list[str]]:
+    """Return by the keys of routes that a request comes back to, the addresses that it is redirected to until then.
+
+    A redirect keeps the path. So a loop is found from the one of its routes that has the longest prefix.
+    """
+    by_key, loops = {route_key(each): each for each in routes}, dict[str, list[str]]()
+    for key, first in by_key.items():
+        passed = dict[str, str]()
+        route: HttpRoute | None = first
+        while route is not None and route.redirect_host and route_key(route) not in passed:
+            passed[route_key(route)] = route.redirect_host + first.path
+            route = _route_for(by_key, route.redirect_host, first.path)
+        if passed and route is first:
+            loops[key] = list(passed.values())
+    return loops
+
+
+def _route_for(by_key: Mapping[str, HttpRoute], host: str, path: str) -> HttpRoute | None:
+    """Find a request's route as the proxy does: the longest prefix of its host, or else of the wildcard for that."""
+    segments = path.split("/")
+    prefixes = ["/".join(segments[:count]) for count in range(len(segments), 0, -1)]
+    keys = (name + prefix for name in (host, f"*.{host.partition('.')[2]}") for prefix in prefixes)
+    return next((by_key[key] for key in keys if key in by_key), None)
 
 
 def route_url(route: HttpRoute, settings: RouteSettings) -> str:

@@ -494,17 +494,33 @@ def published_twice(ports: Iterable[PortConfig]) -> PortConfig | None:
     return None
 
 
+def _route_option(name: str) -> Option:
+    return Option(since=4, withholds=("routes",), label=f"the route option {name}")
+
+
 class HttpRoute(Spec, frozen=True):
     """Sends the HTTP requests for a host name, on any node, to `target_port` of the service's tasks.
 
     `host` is in lower case and ASCII, without a final dot. `path` is empty for all paths, or a prefix of whole segments
     without a final slash: `/api`. Requests by HTTP are redirected to HTTPS, unless the route is `plain_http` only.
+    A host like `*.example.com` is for all names with one word in place of the `*`.
+
+    With `sticky_cookie`, a cookie of that name keeps a client at its task. With `redirect_host`, requests are redirected
+    there, and reach no task. `hsts_ns` is the `max-age` of `Strict-Transport-Security`. With `strip_prefix`, tasks get
+    the path without `path`. `timeout_ns` is how long a task may be silent; 0 for the default. With `no_acme`, no
+    certificate is ordered for the host.
     """
 
     host: str = ""
     path: str = ""
     target_port: Annotated[int, Option(label="route", bounds=_TARGET_PORT)] = 80
     plain_http: bool = False
+    sticky_cookie: Annotated[str, _route_option("sticky")] = ""
+    redirect_host: Annotated[str, _route_option("redirect")] = ""
+    hsts_ns: Annotated[int | None, _route_option("hsts")] = None
+    strip_prefix: Annotated[bool, _route_option("strip-prefix")] = False
+    timeout_ns: Annotated[int, _route_option("timeout")] = 0
+    no_acme: Annotated[bool, _route_option("acme")] = False
 
 
 class EndpointSpec(Spec, frozen=True):
@@ -528,12 +544,12 @@ class EndpointSpec(Spec, frozen=True):
     affinity: Annotated[Affinity, Option(in_stack_files=False)] = Affinity.NONE
     linger_ns: Annotated[int | None, Option(since=3, managers_only=True, bounds=_LINGER)] = None
     routes: Annotated[tuple[HttpRoute, ...], Option(since=3, managers_only=True, label="route")] = ()
-    allow_from: Annotated[tuple[str, ...], Option(since=4)] = ()
+    allow_from: Annotated[tuple[str, ...], Option(since=4, withholds=("routes", "ports"))] = ()
     """The subnets whose clients reach its ports and routes; with none, everybody does (`covey.model.access`).
 
     The revisions that agents get have the list in force here, for ports in host mode, in the form of `ServiceRow`.
     """
-    route_login: Annotated[str, Option(since=4)] = ""
+    route_login: Annotated[str, Option(since=4, withholds=("routes",))] = ""
     """The name of the secret whose newest version has the users and passwords for its routes."""
 
 

@@ -5,12 +5,14 @@ tasks are on, and always that of the ingress network.
 """
 
 from hashlib import sha256
+from typing import Annotated
 
 from msgspec import msgpack
 
 from covey.model.objects import ClusterVersion, Part, TunnelKey
 from covey.model.specs import HttpRoute, PortConfig, RouteSettings
 from covey.model.states import Affinity, EndpointMode, EndpointState
+from covey.option import Option
 
 
 class EndpointRow(Part, frozen=True):
@@ -53,9 +55,9 @@ class ServiceRow(Part, frozen=True):
     affinity: Affinity = Affinity.NONE
     routes: tuple[HttpRoute, ...] = ()
     route_settings: RouteSettings | None = None
-    allow_from: tuple[str, ...] = ()
+    allow_from: Annotated[tuple[str, ...], Option(since=4, withholds=("routes", "ports"))] = ()
     """On the ingress network, the allow list in force; empty for everybody. IPv4 first, and no two subnets overlap."""
-    route_login: str = ""
+    route_login: Annotated[str, Option(since=4, withholds=("routes",))] = ""
     """The name of the login that its routes ask for."""
 
 

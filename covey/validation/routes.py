@@ -2,17 +2,21 @@
 
 import ipaddress
 import re
+from collections.abc import Iterable
 from typing import Final
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.routes import route_key, route_text
+from covey.model.quantity import duration_text
+from covey.model.routes import OPTION_EXAMPLES, is_wildcard, redirect_loops, route_key, route_text
 from covey.model.specs import HttpRoute, RouteSettings, ServiceSpec
 
 from .errors import check_bounds, check_unique, invalid, is_address
 
 _LABEL: Final = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 _SEGMENT: Final = re.compile(r"[A-Za-z0-9._~-]+")
+_COOKIE: Final = re.compile(r"[A-Za-z][A-Za-z0-9._-]{0,63}")
+_SECOND_NS: Final = 1_000_000_000
 
 
 def check_routes(spec: ServiceSpec) -> None:
@@ -25,26 +29,85 @@ def check_routes(spec: ServiceSpec) -> None:
         raise invalid("route", route_text(routes[0]), "is only for services; use `covey service create`")
 
 
+def check_redirects(routes: Iterable[HttpRoute], before: Iterable[HttpRoute]) -> None:
+    """Refuse a loop of redirects among all routes of a cluster, unless the routes `before` have had it."""
+    loops = redirect_loops(routes)
+    known = redirect_loops(before) if loops else {}
+    for key, passed in loops.items():
+        if known.get(key) != passed:
+            raise InvalidArgument(
+                f"route: {' redirects to '.join((key, *passed))}, which is a loop; give one of these hosts a route "
+                "without a redirect",
+                field="route",
+            )
+
+
+def route_doubts(spec: ServiceSpec) -> list[str]:
+    """Warn of hosts that were probably meant as options."""
+    return [
+        f"{each.host!r} is taken for a host name; write the option like {OPTION_EXAMPLES[each.host]}"
+        for each in spec.endpoint.routes
+        if each.host in OPTION_EXAMPLES
+    ]
+
+
 def check_route(route: HttpRoute) -> None:
-    """Check the host, path and port of a route."""
+    """Check the host, path, port and options of a route."""
     if fault := route_fault(route):
         raise InvalidArgument(f"route: {fault}", field="route")
     check_bounds(route)
 
 
 def route_fault(route: HttpRoute) -> str:
-    """Say what is wrong with the host or the path of a route, and what to do; empty if nothing is."""
-    if problem := _host_problem(route.host):
+    """Say what is wrong with the host, the path or the options of a route, and what to do; empty if nothing is."""
+    if problem := _host_problem(route.host, may_be_wildcard=True):
         return f"{route.host!r} {problem}"
     if problem := _path_problem(route.path):
         return f"{route.path!r} {problem}"
+    if problem := _value_problem(route) or _contradiction(route):
+        return f"{route_key(route)}: {problem}"
     return ""
 
 
-def _host_problem(host: str) -> str:
+def _value_problem(route: HttpRoute) -> str:
+    if route.sticky_cookie and not _COOKIE.fullmatch(route.sticky_cookie):
+        return (
+            f"{route.sticky_cookie!r} is not the name of a cookie; use a letter and up to 63 letters, digits and . _ -, "
+            "or sticky=true"
+        )
+    if route.redirect_host and (problem := _host_problem(route.redirect_host, may_be_wildcard=False)):
+        return f"the redirect to {route.redirect_host!r} {problem}"
+    for name, ns, most in (
+        ("timeout", route.timeout_ns, limits.route_timeout_ns_max),
+        ("hsts", route.hsts_ns, limits.route_hsts_ns_max),
+    ):
+        if ns and not (0 < ns <= most and ns % _SECOND_NS == 0):
+            shown = duration_text(ns) if ns > 0 else "less than 0"
+            return f"{name} is {shown}; use whole seconds, from 1s to {duration_text(most)}"
+    return ""
+
+
+def _contradiction(route: HttpRoute) -> str:
+    if route.plain_http and (route.hsts_ns is not None or route.no_acme):
+        return "hsts and acme are for HTTPS; leave them out, or the http:// in front"
+    if route.strip_prefix and not route.path:
+        return "strip-prefix needs a path to strip; write one like shop.example.com/api"
+    for_tasks = route.sticky_cookie or route.strip_prefix or route.timeout_ns
+    if route.redirect_host and (for_tasks or route.target_port != HttpRoute().target_port):
+        return "a redirect reaches no task; leave out the port, sticky, strip-prefix and timeout"
+    if route.redirect_host == route.host:
+        return "it redirects to itself, which is a loop; name another host"
+    return ""
+
+
+def _host_problem(host: str, *, may_be_wildcard: bool) -> str:
     labels = host.split(".")
-    if "*" in host:
-        return "has a wildcard, but a route is for one host; add a route for each name"
+    if "*" in host and not may_be_wildcard:
+        return "has a wildcard; name one host"
+    if is_wildcard(host) and len(labels) > 2:  # clients accept no certificate for *.com
+        labels = labels[1:]
+    if any("*" in each for each in labels):
+        return "has a wildcard that is not the first word before a domain; write it like *.example.com"
     if is_address(host.strip("[]")) or labels[-1].isdecimal():
         return "is an address, but routes go by host names; use a name, or publish a port"
     if ":" in host:

@@ -33,7 +33,7 @@ from .errors import (
 from .one_offs import check_one_off
 from .placement import check_placement, check_rules
 from .rollouts import check_canary, check_mode, check_rollouts
-from .routes import check_routes
+from .routes import check_routes, route_doubts
 from .schedules import check_schedule, check_time_limit, schedule_doubts
 
 
@@ -79,6 +79,7 @@ def doubts_about(spec: ServiceSpec) -> list[tuple[str, str]]:
     """Return warnings of what is valid in a checked spec but hardly meant, each with the label of its option."""
     return [
         *(("autoscale", text) for text in autoscale_doubts(spec)),
+        *(("route", text) for text in route_doubts(spec)),
         *(("schedule", text) for text in schedule_doubts(spec)),
         *(("log-opt", text) for text in log_doubts(spec.task.container.log)),
     ]

@@ -1,18 +1,20 @@
 """Refuses conflicts: a host and path belongs to one service, and while there are routes, the proxies' ports to none.
+Redirects must form no loop.
 
 Nothing is allocated for a route, so only these checks prevent conflicts. A change that passes them touches the `Cluster`
 object: of two concurrent ones, one fails its version check, is retried, and then sees the other.
 """
 
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping, Sequence
 
 from covey import limits
 from covey.errors import AlreadyExists, ResourceExhausted
 from covey.model.canaries import until_trial_ends
 from covey.model.objects import Cluster, Service
 from covey.model.routes import route_key, route_settings
-from covey.model.specs import PortConfig, RouteSettings, ServiceSpec
+from covey.model.specs import HttpRoute, PortConfig, RouteSettings, ServiceSpec
 from covey.model.states import Protocol
+from covey.validation.routes import check_redirects
 from manager.store.draft import Draft
 from manager.store.routes import claimed_routes
 from manager.store.view import View
@@ -28,6 +30,8 @@ def claim_routes(
     """Refuse the new routes and ports of a service that collide with those of others, apart from `together`."""
     settings = route_settings(draft.all(Cluster))
     had = before.endpoint if before is not None else ServiceSpec().endpoint
+    if spec.endpoint.routes != had.routes and not together:
+        _refuse_loops(draft, spec, had.routes)
     keys = set(map(route_key, had.routes))
     new = [key for key in map(route_key, spec.endpoint.routes) if key not in keys]
     port = _proxy_port(spec.endpoint.ports, settings)
@@ -55,6 +59,21 @@ def claim_routes(
                 )
     for cluster in draft.all(Cluster):
         draft.touch(cluster)
+
+
+def _refuse_loops(draft: Draft, spec: ServiceSpec, had: Sequence[HttpRoute]) -> None:
+    """Refuse routes that close a loop. Removing one can, too: another with a shorter prefix takes its requests.
+
+    A service can always be removed. If that leaves a loop, proxies answer 503 in its place.
+    """
+    others = [route for other, route in claimed_routes(draft) if other.name != spec.name]
+    others.sort(
+        key=lambda route: bool(route.redirect_host)
+    )  # of the two sides of a trial, the redirect counts
+    if any(route.redirect_host for route in (*others, *spec.endpoint.routes)):
+        check_redirects([*others, *spec.endpoint.routes], [*others, *had])
+        for cluster in draft.all(Cluster):
+            draft.touch(cluster)
 
 
 def _check_free(spec: ServiceSpec, new: Iterable[str], taken: Mapping[str, Service]) -> None:

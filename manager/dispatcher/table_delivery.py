@@ -106,7 +106,8 @@ class TableDelivery:
             followed = self._followed[id]
             followed.followers[session.id] = followed.current[session.id] = session
             session.sent_tables[id] = followed.table.version
-            if (missing := followed.table.missing_since(held.get(id), digests.get(id, b""))) is not None:
+            level = session.description.feature_level
+            if (missing := followed.table.first_for(level, held.get(id), digests.get(id, b""))) is not None:
                 effects.append(SendUpdate(session.id, missing))
         return effects
 
@@ -164,7 +165,8 @@ class TableDelivery:
         for id in sorted(session.outdated_tables):
             if (followed := self._followed.get(id)) is not None:  # else the network was removed
                 followed.current[session.id] = session
-                if (missing := followed.table.missing_since(session.sent_tables[id])) is not None:
+                level = session.description.feature_level
+                if (missing := followed.table.next_for(level, session.sent_tables[id])) is not None:
                     effects.append(SendUpdate(session.id, missing))
                 session.sent_tables[id] = followed.table.version
         session.outdated_tables.clear()

@@ -8,11 +8,13 @@ from covey.feature_level import VOLUME_LOCATIONS
 from covey.identity.certificates import load_root, utc_ns
 from covey.model.address import tell_manager_command
 from covey.model.names import listed, node_name
-from covey.model.objects import Cluster, Node
+from covey.model.objects import Cluster, Node, Service
 from covey.model.quantity import duration_text
 from covey.model.refused_nodes import LOSS_REMEDIES, clone_text, nodes_ahead
 from covey.model.root_rotation import progress_text
 from covey.model.states import NodeState
+from covey.older_nodes import withheld_texts
+from manager.store.revisions import current_revision, stable_revision
 from manager.store.view import View
 
 from .cluster_facts import ClusterFacts, ManagerInfo
@@ -44,6 +46,13 @@ def on_silent_nodes(nodes: Iterable[Node]) -> tuple[str, ...]:
         f"network between them and the managers. After {hold} their tasks are replaced, a few nodes every {step}; to "
         "replace those of a node now, run `covey node update --availability drain NODE`",
     )
+
+
+def on_older_nodes(view: View) -> list[str]:
+    """Say which nodes are too old to serve some hosts and ports."""
+    services = (each for each in view.all(Service) if not each.pending_delete)
+    revisions = (find(view, each) for each in services for find in (stable_revision, current_revision))
+    return withheld_texts(view.all(Node), ((each.spec.name, each.spec.endpoint) for each in revisions))
 
 
 def notes_on(cluster: Cluster | None) -> tuple[str, ...]:

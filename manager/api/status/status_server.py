@@ -31,6 +31,7 @@ from .advice import (
     notes_on_root,
     on_clones,
     on_lost_log,
+    on_older_nodes,
     on_silent_nodes,
 )
 from .cluster_facts import ClusterFacts, ManagerInfo, describe_managers, with_answers
@@ -101,6 +102,7 @@ class StatusServer:
             advice=(
                 *advise(facts, self._join_error()),
                 *on_nodes,
+                *on_older_nodes(self._store),
                 *first_texts(in_effect(self._store.all(Node))),
                 *advice_on_images(self._store),
                 *advice_on_volumes(self._store),

@@ -17,11 +17,12 @@ from covey.model import network_options, predefined, reference
 from covey.model.addressing import is_ipv6
 from covey.model.autoscaling import scales_itself, with_kept_replicas
 from covey.model.canaries import until_trial_ends
-from covey.model.objects import Cluster, Network, Revision, Service, UpdateStatus
+from covey.model.objects import Cluster, Network, Node, Revision, Service, UpdateStatus
 from covey.model.routes import uses_ingress
 from covey.model.specs import NetworkAttachmentSpec, ServiceSpec, files_of
 from covey.model.stacks import StackMaker, maker_of, stack_of
 from covey.model.states import PublishMode
+from covey.older_nodes import require_upgraded_nodes
 from covey.validation.errors import invalid
 from covey.validation.macvlan import check_macvlan_ports
 from covey.validation.networks import check_predefined
@@ -405,7 +406,8 @@ def _check_joinable(network: Network) -> None:
 def claim_endpoint(
     draft: Draft, spec: ServiceSpec, before: ServiceSpec | None, together: Container[str] = ()
 ) -> None:
-    """Refuse the new ports and routes of a service that it cannot have because of others."""
+    """Refuse the new ports and routes of a service that it cannot have because of others, or of older nodes."""
+    require_upgraded_nodes(draft.all(Node), spec.endpoint, (before or ServiceSpec()).endpoint)
     check_ports(draft, spec, before, together)
     claim_routes(draft, spec, before, together)
 

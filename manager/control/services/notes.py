@@ -23,6 +23,7 @@ from covey.model.schedules import explained_run_text, last_run, running_run, sch
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState, RunState, ServiceModeKind, TaskState, UpdateOrder
 from covey.model.volumes import local_mounts, writes_files
+from covey.older_nodes import withheld_texts
 from covey.validation.containers import log_doubts
 from manager.orchestrator.dependency_graph import find_cycle, find_named
 from manager.store.view import BY_FIREWALL, BY_NAME, BY_SERVICE, View
@@ -123,7 +124,12 @@ def route_notes(view: View, spec: ServiceSpec) -> list[str]:
     """Say where the routes of a service lead, which nodes do not serve them, and if updates interrupt them."""
     settings = route_settings(view.all(Cluster))
     notes = [
-        f"requests for {route_url(route, settings)} go to port {route.target_port} of its tasks"
+        f"requests for {route_url(route, settings)} "
+        + (
+            f"are redirected to {to}"
+            if (to := route.redirect_host)
+            else f"go to port {route.target_port} of its tasks"
+        )
         for route in spec.endpoint.routes
     ]
     is_single = spec.mode.kind is ServiceModeKind.REPLICATED and spec.mode.replicas == 1
@@ -178,6 +184,7 @@ def service_notes(view: View, service: Service, revision: Revision) -> list[str]
                 placement_note(view, revision.spec),
                 *(f"log-opt {text}" for text in log_doubts(revision.spec.task.container.log)),
                 *route_notes(view, revision.spec),
+                *withheld_texts(view.all(Node), [(service.name, revision.spec.endpoint)]),
                 *schedule_notes(service, revision.spec),
                 time_limit_note(service, revision.spec),
                 *rebalance_notes(view, service, revision.spec),

@@ -60,7 +60,7 @@ def test_a_route_gets_the_form_that_clients_send(text: str, meant: HttpRoute) ->
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("*.shop.test", "add a route for each name"),
+        *((host, "not the first word") for host in ("*", "*.test", "a.*.test", "*a.shop.test", "*.*.a.test")),
         ("192.0.2.1", "is an address"),
         ("[2001:db8::1]", "is an address"),
         ("8080", "is an address"),

@@ -4,17 +4,19 @@ import time
 
 import click
 from click import echo
+from msgspec.structs import replace
 
 from covey.cli.app import print_notes, run
 from covey.cli.docker_compat import DockerCompatGroup
 from covey.cli.options import Filters, example, filters, matches_filters, output_format
 from covey.cli.show.jsonable import json_array
 from covey.cli.show.templates import ListTemplate
-from covey.client.cluster import connect
+from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.routes import RouteDetail, list_routes
 from covey.gotemplate import Fields
 from covey.model.routes import unserved_texts
+from covey.older_nodes import withheld_texts
 from covey.wording import text
 
 from .certificates import acme, ca, renew
@@ -49,7 +51,7 @@ def list_(host: Host, filters: Filters, form: str | ListTemplate) -> None:
     async def work() -> tuple[list[RouteDetail], list[str]]:
         async with connect(host) as cluster:
             routes = await list_routes(cluster)
-            return routes, unserved_texts(await cluster.nodes()) if routes else []
+            return routes, await _unserved(cluster) if routes else []
 
     found, unserved = run(work)
     shown = [
@@ -66,6 +68,17 @@ def list_(host: Host, filters: Filters, form: str | ListTemplate) -> None:
         rows = ([fields[name] for name in _HEADERS] for fields in map(_fields, shown))
         echo(text.table(tuple(_HEADERS.values()), rows))
         print_notes(unserved)
+
+
+async def _unserved(cluster: ClusterClient) -> list[str]:
+    """Say which nodes serve no routes, or not all."""
+    nodes, services = await cluster.nodes(), await cluster.services()
+    routed = (
+        (each.service.name, replace(each.stable.spec.endpoint, ports=()))
+        for each in services
+        if not each.service.pending_delete
+    )
+    return [*unserved_texts(nodes), *withheld_texts(nodes, routed)]
 
 
 def _fields(each: RouteDetail) -> dict[str, str]:

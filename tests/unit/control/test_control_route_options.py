@@ -1,0 +1,170 @@
+"""Options of routes on the managers: loops across services, and nodes of an older release."""
+
+from random import Random
+
+import pytest
+from msgspec.structs import replace
+
+from agent.session.tables import apply_delta
+from covey.errors import Conflict, FailedPrecondition, InvalidArgument
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.objects import ClusterVersion, Network, Node, NodeStatus, Service
+from covey.model.specs import ContainerSpec, EndpointSpec, PortConfig, ServiceSpec, TaskSpec
+from covey.model.states import NodeState
+from covey.model.tables import NetworkTable, NetworkTableDelta, ServiceRow, table_digest
+from covey.older_nodes import without_withheld
+from covey.parse.routes import routes
+from manager.api.status.advice import on_older_nodes
+from manager.control import services
+from manager.dispatcher.dirty_set import DirtyRows
+from manager.dispatcher.versioned_table import VersionedTable
+from manager.store.draft import Draft
+from manager.store.revisions import current_revision
+from manager.store.view import BY_NAME
+from tests.support.planner_cluster import PlannerCluster
+
+
+def spec(name: str, routed: str, image: str = "web:1") -> ServiceSpec:
+    task = TaskSpec(container=ContainerSpec(image=image))
+    return ServiceSpec(name, task=task, endpoint=EndpointSpec(routes=routes(routed)))
+
+
+@pytest.fixture
+def cluster() -> PlannerCluster:
+    made = PlannerCluster(ingress=True)
+    join(made, "new", FEATURE_LEVEL)
+    return made
+
+
+def join(cluster: PlannerCluster, name: str, level: int) -> None:
+    cluster.describe(cluster.node(name).id, feature_level=level)
+
+
+def write(cluster: PlannerCluster, wanted: ServiceSpec) -> Service:
+    def change(draft: Draft) -> None:
+        if found := draft.find(Service, BY_NAME, wanted.name):
+            services.update_service(draft, found[0].id, found[0].meta.version, wanted, cluster.rng)
+        else:
+            services.create_service(draft, wanted, cluster.rng)
+
+    cluster.write(change)
+    return cluster.tables.find(Service, BY_NAME, wanted.name)[0]
+
+
+def roll_back(cluster: PlannerCluster, service: Service) -> None:
+    version = cluster.service(service.id).meta.version
+    cluster.write(
+        lambda draft: services.roll_back_service(draft, service.id, version, 0, cluster.rng, now_ns=0)
+    )
+
+
+def test_a_loop_is_refused_within_a_service_across_services_and_in_a_rollback(
+    cluster: PlannerCluster,
+) -> None:
+    with pytest.raises(
+        InvalidArgument, match=r"a\.test redirects to b\.test redirects to a\.test, which is a loop"
+    ):
+        write(cluster, spec("a", "a.test,redirect=b.test b.test,redirect=a.test"))
+    write(cluster, spec("a", "a.test,redirect=b.test"))
+    write(cluster, spec("b", "b.test"))
+    with pytest.raises(InvalidArgument, match="loop"):
+        write(cluster, spec("b", "b.test,redirect=a.test"))
+    first = write(cluster, spec("a", "a.test"))
+    second = write(cluster, spec("b", "b.test,redirect=a.test"))
+    with pytest.raises(InvalidArgument, match="loop"):
+        roll_back(cluster, first)
+    roll_back(cluster, second)
+    roll_back(cluster, first)
+    assert current_revision(cluster.tables, cluster.service(first.id)).spec == spec(
+        "a", "a.test,redirect=b.test"
+    )
+
+
+def test_a_route_that_keeps_a_wildcard_from_looping_stays_but_its_service_can_go(
+    cluster: PlannerCluster,
+) -> None:
+    www = write(cluster, spec("www", "www.a.test"))
+    write(cluster, spec("rest", "*.a.test,redirect=www.a.test"))
+    with pytest.raises(InvalidArgument, match="loop"):
+        write(cluster, spec("www", "other.test"))
+    cluster.remove(www.id)
+    write(cluster, spec("unrelated", "other.test"))
+
+
+def test_of_two_that_close_a_loop_at_once_one_must_ask_again(cluster: PlannerCluster) -> None:
+    write(cluster, spec("a", "a.test"))
+    other, late = write(cluster, spec("b", "b.test")), Draft(cluster.tables)
+    services.update_service(
+        late, other.id, other.meta.version, spec("b", "b.test,redirect=a.test"), Random(1)
+    )
+    write(cluster, spec("a", "a.test,redirect=b.test"))
+    with pytest.raises(Conflict):
+        cluster.tables.commit(late.transaction())
+
+
+OPTIONS = ("sticky=true", "redirect=b.test", "hsts=0s", "strip-prefix=true", "timeout=1s", "acme=false")
+
+
+@pytest.mark.parametrize("text", ["*.a.test", *(f"a.test/x,{each}" for each in OPTIONS)])
+def test_an_option_waits_for_all_nodes_also_those_that_are_down(cluster: PlannerCluster, text: str) -> None:
+    for name in ("old1", "old2"):
+        join(cluster, name, 3)
+    down = cluster.tables.get(Node, "old2")
+    assert down is not None
+    cluster.write(lambda draft: draft.put(replace(down, status=NodeStatus(NodeState.DOWN))))
+    write(cluster, spec("web", "a.test/x"))
+    for name, routed in (("web", text), ("other", text.replace("a.test", "c.test"))):
+        with pytest.raises(FailedPrecondition, match="upgrade or remove old1, old2 first"):
+            write(cluster, spec(name, routed))
+    cluster.describe("old1", feature_level=FEATURE_LEVEL)
+    cluster.write(lambda draft: draft.delete(Node, "old2"))
+    write(cluster, spec("web", text))
+
+
+def test_an_older_node_that_joins_later_is_named_and_blocks_only_new_options(cluster: PlannerCluster) -> None:
+    write(cluster, spec("web", "a.test,sticky=true b.test"))
+    assert on_older_nodes(cluster.tables) == []
+    join(cluster, "old", 3)
+    assert on_older_nodes(cluster.tables) == [
+        "nodes with an older release do not serve a.test, as they lack the route option sticky; upgrade or remove old"
+    ]
+    write(cluster, spec("web", "a.test,sticky=true c.test", "web:2"))
+    with pytest.raises(FailedPrecondition, match="the route option hsts can be used once"):
+        write(cluster, spec("web", "a.test,sticky=true c.test,hsts=true"))
+
+
+def test_an_older_node_gets_no_route_of_the_host_until_the_option_goes_or_it_is_upgraded(
+    cluster: PlannerCluster,
+) -> None:
+    def served(table: NetworkTable) -> set[str]:
+        return {each.host + each.path for row in table.services for each in row.routes}
+
+    def change(held: NetworkTable, wanted: ServiceSpec) -> NetworkTable:
+        dirty = DirtyRows(services={write(cluster, wanted).id})
+        assert table.update(ingress, dirty, ClusterVersion(1, cluster.tables.index))
+        delta = table.next_for(3, held.version)
+        assert isinstance(delta, NetworkTableDelta)
+        return apply_delta(held, delta)
+
+    write(cluster, spec("web", "a.test b.test"))
+    (ingress,) = cluster.tables.all(Network)
+    table = VersionedTable(cluster.tables, ingress, ClusterVersion(1, 0))
+    held = change(table.whole(), spec("api", "a.test/api,strip-prefix=true c.test *.d.test"))
+    assert served(held) == {"b.test", "c.test"}
+    assert table.first_for(3, None, b"") == held
+    assert table.first_for(FEATURE_LEVEL, held.version, table_digest(held)) == table.whole() != held
+    assert table.first_for(FEATURE_LEVEL, held.version, table_digest(table.whole())) is None
+    assert table.first_for(3, held.version, table_digest(table.whole())) == held
+    assert change(held, spec("api", "a.test/api")) == table.whole()
+
+
+def test_an_allow_list_withholds_ports_and_routes_and_a_login_only_routes() -> None:
+    row = ServiceRow("web", ports=(PortConfig(target_port=80),), routes=routes("a.test/admin"))
+    other = ServiceRow("other", ports=row.ports, routes=routes("a.test"))
+    for limited, ports in (
+        (replace(row, allow_from=("192.0.2.0/24",)), ()),
+        (replace(row, route_login="x"), row.ports),
+    ):
+        reduced = without_withheld((limited, other), 3)
+        assert [(each.ports, each.routes) for each in reduced] == [(ports, ()), (row.ports, ())]
+        assert without_withheld((limited, other), FEATURE_LEVEL) == (limited, other)
