@@ -130,6 +130,11 @@ page_items_max = 500
 # --- calls to nodes ----------------------------------------------------------------------------------
 node_calls_max = 1_000  # in progress on one node: commands, copies, forwarded connections
 manager_calls_max = 4_000  # held by one manager
+viewer_share_percent = 50  # of these limits and the next, for one certificate of a viewer
+viewers_share_percent = 75  # for all viewers together; the rest is kept for operators and managers
+viewer_streams_total = (
+    400  # at one manager, of logs, changes and lists; it limits only viewers, by their shares
+)
 node_call_data_bytes = 64 * 1024  # in one message; small enough for two terminals to take turns
 node_call_requests_waiting = 8  # messages between a connection and who reads them
 node_call_answer_s = 2.0  # for an agent to dial the manager that holds a call; then it is asked again

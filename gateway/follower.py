@@ -14,11 +14,10 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.retry import retry_unavailable
 from covey.client.views import ClusterStatus
-from covey.docker_json import DockerJoinTokens
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.io.waiting import Broadcast
 from covey.model.objects import ClusterVersion, StoredFile
-from covey.model.states import FileKind, NodeRole
+from covey.model.states import FileKind
 
 from .read_model import ReadModel, StateTables
 
@@ -100,13 +99,6 @@ class Follower:
         """Return the data of the newest version of a config. The read model does not have it."""
         async with connect(self._host) as cluster:
             return (await cluster.get_file(FileKind.CONFIG, config.id))[1]
-
-    async def join_tokens(self) -> DockerJoinTokens:
-        """Return the tokens with which hosts join. The read model does not have them."""
-        async with connect(self._host) as cluster:
-            return DockerJoinTokens(
-                await cluster.join_token(NodeRole.WORKER), await cluster.join_token(NodeRole.MANAGER)
-            )
 
     async def _confirm(self, earlier: "asyncio.Task[ClusterStatus] | None") -> ClusterStatus:
         """Wait for the earlier call, whose answer may be too old for these callers, then ask again."""

@@ -27,6 +27,7 @@ from covey.model.specs import RegistryAuth
 from covey.model.states import NodeRole
 from covey.v1.dispatcher_pb2 import Redirect
 from covey.wire import server as wire
+from covey.wire.gate import Gate
 from covey.wire.method import Binding, Method
 from covey.wire.services import RaftService
 from covey.wire.tls import LoadIdentity
@@ -71,6 +72,7 @@ from manager.metrics.tracing.exporter import export_traces, open_traces
 from manager.raft.interfaces import Removed
 from manager.store.draft import Draft
 from manager.store.log.log import LeaderStatus
+from manager.store.lookup import name_of_any
 from manager.store.store import Store
 
 from .api.autolock import KeyReporter, UnlockKeyServer
@@ -227,13 +229,14 @@ class _Manager:
         control = join_host_port(host, self._config.control_port)
         bindings = user_bindings + self._node_bindings()
         find_operator = self._remote_access.find_operator
+        gate = Gate(partial(name_of_any, self._store))
         servers.append(
-            await wire.serve_control(control, bindings, self._identity, self._role_of, find_operator)
+            await wire.serve_control(control, bindings, self._identity, self._role_of, find_operator, gate)
         )
         joining = self._forwarding.wrap(self._authority.bootstrap_bindings(), self._authority.limit_rate)
         address = join_host_port(host, self._config.control_port + 1)
         servers.append(await wire.serve_bootstrap(address, joining, self._identity))
-        servers.append(await wire.serve_unix(self._config.manager_socket, user_bindings, find_operator))
+        servers.append(await wire.serve_unix(self._config.manager_socket, user_bindings, find_operator, gate))
         log.info("serving on %s", ", ".join(server.address for server in servers))
 
     def _role_of(self, node_id: str, method: Method[Any, Any]) -> NodeRole | None:

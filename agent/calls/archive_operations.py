@@ -3,7 +3,6 @@
 # shell: reads and writes files in threads
 
 import errno
-import logging
 import os
 import posixpath
 import stat
@@ -25,8 +24,6 @@ from covey.v1.node_calls_pb2 import NodeCallResponse
 from .node_parts import NodeParts
 from .received_call import Operations, ReceivedCall
 
-log = logging.getLogger(__name__)
-
 _LINKS_MAX = 40  # as the kernel
 
 
@@ -47,7 +44,6 @@ class ArchiveOperations:
     async def read(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Send a file or folder."""
         asked = call.request.read_archive
-        log.info("%s copies %r from task %s", call.caller, asked.path, call.task_id)
         responses = _read(self._runtime, call.task_id, asked)
         async with OwnThread("read archive", responses.close) as thread:
             while (response := await thread.run(partial(next, responses, None))) is not None:
@@ -71,7 +67,6 @@ class ArchiveOperations:
     async def write(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Unpack an archive."""
         asked = call.request.write_archive
-        log.info("%s copies files to %r of task %s", call.caller, asked.path, call.task_id)
         for container in await self._runtime.list():
             if container.id == call.task_id and container.state is ContainerState.EXITED:
                 raise FailedPrecondition(

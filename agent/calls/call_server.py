@@ -3,27 +3,15 @@
 # shell: runs operations for as long as their calls last
 
 import asyncio
-import logging
 from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import aclosing
+from contextlib import aclosing, nullcontext
 
 from covey import limits
 from covey.errors import InvalidArgument, ResourceExhausted, Unavailable
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
+from covey.wire.viewer_shares import ViewerShares
 
 from .received_call import Operations, ReceivedCall
-
-log = logging.getLogger(__name__)
-_OFTEN_ASKED = (
-    "list_containers",
-    "watch_containers",
-    "read_container_log",
-    "read_usage",
-    "read_route_traffic",
-    "list_images",
-    "list_volumes",
-)
-"""Programs that watch a node ask for these every few seconds. They change nothing, and would fill the log."""
 
 
 class CallServer:
@@ -33,6 +21,8 @@ class CallServer:
         self._operations: Operations = {}
         self._ready = asyncio.Event()
         self._running = 0
+        self._viewers = ViewerShares(limits.node_calls_max, "on this node")
+        self._measuring = asyncio.Lock()  # to measure files loads the disk, so viewers take turns
 
     @property
     def operations(self) -> Operations:
@@ -70,12 +60,16 @@ class CallServer:
             )
         self._running += 1
         try:
-            call = ReceivedCall(first, requests)
-            target = f" of task {call.task_id}" if call.task_id else ""
-            level = logging.DEBUG if name in _OFTEN_ASKED else logging.INFO
-            log.log(level, "%s calls %s%s", call.caller, name, target)
-            async with aclosing(self.operations[name](call)) as responses:
-                async for response in responses:
-                    yield response
+            with self._viewers.take(first.viewer):
+                async with (
+                    self._measuring if first.viewer and _measures(first) else nullcontext(),
+                    aclosing(self.operations[name](ReceivedCall(first, requests))) as responses,
+                ):
+                    async for response in responses:
+                        yield response
         finally:
             self._running -= 1
+
+
+def _measures(request: NodeCallRequest) -> bool:
+    return request.HasField("read_disk_usage") or request.list_containers.sizes or request.list_volumes.sizes

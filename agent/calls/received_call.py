@@ -21,11 +21,6 @@ class ReceivedCall:
         """The task that is meant."""
         return self.request.task_id
 
-    @property
-    def caller(self) -> str:
-        """Who calls, in words for the log."""
-        return self.request.caller or "root on this host"
-
 
 Operation = Callable[[ReceivedCall], AsyncGenerator[NodeCallResponse, None]]
 Operations = Mapping[str, Operation]

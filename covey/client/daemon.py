@@ -13,6 +13,7 @@ from covey.model.states import Availability, NodeRole
 from covey.v1 import node_pb2 as pb
 from covey.v1 import types_pb2
 from covey.wire.codec import from_message
+from covey.wire.metadata import Metadata, user_metadata
 from covey.wire.services import NodeDaemonService
 
 from .connection import open_socket
@@ -268,4 +269,4 @@ async def connect_daemon(host: Host) -> AsyncIterator[DaemonClient]:
     if host.remote is None:
         host.check_daemon()
     async with open_socket(host, "coveyd") as channel:
-        yield DaemonClient(channel)
+        yield DaemonClient(channel.with_metadata(Metadata(user_metadata(host.user))))

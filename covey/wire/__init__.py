@@ -7,6 +7,7 @@
 * `server`: binds handlers to methods, and serves them on a unix socket, on the control port (mTLS) or on the
   bootstrap port (only the server has a certificate). A handler gets `(request, Caller)` and raises the errors of
   `covey.errors`.
+* `gate`: what every call passes. It has `audit_lines` written, and holds viewers to their `viewer_shares`.
 * `channel`: calls methods at one address. It returns the response or raises the errors of `covey.errors`.
 * `authentication`: who is calling, according to a certificate or to a manager that forwards the call.
 * `authorization`: the one place that decides whether a caller may call a method.

@@ -14,7 +14,7 @@ from covey.v1 import cluster_images_pb2, control_pb2, node_calls_pb2, types_pb2
 
 from .method import Caller, Method, Role
 
-_VIEWER_NODE_CALLS = (
+VIEWER_NODE_CALLS = (
     "list_containers",
     "watch_containers",
     "read_container_log",
@@ -71,7 +71,7 @@ def _beyond_viewers(request: Message | None) -> str:
     match request:
         case node_calls_pb2.NodeCallRequest():
             kind = request.WhichOneof("kind") or "an unknown call to a node"
-            return "" if kind in _VIEWER_NODE_CALLS else kind.replace("_", " ")
+            return "" if kind in VIEWER_NODE_CALLS else kind.replace("_", " ")
         case control_pb2.ListFilesRequest() | control_pb2.GetFileRequest():
             return "" if request.kind == types_pb2.FILE_KIND_CONFIG else "access to secrets"
         case cluster_images_pb2.ReadImageBlobRequest():

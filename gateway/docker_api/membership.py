@@ -18,6 +18,7 @@ from covey.client.daemon import DaemonClient, DaemonInfo, connect_daemon
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.client.views import ClusterStatus
+from covey.docker_json import DockerJoinTokens
 from covey.docker_json.parse import decode
 from covey.docker_json.parse.swarm import DockerSwarmInit, DockerSwarmJoin, availability, cluster_spec
 from covey.errors import (
@@ -107,6 +108,14 @@ def explain_no_manager(found: DaemonInfo) -> str:
     else:
         why = "it is in no cluster. Use `docker swarm init` or `docker swarm join`, then try again"
     return f"This node is not a swarm manager: {why}"
+
+
+async def join_tokens(host: Host) -> DockerJoinTokens:
+    """Return the tokens with which hosts join. The read model does not have them."""
+    async with connect(host) as cluster:
+        return DockerJoinTokens(
+            await cluster.join_token(NodeRole.WORKER), await cluster.join_token(NodeRole.MANAGER)
+        )
 
 
 async def _ask(host: Host) -> DaemonInfo:

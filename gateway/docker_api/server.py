@@ -23,6 +23,7 @@ from covey.io import call_errors
 from covey.model.objects import Node
 from covey.wire.authorization import authorize_docker
 from covey.wire.method import Role
+from covey.wire.viewer_shares import ViewerShares
 
 from ..callers import admit, find_caller
 from ..follower import Follower
@@ -55,6 +56,7 @@ class DockerServer:
         self._follower = follower
         self._facts = facts
         self._registries = registries
+        self._viewers = ViewerShares(limits.node_calls_max, "at this node's gateway")
         self._runners: list[web.ServerRunner] = []
 
     async def start(
@@ -96,16 +98,16 @@ class DockerServer:
             check_read_only(request.method, path)
         host, caller = await admit(self._host, request.transport)
         authorize_docker(caller, request.method, path)
-        response = await self._answer(request, path, host)
-        if (
-            (read_only or caller.role is Role.VIEWER)
-            and isinstance(response, web.Response)
-            and isinstance(response.body, bytes)
-        ):
+        viewer = caller.serial if caller.role is Role.VIEWER else "the read-only socket" if read_only else ""
+        with self._viewers.take(viewer):
+            response = await self._answer(request, path, host, viewer)
+        if viewer and isinstance(response, web.Response) and isinstance(response.body, bytes):
             response.body = json_for_viewer(response.body)
         return response
 
-    async def _answer(self, request: web.BaseRequest, path: str, host: Host) -> web.StreamResponse:
+    async def _answer(
+        self, request: web.BaseRequest, path: str, host: Host, viewer: str
+    ) -> web.StreamResponse:
         if host.caller is not None:
             membership.check_from_afar(request.method, path)
         response = await self._handle_anywhere(request, path)
@@ -113,7 +115,7 @@ class DockerServer:
             return response
         check_served(request.method, path, request.headers.get("User-Agent", ""))
         if route := local.find_route(request.method, path):
-            return await route[0](local.LocalRequest(request, host, self._follower, route[1]))
+            return await route[0](local.LocalRequest(request, host, self._follower, route[1], viewer))
         problem = await membership.why_no_manager(self._host)
         if request.method == "GET" and path == "/events":
             found = events(host, self._follower, request.query, manages=not problem)
@@ -123,12 +125,13 @@ class DockerServer:
         if request.method not in ("GET", "HEAD"):
             return await self._change(request, path, host)
         if (request.method, path) == ("GET", "/swarm/unlockkey"):
-            return await autolock.send_unlock_key(request, host)
+            return await autolock.send_unlock_key(request, await self._with_user(request, host))
         asked = await self._read(request)
         if path.endswith("/logs"):
             return await self._logs(request, host, *find_logs(path, asked))
         if path == "/swarm":
-            return json_answer(200, docker_json.swarm(asked.cluster, await self._follower.join_tokens()))
+            tokens = await membership.join_tokens(await self._with_user(request, host))
+            return json_answer(200, docker_json.swarm(asked.cluster, tokens))
         if config := find_config(path, asked):
             return json_answer(200, docker_json.config(config, await self._follower.config_data(config)))
         return json_answer(200, answer(path, asked))
@@ -144,8 +147,9 @@ class DockerServer:
         if path == "/info":
             return json_answer(200, await self._info(request))
         if request.method == "POST" and path in membership.PATHS:
+            named = await self._with_user(request, self._host)
             return change_answer(
-                await membership.change(self._host, path, request.query, await read_body(request))
+                await membership.change(named, path, request.query, await read_body(request))
             )
         if (request.method, path) == ("POST", "/auth"):
             return json_answer(200, await self._registries.log_in(await read_body(request)))
@@ -189,13 +193,16 @@ class DockerServer:
         tables, status = await self._follower.read()
         return DockerRequest(tables, status, self._facts, request.query, time.time_ns())
 
+    async def _with_user(self, request: web.BaseRequest, host: Host) -> Host:
+        """Return a host whose calls name the client, for the history of services and for audit lines."""
+        caller = await asyncio.to_thread(find_caller, request.transport)
+        return replace(host, user=caller.user(self._follower.tables))
+
     async def _change(self, request: web.BaseRequest, path: str, host: Host) -> web.Response:
         handler, wanted = find_handler(request.method, path)
         body = await read_body(request)
-        caller = await asyncio.to_thread(find_caller, request.transport)
         read = await self._read(request)
-        host = replace(host, user=caller.user(read.tables))
-        async with connect(host) as cluster:
+        async with connect(await self._with_user(request, host)) as cluster:
             done = await handler(ChangeRequest(read, cluster, body, request.headers), wanted)
         return change_answer(done)
 

@@ -88,7 +88,6 @@ class UnlockKeyServer:
 
     async def _rotate(self, request: pb.RotateUnlockKeyRequest, caller: Caller) -> pb.RotateUnlockKeyResponse:
         keys = await self._store.update(clusters.offer_unlock_key)
-        log.info("%s rotated the unlock key", caller)
         return pb.RotateUnlockKeyResponse(key=keys.offered)
 
     async def _confirm(

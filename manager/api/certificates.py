@@ -186,18 +186,15 @@ class CertificateServer:
         settings = replace(registered.settings, agreed_by=author, agreed_at_ns=time.time_ns())
         account = replace(registered, settings=settings)
         await self._store.update(lambda draft: set_account(draft, account, KEYS, time.time_ns()))
-        log.info("%s turned ACME on, and agreed to the terms %s", caller, settings.terms_url or "of the CA")
         return pb.EnableAcmeResponse(settings=to_message(settings, objects_pb2.AcmeSettings))
 
     async def _disable_acme(self, request: pb.DisableAcmeRequest, caller: Caller) -> pb.DisableAcmeResponse:
         if find_account(self._store) is not None:
             await self._store.update(lambda draft: set_account(draft, None, KEYS, time.time_ns()))
-            log.info("%s turned ACME off", caller)
         return pb.DisableAcmeResponse()
 
     async def _renew(
         self, request: pb.RenewRouteCertificateRequest, caller: Caller
     ) -> pb.RenewRouteCertificateResponse:
         await self._store.update(lambda draft: renew_now(draft, request.host))
-        log.info("%s asked for a new certificate for %s", caller, request.host)
         return pb.RenewRouteCertificateResponse()

@@ -127,8 +127,7 @@ class NodeCallServer:
         if first.HasField("push_image"):
             self._add_login(first.push_image)
         first.caller = str(caller)
-        target = f" of task {first.task_id}" if first.task_id else ""
-        log.info("%s calls %s%s on %s", caller, first.WhichOneof("kind"), target, self._name(first.node_id))
+        first.viewer = caller.serial if caller.role is Role.VIEWER else ""
         answered = asyncio.get_running_loop().create_future()
         call = _HeldCall(first.node_id, _with_first(first, source), answered)
         if first.pull_image.from_cluster:

@@ -73,7 +73,6 @@ class RotationServer:
                 draft.put(replace(cluster, root_rotation=rotation))
 
         await self._store.update(change)
-        log.info("%s asked for the root certificate %s", caller, root.digest)
         return pb.RotateRootResponse(digest=root.digest)
 
     async def run(self) -> None:

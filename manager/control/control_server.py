@@ -108,12 +108,10 @@ class ControlServer:
         spec = from_message(request.spec, ClusterSpec)
         self._require_feature(*needed_by_managers(spec))
         await self._store.update(lambda draft: clusters.update_cluster(draft, request.version, spec))
-        log.info("%s changed the settings of the cluster", caller)
         return pb.UpdateClusterResponse()
 
     async def _accept_loss(self, request: pb.AcceptLossRequest, caller: Caller) -> pb.AcceptLossResponse:
         names = await self._store.update(lambda draft: clusters.accept_loss(draft, time.time_ns()))
-        log.warning("%s accepted the loss of the changes that %d nodes had seen", caller, len(names))
         return pb.AcceptLossResponse(nodes=names)
 
     async def _rebalance(self, request: pb.RebalanceRequest, caller: Caller) -> pb.RebalanceResponse:
@@ -125,7 +123,6 @@ class ControlServer:
             )
         else:
             run = await self._store.update(rebalancing.request_rebalance)
-            log.info("%s asked to rebalance the cluster", caller)
         return pb.RebalanceResponse(run=to_message(run, objects_pb2.RebalanceRun))
 
     async def _get_join_token(
@@ -136,12 +133,6 @@ class ControlServer:
         except ValueError:
             raise InvalidArgument(f"role {request.role} is unknown; use worker or manager") from None
         token = await self._join_token(role, request.rotate)
-        log.info(
-            "%s %s the join token for a %s",
-            caller,
-            "replaced" if request.rotate else "read",
-            role.name.lower(),
-        )
         return pb.GetJoinTokenResponse(token=token)
 
     # --- nodes ---
@@ -175,8 +166,6 @@ class ControlServer:
 
     async def _update_node(self, request: pb.UpdateNodeRequest, caller: Caller) -> pb.UpdateNodeResponse:
         node = await self._store.update(self._node_change(request))
-        wanted = f"{node.spec.role.name.lower()}, {node.spec.availability.name.lower()}"
-        log.info("%s updated node %s: %s", caller, name_of_node(self._store, node.id), wanted)
         return pb.UpdateNodeResponse(node=to_message(node, objects_pb2.Node))
 
     async def _remove_node(self, request: pb.RemoveNodeRequest, caller: Caller) -> pb.RemoveNodeResponse:
@@ -184,7 +173,6 @@ class ControlServer:
         volumes = await self._store.update(
             lambda draft: nodes.remove_node(draft, request.node_id, request.force)
         )
-        log.info("%s removed node %s (%s)", caller, name, request.node_id)
         if volumes:
             log.warning(
                 "node %s was removed with the volumes %s", name, listed([each.name for each in volumes])

@@ -10,7 +10,7 @@ from covey.errors import InvalidArgument, NotFound
 from covey.ids import abbreviates, short_id_text
 from covey.model import predefined
 from covey.model.names import node_name
-from covey.model.objects import Network, Node, Service, StoredFile
+from covey.model.objects import Network, Node, Service, StoredFile, Task
 from covey.model.states import FileKind
 from manager.store.view import BY_NAME, View, file_key
 
@@ -60,6 +60,17 @@ def name_of_service(view: View, service_id: str) -> str:
     """Return a service's name, or its id if it was removed."""
     service = view.get(Service, service_id)
     return service.name if service is not None else service_id
+
+
+def name_of_any(view: View, id: str) -> str:
+    """Return the name of the node, network, file or service with an id; of a task, its service's. Empty: unknown."""
+    task = view.get(Task, id)
+    if service := view.get(Service, task.service_id if task else id):
+        return service.name
+    if node := view.get(Node, id):
+        return node_name(node)
+    found = view.get(Network, id) or view.get(StoredFile, id)
+    return found.spec.name if found else ""
 
 
 def _find(view: View, kind: type[T], noun: str, text: str, *, in_spec: bool = False) -> T:

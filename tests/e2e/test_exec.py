@@ -2,6 +2,7 @@
 
 import os
 import random
+import re
 import signal
 import subprocess
 import sys
@@ -109,9 +110,9 @@ def test_commands_by_covey(dev: DevCluster) -> None:
     assert commands_in(task.id) == 0
     assert run(dev, *call, "-d", task.id, "sleep", "3600").returncode == 0
     assert commands_in(task.id) == 1
+    assert re.search(rf": Exec task_id={task.id}\(web\).*: exit code 3", dev.paths.log("m1").read_text())
     for log in (dev.paths.log("m1"), dev.paths.log(task.node)):
         words = log.read_text()
-        assert f"calls exec of task {task.id}" in words
         assert "no-such-command" not in words, "commands are not logged"
 
 

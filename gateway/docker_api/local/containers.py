@@ -67,7 +67,7 @@ async def _list(request: LocalRequest) -> web.StreamResponse:
 async def _inspect(request: LocalRequest) -> web.StreamResponse:
     found = await request.find_container()
     if is_set(request.query, "size"):
-        (found,) = await list_containers(request.host, found.id, sizes=True)
+        (found,) = await list_containers(request.host, found.id, sizes=True, viewer=request.viewer)
     return json_answer(200, docker_json.inspected_container(*_with_ports(request, [found])))
 
 

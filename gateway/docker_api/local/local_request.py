@@ -40,6 +40,7 @@ class LocalRequest:
     host: Host
     follower: Follower
     wanted: tuple[str, ...] = ()
+    viewer: str = ""  # whose share the calls count against, if the client may only read
 
     @property
     def query(self) -> Mapping[str, str]:
@@ -55,6 +56,7 @@ class LocalRequest:
     async def call(self, request: NodeCallRequest) -> AsyncIterator[NodeCall]:
         """Call this node's agent, whose log then names the client. The call ends with the block."""
         request.caller = await asyncio.to_thread(_name_caller, self.http, self.host)
+        request.viewer = self.viewer
         await until_agent_listens(self.host)
         async with open_socket(self.host, "agent") as channel, call_agent(channel, request) as call:
             yield call
@@ -70,7 +72,8 @@ class LocalRequest:
 
     async def containers(self, *, sizes: bool = False) -> list[ContainerDetails]:
         """Return all containers of this node; of a one-off task, the newest. A host that is in no cluster has none."""
-        found = sorted(await list_containers(self.host, sizes=sizes), key=lambda each: each.created_ns)
+        found = await list_containers(self.host, sizes=sizes, viewer=self.viewer)
+        found.sort(key=lambda each: each.created_ns)
         return list({id_of(each): each for each in found}.values())
 
     async def find_container(self) -> ContainerDetails:
@@ -121,12 +124,12 @@ def _name_caller(http: web.BaseRequest, host: Host) -> str:
 
 
 async def list_containers(
-    host: Host, task_id: str = "", *, sizes: bool = False, waits: bool = True
+    host: Host, task_id: str = "", *, sizes: bool = False, waits: bool = True, viewer: str = ""
 ) -> list[ContainerDetails]:
     """Return the containers of a node, or that of a task; none of a host that is in no cluster."""
     if waits:
         await until_agent_listens(host)
-    request = NodeCallRequest(task_id=task_id, list_containers=ListContainers(sizes=sizes))
+    request = NodeCallRequest(task_id=task_id, viewer=viewer, list_containers=ListContainers(sizes=sizes))
     try:
         async with open_socket(host, "agent") as channel, call_agent(channel, request) as call:
             return [each async for response in call.responses for each in response.containers.containers]

@@ -3,7 +3,6 @@
 # shell: streams the backup, and lets elections go on in between
 
 import asyncio
-import logging
 import time
 from collections.abc import AsyncIterator
 
@@ -17,8 +16,6 @@ from manager.store import snapshot
 from manager.store.store import Store
 
 from .archive import BackupHeader, pack
-
-log = logging.getLogger(__name__)
 
 
 class BackupServer:
@@ -38,8 +35,6 @@ class BackupServer:
         if not isinstance(cluster, Cluster):
             raise Unavailable("the cluster is still being set up; try again in a moment")
         header = BackupHeader(cluster.id, cluster.epoch, index, time.time_ns(), VERSION)
-        log.info("%s started a backup at index %s", caller, index)
         for piece in pack(header, snapshot.encode(objects)):
             yield pb.BackupResponse(data=piece)
             await asyncio.sleep(0)  # encoding a large cluster takes a second, and must not delay heartbeats
-        log.info("finished the backup at index %s", index)

@@ -113,20 +113,17 @@ class ImageServer:
         ):
             return pb.FinishImageLoadResponse()
         await self._change_names(lambda draft: changes.finish_load(draft, request.digest, names))
-        log.info("%s loaded image %s as %s", caller, request.digest, ", ".join(names) or "one without a name")
         (listed,) = catalog.describe_images(self._store, [changes.loaded_image(self._store, request.digest)])
         return pb.FinishImageLoadResponse(image=to_message(listed, pb.ListedImage))
 
     async def _tag(self, request: pb.TagImageRequest, caller: Caller) -> pb.TagImageResponse:
         await self._change_names(lambda draft: changes.tag_image(draft, request.image, request.name))
-        log.info("%s gave image %s the name %s", caller, request.image, request.name)
         return pb.TagImageResponse()
 
     async def _untag(self, request: pb.UntagImageRequest, caller: Caller) -> pb.UntagImageResponse:
         removed = await self._change_names(
             lambda draft: changes.untag_image(draft, request.image, force=request.force)
         )
-        log.info("%s removed %s from image %s", caller, ", ".join(removed.names) or "no name", removed.digest)
         return to_message(removed, pb.UntagImageResponse)
 
     async def _list_held(

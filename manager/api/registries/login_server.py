@@ -60,7 +60,6 @@ class LoginServer:
         author = author_of(self._store, caller, self._node_id)
         login = RegistryLogin(registry, auth, time.time_ns(), author)
         await self._store.update(lambda draft: log_in(draft, login))
-        log.info("%s logged the cluster in at registry %s", caller, registry)
         return pb.LogInToRegistryResponse()
 
     async def _log_out(
@@ -68,7 +67,6 @@ class LoginServer:
     ) -> pb.LogOutOfRegistryResponse:
         registry = registry_name(request.registry)
         await self._store.update(lambda draft: log_out(draft, registry))
-        log.info("%s logged the cluster out of registry %s", caller, registry)
         return pb.LogOutOfRegistryResponse()
 
     async def _fetch(

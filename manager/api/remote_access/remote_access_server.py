@@ -2,7 +2,6 @@
 
 # shell: serves requests for certificates
 
-import logging
 import time
 
 from covey import limits
@@ -23,8 +22,6 @@ from manager.store.draft import Draft
 from manager.store.store import Store
 
 from .client_certificates import add_certificate, check_request, check_server_names, revoke_certificate
-
-log = logging.getLogger(__name__)
 
 _DAY_NS = 24 * 3_600 * 1_000_000_000
 
@@ -89,7 +86,6 @@ class RemoteAccessServer:
             add_certificate(draft, made, now_ns)
 
         await self._store.update(add)
-        log.info("%s issued the client certificate %s (%s)", caller, request.name, role.name.lower())
         return pb.IssueClientCertificateResponse(
             certificate_pem=signed.decode(), root_certificate_pem=cluster.root_ca.certificate_pem
         )
@@ -98,7 +94,6 @@ class RemoteAccessServer:
         self, request: pb.RevokeClientCertificateRequest, caller: Caller
     ) -> pb.RevokeClientCertificateResponse:
         await self._store.update(lambda draft: revoke_certificate(draft, request.name, time.time_ns()))
-        log.info("%s revoked the client certificate %s", caller, request.name)
         return pb.RevokeClientCertificateResponse()
 
     async def _issue_server(

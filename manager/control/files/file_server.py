@@ -63,7 +63,6 @@ class FileServer:
         file = await self._store.update(
             lambda draft: create_file(draft, spec, request.data, self._rng, time.time_ns())
         )
-        log.info("%s created %s %s (%s)", caller, spec.kind.name.lower(), spec.name, file.id)
         return pb.CreateFileResponse(file_id=file.id)
 
     async def _list_files(
@@ -114,12 +113,10 @@ class FileServer:
             file, services = change(Draft(self._store))
         else:
             file, services = await self._store.update(change)
-            log.info("%s updated %s %s", caller, spec.kind.name.lower(), spec.name)
         return pb.UpdateFileResponse(newest=file.versions[-1].number, services=services)
 
     async def _remove_file(self, request: pb.RemoveFileRequest, caller: Caller) -> pb.RemoveFileResponse:
-        file = await self._store.update(lambda draft: remove_file(draft, request.file_id))
-        log.info("%s removed %s %s", caller, file.spec.kind.name.lower(), file.spec.name)
+        await self._store.update(lambda draft: remove_file(draft, request.file_id))
         return pb.RemoveFileResponse()
 
     async def _fetch_file(

@@ -3,7 +3,6 @@
 # shell: serves the requests about networks
 
 import asyncio
-import logging
 from collections.abc import AsyncIterator, Callable
 from random import Random
 
@@ -31,8 +30,6 @@ from manager.store.view import BY_NETWORK, View
 from .changes import create_network, finish_removal, remove_network
 from .network_status import network_status
 from .settings import check_settings
-
-log = logging.getLogger(__name__)
 
 GetAppliedVersions = Callable[[str], AppliedVersions | None]
 """Return which nodes have applied which version of a network's table, by its id; None if this manager does not lead."""
@@ -69,7 +66,6 @@ class NetworkServer:
         self._require_feature(*needed_by_managers(spec))
         check_member(self._store, spec.labels)
         network = await self._store.update(lambda draft: create_network(draft, spec, self._rng))
-        log.info("%s created network %s (%s)", caller, spec.name, network.id)
         return pb.CreateNetworkResponse(network_id=network.id)
 
     async def _list_networks(
@@ -99,7 +95,6 @@ class NetworkServer:
         refused = await self._store.update(lambda draft: finish_removal(draft, request.network_id))
         if refused is not None:
             raise refused
-        log.info("%s removed network %s", caller, request.network_id)
         return pb.RemoveNetworkResponse()
 
     async def _inspect_network(

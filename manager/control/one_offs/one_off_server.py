@@ -18,7 +18,6 @@ from manager.control.services.changes import remove_service
 from manager.control.services.details import author_of
 from manager.control.services.spec_checker import RequireFeature, SpecChecker
 from manager.store.draft import Draft
-from manager.store.lookup import name_of_service
 from manager.store.store import Store
 
 from . import changes
@@ -61,7 +60,6 @@ class OneOffServer:
                 draft, spec, self._rng, time.time_ns(), self._author(draft, caller), leased=request.leased
             )
         )
-        log.info("%s created one-off task %s (%s)", caller, spec.name, task.service_id)
         return pb.CreateOneOffResponse(service_id=task.service_id, task_id=task.id, warnings=warnings)
 
     async def _prepare(self, request: pb.PrepareOneOffRequest, caller: Caller) -> pb.PrepareOneOffResponse:
@@ -71,12 +69,10 @@ class OneOffServer:
                 draft, id, self._rng, time.time_ns(), self._author(draft, caller), leased=request.leased
             )
         )
-        log.info("%s prepared task %s of %s", caller, task.id, name_of_service(self._store, id))
         return pb.PrepareOneOffResponse(task_id=task.id)
 
     async def _start(self, request: pb.StartOneOffRequest, caller: Caller) -> pb.StartOneOffResponse:
         await self._store.update(lambda draft: changes.start(draft, request.task_id))
-        log.info("%s started task %s", caller, request.task_id)
         return pb.StartOneOffResponse()
 
     async def _lease(self, request: pb.LeaseOneOffRequest, caller: Caller) -> pb.LeaseOneOffResponse:

@@ -3,7 +3,6 @@
 # shell: serves the requests about services, and asks registries for digests
 
 import asyncio
-import logging
 import time
 from collections.abc import AsyncIterator
 from random import Random
@@ -24,7 +23,7 @@ from manager.control.stacks.makers import check_member
 from manager.control.volumes.empty_start import start_empty
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
-from manager.store.lookup import find_service, name_of_service
+from manager.store.lookup import find_service
 from manager.store.revisions import current_revision, stable_revision
 from manager.store.store import Store
 from manager.store.view import BY_SERVICE
@@ -36,8 +35,6 @@ from .spec_checker import RequireFeature, ResolveImage, SpecChecker
 
 WATCH_BATCH_MS = 50
 WATCH_REST_FACTOR = 10  # pause after each update to a watcher, as a multiple of the time it took to send
-
-log = logging.getLogger(__name__)
 
 
 class ServiceServer:
@@ -96,7 +93,6 @@ class ServiceServer:
             )
         )
         warnings += port_warnings(self._store, spec)
-        log.info("%s created service %s (%s)", caller, spec.name, service.id)
         return pb.CreateServiceResponse(service_id=service.id, warnings=warnings)
 
     async def _update_service(
@@ -125,7 +121,6 @@ class ServiceServer:
         )
         if spec.autoscale is not None and (service := self._store.get(Service, request.service_id)):
             warnings += kept_replicas_warnings(spec, current_revision(self._store, service).spec)
-        log.info("%s updated service %s", caller, spec.name)
         return pb.UpdateServiceResponse(warnings=warnings)
 
     def _author(self, draft: Draft, caller: Caller) -> str:
@@ -146,8 +141,6 @@ class ServiceServer:
                 with_replicas=request.with_replicas,
             )
         )
-        for revision in restored:
-            log.info("%s rolled back service %s to revision %d", caller, revision.spec.name, revision.number)
         return pb.RollBackServiceResponse(revision=restored[0].number)
 
     async def _promote_service(
@@ -158,21 +151,16 @@ class ServiceServer:
                 draft, request.service_id, time.time_ns(), force=request.force, version=request.version
             )
         )
-        log.info(
-            "%s promoted the canaries of service %s", caller, name_of_service(self._store, request.service_id)
-        )
         return pb.PromoteServiceResponse()
 
     async def _stop_service(self, request: pb.StopServiceRequest, caller: Caller) -> pb.StopServiceResponse:
         await self._store.update(lambda draft: changes.stop_service(draft, request.service_id))
-        log.info("%s stopped service %s", caller, name_of_service(self._store, request.service_id))
         return pb.StopServiceResponse()
 
     async def _start_service(
         self, request: pb.StartServiceRequest, caller: Caller
     ) -> pb.StartServiceResponse:
         await self._store.update(lambda draft: changes.start_service(draft, request.service_id))
-        log.info("%s started service %s", caller, name_of_service(self._store, request.service_id))
         return pb.StartServiceResponse()
 
     async def _start_service_empty(
@@ -180,8 +168,6 @@ class ServiceServer:
     ) -> pb.StartServiceEmptyResponse:
         slot = request.slot if request.HasField("slot") else None
         tasks = await self._store.update(lambda draft: start_empty(draft, request.service_id, slot))
-        name = name_of_service(self._store, request.service_id)
-        log.info("%s let %d tasks of service %s start without their data", caller, len(tasks), name)
         return pb.StartServiceEmptyResponse(tasks=[details.task_message(self._store, task) for task in tasks])
 
     async def _plan_service(self, request: pb.PlanServiceRequest, caller: Caller) -> pb.PlanServiceResponse:
@@ -235,9 +221,7 @@ class ServiceServer:
     async def _remove_service(
         self, request: pb.RemoveServiceRequest, caller: Caller
     ) -> pb.RemoveServiceResponse:
-        name = name_of_service(self._store, request.service_id)
         await self._store.update(lambda draft: changes.remove_service(draft, request.service_id))
-        log.info("%s removed service %s (%s)", caller, name, request.service_id)
         return pb.RemoveServiceResponse()
 
     # --- reading ---

@@ -83,7 +83,6 @@ class StackServer:
             tasks = await self._plan_tasks(stack, planned)
             return _response(planned.parts, [*warnings, *planned.warnings], tasks)
         done = await self._commit(stack, author)
-        log.info("%s deployed stack %s", caller, stack.name)
         parts = [part for each in done for part in each.parts]
         return _response(parts, [*warnings, *(text for each in done for text in each.warnings)])
 

@@ -2,7 +2,6 @@
 
 # shell: serves the requests about the locations of volumes
 
-import logging
 import time
 from collections.abc import AsyncIterator, Iterable
 from random import Random
@@ -21,15 +20,12 @@ from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.paging import split_pages
 from manager.control.services.spec_checker import RequireFeature
-from manager.store.lookup import name_of_node
 from manager.store.store import Store
 from manager.store.view import BY_NODE, BY_VOLUME
 
 from .move_plan import plan_drain, plan_moves
 from .moves import begin_move, end_move, renew_move
 from .other_copy import use_volume
-
-log = logging.getLogger(__name__)
 
 
 class VolumeServer:
@@ -85,7 +81,6 @@ class VolumeServer:
         self._require_feature(VOLUME_LOCATIONS.level, "moves of volumes")
         move = from_message(request.move, PlannedMove)
         await self._store.update(lambda draft: begin_move(draft, move))
-        log.info("%s began %s", caller, self._describe(move))
         return pb.BeginVolumeMoveResponse()
 
     async def _renew_move(
@@ -97,12 +92,7 @@ class VolumeServer:
     async def _end_move(self, request: pb.EndVolumeMoveRequest, caller: Caller) -> pb.EndVolumeMoveResponse:
         move = from_message(request.move, PlannedMove)
         complete = await self._store.update(lambda draft: end_move(draft, move, verified=request.verified))
-        log.info("%s %s %s", caller, "completed" if complete else "called off", self._describe(move))
         return pb.EndVolumeMoveResponse(complete=complete)
-
-    def _describe(self, move: PlannedMove) -> str:
-        source, target = (name_of_node(self._store, id) for id in (move.from_node_id, move.to_node_id))
-        return f"the move of volume {', '.join(move.volumes)} from node {source} to {target}"
 
     async def _use(self, request: pb.UseVolumeRequest, caller: Caller) -> pb.UseVolumeResponse:
         self._require_feature(VOLUME_LOCATIONS.level, "covey volume use")
@@ -110,6 +100,5 @@ class VolumeServer:
         done = await self._store.update(
             lambda draft: use_volume(draft, name, node_id, request.from_node_id, self._rng, time.time_ns())
         )
-        log.info("%s made volume %s of node %s count", caller, name, name_of_node(self._store, node_id))
         left = [to_message(each, objects_pb2.VolumeLocation) for each in done.left]
         return pb.UseVolumeResponse(service_ids=done.service_ids, left=left)

@@ -139,7 +139,7 @@ def test_refused_requests_store_nothing_and_are_logged(
         assert not [item for item in await cluster.services() if item.service.name == "bad"]
         assert (await cluster.cluster()).meta == before
 
-    with caplog.at_level("INFO"):
+    with caplog.at_level("DEBUG", "covey.wire.audit_lines"):
         on(fake_cluster, story)
     assert "was refused CreateService: name: 'a b' is not a valid name" in caplog.text
     assert "hunter2" not in caplog.text

@@ -16,7 +16,7 @@ from tests.support.leftovers import prefix
 from tests.support.unix_http import UnixConnection, ask
 
 FUNCTIONS = (
-    "gateway.follower:Follower.join_tokens",
+    "gateway.docker_api.membership:join_tokens",
     "gateway.docker_api.streams:events_of",
     "gateway.docker_api.connection:DockerConnection.data_received",
 )
