@@ -3,6 +3,7 @@
 * `desired`: what the proxy should serve, from the table of the ingress network.
 * `config`: HAProxy's configuration. It has no route in it, only maps to look them up in, and spare backends.
 * `client_address`: its rules that find the client behind load balancers.
+* `route_options`: the rules for the options of routes, which find a route's values in those maps.
 * `state`: what a running HAProxy has, read from its answers.
 * `plan`: the commands that lead from the one to the other.
 * `node_proxy`: repeats that whenever something changes, and starts and stops HAProxy (`io/`).

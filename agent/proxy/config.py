@@ -9,6 +9,7 @@ from covey import limits
 from covey.model.specs import RouteSettings
 
 from .client_address import CLIENT_RULES, TRUSTED
+from .route_options import APPLY_OPTIONS, BACKEND_OPTIONS, READ_OPTIONS, STICKY
 
 CONFIG_FILE = "haproxy.cfg"
 EMPTY_ROOT = "empty"
@@ -26,7 +27,7 @@ CHALLENGES = "challenges.map"
 DIGESTS = "digests.map"
 """From the name of a certificate to a digest of what was loaded. Only the agent reads it."""
 CERTIFICATES = "certificates.list"
-EMPTY_FILES = (ROUTES, CHALLENGES, TRUSTED, DIGESTS, CERTIFICATES)
+EMPTY_FILES = (ROUTES, CHALLENGES, TRUSTED, DIGESTS, STICKY, CERTIFICATES)
 
 _GLOBAL = f"""\
     user {USER}
@@ -76,6 +77,7 @@ _LOOK_UP = f"""\
 if challenge METH_GET orders
     http-request set-var(txn.route) var(txn.host),concat(,txn.path,/),map_beg({ROUTES})
     acl routed var(txn.route) -m found
+    http-request set-var(txn.route) var(txn.host),regsub('^[^.]*',*),concat(,txn.path,/),map_beg({ROUTES}) if !routed
     http-request return status 503 {_TEXT} string "the proxy is starting\\n" \
 if !routed !{{ str({FILLED}),map_beg({ROUTES}) -m found }}
     acl plain var(txn.route),field(2,:) -m str http
@@ -98,9 +100,11 @@ def configuration(settings: RouteSettings, *, ipv6: bool) -> tuple[str, str]:
         *(f"    bind {each}\n" for each in binds),
         CLIENT_RULES,
         _LOOK_UP,
+        READ_OPTIONS,
         *_redirects(settings),
+        APPLY_OPTIONS,
         "    use_backend %[var(txn.route),field(1,:)]\n\n",
-        *(f"backend {name}\n" for name in BACKENDS),
+        *(f"backend {name}\n{BACKEND_OPTIONS}" for name in BACKENDS),
     ]
     text = "".join(parts)
     digest = sha256(text.encode()).hexdigest()[:16]

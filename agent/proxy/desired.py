@@ -6,8 +6,9 @@ from ipaddress import ip_address
 from typing import NamedTuple
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from covey.model.routes import route_key
+from covey.model.routes import redirect_loops, route_key
 from covey.model.specs import HttpRoute, RouteSettings
 from covey.model.states import EndpointState
 from covey.model.tables import EndpointRow, NetworkTable
@@ -38,7 +39,8 @@ class ServedRoutes(Struct, frozen=True):
 def served_routes(table: NetworkTable) -> ServedRoutes | None:
     """Return the routes in a table; None if it has none.
 
-    Managers refuse invalid routes. They are left out here as well, because their text could become a command.
+    Managers refuse invalid routes. They are left out here as well, because their text could become a command. They
+    refuse loops of redirects, too, but removing a service can leave one. A route without tasks then takes its place.
     """
     services = [each for each in table.services if each.routes]
     if not services:
@@ -51,12 +53,16 @@ def served_routes(table: NetworkTable) -> ServedRoutes | None:
         route_key(route): ServedRoute(
             route,
             service.name,
-            dict(_server(row, route.target_port) for row in active[service.service_id]),
+            {}
+            if route.redirect_host
+            else dict(_server(row, route.target_port) for row in active[service.service_id]),
         )
         for service in services
         for route in service.routes
         if not route_fault(route)
     }
+    for key in redirect_loops(each.route for each in routes.values()):
+        routes[key] = routes[key]._replace(route=replace(routes[key].route, redirect_host=""))
     return ServedRoutes(table.network_id, services[0].route_settings or RouteSettings(), routes)
 
 

@@ -18,6 +18,7 @@ from covey.model.assignments import ProxyCertificates
 from .client_address import TRUSTED
 from .config import BACKENDS, CERTIFICATES, CHALLENGES, DIGESTS, FILLED, ROUTES
 from .desired import ServedRoutes
+from .route_options import STICKY, options_field, sticky_entries
 from .state import ProxyState, RequestCounts, RouteEntry, ServerPhase, certificate_name
 
 _POOL = "pool-max-conn -1 pool-purge-delay 5s"  # without these, an added server keeps no connections
@@ -90,10 +91,19 @@ def plan_routes(
     }
     before = {each.backend: each.before for each in state.routes.values()} | dict(counted)
     routes = {
-        f"{key}/": str(RouteEntry(backend, served.routes[key].route.plain_http, before[backend]))
+        f"{key}/": str(RouteEntry(backend, route.plain_http, before[backend], options_field(route)))
         for key, backend in backends.items()
+        for route in (served.routes[key].route,)
+    }
+    sticky = {
+        backend: served.routes[key].servers
+        for key, backend in backends.items()
+        if served.routes[key].route.sticky_cookie
     }
     return [
+        *_replace_map(
+            STICKY, sticky_entries(sticky), state
+        ),  # first, so that no answer of a new server lacks its cookie
         *_add_servers(servers, state),
         *_replace_map(TRUSTED, dict.fromkeys(served.settings.trusted_proxies, "1"), state),
         *_replace_map(ROUTES, {FILLED: "1", **routes}, state),

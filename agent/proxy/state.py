@@ -22,14 +22,19 @@ class RequestCounts(NamedTuple):
 
 
 class RouteEntry(NamedTuple):
-    """A value in the map of routes. `before` is what the backend had counted for earlier routes."""
+    """A value in the map of routes. `before` is what the backend had counted for earlier routes.
+
+    `options` are from `options_field`.
+    """
 
     backend: str
     plain_http: bool
     before: RequestCounts
+    options: str = ""
 
     def __str__(self) -> str:
-        return ":".join((self.backend, "http" if self.plain_http else "https", *map(str, self.before)))
+        scheme = "http" if self.plain_http else "https"
+        return ":".join((self.backend, scheme, *map(str, self.before), self.options)).removesuffix(":")
 
 
 class ServerPhase(StrEnum):
@@ -75,10 +80,10 @@ def route_entries(routes: Mapping[str, str]) -> dict[str, RouteEntry]:
     """Parse the map of routes. Values that the agent has not written are left out, so that they are replaced."""
     return {
         key.removesuffix("/"): RouteEntry(
-            found[1], not found[2], RequestCounts(*map(int, found.groups()[2:]))
+            found[1], not found[2], RequestCounts(*map(int, found.groups()[2:5])), found[6]
         )
         for key, value in routes.items()
-        if key != FILLED and (found := re.fullmatch(r"(r\d+):http(s?):(\d+):(\d+):(\d+)", value))
+        if key != FILLED and (found := re.fullmatch(r"(r\d+):http(s?):(\d+):(\d+):(\d+):?([^:]*)", value))
     }
 
 

@@ -10,6 +10,7 @@ from covey.errors import FailedPrecondition, Unavailable
 from ..client_address import TRUSTED
 from ..config import BUFFER_BYTES, CERTIFICATES, CHALLENGES, DIGESTS, ROUTES
 from ..plan import AbortTransaction, ProxyChange, ProxyCommand, ReplaceMap
+from ..route_options import STICKY
 from ..state import (
     ProxyState,
     RequestCounts,
@@ -67,7 +68,7 @@ class RuntimeApi:
         servers = parse_servers(self.ask("show stat -1 4 -1"))
         closed = {name for name, each in servers.items() if each.phase is ServerPhase.MAINT}
         return ProxyState(
-            {name: self.read_map(name) for name in (ROUTES, CHALLENGES, TRUSTED, DIGESTS)},
+            {name: self.read_map(name) for name in (ROUTES, CHALLENGES, TRUSTED, DIGESTS, STICKY)},
             servers,
             parse_referenced(self.ask("show sess")) & closed if closed else frozenset(),
             parse_names(self.ask("show ssl cert")),
