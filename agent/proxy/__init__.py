@@ -4,6 +4,7 @@
 * `config`: HAProxy's configuration. It has no route in it, only maps to look them up in, and spare backends.
 * `client_address`: its rules that find the client behind load balancers.
 * `route_options`: the rules for the options of routes, which find a route's values in those maps.
+* `access`: its rules for allow lists and logins.
 * `state`: what a running HAProxy has, read from its answers.
 * `plan`: the commands that lead from the one to the other.
 * `node_proxy`: repeats that whenever something changes, and starts and stops HAProxy (`io/`).
@@ -13,6 +14,6 @@ Rules:
 
 * HAProxy is never reloaded: that loses requests. Only other ports, or another configuration after an upgrade, need a
   new process.
-* HAProxy holds all state, so the next agent reads it there. Keys are only in memory, the agent's and HAProxy's.
+* HAProxy holds all state, so the next agent reads it there. Keys and logins are only in memory, its and the agent's.
 * What people typed becomes a key in a map, or a name in the list of certificates. It is never part of a command.
 """

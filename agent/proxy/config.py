@@ -8,6 +8,7 @@ from hashlib import sha256
 from covey import limits
 from covey.model.specs import RouteSettings
 
+from .access import ALLOW_RULES, ALLOWED, LOGIN_RULES, LOGINS
 from .client_address import CLIENT_RULES, TRUSTED
 from .route_options import APPLY_OPTIONS, BACKEND_OPTIONS, READ_OPTIONS, STICKY
 
@@ -27,7 +28,7 @@ CHALLENGES = "challenges.map"
 DIGESTS = "digests.map"
 """From the name of a certificate to a digest of what was loaded. Only the agent reads it."""
 CERTIFICATES = "certificates.list"
-EMPTY_FILES = (ROUTES, CHALLENGES, TRUSTED, DIGESTS, STICKY, CERTIFICATES)
+EMPTY_FILES = (ROUTES, CHALLENGES, TRUSTED, DIGESTS, STICKY, ALLOWED, LOGINS, CERTIFICATES)
 
 _GLOBAL = f"""\
     user {USER}
@@ -101,7 +102,9 @@ def configuration(settings: RouteSettings, *, ipv6: bool) -> tuple[str, str]:
         CLIENT_RULES,
         _LOOK_UP,
         READ_OPTIONS,
+        ALLOW_RULES,
         *_redirects(settings),
+        LOGIN_RULES,
         APPLY_OPTIONS,
         "    use_backend %[var(txn.route),field(1,:)]\n\n",
         *(f"backend {name}\n{BACKEND_OPTIONS}" for name in BACKENDS),

@@ -14,6 +14,8 @@ from covey.model.states import EndpointState
 from covey.model.tables import EndpointRow, NetworkTable
 from covey.validation.routes import route_fault
 
+from .access import RouteAccess, route_access
+
 
 class ServedRoute(NamedTuple):
     """A route with its active tasks: `ADDRESS:PORT` by the name of the server."""
@@ -21,6 +23,7 @@ class ServedRoute(NamedTuple):
     route: HttpRoute
     service_name: str
     servers: Mapping[str, str]
+    access: RouteAccess
 
 
 class ServedRoutes(Struct, frozen=True):
@@ -56,6 +59,7 @@ def served_routes(table: NetworkTable) -> ServedRoutes | None:
             {}
             if route.redirect_host
             else dict(_server(row, route.target_port) for row in active[service.service_id]),
+            route_access(service),
         )
         for service in services
         for route in service.routes

@@ -22,11 +22,12 @@ from covey.model.tables import NetworkTable
 from covey.statemachine.backoff import Backoff
 from covey.v1.route_traffic_pb2 import RouteTraffic
 
+from .access import LOGINS
 from .config import ROUTES, configuration
 from .desired import ServedRoutes, served_routes
 from .io.haproxy_process import HaproxyProcess, ProxyFault, failed
 from .io.runtime_api import RuntimeApi
-from .plan import ProxyChange, choose_backends, pem_digest, plan_certificates, plan_routes
+from .plan import ProxyChange, choose_backends, pem_digest, plan_certificates, plan_logins, plan_routes
 from .state import ProxyState, ServerPhase, route_entries
 from .traffic import route_traffic
 
@@ -198,7 +199,9 @@ class NodeProxy:
             self._forget_process()
         elif not self._running:
             await self._watch_process()
-        if self._running == digest or (self._running and served.https_hosts and not has_keys):
+        if self._running == digest:
+            return
+        if self._running and served.https_hosts and not has_keys and await self._can_enforce(served):
             return
         if self._running:
             log.info("replacing HAProxy: its ports or its configuration have changed")
@@ -210,6 +213,11 @@ class NodeProxy:
         await self._process.start(text, ports)
         await self._watch_process()
         log.info("started HAProxy on ports %d and %d", *ports)
+
+    async def _can_enforce(self, served: ServedRoutes) -> bool:
+        """An HAProxy of an earlier release would serve a route with limits to everybody."""
+        has_limits = any(each.access.owner for each in served.routes.values())
+        return not has_limits or await asyncio.to_thread(self._api.has_map, LOGINS)
 
     async def _watch_process(self) -> None:
         info = await asyncio.to_thread(self._api.read_info)
@@ -240,6 +248,7 @@ class NodeProxy:
             set(backends.values()) - {each.backend for each in state.routes.values()}
         )
         changes = plan_routes(served, state, backends, {name: counts for name, (counts, _) in new.items()})
+        changes += plan_logins(served, certificates, state)
         changes += [
             each for each in plan_certificates(served, certificates, state) if each.host not in self._refused
         ]

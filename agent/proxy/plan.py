@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from covey.model.assignments import ProxyCertificates
 
+from .access import ALLOWED, LOGINS, allowed_entries, login_entries, owner_of
 from .client_address import TRUSTED
 from .config import BACKENDS, CERTIFICATES, CHALLENGES, DIGESTS, FILLED, ROUTES
 from .desired import ServedRoutes
@@ -66,13 +67,14 @@ def choose_backends(served: ServedRoutes, state: ProxyState) -> dict[str, str]:
     """Return the backend of each route. One that is missing must wait until another route's backend is free.
 
     The search for a free one begins at a hash, so that a backend seldom has the response times of an earlier route.
+    A route with limits takes no backend from another service, nor leaves it one: both would be reached for a moment.
     """
     entries, chosen = state.routes, dict[str, str]()
     taken = {each.backend for each in entries.values()}
     taken |= {name.split("/")[0] for name, each in state.servers.items() if each.phase is ServerPhase.READY}
     for key in served.routes:
         start = crc32(key.encode()) % len(BACKENDS)
-        if key in entries:
+        if key in entries and owner_of(entries[key].access) == served.routes[key].access.owner:
             chosen[key] = entries[key].backend
         elif free := next((name for name in BACKENDS[start:] + BACKENDS[:start] if name not in taken), ""):
             chosen[key] = free
@@ -91,10 +93,16 @@ def plan_routes(
     }
     before = {each.backend: each.before for each in state.routes.values()} | dict(counted)
     routes = {
-        f"{key}/": str(RouteEntry(backend, route.plain_http, before[backend], options_field(route)))
+        f"{key}/": str(
+            RouteEntry(backend, route.plain_http, before[backend], options_field(route), access.field)
+        )
         for key, backend in backends.items()
-        for route in (served.routes[key].route,)
+        for route, access in [(served.routes[key].route, served.routes[key].access)]
     }
+    allowed, loaded = (
+        allowed_entries(each.access for each in served.routes.values()),
+        state.maps.get(ALLOWED, {}),
+    )
     sticky = {
         backend: served.routes[key].servers
         for key, backend in backends.items()
@@ -106,9 +114,22 @@ def plan_routes(
         ),  # first, so that no answer of a new server lacks its cookie
         *_add_servers(servers, state),
         *_replace_map(TRUSTED, dict.fromkeys(served.settings.trusted_proxies, "1"), state),
+        *_replace_map(ALLOWED, {**loaded, **allowed}, state),  # a list is there as long as a route names it
         *_replace_map(ROUTES, {FILLED: "1", **routes}, state),
+        *(_replace_map(ALLOWED, allowed, state) if loaded.keys() - allowed.keys() else ()),
         *_remove_servers(servers, state),
     ]
+
+
+def plan_logins(
+    served: ServedRoutes, certificates: ProxyCertificates | None, state: ProxyState
+) -> list[ProxyChange]:
+    """Plan who the users of logins are."""
+    routes, sent = (
+        (each.access for each in served.routes.values()),
+        certificates.logins if certificates else {},
+    )
+    return list(_replace_map(LOGINS, login_entries(routes, sent, state.maps.get(LOGINS, {})), state))
 
 
 def _replace_map(name: str, entries: Mapping[str, str], state: ProxyState) -> Iterator[ProxyChange]:

@@ -24,17 +24,18 @@ class RequestCounts(NamedTuple):
 class RouteEntry(NamedTuple):
     """A value in the map of routes. `before` is what the backend had counted for earlier routes.
 
-    `options` are from `options_field`.
+    `options` are from `options_field`, and `access` is a `RouteAccess.field`.
     """
 
     backend: str
     plain_http: bool
     before: RequestCounts
     options: str = ""
+    access: str = ""
 
     def __str__(self) -> str:
         scheme = "http" if self.plain_http else "https"
-        return ":".join((self.backend, scheme, *map(str, self.before), self.options)).removesuffix(":")
+        return ":".join((self.backend, scheme, *map(str, self.before), self.options, self.access)).rstrip(":")
 
 
 class ServerPhase(StrEnum):
@@ -80,10 +81,11 @@ def route_entries(routes: Mapping[str, str]) -> dict[str, RouteEntry]:
     """Parse the map of routes. Values that the agent has not written are left out, so that they are replaced."""
     return {
         key.removesuffix("/"): RouteEntry(
-            found[1], not found[2], RequestCounts(*map(int, found.groups()[2:5])), found[6]
+            found[1], not found[2], RequestCounts(*map(int, found.groups()[2:5])), found[6], found[7]
         )
         for key, value in routes.items()
-        if key != FILLED and (found := re.fullmatch(r"(r\d+):http(s?):(\d+):(\d+):(\d+):?([^:]*)", value))
+        if key != FILLED
+        and (found := re.fullmatch(r"(r\d+):http(s?):(\d+):(\d+):(\d+):?([^:]*):?([^:]*)", value))
     }
 
 

@@ -111,7 +111,8 @@ class ProxyCertificates(Part, frozen=True):
 
     `by_host` has PEM: the chain, then the key. `thumbprint` is that of the ACME account, or empty. `digest` stands for
     the state after this message. `unordered` are those hosts of `by_host` for which the cluster orders nothing: their
-    ACME challenges go to their tasks. A node that is `denied` gets no keys, and serves no routes.
+    ACME challenges go to their tasks. A node that is `denied` gets no keys, and serves no routes. `logins` are always
+    all: by its name, the digests of each login with spaces between them (`covey.model.route_logins`).
     """
 
     full: bool = False
@@ -121,6 +122,7 @@ class ProxyCertificates(Part, frozen=True):
     digest: bytes = b""
     unordered: tuple[str, ...] = ()
     denied: bool = False
+    logins: dict[str, str] = {}  # noqa: RUF012  msgspec copies it
 
     def after(self, message: "ProxyCertificates") -> "ProxyCertificates":
         """Return everything, as it is after a further message."""
@@ -131,7 +133,7 @@ class ProxyCertificates(Part, frozen=True):
         unordered = tuple(sorted((*kept, *message.unordered)))
         by_host |= message.by_host
         return ProxyCertificates(
-            True, by_host, (), message.thumbprint, message.digest, unordered, message.denied
+            True, by_host, (), message.thumbprint, message.digest, unordered, message.denied, message.logins
         )
 
     def __repr__(self) -> str:

@@ -118,7 +118,7 @@ class KeptVolumes(_message.Message):
     def __init__(self, reasons: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class ProxyCertificates(_message.Message):
-    __slots__ = ("full", "by_host", "removed", "thumbprint", "digest", "unordered", "denied")
+    __slots__ = ("full", "by_host", "removed", "thumbprint", "digest", "unordered", "denied", "logins")
     class ByHostEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -126,6 +126,13 @@ class ProxyCertificates(_message.Message):
         key: str
         value: bytes
         def __init__(self, key: _Optional[str] = ..., value: _Optional[bytes] = ...) -> None: ...
+    class LoginsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     FULL_FIELD_NUMBER: _ClassVar[int]
     BY_HOST_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
@@ -133,6 +140,7 @@ class ProxyCertificates(_message.Message):
     DIGEST_FIELD_NUMBER: _ClassVar[int]
     UNORDERED_FIELD_NUMBER: _ClassVar[int]
     DENIED_FIELD_NUMBER: _ClassVar[int]
+    LOGINS_FIELD_NUMBER: _ClassVar[int]
     full: bool
     by_host: _containers.ScalarMap[str, bytes]
     removed: _containers.RepeatedScalarFieldContainer[str]
@@ -140,4 +148,5 @@ class ProxyCertificates(_message.Message):
     digest: bytes
     unordered: _containers.RepeatedScalarFieldContainer[str]
     denied: bool
-    def __init__(self, full: _Optional[bool] = ..., by_host: _Optional[_Mapping[str, bytes]] = ..., removed: _Optional[_Iterable[str]] = ..., thumbprint: _Optional[str] = ..., digest: _Optional[bytes] = ..., unordered: _Optional[_Iterable[str]] = ..., denied: _Optional[bool] = ...) -> None: ...
+    logins: _containers.ScalarMap[str, str]
+    def __init__(self, full: _Optional[bool] = ..., by_host: _Optional[_Mapping[str, bytes]] = ..., removed: _Optional[_Iterable[str]] = ..., thumbprint: _Optional[str] = ..., digest: _Optional[bytes] = ..., unordered: _Optional[_Iterable[str]] = ..., denied: _Optional[bool] = ..., logins: _Optional[_Mapping[str, str]] = ...) -> None: ...

@@ -1,4 +1,4 @@
-"""Sends the certificates of routes, with their keys, to the agents that serve routes.
+"""Sends the certificates of routes, with their keys, and their logins to the agents that serve routes.
 
 All of them get the same messages, which are encoded once. An agent registers with the digest of what it has, so after
 an election nothing is sent again.
@@ -9,10 +9,12 @@ from hashlib import sha256
 from typing import NamedTuple
 
 from covey.model.assignments import ProxyCertificates
-from covey.model.objects import RouteAuthority, RouteCertificate
+from covey.model.objects import RouteAuthority, RouteCertificate, Service, StoredFile, content_id
+from covey.model.route_logins import login_digests
 from manager.certificates.authority import find_authority, takes_acme
 from manager.dispatcher.agent_session import AgentSession
 from manager.dispatcher.events import SendUpdate
+from manager.store.route_logins import find_login, logins_in_use
 from manager.store.transaction import Commit
 from manager.store.view import View
 
@@ -26,6 +28,8 @@ class CertificateDelivery:
         self._hosts_digest = (
             0  # the XOR of those of all hosts, so that a change costs the same however many there are
         )
+        self._logins = dict[str, _Login]()
+        self._read_logins()
         self._follow(each.id for each in view.all(RouteCertificate))
 
     def session_started(self, session: AgentSession, digest: bytes) -> Iterator[SendUpdate]:
@@ -36,12 +40,31 @@ class CertificateDelivery:
     def committed(self, commit: Commit, sessions: Iterable[AgentSession]) -> Iterator[SendUpdate]:
         """Send what a commit has changed."""
         changes = [each for each in commit.changes if each.kind in (RouteCertificate, RouteAuthority)]
-        if changes and (delta := self._follow(each.id for each in changes if each.kind is RouteCertificate)):
+        has_logins = (
+            any(each.kind in (Service, StoredFile) for each in commit.changes) and self._read_logins()
+        )
+        if (changes or has_logins) and (
+            delta := self._follow(each.id for each in changes if each.kind is RouteCertificate)
+        ):
             yield from (SendUpdate(session.id, delta) for session in sessions if _serves_routes(session))
+
+    def _read_logins(self) -> bool:
+        """Read the logins that services have, and tell whether they have changed."""
+        before, self._logins = self._logins, {}
+        for name in sorted(logins_in_use(self._view)):
+            if (found := find_login(self._view, name)) is not None:
+                file, data = found
+                content, known = content_id(file.id, file.versions[-1].number), before.get(name)
+                is_known = known is not None and known.content == content
+                self._logins[name] = (
+                    before[name] if is_known else _Login(content, " ".join(login_digests(name, data)))
+                )
+        return self._logins != before
 
     def _follow(self, hosts: Iterable[str]) -> ProxyCertificates | None:
         """Read the account and these hosts again. Returns what has changed, if anything has."""
-        if (authority := find_authority(self._view)) is None:
+        authority = find_authority(self._view)
+        if authority is None and not self._logins and not self._whole.full:
             return None
         changed, removed, unordered = dict[str, bytes](), list[str](), list[str]()
         for host in hosts:
@@ -56,11 +79,16 @@ class CertificateDelivery:
                 removed.append(host)
             if now.is_unordered:
                 unordered.append(host)
-        thumbprint = authority.account.thumbprint if authority.account is not None else ""
-        digest = sha256(f"{self._hosts_digest} {thumbprint}".encode()).digest()
+        thumbprint = (
+            authority.account.thumbprint if authority is not None and authority.account is not None else ""
+        )
+        logins = {name: each.digests for name, each in self._logins.items()}
+        digest = sha256(f"{self._hosts_digest} {thumbprint}{logins or ''}".encode()).digest()
         if digest == self._whole.digest:
             return None
-        delta = ProxyCertificates(False, changed, tuple(removed), thumbprint, digest, tuple(unordered))
+        delta = ProxyCertificates(
+            False, changed, tuple(removed), thumbprint, digest, tuple(unordered), logins=logins
+        )
         self._whole = self._whole.after(delta)
         return delta
 
@@ -68,6 +96,13 @@ class CertificateDelivery:
 def _serves_routes(session: AgentSession) -> bool:
     """Tell whether a node may have keys. One that has opted out, or runs an older release, may not."""
     return session.description.networking.serves_routes
+
+
+class _Login(NamedTuple):
+    """The id of the content of a login's secret, and what nodes get of it."""
+
+    content: str
+    digests: str
 
 
 class _Delivered(NamedTuple):

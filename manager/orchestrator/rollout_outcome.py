@@ -6,12 +6,15 @@ The `RolloutTracker` stays until the new status is seen in the store: the plan t
 from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, ResourceExhausted
+from covey.model import predefined
+from covey.model.access import with_limits_kept
 from covey.model.history import AUTOMATIC
 from covey.model.objects import Revision, UpdateStatus
 from covey.model.quantity import counted
 from covey.model.specs import UpdateConfig
 from covey.model.states import FailureAction, UpdateState
 from manager.allocator.routes import claim_routes
+from manager.store.route_logins import require_login
 from manager.store.view import BY_SERVICE
 
 from . import revisions, trials
@@ -104,7 +107,7 @@ def _pause(ctx: ServiceContext, task: str, obstacle: str = "") -> None:
 
 
 def _roll_back(ctx: ServiceContext, task: str) -> bool:
-    """Make the revision before the current one current again; false if there is none.
+    """Make the revision before the current one current again; false if there is none. It admits nobody anew.
 
     Raises `FailedPrecondition` if that one needs a secret or config that was removed or revoked, and what
     `claim_routes` raises if others have taken its routes or ports.
@@ -123,13 +126,21 @@ def _roll_back(ctx: ServiceContext, task: str) -> bool:
         )
     current = trials.with_stable_number(plan.draft, ctx.service)
     back = revisions.rollback_revision(ctx.service, current, target, plan.rng, author=AUTOMATIC)
+    kept = with_limits_kept(back.spec, ctx.revision.spec)
+    stay = "; it keeps the newer limits of who may connect" if kept != back.spec else ""
+    if kept.endpoint.allow_from and predefined.kind_of(kept.task.networks) == predefined.HOST:
+        raise FailedPrecondition(
+            "the revision before is on the network host, where its allow list would not hold"
+        )
+    back = replace(back, spec=kept)
+    require_login(plan.draft, back.spec, ctx.revision.spec)
     back = with_present_files(plan.draft, ctx.revision, back)
     if back.spec == ctx.revision.spec:
         raise FailedPrecondition("the earlier version of its secret or config was revoked")
     claim_routes(plan.draft, back.spec, ctx.revision.spec)
     trials.mark_candidates(plan.draft, ctx.service)
     plan.draft.put(back)
-    message = f"rolling back update due to failure or early termination of {task}"
+    message = f"rolling back update due to failure or early termination of {task}{stay}"
     ctx.service = revisions.begin_rollback(ctx.service, ctx.revision, back, plan.now_ns, message)
     plan.draft.put(ctx.service)
     plan.wake_at(plan.now_ms)

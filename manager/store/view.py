@@ -53,6 +53,7 @@ BY_NODE = Index("node")  # "" finds the tasks that have no node yet
 BY_NETWORK = Index("network")
 BY_TASK = Index("task")
 BY_FILE = Index("file")
+BY_LOGIN = Index("login")  # the name of its secret, in lower case; True finds all revisions that have one
 BY_VOLUME = Index("volume")  # unlike other names, those of volumes differ by case
 BY_IMAGE = Index("image")  # a name of an image of the cluster; for revisions, its digest
 BY_SLOT = Index("slot")  # (the name of a service, a number)
@@ -87,6 +88,9 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
         BY_PORT: lambda revision: _port_numbers(revision.spec.endpoint.ports),
         BY_ROUTED: lambda revision: revision.spec.endpoint.routes and (True,),
         BY_ROUTE: lambda revision: {route.host for route in revision.spec.endpoint.routes},
+        BY_LOGIN: lambda revision: (
+            ((name := revision.spec.endpoint.route_login) and (True, name.casefold())) or ()
+        ),
         BY_IMAGE: lambda revision: cluster_image_of(revision.spec),
     },
     Task: {

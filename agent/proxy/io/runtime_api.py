@@ -7,6 +7,7 @@ from pathlib import Path
 
 from covey.errors import FailedPrecondition, Unavailable
 
+from ..access import ALLOWED, LOGINS
 from ..client_address import TRUSTED
 from ..config import BUFFER_BYTES, CERTIFICATES, CHALLENGES, DIGESTS, ROUTES
 from ..plan import AbortTransaction, ProxyChange, ProxyCommand, ReplaceMap
@@ -63,12 +64,19 @@ class RuntimeApi:
         """Return the entries of a map."""
         return parse_map(self.ask(f"show map {name}"))
 
+    def has_map(self, name: str) -> bool:
+        """Tell whether the configuration of the process has a map."""
+        return f"({name})" in self.ask("show map")
+
     def read_state(self) -> ProxyState:
         """Return all that the agent changes."""
         servers = parse_servers(self.ask("show stat -1 4 -1"))
         closed = {name for name, each in servers.items() if each.phase is ServerPhase.MAINT}
         return ProxyState(
-            {name: self.read_map(name) for name in (ROUTES, CHALLENGES, TRUSTED, DIGESTS, STICKY)},
+            {
+                name: self.read_map(name)
+                for name in (ROUTES, CHALLENGES, TRUSTED, DIGESTS, STICKY, ALLOWED, LOGINS)
+            },
             servers,
             parse_referenced(self.ask("show sess")) & closed if closed else frozenset(),
             parse_names(self.ask("show ssl cert")),

@@ -14,6 +14,7 @@ from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import DOCKER_WORDING, cluster_level
 from covey.ids import new_id
 from covey.model import network_options, predefined, reference
+from covey.model.access import with_limits_kept
 from covey.model.addressing import is_ipv6
 from covey.model.autoscaling import scales_itself, with_kept_replicas
 from covey.model.canaries import until_trial_ends
@@ -47,6 +48,7 @@ from manager.orchestrator.revisions import (
 from manager.store.draft import Draft
 from manager.store.lookup import find_network
 from manager.store.revisions import current_revision, stable_revision
+from manager.store.route_logins import require_login
 from manager.store.view import BY_INGRESS, BY_SERVICE, View
 
 
@@ -78,6 +80,7 @@ def put_service(
     """Store a new service of any kind."""
     check_feasible(draft, spec)
     claim_endpoint(draft, spec, None, together)
+    require_login(draft, spec, None)
     refer_to_image(draft, spec)
     service_id = new_id(rng)
     revision = first_revision(service_id, with_files(draft, _with_networks(draft, spec)), rng, author=author)
@@ -127,6 +130,7 @@ def update_service(
         return
     check_feasible(draft, spec, current.spec)
     claim_endpoint(draft, spec, current.spec, together)
+    require_login(draft, spec, current.spec)
     refer_to_image(draft, spec)
     revision = next_revision(service, current, spec, rng, author=author)
     revision = _with_wording(draft, revision, docker_wording)
@@ -199,10 +203,12 @@ def roll_back_service(
     author: str = "",
     together: Container[str] = (),
     with_replicas: bool = False,
+    automatic: bool = False,
 ) -> Revision:
     """Bring back an older revision: the one with a number, or with 0 the one before. Returns it.
 
-    The number of replicas stays as it is now, unless it is restored `with_replicas`.
+    The number of replicas stays as it is now, unless it is restored `with_replicas`. If it is `automatic`, no person has
+    looked at it, so it removes and widens no limit of who may connect.
     """
     service = _get_unchanged(draft, service_id, version)
     current = trials.with_stable_number(draft, service)
@@ -217,10 +223,13 @@ def roll_back_service(
     if with_replicas:
         restored = replace(revision.spec, mode=to.spec.mode)
         revision = replace(revision, spec=with_kept_replicas(restored, current.spec))
+    if automatic:
+        revision = replace(revision, spec=with_limits_kept(revision.spec, current.spec))
     revision = with_present_files(draft, current, revision)
     spec = _with_networks(draft, revision.spec)  # they may have been removed
     check_feasible(draft, spec, current.spec)
     claim_endpoint(draft, spec, current.spec, together)
+    require_login(draft, spec, current.spec)
     trials.mark_candidates(draft, service)
     draft.put(revision)
     draft.put(begin_rollback(service, current, revision, now_ns))
@@ -235,6 +244,7 @@ def roll_back_together(
     now_ns: int,
     author: str = "",
     with_replicas: bool = False,
+    automatic: bool = False,
 ) -> list[Revision]:
     """Roll back services, each given by its id, its version and the number of a revision. Returns these revisions."""
     before = [current_revision(draft, get_service(draft, id)).spec for id, _, _ in wanted]
@@ -250,6 +260,7 @@ def roll_back_together(
             author=author,
             together=names,
             with_replicas=with_replicas,
+            automatic=automatic,
         )
         for id, version, number in wanted
     ]

@@ -28,6 +28,8 @@ from covey.validation.containers import log_doubts
 from manager.orchestrator.dependency_graph import find_cycle, find_named
 from manager.store.view import BY_FIREWALL, BY_NAME, BY_SERVICE, View
 
+from .access_notes import access_notes
+
 
 def autoscale_note(spec: ServiceSpec) -> str:
     """Say how a service scales itself; empty if it does not ask for that."""
@@ -184,6 +186,7 @@ def service_notes(view: View, service: Service, revision: Revision) -> list[str]
                 placement_note(view, revision.spec),
                 *(f"log-opt {text}" for text in log_doubts(revision.spec.task.container.log)),
                 *route_notes(view, revision.spec),
+                *access_notes(view, service),
                 *withheld_texts(view.all(Node), [(service.name, revision.spec.endpoint)]),
                 *schedule_notes(service, revision.spec),
                 time_limit_note(service, revision.spec),

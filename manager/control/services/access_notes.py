@@ -1,0 +1,80 @@
+"""What people are told of the allow list and the login of a service, a sentence each. Pure."""
+
+from collections.abc import Iterator
+
+from covey.model import network_options
+from covey.model.access import Access, access_of, admitted_anew
+from covey.model.names import listed
+from covey.model.objects import Cluster, Network, Service
+from covey.model.routes import route_key, uses_ingress
+from covey.model.specs import ServiceSpec
+from manager.store.revisions import access_in_force, current_revision
+from manager.store.view import BY_NAME, View
+
+
+def access_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
+    """Warn if a new spec admits more clients than the one before, and of new ways around its limits."""
+    may_hold = spec.canary is not None or bool(spec.depends_on)
+    later = " (if the update holds, from when it goes on)" if may_hold else ""
+    warnings = [text + later for text in loosening_warnings(spec, before)] if before is not None else []
+    known = list(_gaps(view, before)) if before is not None and access_of(before) == access_of(spec) else []
+    return warnings + [f"service {spec.name}: {text}" for text in _gaps(view, spec) if text not in known]
+
+
+def rollback_warnings(restored: ServiceSpec, before: ServiceSpec) -> list[str]:
+    """Warn if a rollback admits other clients than the spec before it."""
+    old, new = before.endpoint.route_login, restored.endpoint.route_login
+    other = [f"service {before.name}: this brings back the login {new} in place of {old}"]
+    return loosening_warnings(restored, before) + (other if old and new and old != new else [])
+
+
+def loosening_warnings(spec: ServiceSpec, before: ServiceSpec) -> list[str]:
+    """Say which limits a spec removes or widens."""
+    had, has, found = access_of(before), access_of(spec), list[str]()
+    if had.allow_from and not has.allow_from:
+        found.append(f"removes its allow list ({listed(had.allow_from)}), so everybody may connect")
+    elif anew := admitted_anew(had.allow_from, has.allow_from):
+        found.append(f"changes its allow list, so more clients may connect from {listed(anew)}")
+    if had.route_login and not has.route_login:
+        found.append(f"removes its login ({had.route_login}), so its routes ask for no password")
+    return [f"service {spec.name}: this {text}" for text in found]
+
+
+def _gaps(view: View, spec: ServiceSpec) -> Iterator[str]:
+    """Say where the limits of a service do not hold, and what to do."""
+    endpoint = spec.endpoint
+    if endpoint.allow_from and not (endpoint.ports or endpoint.routes):
+        yield "its allow list has no effect until it has a published port or a route"
+    if endpoint.route_login and not endpoint.routes:
+        yield "its login has no effect until it has a route"
+    elif endpoint.route_login:
+        if plain := [route_key(each) for each in endpoint.routes if each.plain_http]:
+            yield f"the password for {listed(plain)} travels unencrypted; leave out the http:// in front"
+        if endpoint.ports and not endpoint.allow_from:
+            yield "its published ports ask for no password; remove them, or limit them with --allow-from"
+    if access_of(spec) == Access():
+        return
+    if uses_ingress(endpoint) and not all(each.spec.closed_ingress for each in view.all(Cluster)):
+        yield (
+            "the ingress network is open, so the tasks of other services with a port or a route get around its "
+            "limits; close it with `covey cluster update --ingress closed`"
+        )
+    for name in (each.target for each in spec.task.networks):
+        for network in filter(None, (view.get(Network, name), *view.find(Network, BY_NAME, name))):
+            if network.spec.driver in network_options.LAN_DRIVERS:
+                yield f"its limits do not hold for its addresses on {network.spec.name}, which the whole LAN reaches"
+
+
+def access_notes(view: View, service: Service) -> list[str]:
+    """Say who is admitted now, and who after the update that holds."""
+    spec, access = current_revision(view, service).spec, access_in_force(view, service)
+    notes = [_admitted(access)] if access != Access() else []
+    if access_of(spec) != access:
+        notes.append(f"once its update goes on, {_admitted(access_of(spec))}")
+    return notes
+
+
+def _admitted(access: Access) -> str:
+    who = f"only {listed(access.allow_from)}" if access.allow_from else "everybody"
+    login = f", and its routes ask for the login {access.route_login}" if access.route_login else ""
+    return f"{who} may connect{login}"
