@@ -3,11 +3,14 @@
 from collections.abc import Iterable, Mapping
 from types import MappingProxyType
 
-from covey.model.objects import Part
+from msgspec.structs import replace
+
+from covey.model.objects import Node, Part
 from covey.model.route_certificates import CertificateStatus, status_text
-from covey.model.routes import route_settings, route_url
+from covey.model.routes import option_texts, route_settings, route_url
 from covey.model.specs import RouteSettings
 from covey.model.states import EndpointState
+from covey.older_nodes import withheld_texts
 
 from .cluster import ClusterClient
 from .route_certificates import RouteCertificates
@@ -15,7 +18,10 @@ from .views import ServiceDetail
 
 
 class RouteDetail(Part, frozen=True):
-    """A route. `healthy` tasks get its requests, canaries among them; its service should have `desired` tasks."""
+    """A route. `healthy` tasks get its requests, canaries among them; its service should have `desired` tasks.
+
+    `options` are as `--route` takes them. With a `redirect_host`, no task gets its requests.
+    """
 
     host: str = ""
     path: str = ""
@@ -27,6 +33,8 @@ class RouteDetail(Part, frozen=True):
     healthy: int = 0
     desired: int = 0
     certificate: CertificateStatus | None = None
+    redirect_host: str = ""
+    options: tuple[str, ...] = ()
 
     def certificate_text(self, now_ns: int) -> str:
         """Say where its certificate is from and when it ends, or what is wrong with it."""
@@ -52,12 +60,22 @@ def route_details(
             healthy=healthy.get(each.service.id, 0),
             desired=each.desired,
             certificate=None if route.plain_http else certificates.get(route.host),
+            redirect_host=route.redirect_host,
+            options=tuple(option_texts(route)),
         )
         for each in services
         if not each.service.pending_delete
         for route in each.stable.spec.endpoint.routes
     )
     return sorted(found, key=lambda each: (each.host, each.path))
+
+
+def withheld_route_texts(nodes: Iterable[Node], services: Iterable[ServiceDetail]) -> list[str]:
+    """Say which nodes are too old to serve which hosts."""
+    present = (each for each in services if not each.service.pending_delete)
+    return withheld_texts(
+        nodes, ((each.service.name, replace(each.stable.spec.endpoint, ports=())) for each in present)
+    )
 
 
 async def list_routes(cluster: ClusterClient) -> list[RouteDetail]:

@@ -819,7 +819,7 @@ class RouteCertificate(Part, frozen=True):
     `source` is the name of the secret, or the directory of the ACME CA. Without a route it is `unused`, and only kept
     to spare the CA another order. The CA is asked at `hint_at_ns` when to renew it. Nothing is ordered before
     `retry_at_ns`; `failures` counts the attempts that have failed in a row. A secret's certificate that is a `stand_in`
-    serves only until one from the ACME CA has come.
+    serves only until one from the ACME CA has come. With `no_acme`, a route of the host forbids orders.
     """
 
     id: str = ""
@@ -835,6 +835,7 @@ class RouteCertificate(Part, frozen=True):
     retry_at_ns: int = 0
     problem: CertificateProblem | None = None
     stand_in: Annotated[bool, Option(since=4)] = False
+    no_acme: Annotated[bool, Option(since=4)] = False
 
 
 Object = (

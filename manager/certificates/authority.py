@@ -18,6 +18,7 @@ from covey.model.objects import (
     RouteCertificate,
 )
 from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME, AcmeRegistration
+from covey.model.routes import is_wildcard
 from covey.model.states import CertificateIssuer
 from manager.store.draft import Draft
 from manager.store.view import View
@@ -51,7 +52,12 @@ def find_account(view: View) -> AcmeAccount | None:
 
 
 def takes_acme(certificate: RouteCertificate) -> bool:
-    """Tell whether the cluster orders for a host while ACME is on. No CA can validate a `.localhost` name."""
+    """Tell whether the cluster orders for a host while ACME is on.
+
+    No CA can validate a `.localhost` name, and none a wildcard by HTTP.
+    """
+    if certificate.no_acme or is_wildcard(certificate.id):
+        return False
     keeps_its_own = certificate.issuer is CertificateIssuer.SECRET and not certificate.stand_in
     return not (certificate.unused or keeps_its_own or certificate.id.rpartition(".")[2] == "localhost")
 
@@ -127,6 +133,10 @@ def renew_now(draft: Draft, host: str) -> None:
         raise FailedPrecondition(
             f"the certificate of {host} is from secret {name}; give that a new one: covey secret update {name} FILE. "
             f"To switch to ACME, turn that on, and give the secret the label {CERTIFICATE_LABEL}={UNTIL_ACME}"
+        )
+    if certificate.issuer is CertificateIssuer.ACME and certificate.no_acme:
+        raise FailedPrecondition(
+            f"the certificate of {host} is from an ACME CA, and a route of that host has acme=false; remove that first"
         )
     if certificate.issuer is CertificateIssuer.ACME and find_account(draft) is None:
         raise FailedPrecondition(

@@ -11,6 +11,7 @@ from covey.model.objects import (
     RouteAuthority,
     RouteCertificate,
 )
+from covey.model.routes import is_wildcard
 from covey.model.states import CertificateIssuer
 from manager.store.draft import Draft
 from manager.store.routes import current_routes
@@ -22,6 +23,7 @@ from .own_certificates import OwnCertificate, OwnCertificates
 CHANGES_PER_PLAN = 25  # each may need a new key, and has up to 28 kB
 FAILURES_KEPT_NS = 3_600 * SECOND_NS  # after the next attempt was due, for a host that has lost its route
 SHORT_LIFETIME_NS = 10 * 86_400 * SECOND_NS  # below it, Let's Encrypt advises renewal at half time
+_NO_ACME = "a route has acme=false; remove that, or add a certificate of your own"
 
 
 def renewal_time(keyed: KeyedCertificate, now_ns: int) -> int:
@@ -39,7 +41,8 @@ class CertificatePlanner:
 
     def plan(self, draft: Draft, now_ns: int) -> None:
         """Write what has to change, or the first `CHANGES_PER_PLAN` of it."""
-        hosts = {route.host for _, route in current_routes(draft) if not route.plain_http}
+        routes = [route for _, route in current_routes(draft) if not route.plain_http]
+        hosts, without_acme = {each.host for each in routes}, {each.host for each in routes if each.no_acme}
         stored = {each.id: each for each in draft.all(RouteCertificate)}
         if not hosts and not stored:
             return
@@ -53,7 +56,9 @@ class CertificatePlanner:
             after: RouteCertificate | None
             if host in hosts:
                 present = before or RouteCertificate(host, unused=True)
+                present = _with_no_acme(present, host in without_acme, now_ns)
                 after = self._for_route(present, authority, has_stand_ins, now_ns)
+                after = _with_wildcard_problem(replace(after, no_acme=present.no_acme), authority)
             else:
                 after = _without_route(stored[host], now_ns)
             if after is None:
@@ -79,19 +84,39 @@ class CertificatePlanner:
             present = _only_attempts(present)
         served = present.served
         if present.issuer is CertificateIssuer.ACME:
-            if authority.account is not None:
+            if authority.account is not None and not present.no_acme:
                 return (
                     present  # even if expired: clients trust the root's no more, and the CA may be back soon
                 )
             if served.expires_at_ns > now_ns:
-                return replace(
-                    present, problem=_ending(served, now_ns, "ACME is off; run `covey route acme enable`")
-                )
+                remedy = _NO_ACME if present.no_acme else "ACME is off; run `covey route acme enable`"
+                return replace(present, problem=_ending(served, now_ns, remedy))
             present = RouteCertificate(host, present.meta)
         if served.begins_at_ns <= now_ns < present.renew_at_ns:
             return present
         served = self._keys.sign(authority.root, host, now_ns)
         return replace(present, served=served, renew_at_ns=renewal_time(served, now_ns))
+
+
+def _with_no_acme(present: RouteCertificate, no_acme: bool, now_ns: int) -> RouteCertificate:
+    """Follow a change of the option: end the attempts, or begin them once the nodes answer the host's challenges."""
+    if no_acme == present.no_acme:
+        return present
+    if no_acme:
+        return replace(present, no_acme=True, order=None, failures=0, hint_at_ns=0, problem=None)
+    retry_at_ns = max(present.retry_at_ns, now_ns + DELIVERY_NS)
+    hint_at_ns = retry_at_ns if present.issuer is CertificateIssuer.ACME else 0
+    return replace(present, no_acme=False, retry_at_ns=retry_at_ns, hint_at_ns=hint_at_ns, problem=None)
+
+
+def _with_wildcard_problem(planned: RouteCertificate, authority: RouteAuthority) -> RouteCertificate:
+    """Tell those who rely on ACME that a wildcard has only the root's certificate."""
+    if not is_wildcard(planned.id) or planned.issuer is not CertificateIssuer.CLUSTER:
+        return planned
+    is_expected = authority.account is not None and takes_acme(
+        replace(planned, id=planned.id.removeprefix("*."))
+    )
+    return replace(planned, problem=problems.WILDCARD if is_expected else None)
 
 
 def _announced(present: RouteCertificate, now_ns: int) -> RouteCertificate:
@@ -110,6 +135,7 @@ def _only_attempts(present: RouteCertificate) -> RouteCertificate:
         failures=present.failures,
         retry_at_ns=present.retry_at_ns,
         problem=present.problem if present.failures else None,
+        no_acme=present.no_acme,
     )
 
 

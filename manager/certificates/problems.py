@@ -123,6 +123,13 @@ def ending(has_ended: bool, remedy: str) -> CertificateProblem:
     return CertificateProblem("expiring", "the certificate ends soon, and nothing renews it", remedy)
 
 
+WILDCARD = CertificateProblem(
+    "wildcard",
+    "ACME issues no wildcard by HTTP",
+    "add a certificate of your own as a secret with the label covey.route-certificate, or give the route acme=false",
+)
+
+
 def of_registration(view: View, failure: CallFailed) -> CertificateProblem:
     """Name the cause of a failed registration of an account."""
     problem = of_failure(view, failure)

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from covey.client.route_certificates import RouteCertificates
 from covey.client.route_traffic import read_route_traffic
-from covey.client.routes import RouteDetail, route_details
+from covey.client.routes import RouteDetail, route_details, withheld_route_texts
 from covey.model.canaries import preview_name, settings_revision_id
 from covey.model.names import node_name
 from covey.model.objects import Service
@@ -50,7 +50,7 @@ async def http_routes(visit: Visit) -> Html:
     return Html(
         "http_routes.html",
         paged=visit.paged(rows),
-        unserved=unserved_texts(nodes) if routed else [],
+        unserved=[*unserved_texts(nodes), *withheld_route_texts(nodes, services)] if routed else [],
         silent=[node_name(each.node) for each in meter.readings.values() if each.error],
     )
 
@@ -71,7 +71,7 @@ def _healthy(tables: StateTables, services: list[Service]) -> Counter[str]:
 
 def _standing(route: RouteDetail, load: RouteLoad, now_ns: int) -> Standing:
     certificate = route.certificate
-    if not route.healthy:
+    if not (route.healthy or route.redirect_host):
         return Standing("bad" if route.desired else "idle", "No tasks")
     if certificate is not None and certificate.expires_at_ns <= now_ns:
         return Standing("bad", "Expired")

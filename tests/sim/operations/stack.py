@@ -179,7 +179,9 @@ def endpoint(rng: Random, spec: ServiceSpec) -> ServiceSpec:
     """Draw the ports and routes."""
     role, target = _role(spec), rng.choice((80, 8000))
     port = PortConfig(target_port=target, published_port=_FIRST_PORT[role] + rng.randrange(2))
-    route = HttpRoute(f"{role}{rng.randrange(2)}.test", target_port=target)
+    route = HttpRoute(
+        f"{role}{rng.randrange(2)}.test", target_port=target, sticky_cookie="id" * (target != 80)
+    )
     ports, routes = (port,) * (rng.random() < 0.7), (route,) * (rng.random() < 0.5)
     return replace(spec, endpoint=replace(spec.endpoint, ports=ports, routes=routes))
 

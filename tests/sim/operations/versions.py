@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from covey.model.objects import FileContent, Service
+from covey.model.routes import route_text
 from covey.model.specs import ServiceSpec
 from covey.model.tables import NetworkTable
 from manager.store.transaction import Commit
@@ -77,7 +78,7 @@ def _promised(network_id: str, spec: ServiceSpec) -> list[str]:
 def _ways(ports: tuple, routes: tuple) -> list[str]:
     return [
         *(f"{port.published_port}:{port.target_port}" for port in ports),
-        *(f"{route.host}:{route.target_port}" for route in routes),
+        *map(route_text, routes),
     ]
 
 

@@ -4,7 +4,6 @@ import time
 
 import click
 from click import echo
-from msgspec.structs import replace
 
 from covey.cli.app import print_notes, run
 from covey.cli.docker_compat import DockerCompatGroup
@@ -13,10 +12,9 @@ from covey.cli.show.jsonable import json_array
 from covey.cli.show.templates import ListTemplate
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
-from covey.client.routes import RouteDetail, list_routes
+from covey.client.routes import RouteDetail, list_routes, withheld_route_texts
 from covey.gotemplate import Fields
 from covey.model.routes import unserved_texts
-from covey.older_nodes import withheld_texts
 from covey.wording import text
 
 from .certificates import acme, ca, renew
@@ -60,25 +58,21 @@ def list_(host: Host, filters: Filters, form: str | ListTemplate) -> None:
         if matches_filters(filters, {"host": each.host.startswith, "service": each.service.startswith})
     ]
     if isinstance(form, ListTemplate):
-        headers = {**_HEADERS, "Host": "HOST", "Path": "PATH"}
+        headers = {**_HEADERS, "Host": "HOST", "Path": "PATH", "Options": "OPTIONS"}
         echo(form.render((Fields(_fields(each)) for each in shown), headers), nl=False)
     elif form == "json":
         echo(json_array(shown))
     else:
-        rows = ([fields[name] for name in _HEADERS] for fields in map(_fields, shown))
-        echo(text.table(tuple(_HEADERS.values()), rows))
+        headers = _HEADERS | ({"Options": "OPTIONS"} if any(each.options for each in shown) else {})
+        rows = ([fields[name] for name in headers] for fields in map(_fields, shown))
+        echo(text.table(tuple(headers.values()), rows))
         print_notes(unserved)
 
 
 async def _unserved(cluster: ClusterClient) -> list[str]:
     """Say which nodes serve no routes, or not all."""
-    nodes, services = await cluster.nodes(), await cluster.services()
-    routed = (
-        (each.service.name, replace(each.stable.spec.endpoint, ports=()))
-        for each in services
-        if not each.service.pending_delete
-    )
-    return [*unserved_texts(nodes), *withheld_texts(nodes, routed)]
+    nodes = await cluster.nodes()
+    return [*unserved_texts(nodes), *withheld_route_texts(nodes, await cluster.services())]
 
 
 def _fields(each: RouteDetail) -> dict[str, str]:
@@ -87,7 +81,8 @@ def _fields(each: RouteDetail) -> dict[str, str]:
         "Host": each.host,
         "Path": each.path,
         "Service": each.service,
-        "Port": str(each.target_port),
-        "Healthy": f"{each.healthy}/{each.desired}",
+        "Port": "-" if each.redirect_host else str(each.target_port),
+        "Healthy": "-" if each.redirect_host else f"{each.healthy}/{each.desired}",
+        "Options": ",".join(each.options),
         "Certificate": each.certificate_text(time.time_ns()),
     }
