@@ -92,14 +92,14 @@ def _run_in_thread(work: Any, run: Any = asyncio.run) -> Any:
 
 
 @contextmanager
-def open_browser(url: str, **options: Any) -> Iterator["Page"]:
+def open_browser(url: str, name: str = "chromium", **options: Any) -> Iterator["Page"]:
     """A tab in which `goto("nodes")` is relative to `url`. Fails on errors of scripts and breaches of the content policy.
 
-    `options` are those of Playwright's `new_context`.
+    `name` is the browser's program. `options` are those of Playwright's `new_context`.
     """
     from playwright.sync_api import expect, sync_playwright  # here, because it takes long
 
-    program = shutil.which("chromium")
+    program = shutil.which(name)
     assert program, "chromium is not installed; run make setup"
     faults = list[str]()
     expect.set_options(timeout=TIMEOUT_S * 1000)
