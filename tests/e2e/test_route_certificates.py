@@ -116,6 +116,46 @@ def test_failures_name_their_cause_and_wait_across_an_election(
     assert status(dev, "closed.test").problem is None
 
 
+def test_the_switch_from_an_own_certificate_loses_no_request(
+    dev: SeveralManagers, start_ca: Callable[[int], Ca], tmp_path: Path
+) -> None:
+    ca, good, failing = start_ca(86_400), "good.switch.test", "failing.switch.test"
+    file, own, both = tmp_path / "tls.pem", tmp_path / "own.pem", tmp_path / "both.pem"
+    file.write_text("".join(host_certificate("*.switch.test")))
+    own.write_text(example_root()[0])
+    both.write_text(own.read_text() + ca.root.read_text())  # but not the cluster's root
+    ca.point(good, address_of("m2"))
+    dev.covey("secret", "create", "--label", "covey.route-certificate", "tls", str(file))
+    create(dev, good, failing, image=load_image.push(dev.paths))
+    first = until_all_serve(dev, good, own)
+    assert until_all_serve(dev, failing, own) == first
+    clients = [RouteClient(dev.paths.netns(OUTSIDE), address_of(node), both) for node in MANAGERS]
+
+    def until_more() -> None:
+        before = len(posts.answered)
+        dev.until("more POSTs", lambda: posts.lost or len(posts.answered) > before + 300)
+
+    with (
+        posting(clients, f"https://{good}", 0.05) as others,
+        posting(clients, f"https://{failing}", 0.05) as posts,
+    ):
+        until_more()
+        assert ca.pebble.orders == 0
+        dev.covey("secret", "update", "--label-add", "covey.route-certificate=until-acme", "tls")
+        until_all_serve(dev, good, ca.root)
+        dev.until("the other order to fail", lambda: status(dev, failing).problem)
+        until_more()
+        assert until_all_serve(dev, failing, own) == first
+        ca.point(failing, address_of("m3"))
+        dev.covey("route", "renew", failing)
+        until_all_serve(dev, failing, ca.root)
+        dev.covey("secret", "rm", "tls")
+        until_more()
+    print(f"{len(posts.answered) + len(others.answered)} + {posts.by_http2 + others.by_http2} POSTs")
+    assert not posts.lost + others.lost
+    assert ca.pebble.issued == 2
+
+
 def test_own_certificates_follow_their_secret(dev: SeveralManagers, tmp_path: Path) -> None:
     file, root, cluster_root = tmp_path / "tls.pem", tmp_path / "root.pem", tmp_path / "cluster.pem"
     root.write_text(example_root()[0])
