@@ -90,6 +90,7 @@ EMPTY_ENTRYPOINT = Feature(4, "an empty entrypoint")  # earlier agents take the 
 SERVICE_INPUT = Feature(4, "open-stdin for services")  # earlier managers refuse each update of such a service
 WILDCARD_HOSTS = Feature(4, "a wildcard host")
 PROJECT_DATA = Feature(4, "anonymous volumes and folders that stay with the services of a project")
+PROBLEMS = Feature(4, "the list of problems")
 VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volumes")
 RESTORED_VOLUMES = _feature(Cluster, "unheard_nodes", "the comparison of volumes with a restored backup")
 CLUSTER_IMAGES = Feature(KINDS_SINCE[ClusterImage], "images that the cluster keeps")

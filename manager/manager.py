@@ -25,6 +25,7 @@ from covey.model.node_config import NodeConfig
 from covey.model.objects import Cluster, Node
 from covey.model.specs import RegistryAuth
 from covey.model.states import NodeRole
+from covey.problems.manager_facts import ManagerInfo
 from covey.v1.dispatcher_pb2 import Redirect
 from covey.wire import server as wire
 from covey.wire.gate import Gate
@@ -44,7 +45,7 @@ from manager.api.registries.login_server import LoginServer
 from manager.api.registries.logins import find_login
 from manager.api.registries.tag_digests import TagDigests
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
-from manager.api.status.cluster_facts import ManagerInfo, describe_managers
+from manager.api.status.cluster_facts import describe_managers
 from manager.api.status.feature_levels import FeatureLevels
 from manager.api.status.log_room import keeping_log_room
 from manager.api.status.status_server import StatusServer, status_client

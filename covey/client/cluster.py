@@ -95,9 +95,9 @@ class ClusterClient:
         """Have the nodes that have seen lost changes follow the managers again; returns their names."""
         return tuple((await self._change(ControlService.accept_loss, pb.AcceptLossRequest())).nodes)
 
-    async def status(self, local: bool = False) -> ClusterStatus:
-        """Return the status of the managers. With `local`, this manager does not ask the others."""
-        request = pb.GetClusterStatusRequest(local=local)
+    async def status(self, local: bool = False, *, problems: bool = False) -> ClusterStatus:
+        """Return the status of the managers, and the `problems` if asked. With `local`, no other manager is asked."""
+        request = pb.GetClusterStatusRequest(local=local, problems=problems)
         answer = await self._channel.call(ControlService.get_cluster_status, request, limits.status_timeout_s)
         return from_message(answer, ClusterStatus)
 

@@ -20,6 +20,7 @@ from covey.model.objects import (
     StoredFile,
     Task,
 )
+from covey.model.problem import ClusterProblem
 from covey.model.specs import PortConfig
 from covey.model.states import Affinity, EndpointMode, EndpointState, ServiceModeKind
 
@@ -345,7 +346,8 @@ class ClusterStatus(Part, frozen=True):
     """The status of the managers, as seen by the one that was called. `advice` says what is wrong and what to do.
 
     `audit` is the result of the leader's last audit of the store. `notes` are worth knowing, but no problems.
-    `warnings` are the part of `advice` that makes other answers of the managers misleading.
+    `warnings` are the part of `advice` that makes other answers of the managers misleading. `problems` is the
+    whole list of what is wrong, with services and routes, if it was asked for; `more_problems` had no room in it.
     """
 
     managers: tuple[ManagerStatus, ...] = ()
@@ -360,3 +362,6 @@ class ClusterStatus(Part, frozen=True):
     audit: AuditSummary = AuditSummary()
     notes: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+    problems: tuple[ClusterProblem, ...] = ()
+    more_problems: int = 0
+    feature_level: int = 0

@@ -18,6 +18,8 @@ LOSS_REMEDIES = (
     "the tasks that it does not have"
 )
 
+CLONE_REMEDY = "On the refused host, run `covey leave --force`, then `covey join`"
+
 CLONE_FILE = "clone"
 """In RUN, while the managers refuse this host as a clone: their reason. The agent writes it, and coveyd reads it.
 
@@ -35,9 +37,14 @@ def _is_ahead(status: NodeStatus, epoch: int) -> bool:
     return node_reason(status) == NodeReason.AHEAD if lost_after is None else lost_after.epoch >= epoch
 
 
-def clone_text(name: str, address: str, clone_address: str) -> str:
-    """Say that two hosts claim to be the node `name`, and what to do."""
+def clone_cause(name: str, address: str, clone_address: str) -> str:
+    """Say that two hosts claim to be the node `name`."""
     return (
         f"two hosts have the identity of node {name}, as after copying a disk: the one at {address} is the node, and "
-        f"the one at {clone_address} is refused. On the refused host, run `covey leave --force`, then `covey join`"
+        f"the one at {clone_address} is refused"
     )
+
+
+def clone_text(name: str, address: str, clone_address: str) -> str:
+    """Say the same, and what to do."""
+    return f"{clone_cause(name, address, clone_address)}. {CLONE_REMEDY}"

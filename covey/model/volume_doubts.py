@@ -4,7 +4,15 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 
 from .names import listed, node_name
-from .objects import Node, VolumeLocation
+from .objects import Cluster, Node, VolumeLocation
+from .stored_objects import StoredObjects
+
+
+def awaits_reports(view: StoredObjects) -> tuple[str, ...]:
+    """List the unheard nodes, if tasks would wait for them."""
+    unheard = next((each.unheard_nodes for each in view.all(Cluster)), ())
+    waits = unheard and any(each.from_backup and each.claims for each in view.all(VolumeLocation))
+    return unheard if waits else ()
 
 
 def is_gone(copy: VolumeLocation) -> bool:

@@ -242,13 +242,15 @@ class IssueServerCertificateResponse(_message.Message):
     def __init__(self, certificate_pem: _Optional[str] = ..., root_certificate_pem: _Optional[str] = ...) -> None: ...
 
 class GetClusterStatusRequest(_message.Message):
-    __slots__ = ("local",)
+    __slots__ = ("local", "problems")
     LOCAL_FIELD_NUMBER: _ClassVar[int]
+    PROBLEMS_FIELD_NUMBER: _ClassVar[int]
     local: bool
-    def __init__(self, local: _Optional[bool] = ...) -> None: ...
+    problems: bool
+    def __init__(self, local: _Optional[bool] = ..., problems: _Optional[bool] = ...) -> None: ...
 
 class GetClusterStatusResponse(_message.Message):
-    __slots__ = ("managers", "answered_by", "has_quorum", "term", "applied_index", "leader_silent_ms", "epoch", "store", "advice", "audit", "feature_level", "notes", "warnings")
+    __slots__ = ("managers", "answered_by", "has_quorum", "term", "applied_index", "leader_silent_ms", "epoch", "store", "advice", "audit", "feature_level", "notes", "warnings", "problems", "more_problems")
     MANAGERS_FIELD_NUMBER: _ClassVar[int]
     ANSWERED_BY_FIELD_NUMBER: _ClassVar[int]
     HAS_QUORUM_FIELD_NUMBER: _ClassVar[int]
@@ -262,6 +264,8 @@ class GetClusterStatusResponse(_message.Message):
     FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    MORE_PROBLEMS_FIELD_NUMBER: _ClassVar[int]
     managers: _containers.RepeatedCompositeFieldContainer[ManagerStatus]
     answered_by: str
     has_quorum: bool
@@ -275,7 +279,39 @@ class GetClusterStatusResponse(_message.Message):
     feature_level: int
     notes: _containers.RepeatedScalarFieldContainer[str]
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, managers: _Optional[_Iterable[_Union[ManagerStatus, _Mapping]]] = ..., answered_by: _Optional[str] = ..., has_quorum: _Optional[bool] = ..., term: _Optional[int] = ..., applied_index: _Optional[int] = ..., leader_silent_ms: _Optional[int] = ..., epoch: _Optional[int] = ..., store: _Optional[str] = ..., advice: _Optional[_Iterable[str]] = ..., audit: _Optional[_Union[_objects_pb2.AuditSummary, _Mapping]] = ..., feature_level: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    problems: _containers.RepeatedCompositeFieldContainer[ClusterProblem]
+    more_problems: int
+    def __init__(self, managers: _Optional[_Iterable[_Union[ManagerStatus, _Mapping]]] = ..., answered_by: _Optional[str] = ..., has_quorum: _Optional[bool] = ..., term: _Optional[int] = ..., applied_index: _Optional[int] = ..., leader_silent_ms: _Optional[int] = ..., epoch: _Optional[int] = ..., store: _Optional[str] = ..., advice: _Optional[_Iterable[str]] = ..., audit: _Optional[_Union[_objects_pb2.AuditSummary, _Mapping]] = ..., feature_level: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., problems: _Optional[_Iterable[_Union[ClusterProblem, _Mapping]]] = ..., more_problems: _Optional[int] = ...) -> None: ...
+
+class ClusterProblem(_message.Message):
+    __slots__ = ("key", "kind", "severity", "title", "cause", "remedy", "detail", "began_at_ns", "caused_by", "service", "network", "node_id", "task_id")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    SEVERITY_FIELD_NUMBER: _ClassVar[int]
+    TITLE_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    REMEDY_FIELD_NUMBER: _ClassVar[int]
+    DETAIL_FIELD_NUMBER: _ClassVar[int]
+    BEGAN_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    CAUSED_BY_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    NETWORK_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    key: str
+    kind: str
+    severity: str
+    title: str
+    cause: str
+    remedy: str
+    detail: str
+    began_at_ns: int
+    caused_by: str
+    service: str
+    network: str
+    node_id: str
+    task_id: str
+    def __init__(self, key: _Optional[str] = ..., kind: _Optional[str] = ..., severity: _Optional[str] = ..., title: _Optional[str] = ..., cause: _Optional[str] = ..., remedy: _Optional[str] = ..., detail: _Optional[str] = ..., began_at_ns: _Optional[int] = ..., caused_by: _Optional[str] = ..., service: _Optional[str] = ..., network: _Optional[str] = ..., node_id: _Optional[str] = ..., task_id: _Optional[str] = ...) -> None: ...
 
 class ManagerStatus(_message.Message):
     __slots__ = ("node_id", "hostname", "address", "leader", "voter", "reachability", "behind_entries", "raft_id", "silent_ms", "departs")

@@ -12,7 +12,7 @@ from covey.model.states import NodeRole, NodeState
 from . import text
 from .text import enum_text
 
-_REMEDY = "run there the `covey join` command that `covey join-token worker` prints"
+JOIN_AGAIN = "run there the `covey join` command that `covey join-token worker` prints"
 
 
 def manager_word(manager: ManagerStatus) -> str:
@@ -44,6 +44,11 @@ def availability_text(item: Node, left: Mapping[str, int]) -> str:
 
 
 def expired_warnings(nodes: Iterable[Node], now_ns: int) -> list[str]:
+    """Return the `expired_causes`, each with the remedy."""
+    return [f"{what}; {JOIN_AGAIN}" for what in expired_causes(nodes, now_ns)]
+
+
+def expired_causes(nodes: Iterable[Node], now_ns: int) -> list[str]:
     """Return at most one sentence for each reason. Managers sign their own certificates, which nobody records."""
     away = [
         node for node in nodes if node.role is NodeRole.WORKER and node.status.state is not NodeState.READY
@@ -61,7 +66,7 @@ def expired_warnings(nodes: Iterable[Node], now_ns: int) -> list[str]:
         found.append(
             f"a manager whose clock was ahead gave {_names(early)} a certificate that is not valid before {first}"
         )
-    return [f"{what}; {_REMEDY}" for what in found]
+    return found
 
 
 def _names(nodes: Iterable[Node]) -> str:

@@ -61,7 +61,7 @@ class LiveCluster:
                     self.changed.notify()
 
     async def _watch(self, client: ClusterClient, _: object) -> Changes:
-        self.status = await client.status()
+        self.status = await client.status(problems=True)
         return self._receive(client)
 
     async def _retry(self, error: CoveyError | None) -> bool:
@@ -105,7 +105,7 @@ class LiveCluster:
         """The feed has no word for a lost quorum, and a manager that hangs does not end it."""
         while True:
             await asyncio.sleep(limits.dashboard_status_interval_s)
-            self.status = await client.status()
+            self.status = await client.status(problems=True)
             if self._client is not None:
                 self.heard_ns = time.time_ns()
             self.changed.notify()

@@ -26,6 +26,7 @@ from covey.errors import (
 )
 from covey.ids import new_id
 from covey.io.waiting import cancel_and_wait
+from covey.model.image_copies import knows_images
 from covey.model.objects import Node, Task
 from covey.model.reference import parse
 from covey.model.states import NodeState
@@ -47,7 +48,6 @@ from manager.api.forwarding import Forwarding
 from manager.api.registries.logins import find_login
 from manager.dispatcher.agent_session import SendToNode
 from manager.images.catalog import image_meant_by
-from manager.images.holders import knows_images
 from manager.store.lookup import find_node, name_of_node
 from manager.store.store import Store
 

@@ -2,17 +2,13 @@
 
 from collections.abc import Container, Iterator, Sequence
 
-from covey import limits
 from covey.model.cluster_images import ImageHolder, ListedImage, find_image, is_pinned_name
-from covey.model.names import listed, node_name
+from covey.model.image_copies import available_holders, copies_needed, holders_of, shortage
+from covey.model.names import node_name
 from covey.model.objects import ClusterImage, Node, Revision, Task
 from covey.model.reference import parse
 from covey.model.states import NodeState
 from manager.store.view import BY_IMAGE, BY_NODE, View
-
-from .holders import available_holders, knows_images
-
-ADVICE_IMAGES_MAX = 5
 
 
 def is_in_use(view: View, image: ClusterImage) -> bool:
@@ -67,7 +63,7 @@ def only_copies_on(view: View, node_id: str) -> list[ClusterImage]:
     return [
         image
         for image in view.find(ClusterImage, BY_NODE, node_id)
-        if [each.id for each in _holders(view, image)] == [node_id] and is_in_use(view, image)
+        if [each.id for each in holders_of(view, image)] == [node_id] and is_in_use(view, image)
     ]
 
 
@@ -80,54 +76,18 @@ def orphans_among(view: View, blobs: Container[str], node_id: str) -> list[Clust
         image
         for image in images_in_use(view)
         if node_id not in image.holders
-        and all(node.status.state is not NodeState.READY for node in _holders(view, image))
+        and all(node.status.state is not NodeState.READY for node in holders_of(view, image))
         and all(blob.digest in blobs for blob in image.blobs)
     ]
 
 
 def describe_images(view: View, images: Sequence[ClusterImage]) -> Iterator[ListedImage]:
     """Yield images as lists show them."""
-    needed = _copies_needed(view)
+    needed = copies_needed(view.all(Node))
     for image in images:
         available = available_holders(view, image)
         holders = (
-            ImageHolder(each.id, node_name(each), each.id in available) for each in _holders(view, image)
+            ImageHolder(each.id, node_name(each), each.id in available) for each in holders_of(view, image)
         )
         problem = shortage(view, image) if len(available) < needed else ""
         yield ListedImage(image, tuple(holders), services_with(view, image), problem)
-
-
-def shortage(view: View, image: ClusterImage) -> str:
-    """Say that an image has one copy available or none, and what to do."""
-    available = available_holders(view, image)
-    up = [node_name(each) for each in _holders(view, image) if each.id in available]
-    down = [node_name(each) for each in _holders(view, image) if each.id not in available]
-    if up:
-        remedy = (
-            f"start {listed(down)}, or add a node" if down else "check that another node is up and has room"
-        )
-        return f"image {image.title} has only one copy available, on {up[0]}; {remedy}"
-    again = "load it again (`covey image load`, or `covey build`)"
-    if down:
-        return f"image {image.title} is only on nodes that are down; start one of them ({listed(down)}), or {again}"
-    return f"no node holds image {image.title} any more; {again}"
-
-
-def advice_on_images(view: View) -> list[str]:
-    """Say which images lack copies, the worst first, for `covey cluster status`."""
-    images = images_in_use(view)
-    needed = _copies_needed(view) if images else 0
-    short = [image for image in images if len(available_holders(view, image)) < needed]
-    short.sort(key=lambda image: (len(available_holders(view, image)), image.title))
-    texts = [shortage(view, image) for image in short[:ADVICE_IMAGES_MAX]]
-    if more := len(short) - len(texts):
-        texts.append(f"{more} more images lack copies; `covey image ls` lists them")
-    return texts
-
-
-def _copies_needed(view: View) -> int:
-    return max(1, min(limits.cluster_image_copies_min, sum(map(knows_images, view.all(Node)))))
-
-
-def _holders(view: View, image: ClusterImage) -> list[Node]:
-    return [node for id in image.holders if (node := view.get(Node, id)) is not None]

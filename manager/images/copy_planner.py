@@ -6,13 +6,14 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey import limits
+from covey.model.image_copies import available_holders, is_available
 from covey.model.objects import ClusterImage, Node
 from covey.statemachine.backoff import doubled
 from manager.store.draft import Draft
 from manager.store.view import View
 
 from .catalog import is_in_use
-from .holders import HolderChoice, available_holders, is_available
+from .holders import HolderChoice
 
 COPY_RETRY_MS = 10_000  # how long a node gets no copy of an image after one has failed; then doubled
 COPY_RETRY_MS_MAX = 600_000

@@ -3,25 +3,10 @@
 from collections.abc import Container, Iterable
 
 from covey import limits
-from covey.feature_level import CLUSTER_IMAGES
+from covey.model.image_copies import is_available
 from covey.model.objects import ClusterImage, Node
 from covey.model.states import Availability, NodeRole, NodeState
 from manager.store.view import BY_NODE, View
-
-
-def knows_images(node: Node) -> bool:
-    """Tell whether the agent of a node can hold and run the cluster's images."""
-    return node.description.feature_level >= CLUSTER_IMAGES.level
-
-
-def is_available(node: Node | None) -> bool:
-    """Tell whether a node can be asked for its blobs. After an election, that includes nodes yet to register."""
-    return node is not None and knows_images(node) and node.status.state is not NodeState.DOWN
-
-
-def available_holders(view: View, image: ClusterImage) -> list[str]:
-    """Return the ids of the holders that can be asked for an image."""
-    return [id for id in image.holders if is_available(view.get(Node, id))]
 
 
 def _rank(node: Node) -> int:

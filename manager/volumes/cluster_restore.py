@@ -20,7 +20,7 @@ from covey.model.objects import Cluster, Node, Object, Revision, Service, Task, 
 from covey.model.states import TaskState
 from covey.model.volumes import is_folder, local_mounts
 from manager.store.draft import Draft
-from manager.store.view import BY_NAME, BY_NODE, BY_VOLUME, View
+from manager.store.view import BY_NAME, BY_NODE, BY_VOLUME
 
 
 def with_doubts(cluster: Cluster, objects: Sequence[Object], manager: Node) -> tuple[Cluster, list[Object]]:
@@ -129,10 +129,3 @@ def settle(
             superseded.append(after)
         draft.put(after)
     return superseded
-
-
-def awaits_reports(view: View) -> tuple[str, ...]:
-    """List the unheard nodes, if tasks would wait for them."""
-    unheard = next((each.unheard_nodes for each in view.all(Cluster)), ())
-    waits = unheard and any(each.from_backup and each.claims for each in view.all(VolumeLocation))
-    return unheard if waits else ()

@@ -5,11 +5,9 @@ from collections.abc import Iterable, Sequence
 from covey.model.missing_data import awaited_data, earlier_data_text, left_data, left_text
 from covey.model.names import listed
 from covey.model.objects import Cluster, Node, Service, Task, VolumeLocation, location_id
-from covey.model.volume_doubts import choice_text, doubt_texts, rivals, unheard_text
+from covey.model.volume_doubts import choice_text, rivals
 from manager.store.lookup import name_of_node
 from manager.store.view import BY_LEAVER, BY_SERVICE, BY_VOLUME, View
-
-from .cluster_restore import awaits_reports
 
 NOTES_MAX = 10  # of one kind, for one service
 
@@ -51,19 +49,6 @@ def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]
         if not any(text in each for each in waiting)
     ]
     return _first_few([*doubts, *_sentences(service, texts), *earlier])
-
-
-def advice_on_volumes(view: View) -> list[str]:
-    """Say what has to be decided after a restore of the cluster, before tasks start on their volumes."""
-    if all(cluster.epoch == 1 for cluster in view.all(Cluster)):
-        return []
-    names = sorted({each.name for each in view.all(VolumeLocation) if each.unconfirmed})
-    advice = _first_few(
-        doubt_texts([view.find(VolumeLocation, BY_VOLUME, name) for name in names], view.all(Node))
-    )
-    if unheard := awaits_reports(view):
-        advice.append(f"new tasks with volumes wait: {unheard_text(unheard, view.all(Node))}")
-    return advice
 
 
 def _doubts(view: View, claimed: Sequence[VolumeLocation]) -> list[str]:

@@ -10,14 +10,14 @@ from random import Random
 
 from covey import limits
 from covey.errors import CoveyError, InvalidArgument, NotFound, PermissionDenied, Unavailable
+from covey.model.image_copies import available_holders, shortage
 from covey.model.objects import ClusterImage
 from covey.v1 import cluster_images_pb2 as pb
 from covey.v1.images_pb2 import ReadBlob
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.method import Caller, Role
 from manager.api.node_calls import NodeCallServer
-from manager.images.catalog import may_read, shortage
-from manager.images.holders import available_holders
+from manager.images.catalog import may_read
 from manager.store.lookup import name_of_node
 from manager.store.store import Store
 

@@ -11,13 +11,13 @@ from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, NotLeader, Refused, Unavailable
 from covey.io.clock import now_ms
 from covey.io.waiting import Broadcast, within
+from covey.model.image_copies import available_holders, is_available
 from covey.model.objects import ClusterImage, Node
 from covey.v1.images_pb2 import Blob, HoldImage
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from manager.api.node_calls import NodeCallServer
 from manager.images.changes import add_holder, loaded_image
 from manager.images.copy_planner import CopyPlanner, ImageCopy
-from manager.images.holders import available_holders, is_available
 from manager.store.lookup import name_of_node
 from manager.store.store import Store
 

@@ -6,7 +6,8 @@ All waits are short.
 
 * `cluster_facts`: which managers there are and whether they answer, from the Raft members, the nodes and what the leader
   knows of its peers.
-* `advice`: turns these facts into sentences: what is wrong, and what to do.
+* `current_problems`: has `covey.problems` judge these facts and the store, and reads only the services that changed.
+* `advice`: the notes, which are no problems.
 * `status_server`: serves `GetClusterStatus`.
 * `feature_levels` raises the cluster's level once all managers have it; `log_room` keeps room for the log on full disks.
 """

@@ -3,69 +3,18 @@
 from collections.abc import Iterable, Iterator, Mapping
 from types import MappingProxyType
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from covey import limits
 from covey.client.views import Reachability
 from covey.model.objects import Node
 from covey.model.states import NodeRole
+from covey.problems.manager_facts import ManagerInfo
 from manager.group.roles import quorum
 from manager.group.roles.raft_group import GroupState
 from manager.raft.entry import Member
 from manager.store.log.log import LeaderStatus
 from manager.store.view import BY_ROLE, View
-
-
-class ManagerInfo(Struct, frozen=True):
-    """A manager, or a node that is to become one. `raft_id` is 0 until it has joined the Raft group."""
-
-    node_id: str
-    hostname: str = ""
-    address: str = ""
-    raft_id: int = 0
-    leader: bool = False
-    voter: bool = False
-    reachability: Reachability = Reachability.UNKNOWN
-    silent_ms: int = -1
-    behind_entries: int = -1
-    departs: bool = False
-
-    def __str__(self) -> str:
-        """Return its name and address, as people see them."""
-        name = self.hostname or self.node_id
-        return f"{name} ({self.address})" if self.address else name
-
-
-class ClusterFacts(Struct, frozen=True):
-    """What one manager knows of all of them. `answered_by` is its node id; `store` is "raft" or "etcd".
-
-    `write_error` is why it cannot write its own log, and `problem` why it knows no leader in etcd.
-    """
-
-    managers: tuple[ManagerInfo, ...]
-    answered_by: str
-    store: str = "raft"
-    write_error: str = ""
-    problem: str = ""
-
-    @property
-    def voters(self) -> tuple[ManagerInfo, ...]:
-        """The managers whose majority decides."""
-        return tuple(manager for manager in self.managers if manager.voter)
-
-    @property
-    def leader(self) -> ManagerInfo | None:
-        """The leader, if it is known."""
-        return next((manager for manager in self.managers if manager.leader), None)
-
-    @property
-    def has_quorum(self) -> bool:
-        """Tell whether a majority is known to answer."""
-        if self.store != "raft":
-            return self.leader is not None
-        answering = [each for each in self.voters if each.reachability is Reachability.REACHABLE]
-        return 2 * len(answering) > len(self.voters)
 
 
 def describe_managers(

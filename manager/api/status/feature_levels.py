@@ -29,6 +29,7 @@ from covey.feature_level import (
 )
 from covey.model.objects import Cluster
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, ServiceSpec, StoredFileSpec
+from covey.problems.manager_facts import ManagerInfo
 from covey.v1 import cluster_images_pb2, route_certificates_pb2
 from covey.v1 import control_pb2 as pb
 from covey.wire.codec import from_message
@@ -36,7 +37,6 @@ from manager.ca.admission import get_cluster
 from manager.store.draft import Draft
 from manager.store.store import Store
 
-from .cluster_facts import ManagerInfo
 from .status_server import AskStatus
 
 FEATURE_LEVEL_CHECK_S = 2.0  # how often the leader asks older managers whether they have been upgraded

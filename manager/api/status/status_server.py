@@ -10,31 +10,25 @@ from covey.client.views import Reachability
 from covey.errors import CoveyError, Unavailable
 from covey.feature_level import FEATURE_LEVEL
 from covey.identity import NodeIdentity
-from covey.model.conditions import first_texts, in_effect
 from covey.model.objects import AuditSummary, Cluster, Node
+from covey.model.problem import ClusterProblem
+from covey.problems import bounds
+from covey.problems.facts import ProblemFacts
+from covey.problems.listing import advice_texts
+from covey.problems.manager_facts import ClusterFacts, ManagerInfo
+from covey.problems.nodes import lost_log
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.wire.channel import connect_control
-from covey.wire.codec import to_message
+from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.group.roles.raft_group import RaftGroup, group_state
-from manager.images.catalog import advice_on_images
 from manager.store.store import Store
-from manager.volumes.data_notes import advice_on_volumes
 
-from .advice import (
-    advise,
-    notes_on,
-    notes_on_autolock,
-    notes_on_moved_manager,
-    notes_on_root,
-    on_clones,
-    on_lost_log,
-    on_older_nodes,
-    on_silent_nodes,
-)
-from .cluster_facts import ClusterFacts, ManagerInfo, describe_managers, with_answers
+from .advice import notes_on, notes_on_autolock, notes_on_moved_manager, notes_on_root
+from .cluster_facts import describe_managers, with_answers
+from .current_problems import CurrentProblems, StoreView
 
 STATUS_ASK_TIMEOUT_S = 1.0  # how long a manager waits for the leader when asked for the cluster status
 
@@ -69,27 +63,30 @@ class StatusServer:
         self._join_error = join_error
         self._live_managers = live_managers
         self._last_audit = last_audit
+        self._problems = CurrentProblems(store)
 
     def bindings(self) -> list[Binding]:
         """List the methods this serves."""
         return [bind(ControlService.get_cluster_status, self.status)]
+
+    def problems(self, now_ns: int) -> list[ClusterProblem]:
+        """List the cluster's problems as this manager knows them. The leader knows all; at rest this reads no task."""
+        return self._problems.find(self._facts(self._managers()), self._last_audit(), now_ns)
 
     async def status(
         self, request: pb.GetClusterStatusRequest, caller: Caller
     ) -> pb.GetClusterStatusResponse:
         """Answer with the status of all managers, as far as it is known."""
         leader = self._store.leader_status
-        group = group_state(self._group) if self._group is not None else None
-        managers = describe_managers(self._store, group, leader, self._node_id, self._live_managers())
+        managers = self._managers()
         audit = to_message(self._last_audit(), objects_pb2.AuditSummary) if leader.leads else None
         if not request.local and self._group is not None and not leader.leads:
             managers, audit = await self._with_others(managers, leader.address)
-        facts = ClusterFacts(managers, self._node_id, "etcd", problem=leader.problem)
-        if group is not None:
-            facts = ClusterFacts(managers, self._node_id, "raft", group.status.write_error)
+        facts, now_ns = self._facts(managers), time.time_ns()
         cluster = next(iter(self._store.all(Cluster)), None)
-        lost = on_lost_log(self._store)
-        on_nodes = (*lost, *on_clones(self._store), *on_silent_nodes(self._store.all(Node)))
+        stored = ProblemFacts(StoreView(self._store), now_ns, facts)
+        summary = AuditSummary() if audit is None else from_message(audit, AuditSummary)
+        problems = self._problems.find(facts, summary, now_ns) if request.problems else []
         return pb.GetClusterStatusResponse(
             managers=[_message(manager) for manager in managers],
             answered_by=self._node_id,
@@ -99,24 +96,31 @@ class StatusServer:
             leader_silent_ms=0 if leader.leads else self._leader_silent_ms(),
             epoch=cluster.epoch if cluster is not None else 0,
             store=facts.store,
-            advice=(
-                *advise(facts, self._join_error()),
-                *on_nodes,
-                *on_older_nodes(self._store),
-                *first_texts(in_effect(self._store.all(Node))),
-                *advice_on_images(self._store),
-                *advice_on_volumes(self._store),
-            ),
-            warnings=lost,
+            advice=advice_texts(stored),
+            warnings=[each.text for each in lost_log(stored)],
+            problems=[to_message(each, pb.ClusterProblem) for each in problems[: bounds.problems_listed_max]],
+            more_problems=len(problems[bounds.problems_listed_max :]),
             notes=(
                 *notes_on(cluster),
-                *notes_on_root(self._store, time.time_ns()),
+                *notes_on_root(self._store, now_ns),
                 *notes_on_moved_manager(self._store.all(Node), facts),
                 *notes_on_autolock(cluster, facts),
             ),
             audit=audit,
             feature_level=FEATURE_LEVEL,
         )
+
+    def _managers(self) -> tuple[ManagerInfo, ...]:
+        group = group_state(self._group) if self._group is not None else None
+        leader = self._store.leader_status
+        return describe_managers(self._store, group, leader, self._node_id, self._live_managers())
+
+    def _facts(self, managers: tuple[ManagerInfo, ...]) -> ClusterFacts:
+        own, joining = self._node_id, self._join_error()
+        if self._group is None:
+            problem = self._store.leader_status.problem
+            return ClusterFacts(managers, own, "etcd", problem=problem, join_error=joining)
+        return ClusterFacts(managers, own, "raft", self._group.status().write_error, join_error=joining)
 
     async def _with_others(
         self, managers: tuple[ManagerInfo, ...], leader: str

@@ -14,7 +14,7 @@ from covey.model.states import NodeState
 from covey.model.tables import NetworkTable, NetworkTableDelta, ServiceRow, table_digest
 from covey.older_nodes import without_withheld
 from covey.parse.routes import routes
-from manager.api.status.advice import on_older_nodes
+from covey.problems.routes import older_nodes
 from manager.control import services
 from manager.dispatcher.dirty_set import DirtyRows
 from manager.dispatcher.versioned_table import VersionedTable
@@ -22,6 +22,7 @@ from manager.store.draft import Draft
 from manager.store.revisions import current_revision
 from manager.store.view import BY_NAME
 from tests.support.planner_cluster import PlannerCluster
+from tests.support.problems import texts_of
 
 
 def spec(name: str, routed: str, image: str = "web:1") -> ServiceSpec:
@@ -123,9 +124,9 @@ def test_an_option_waits_for_all_nodes_also_those_that_are_down(cluster: Planner
 
 def test_an_older_node_that_joins_later_is_named_and_blocks_only_new_options(cluster: PlannerCluster) -> None:
     write(cluster, spec("web", "a.test,sticky=true b.test"))
-    assert on_older_nodes(cluster.tables) == []
+    assert texts_of(older_nodes, cluster.tables) == []
     join(cluster, "old", 3)
-    assert on_older_nodes(cluster.tables) == [
+    assert texts_of(older_nodes, cluster.tables) == [
         "nodes with an older release do not serve a.test, as they lack the route option sticky; upgrade or remove old"
     ]
     write(cluster, spec("web", "a.test,sticky=true c.test", "web:2"))

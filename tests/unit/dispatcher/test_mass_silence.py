@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, ClusterVersion, Node, NodeDescription
 from covey.model.states import NodeRole, NodeState
+from covey.problems.nodes import mass_silence
 from covey.statemachine import Tick
-from manager.api.status.advice import on_silent_nodes
 from manager.dispatcher.events import Effect, HeartbeatReceived, Registered, WriteNode
 from manager.dispatcher.node_writes import write_node
 from manager.dispatcher.sessions import Sessions
@@ -18,6 +18,7 @@ from manager.orchestrator.plan_context import loses_tasks
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from tests.support.cluster_objects import change
+from tests.support.problems import texts_of
 
 STEP_MS = 100
 
@@ -96,11 +97,11 @@ def test_after_a_minute_evictions_are_rationed_and_cluster_status_says_so() -> N
     cluster.cut(["w0", "w1", "w2"])
     cluster.run(10)
     assert cluster.down() == ["w0", "w1", "w2"]
-    assert "not replaced for now: w0, w1, w2" in on_silent_nodes(cluster.tables.all(Node))[0]
+    assert "not replaced for now: w0, w1, w2" in texts_of(mass_silence, cluster.tables)[0]
     cluster.run(90)
     first, second, third = sorted(cluster.evicted_s.values())
     assert (62 <= first <= 63, second - first, third - second) == (True, pytest.approx(10), pytest.approx(10))
-    assert on_silent_nodes(cluster.tables.all(Node)) == ()
+    assert texts_of(mass_silence, cluster.tables) == []
 
 
 @pytest.mark.parametrize(("back_s", "evicted_s"), [(10, 63), (55, 71)])

@@ -8,14 +8,15 @@ from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, ClusterVersion, Node, NodeDescription, NodeHost, NodeStatus
 from covey.model.states import NodeState
 from covey.model.tables import NetworkTable
+from covey.problems.nodes import clones, lost_log
 from covey.statemachine import Tick
-from manager.api.status.advice import on_clones, on_lost_log
 from manager.control.clusters import accept_loss
 from manager.dispatcher import events
 from manager.dispatcher.node_writes import write_clones, write_node
 from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
 from tests.support.cluster_objects import change, two_nodes_one_service
+from tests.support.problems import texts_of
 
 ORIGINAL, CLONE = NodeHost("192.0.2.1", "boot 1"), NodeHost("192.0.2.7", "boot 7")
 NEVER = ClusterVersion()
@@ -90,7 +91,7 @@ def test_an_agent_that_is_ahead_is_refused_also_when_the_log_has_grown_past_it()
         if attempt == 2:
             leader.elect()
     assert not any(isinstance(each, events.SendUpdate) for each in leader.effects)
-    assert "host1 has seen newer" in on_lost_log(leader.tables)[0]
+    assert "host1 has seen newer" in texts_of(lost_log, leader.tables)[0]
     assert leader.register("other", node="n2"), "one node shuts out only itself"
 
 
@@ -122,7 +123,7 @@ def test_agents_follow_once_the_loss_is_accepted(level: int, seen: ClusterVersio
     assert isinstance(table, events.SendUpdate)
     assert isinstance(table.message, NetworkTable)
     assert table.message.version.epoch == 77
-    assert on_lost_log(leader.tables) == ()
+    assert texts_of(lost_log, leader.tables) == []
 
 
 def test_what_this_or_an_earlier_leader_has_sent_is_not_ahead() -> None:
@@ -151,7 +152,7 @@ def test_the_second_host_is_refused_and_both_are_named(hosts: tuple[NodeHost, No
     leader = with_clone(*hosts)
     assert leader.sessions.session_id_of("n1") == "first"
     assert "192.0.2.1 is the node, and the one at 192.0.2.7 is refused" in leader.refusals()["second"]
-    assert on_clones(leader.tables) == (leader.refusals()["second"],)
+    assert texts_of(clones, leader.tables) == [leader.refusals()["second"]]
     leader.step(events.SignedOff("n1", "192.0.2.7"))
     leader.wait(31)
     assert leader.status == NodeStatus(NodeState.READY, address="192.0.2.1")

@@ -26,6 +26,7 @@ from covey.model.objects import (
 from covey.model.reference import Reference
 from covey.model.specs import ContainerSpec, NodeSpec, Platform, RegistryAuth, ServiceSpec, TaskSpec
 from covey.model.states import Availability, NodeRole, NodeState, TaskState
+from covey.problems.stored_data import images_without_copies
 from manager.control.nodes import remove_node
 from manager.control.services.changes import create_service
 from manager.control.services.spec_checker import SpecChecker
@@ -35,6 +36,7 @@ from manager.leader.invariants import validate
 from manager.store.draft import Draft
 from manager.store.store import Store
 from manager.store.tables import Tables
+from tests.support.problems import texts_of
 
 R = TypeVar("R")
 AMD64 = Platform("linux", "amd64")
@@ -149,7 +151,7 @@ def test_released_nodes_hold_nothing() -> None:
     bed = Bed("m1")
     bed.join("old", level=2)
     assert bed.holders(bed.load("1", "web:latest")) == "m1"
-    assert not catalog.advice_on_images(bed.tables)
+    assert not texts_of(images_without_copies, bed.tables)
 
 
 def test_the_next_version_goes_where_its_layers_are() -> None:
@@ -219,19 +221,19 @@ def test_the_last_copy_is_guarded_and_its_loss_is_told() -> None:
     bed = Bed("a b")
     digest = bed.load("1", "web:latest")
     bed.set("a", status=DOWN)
-    assert catalog.advice_on_images(bed.tables) == [
+    assert texts_of(images_without_copies, bed.tables) == [
         "image web:latest has only one copy available, on b; start a, or add a node"
     ]
     bed.set("b", status=DOWN)
     bed.plan()
     assert not bed.plan(10 * GRACE_MS)
     assert bed.holders(digest) == "a b"
-    assert "only on nodes that are down" in catalog.advice_on_images(bed.tables)[0]
+    assert "only on nodes that are down" in texts_of(images_without_copies, bed.tables)[0]
     bed.write(lambda draft: remove_node(draft, "a", force=False))
     with pytest.raises(FailedPrecondition, match="only copy of image web:latest"):
         bed.write(lambda draft: remove_node(draft, "b", force=False))
     bed.write(lambda draft: remove_node(draft, "b", force=True))
-    assert "no node holds image web:latest" in catalog.advice_on_images(bed.tables)[0]
+    assert "no node holds image web:latest" in texts_of(images_without_copies, bed.tables)[0]
     bed.join("m1")
     assert bed.holders(bed.load("1", "web:latest")) == "m1"
 

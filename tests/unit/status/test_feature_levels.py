@@ -28,11 +28,11 @@ from covey.model.specs import (
 )
 from covey.model.states import MountKind
 from covey.option import Option
+from covey.problems.manager_facts import ManagerInfo
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
-from manager.api.status.cluster_facts import ManagerInfo
 from manager.api.status.feature_levels import FeatureLevels
 from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer

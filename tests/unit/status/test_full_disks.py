@@ -8,12 +8,12 @@ from covey.io.process import ProcessResult
 from covey.model.conditions import LOG_DISK_FULL
 from covey.model.objects import Node, NodeCondition, NodeDescription, NodeStatus
 from covey.model.states import NodeState
-from manager.api.status.advice import advise
-from manager.api.status.cluster_facts import ClusterFacts, ManagerInfo
+from covey.problems.manager_facts import ClusterFacts, ManagerInfo
 from manager.api.status.log_room import require_room
 from manager.raft.entry import Member, RaftMembership
 from manager.store.tables import Tables
 from tests.support.cluster_objects import change
+from tests.support.problems import advise
 
 
 @pytest.mark.parametrize(

@@ -6,8 +6,9 @@ from msgspec.structs import replace
 from covey.client.views import Reachability
 from covey.model.objects import Node, NodeStatus
 from covey.model.states import NodeState
-from manager.api.status.advice import advise, notes_on_moved_manager
-from manager.api.status.cluster_facts import ClusterFacts, ManagerInfo
+from covey.problems.manager_facts import ClusterFacts, ManagerInfo
+from manager.api.status.advice import notes_on_moved_manager
+from tests.support.problems import advise
 
 YES, NO, UNKNOWN = Reachability.REACHABLE, Reachability.UNREACHABLE, Reachability.UNKNOWN
 
@@ -119,7 +120,7 @@ def test_a_manager_outside_the_group_says_so() -> None:
 
 
 def test_a_manager_that_cannot_join_only_says_why() -> None:
-    said = advise(facts(answered_by="n9"), "192.0.2.1:2377: node m9 is a worker")
+    said = advise(replace(facts(answered_by="n9"), join_error="192.0.2.1:2377: node m9 is a worker"))
     assert len(said) == 1
     assert "could not join the others yet, and keeps trying: 192.0.2.1:2377: node m9 is a worker" in said[0]
 

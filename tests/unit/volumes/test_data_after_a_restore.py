@@ -11,15 +11,17 @@ from covey.model.missing_data import left_data, waits_for_ever
 from covey.model.objects import KINDS, Cluster, Node, Object, VolumeLocation
 from covey.model.specs import ClusterSpec
 from covey.model.states import DataState, NodeState, TaskState
+from covey.problems.stored_data import volumes_in_doubt
 from covey.wording.volume_copies import VolumeCopies
 from covey.wording.volumes import status
 from manager.control.nodes import remove_node
 from manager.control.volumes.empty_start import start_empty
 from manager.group.bootstrap.content import restored_content
 from manager.store.tables import Tables
-from manager.volumes.data_notes import advice_on_volumes, left_notes
+from manager.volumes.data_notes import left_notes
 from tests.support.data_cluster import NEW_CLUSTER
 from tests.support.moving_cluster import MovingCluster
+from tests.support.problems import texts_of
 
 USE_A, USE_C = (f"covey volume use data --node {node}" for node in "ac")
 
@@ -68,7 +70,7 @@ def why(cluster: MovingCluster, id: str) -> str:
 def test_a_restore_without_news_asks_nothing() -> None:
     cluster, id, backup = with_backup()
     restore(cluster, backup)
-    assert (cluster.where(id), advice_on_volumes(cluster.tables)) == (["c"], [])
+    assert (cluster.where(id), texts_of(volumes_in_doubt, cluster.tables)) == (["c"], [])
 
 
 @pytest.mark.parametrize("level", [3, 4])
@@ -84,7 +86,7 @@ def test_a_slot_that_has_moved_since_waits_and_names_both_copies(
     cluster.new_leader()
     cluster.wait(200)
     assert waits_for_ever(cluster.waiting(id)[0])
-    for text in (why(cluster, id), *advice_on_volumes(cluster.tables)):
+    for text in (why(cluster, id), *texts_of(volumes_in_doubt, cluster.tables)):
         assert "the backup has it on node c, and a copy that may be newer is on node a" in text
         assert f"{USE_A}, or {USE_C}" in text
     with pytest.raises(FailedPrecondition, match="would not start empty"):
@@ -92,7 +94,7 @@ def test_a_slot_that_has_moved_since_waits_and_names_both_copies(
     with pytest.raises(FailedPrecondition, match="is in doubt"):
         cluster.begin("b")
     cluster.use(chosen)
-    assert (cluster.where(id), advice_on_volumes(cluster.tables)) == ([chosen], [])
+    assert (cluster.where(id), texts_of(volumes_in_doubt, cluster.tables)) == ([chosen], [])
     assert cluster.location("c" if chosen == "a" else "a").superseded
     for node in "abc":
         cluster.report_volumes(node)
@@ -112,7 +114,7 @@ def test_the_list_of_volumes_names_the_doubt_and_no_command_picks_a_copy() -> No
         "may be newer than the backup",
         "data of db.1",
     ]
-    assert copies.doubts(["data"]) == advice_on_volumes(cluster.tables)
+    assert copies.doubts(["data"]) == texts_of(volumes_in_doubt, cluster.tables)
     with pytest.raises(InvalidArgument, match="is in doubt"):
         copies.current("data")
 
@@ -139,7 +141,7 @@ def test_data_that_is_gone_everywhere_needs_a_word_too() -> None:
     assert "covey service start --empty db" in why(cluster, id)
     cluster.write(lambda draft: start_empty(draft, id))
     cluster.run(2)
-    assert (cluster.where(id), advice_on_volumes(cluster.tables)) == (["c"], [])
+    assert (cluster.where(id), texts_of(volumes_in_doubt, cluster.tables)) == (["c"], [])
 
 
 def test_a_slot_may_have_gone_back_to_a_copy_that_the_backup_knows_as_old() -> None:
@@ -160,7 +162,7 @@ def test_a_slot_waits_for_a_node_that_has_not_said_what_it_has(way: str) -> None
     cluster.set_node("a", NodeState.DOWN)
     cluster.wait(200)
     assert "node a may have newer data of volume data" in why(cluster, id)
-    assert "covey node rm a" in advice_on_volumes(cluster.tables)[0]
+    assert "covey node rm a" in texts_of(volumes_in_doubt, cluster.tables)[0]
     match way:
         case "report":
             cluster.report_volumes("a")
@@ -169,7 +171,7 @@ def test_a_slot_waits_for_a_node_that_has_not_said_what_it_has(way: str) -> None
         case _:
             cluster.use("c")
     cluster.run(2)
-    assert (cluster.where(id), advice_on_volumes(cluster.tables)) == (["c"], [])
+    assert (cluster.where(id), texts_of(volumes_in_doubt, cluster.tables)) == (["c"], [])
 
 
 def test_the_own_data_wait_of_a_service_ends_the_doubt_and_says_what_it_left() -> None:
@@ -251,7 +253,7 @@ def test_the_files_of_a_host_that_is_a_new_node_now_are_named_with_its_id() -> N
     )
     cluster.use("new")
     cluster.run(10)
-    assert (cluster.where(id), advice_on_volumes(cluster.tables)) == (["new"], [])
+    assert (cluster.where(id), texts_of(volumes_in_doubt, cluster.tables)) == (["new"], [])
 
 
 def test_a_service_that_had_no_data_at_the_backup_waits_for_the_reports_too() -> None:

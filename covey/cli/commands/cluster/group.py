@@ -14,6 +14,7 @@ from covey.cli.cluster_options import settings_in_fields, settings_options
 from covey.cli.lazy_group import LazyCommand, LazyGroup
 from covey.cli.options import BoundedInt, ParsedType, example, given_options, output_format_of_one
 from covey.cli.show.jsonable import formatted
+from covey.cli.show.problems import problem_lines
 from covey.cli.show.templates import ListTemplate
 from covey.client.cluster import connect
 from covey.client.host import Host
@@ -67,15 +68,15 @@ def cluster() -> None:
 @output_format_of_one
 @click.pass_obj
 def status(host: Host, form: str | ListTemplate) -> int:
-    """Show the managers, and whether they respond.
+    """Show the managers, and what is wrong with the cluster.
 
-    If some do not, this says what to do about it. It works without a quorum: every manager reports what it
-    knows. The exit code is 1 if there is no quorum.
+    Problems are listed the worst first, each with its cause and what to do. It works without a quorum: every
+    manager reports what it knows. The exit code is 1 if there is no quorum.
     """
 
     async def work() -> ClusterStatus:
         async with connect(host) as manager:
-            return await manager.status()
+            return await manager.status(problems=True)
 
     status = run(work)
     echo(formatted(form, [status], lambda: _status_text(status)))
@@ -229,7 +230,9 @@ def _status_text(status: ClusterStatus) -> str:
             ],
         ),
     ]
-    if status.advice:
+    if status.problems:
+        lines += ["", *problem_lines(status.problems, status.more_problems, time.time_ns())]
+    elif status.advice:  # of an older manager
         lines += ["", *(f"- {sentence}" for sentence in status.advice)]
     if status.notes:
         lines += ["", *(f"Note: {sentence}" for sentence in status.notes)]

@@ -1,0 +1,89 @@
+"""A problem of the cluster, as `covey.problems` finds it and the API returns it."""
+
+from enum import StrEnum
+
+from .objects import Part
+
+
+class ProblemSeverity(StrEnum):
+    """How bad a problem is, the worst first."""
+
+    CRITICAL = "critical"
+    """Something does not work."""
+    WARNING = "warning"
+    """Something has failed, works only in part, or is at risk."""
+    ADVICE = "advice"
+    """Nothing fails. It is shown, but no reason to disturb anybody."""
+
+
+class ProblemKind(StrEnum):
+    """The kinds of problems, as in docs/reference/problems.md. Those of one severity are listed in this order."""
+
+    MANAGER_NOT_JOINED = "manager-not-joined"
+    LOG_UNWRITABLE = "log-unwritable"
+    QUORUM = "quorum"
+    LOG_LOST = "log-lost"
+    MASS_SILENCE = "mass-silence"
+    NODE_DOWN = "node-down"
+    MANAGER_SILENT = "manager-silent"
+    NODE_CLONED = "node-cloned"
+    NODE_CERTIFICATE = "node-certificate"
+    VOLUME_IN_DOUBT = "volume-in-doubt"
+    SERVICE_AWAITS_DATA = "service-awaits-data"
+    SERVICE_BLOCKED = "service-blocked"
+    SERVICE_FAILING = "service-failing"
+    SERVICE_PENDING = "service-pending"
+    SERVICE_ENDED = "service-ended"
+    ROUTE_FAILING = "route-failing"
+    ROUTE_CERTIFICATE = "route-certificate"
+    NETWORK_BLOCKED = "network-blocked"
+    DATA_LEFT = "data-left"
+    NODE_CONDITION = "node-condition"
+    OLDER_NODES = "older-nodes"
+    UPDATE_PAUSED = "update-paused"
+    SERVICE_DEGRADED = "service-degraded"
+    SERVICE_RESTARTING = "service-restarting"
+    ROLLED_BACK = "rolled-back"
+    RUN_FAILED = "run-failed"
+    ROOT_EXPIRING = "root-expiring"
+    IMAGE_COPIES = "image-copies"
+    AUDIT = "audit"
+    MANAGER_CHANGING = "manager-changing"
+    MANAGERS_EVEN = "managers-even"
+
+
+class ClusterProblem(Part, frozen=True):
+    """Something that is wrong. `kind` is a `ProblemKind` and `severity` a `ProblemSeverity`, or one of a later release.
+
+    `key` stays the same while the trouble lasts, also if its kind or its texts change. `title`, `cause` and `remedy`
+    may be sent to others: they hold no output of containers and no values of variables. `detail` may, so it is only for
+    screens. `caused_by` is the key of the problem in the same list that explains this one; that one has no cause itself.
+
+    `began_at_ns` is 0 if it is not known. It may be from the clock of any host, so it is only for people.
+    `service` and `network` (names), `node_id` and `task_id` say where to look, if they are set.
+    """
+
+    key: str = ""
+    kind: str = ""
+    severity: str = ""
+    title: str = ""
+    cause: str = ""
+    remedy: str = ""
+    detail: str = ""
+    began_at_ns: int = 0
+    caused_by: str = ""
+    service: str = ""
+    network: str = ""
+    node_id: str = ""
+    task_id: str = ""
+
+    @property
+    def text(self) -> str:
+        """Cause and remedy. A remedy that begins with a capital is a sentence of its own."""
+        joint = ". " if self.remedy[:1].isupper() else "; "
+        return joint.join(filter(None, (self.cause, self.remedy)))
+
+    @property
+    def is_trouble(self) -> bool:
+        """Whether it is more than advice."""
+        return self.severity != ProblemSeverity.ADVICE

@@ -1,0 +1,82 @@
+"""The list of a cluster's problems."""
+
+from collections.abc import Iterable, Mapping
+from itertools import groupby
+
+from msgspec.structs import replace
+
+from covey import limits
+from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
+
+from . import managers, nodes, routes, services, stored_data
+from .facts import Finder, ProblemFacts
+
+ADVICE_FINDERS: tuple[Finder, ...] = (
+    managers.of_managers,
+    nodes.lost_log,
+    nodes.clones,
+    nodes.mass_silence,
+    routes.older_nodes,
+    nodes.conditions,
+    stored_data.images_without_copies,
+    stored_data.volumes_in_doubt,
+)
+"""Those whose problems are also the sentences of `ClusterStatus.advice`, and the warnings of `docker info`."""
+
+FINDERS: tuple[Finder, ...] = (
+    *ADVICE_FINDERS,
+    managers.expiring_root,
+    nodes.down,
+    nodes.invalid_certificates,
+    nodes.audits,
+    services.of_services,
+    routes.certificates,
+    routes.blocked_networks,
+)
+
+_SEVERITIES: Mapping[str, int] = {each: rank for rank, each in enumerate(ProblemSeverity)}
+_KINDS: Mapping[str, int] = {each: rank for rank, each in enumerate(ProblemKind)}
+_MORE: Mapping[str, str] = {
+    ProblemKind.NODE_CONDITION: "nodes have {} more conditions; `covey system audit` lists them",
+    ProblemKind.IMAGE_COPIES: "{} more images lack copies; `covey image ls` lists them",
+    ProblemKind.VOLUME_IN_DOUBT: "{} more volumes are in doubt; `covey volume ls` lists them",
+}
+
+
+def find_problems(facts: ProblemFacts, finders: Iterable[Finder] = FINDERS) -> list[ClusterProblem]:
+    """List what is wrong, the worst first. Consequences come after all else, and a cause is as severe as they are."""
+    found = {problem.key: problem for finder in finders for problem in finder(facts)}
+    for problem in [each for each in found.values() if each.caused_by]:
+        cause = _first_cause(problem, found)
+        found[problem.key] = replace(found[problem.key], caused_by=cause.key if cause else "")
+        if cause and _SEVERITIES[problem.severity] < _SEVERITIES[cause.severity]:
+            found[cause.key] = replace(cause, severity=problem.severity)
+    return sorted(
+        found.values(),
+        key=lambda each: (
+            bool(each.caused_by),
+            _SEVERITIES[each.severity],
+            _KINDS[each.kind],
+            each.title,
+            each.key,
+        ),
+    )
+
+
+def _first_cause(problem: ClusterProblem, found: Mapping[str, ClusterProblem]) -> ClusterProblem | None:
+    """Follow `caused_by` as far as it names problems that are there."""
+    cause = found.get(problem.caused_by)
+    return None if cause is None else _first_cause(cause, found) or cause
+
+
+def advice_texts(facts: ProblemFacts) -> list[str]:
+    """Return the sentences of `ClusterStatus.advice`. Of kinds that can have many, only the first few."""
+    texts = list[str]()
+    for kind, group in groupby(
+        (each for finder in ADVICE_FINDERS for each in finder(facts)), lambda p: p.kind
+    ):
+        own = [each.text for each in group]
+        if kind in _MORE and (more := len(own) - limits.conditions_shown_max) > 0:
+            own[-more:] = [_MORE[kind].format(more)]
+        texts += own
+    return texts

@@ -1,0 +1,155 @@
+"""The problems of nodes."""
+
+from collections.abc import Iterator
+
+from covey import limits
+from covey.model.conditions import excluding, in_effect
+from covey.model.names import listed, node_name
+from covey.model.objects import AuditSummary
+from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
+from covey.model.quantity import duration_text
+from covey.model.reasons import NodeReason
+from covey.model.refused_nodes import CLONE_REMEDY, LOSS_REMEDIES, clone_cause, nodes_ahead
+from covey.model.released_texts import node_reason
+from covey.model.states import Availability, NodeState
+from covey.wording.nodes import JOIN_AGAIN, expired_causes
+
+from .facts import ProblemFacts, down_key
+
+
+def down(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Find the nodes that are down. One that was drained, or has left, may be so on purpose."""
+    ahead = {node.id for node in nodes_ahead(facts.down.values(), facts.cluster.epoch)}
+    for node in facts.down.values():
+        name, has_left = node_name(node), node_reason(node.status) == NodeReason.LEFT
+        is_meant = has_left or node.spec.availability is Availability.DRAIN
+        silence = ProblemKind.MASS_SILENCE if node.status.keeps_tasks else ""
+        yield ClusterProblem(
+            down_key(node.id),
+            ProblemKind.NODE_DOWN,
+            ProblemSeverity.ADVICE if is_meant else ProblemSeverity.CRITICAL,
+            f"Node {name} is down",
+            node.status.message,
+            ("" if has_left else "check that coveyd runs there; ")
+            + f"`covey node rm {name}` removes it if it is gone for good",
+            began_at_ns=node.meta.updated_at_ns,
+            caused_by=ProblemKind.LOG_LOST if node.id in ahead else silence,
+            node_id=node.id,
+        )
+
+
+def mass_silence(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Say that evictions are held back, if they are."""
+    silent = [node for node in facts.nodes if node.status.keeps_tasks]
+    if not silent:
+        return
+    hold, step = (
+        duration_text(ms * 1_000_000) for ms in (limits.mass_silence_hold_ms, limits.mass_silence_release_ms)
+    )
+    yield ClusterProblem(
+        ProblemKind.MASS_SILENCE,
+        ProblemKind.MASS_SILENCE,
+        ProblemSeverity.CRITICAL,
+        "Most workers are silent",
+        "most workers went silent at once, so the tasks of these are not replaced for now: "
+        + listed(sorted(map(node_name, silent))),
+        f"Check the network between them and the managers. After {hold} their tasks are replaced, a few nodes every "
+        f"{step}; to replace those of a node now, run `covey node update --availability drain NODE`",
+        began_at_ns=min(node.meta.updated_at_ns for node in silent),
+    )
+
+
+def lost_log(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Say that nodes are ahead of the log, if any are."""
+    if ahead := nodes_ahead(facts.nodes, facts.cluster.epoch):
+        yield ClusterProblem(
+            ProblemKind.LOG_LOST,
+            ProblemKind.LOG_LOST,
+            ProblemSeverity.CRITICAL,
+            "The managers have lost changes",
+            "the managers have lost their latest changes, as after a start from an old disk or a restore of etcd: "
+            f"{listed(sorted(map(node_name, ahead)))} {'has' if len(ahead) == 1 else 'have'} seen newer ones. "
+            "Services may be missing or outdated here. Those nodes keep their tasks, and follow no changes",
+            LOSS_REMEDIES,
+            began_at_ns=min(node.meta.updated_at_ns for node in ahead),
+        )
+
+
+def clones(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Name the hosts that are refused as clones."""
+    for node in facts.nodes:
+        for clone in node.status.clones:
+            yield ClusterProblem(
+                f"node-cloned:{node.id}:{clone.address}",
+                ProblemKind.NODE_CLONED,
+                ProblemSeverity.WARNING,
+                f"Node {node_name(node)} has a clone",
+                clone_cause(node_name(node), node.status.address, clone.address),
+                CLONE_REMEDY,
+                node_id=node.id,
+            )
+
+
+def conditions(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """List what agents say is wrong with their nodes. A path that is broken both ways is one trouble."""
+    keys = set[str]()
+    for each in in_effect(facts.nodes):
+        node, condition = each.node, each.condition
+        key = f"{condition.kind}:{node.id}" + (f":{condition.peer_id}" if condition.peer_id else "")
+        while key in keys:  # a node may have several of a kind
+            key += "+"
+        keys.add(key)
+        way_back = f"{condition.kind}:{condition.peer_id}:{node.id}"
+        yield ClusterProblem(
+            key,
+            ProblemKind.NODE_CONDITION,
+            ProblemSeverity.CRITICAL if condition is excluding(node) else ProblemSeverity.WARNING,
+            f"{'Path' if condition.peer_id else 'Node'} {each.place}: {condition.kind}",
+            f"{each.place}: {condition.cause}",
+            condition.remedy,
+            caused_by=way_back if way_back in keys else "",
+            node_id=node.id,
+        )
+
+
+def invalid_certificates(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Find the nodes that cannot connect, because their certificates are not valid now."""
+    ready = NodeState.READY  # enum lookups are slow
+    for node in facts.nodes:
+        for cause in () if node.status.state is ready else expired_causes([node], facts.now_ns):
+            has_expired = node.certificate_expires_at_ns <= facts.now_ns
+            yield ClusterProblem(
+                f"node-certificate:{node.id}",
+                ProblemKind.NODE_CERTIFICATE,
+                ProblemSeverity.WARNING,
+                f"Node {node_name(node)} has no valid certificate",
+                cause,
+                JOIN_AGAIN,
+                began_at_ns=node.certificate_expires_at_ns if has_expired else 0,
+                caused_by=facts.outage_of([node.id]),
+                node_id=node.id,
+            )
+
+
+def audits(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Say where the last audit has found something."""
+    audited = sorted(
+        node_name(node)
+        for node in facts.nodes
+        if node.description.audit.counts
+        and _has_findings(node.description.audit)
+        and node.status.state is NodeState.READY
+    )
+    if places := ["the managers"] * _has_findings(facts.audit) + audited:
+        yield ClusterProblem(
+            ProblemKind.AUDIT,
+            ProblemKind.AUDIT,
+            ProblemSeverity.ADVICE,
+            "The audit has findings",
+            f"the last audit found problems on {listed(places)}",
+            "`covey system audit` lists them",
+        )
+
+
+def _has_findings(audit: AuditSummary) -> bool:
+    return any(each.number for each in audit.counts)

@@ -1,0 +1,326 @@
+"""The problems of services. Whatever keeps the tasks of one from running has one key, so an outage is one problem."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property
+
+from msgspec.structs import replace
+
+from covey.model.canaries import stable_revision
+from covey.model.history import AUTOMATIC
+from covey.model.missing_data import awaited_data, left_data, left_text, waiting_summary
+from covey.model.names import listed, node_name
+from covey.model.objects import Node, Revision, Service, Task
+from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
+from covey.model.quantity import counted, duration_text
+from covey.model.reasons import TaskReason
+from covey.model.released_texts import task_reason
+from covey.model.schedules import explained_run_text
+from covey.model.states import RunState, TaskState
+from covey.problems import bounds
+
+from .facts import ProblemFacts
+from .failures import FAILED_STATES, current_failures, in_order, is_stable, is_still_wanted, slot_of
+
+_RUNNING = TaskState.RUNNING  # enum lookups are slow
+_SECOND_NS = 1_000_000_000
+_HOW: Mapping[str, str] = {
+    TaskReason.COMMAND_NOT_FOUND: "its command is not in the container",
+    TaskReason.COMMAND_NOT_EXECUTABLE: "its command cannot be executed",
+    TaskReason.OUT_OF_MEMORY: "it ran out of memory",
+    TaskReason.UNHEALTHY: "it was unhealthy",
+    TaskReason.LOST: "its container is gone",
+}
+
+
+def service_key(name: str) -> str:
+    """Return the key of the problem that the tasks of a service do not run as they should."""
+    return f"service:{name}"
+
+
+def of_services(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Find the problems of all services. One-off tasks have none: whoever started them sees how they end."""
+    for service in facts.view.all(Service):
+        if service.id not in facts.sound_services:
+            check = ServiceCheck(facts, service)
+            if check.is_wanted and check.stable.spec.one_off is None:
+                yield from filter(None, (check.of_tasks(), check.rolled_back(), check.left_data()))
+
+
+class ServiceCheck:
+    """Judges one service."""
+
+    def __init__(self, facts: ProblemFacts, service: Service) -> None:
+        self._facts, self._service, self._name = facts, service, service.name
+        self._tasks = facts.view.tasks_of(service.id)
+        self.stable = stable_revision(service, facts.revision)
+        self.is_wanted = not (service.pending_delete or service.stopped)
+
+    @cached_property
+    def failures(self) -> list[Task]:
+        """See `current_failures`."""
+        return current_failures(self._facts.view, self._service, self.stable, self._tasks, self._facts.now_ns)
+
+    def of_tasks(self) -> ClusterProblem | None:
+        """Say what keeps its tasks from running as they should, if anything."""
+        if not self.is_wanted:
+            return None
+        if (found := self._blocked() or self._paused()) is not None:
+            return found
+        if (schedule := self.stable.spec.schedule) is not None:
+            runs = self._service.schedule.runs if self._service.schedule else ()
+            is_running = bool(runs) and runs[-1].state is RunState.RUNNING
+            if not is_running:
+                return None if schedule.suspended else self._failed_run()
+            return self._awaits_data() or self._failing() or self._stuck() or self._failed_run()
+        return self._awaits_data() or self._failing() or self._stuck() or self._restarting() or self._ended()
+
+    def rolled_back(self) -> ClusterProblem | None:
+        """Say for a while that the managers have rolled an update back. The service works, but not as was asked."""
+        status, current = self._service.update_status, self._facts.revision(self._service.revision_id)
+        if not (
+            status.state.rollback and current.author == AUTOMATIC and self._is_recent(status.started_at_ns)
+        ):
+            return None
+        return ClusterProblem(
+            f"rolled-back:{self._name}",
+            ProblemKind.ROLLED_BACK,
+            ProblemSeverity.WARNING,
+            f"{self._name}: update rolled back",
+            f"tasks of an update failed, so {self._name} went back to revision {current.restores}",
+            f"`covey service history {self._name}` shows what the update changed",
+            began_at_ns=status.started_at_ns,
+            service=self._name,
+        )
+
+    def left_data(self) -> ClusterProblem | None:
+        """Say for a while that a task has started without the data of its slot."""
+        for task in self._tasks:
+            missing = task.missing_data and left_data(task)
+            if missing and task.desired_state.wants_up and self._is_recent(task.status.at_ns):
+                node_exists = self._facts.view.get(Node, missing.node_id) is not None
+                return ClusterProblem(
+                    f"data-left:{self._name}",
+                    ProblemKind.DATA_LEFT,
+                    ProblemSeverity.WARNING,
+                    f"{self._name}: started without its data",
+                    f"task {self._name}.{task.slot} {left_text(missing, node_exists=node_exists)}",
+                    began_at_ns=task.status.at_ns,
+                    caused_by=self._facts.outage_of([missing.node_id]),
+                    service=self._name,
+                )
+        return None
+
+    def _blocked(self) -> ClusterProblem | None:
+        service = self._service
+        error = service.allocation_error or (service.schedule.error if service.schedule else "")
+        if not error:
+            return None
+        return self._problem(ProblemKind.SERVICE_BLOCKED, "blocked", error, service.meta.updated_at_ns)
+
+    def _paused(self) -> ClusterProblem | None:
+        status, name = self._service.update_status, self._name
+        if not status.state.paused:
+            return None
+        noun = "rollback" if status.state.rollback else "update"
+        why = "a service that it depends on has failed" if self._service.hold else "tasks have failed"
+        found = self._problem(
+            ProblemKind.UPDATE_PAUSED,
+            f"{noun} paused",
+            f"its {noun} is paused, because {why}",
+            self._service.meta.updated_at_ns,
+        )
+        back = "" if status.state.rollback else f", `covey service rollback {name}` rolls it back"
+        return replace(
+            found, remedy=f"`covey service update {name}` continues it{back}", detail=status.message
+        )
+
+    def _failed_run(self) -> ClusterProblem | None:
+        """A failure counts until a later run has completed, so that a job that fails each time is one problem."""
+        runs = self._service.schedule.runs if self._service.schedule else ()
+        good = max((run.number for run in runs if run.state is RunState.COMPLETE), default=0)
+        failed = [run for run in runs if run.state is RunState.FAILED and run.number > good]
+        if not failed:
+            return None
+        how = f": {_how(self.failures[0])}" if self.failures and not failed[-1].error else ""
+        cause = explained_run_text(failed[-1]) + how
+        return self._problem(ProblemKind.RUN_FAILED, "run failed", cause, failed[0].ended_at_ns)
+
+    def _awaits_data(self) -> ClusterProblem | None:
+        waiting = [task for task in self._late if awaited_data(task)]
+        if not waiting:
+            return None
+        first, missing = waiting[0], awaited_data(waiting[0])
+        assert missing is not None, "only those are listed"
+        is_leaders = task_reason(first.status) in (TaskReason.AWAITS_DATA, TaskReason.AWAITS_DATA_FOREVER)
+        why = first.status.err if is_leaders else waiting_summary(missing)
+        cause = f"task {self._name}.{first.slot} {why}"
+        found = self._problem(ProblemKind.SERVICE_AWAITS_DATA, "waits for data", cause, _since(waiting))
+        return replace(found, caused_by=self._outage(waiting))
+
+    def _failing(self) -> ClusterProblem | None:
+        now_ns = self._facts.now_ns
+        # With a short task history, only the next task tells of a crash loop.
+        looping = [
+            task
+            for task in self._live
+            if task.quick_ends > 1 and not (task.status.state is _RUNNING and is_stable(task, now_ns))
+        ]
+        if not (self.failures or looping):
+            return None
+        cause = (
+            f"a task has failed: {_how(self.failures[0])}"
+            if self.failures
+            else "its tasks end soon after their start"
+        )
+        found = self._problem(ProblemKind.SERVICE_FAILING, "failing", cause, self._failing_since(looping))
+        return replace(found, caused_by=self._outage(self.failures))
+
+    def _failing_since(self, looping: Sequence[Task]) -> int:
+        """Return the time of the first known failure in a row."""
+        slots = {slot_of(self.stable, task) for task in self.failures}
+        first = dict[str, int]()
+        for task in in_order(each for each in self._tasks if each.status.state in FAILED_STATES):
+            slot = slot_of(self.stable, task)
+            if slot in slots and (slot not in first or not task.quick_ends):
+                first[slot] = task.status.at_ns
+        return min(first.values()) if first else _since(looping)
+
+    def _stuck(self) -> ClusterProblem | None:
+        """Find tasks that are cut off, or that cannot start and say why."""
+        stuck = [t for t in self._late if t.silence or (t.status.err and t.status.state < TaskState.STARTING)]
+        if not stuck:
+            return None
+        unplaced = [task for task in stuck if not task.node_id]
+        nodes = (self._facts.view.get(Node, id) for id in {task.node_id for task in stuck})
+        names = listed(sorted(node_name(node) for node in nodes if node is not None))
+        if unplaced:  # the leader has written this error
+            cause = f"{counted(len(unplaced), 'task waits', 'tasks wait')}: {unplaced[0].status.err}"
+        else:
+            cause = f"tasks {'are cut off with' if stuck[0].silence else 'cannot start on'} node {names}"
+        kind = ProblemKind.SERVICE_DEGRADED if self._running else ProblemKind.SERVICE_PENDING
+        found = self._problem(kind, "degraded" if self._running else "pending", cause, _since(stuck))
+        return replace(found, detail="" if unplaced else stuck[0].status.err, caused_by=self._outage(stuck))
+
+    def _restarting(self) -> ClusterProblem | None:
+        """Find a slot whose tasks fail again and again, though each runs for a while."""
+        after_ns = self._facts.now_ns - bounds.problem_restarts_window_s * _SECOND_NS
+        slots = defaultdict[str, list[Task]](list)
+        for task in self._tasks:
+            if task.status.state in FAILED_STATES and not task.quick_ends and task.status.at_ns > after_ns:
+                own = self._facts.view.get(Revision, task.revision_id)
+                is_current = own is not None and own.restart_generation == self.stable.restart_generation
+                if is_current and is_still_wanted(self._facts.view, self._service, self.stable, task):
+                    slots[slot_of(self.stable, task)].append(task)
+        worst = max(map(in_order, slots.values()), key=len, default=list[Task]())
+        if len(worst) < bounds.problem_restarts or self.stable.spec.mode.kind.job:
+            return None
+        window = duration_text(bounds.problem_restarts_window_s * _SECOND_NS)
+        cause = f"tasks of one slot have failed {len(worst)} times in {window}; the last: {_how(worst[-1])}"
+        kind = ProblemKind.SERVICE_RESTARTING
+        return self._problem(kind, "restarts often", cause, worst[0].status.at_ns, worst[-1])
+
+    def _ended(self) -> ClusterProblem | None:
+        """Find slots whose tasks have ended, and that nothing fills again."""
+        service, mode = self._service, self.stable.spec.mode
+        is_busy = service.awaited or service.hold or service.trial or service.update_status.state.in_progress
+        if is_busy or mode.kind.job or mode.kind.everywhere or self._running >= mode.replicas:
+            return None
+        filled = {task.slot for task in self._live}
+        ended = [
+            task
+            for task in {each.slot: each for each in in_order(self._tasks)}.values()
+            if task.status.state is TaskState.COMPLETE
+            and task.slot <= mode.replicas
+            and task.slot not in filled
+        ]
+        if not ended:
+            return None
+        kind = ProblemKind.SERVICE_DEGRADED if self._running else ProblemKind.SERVICE_ENDED
+        cause = "tasks have completed, and the restart policy starts no others"
+        found = self._problem(kind, "degraded" if self._running else "ended", cause, _since(ended))
+        return replace(found, severity=ProblemSeverity.WARNING)
+
+    def _problem(
+        self, kind: str, word: str, cause: str, began_at_ns: int, failure: Task | None = None
+    ) -> ClusterProblem:
+        name, mode = self._name, self.stable.spec.mode
+        failure = failure or next(iter(self.failures), None)
+        if not (mode.kind.job or mode.kind.everywhere):
+            cause = f"{self._running} of {mode.replicas} tasks run; {cause}"
+        serves = any(
+            t.status.state is _RUNNING and not t.silence and is_stable(t, self._facts.now_ns)
+            for t in self._live
+        )
+        is_down = not (serves or mode.kind.job) and bool(mode.kind.everywhere or mode.replicas)
+        has_log = failure is not None and failure.status.state is TaskState.FAILED
+        return ClusterProblem(
+            service_key(name),
+            kind,
+            ProblemSeverity.CRITICAL if is_down else ProblemSeverity.WARNING,
+            f"{name}: {word}",
+            cause,
+            f"`covey service why {name}` explains it"
+            + f", `covey service logs {name}` shows its output" * has_log,
+            (failure.status.err or failure.status.message) if failure else "",
+            began_at_ns,
+            service=name,
+            task_id=failure.id if failure else "",
+        )
+
+    @cached_property
+    def _live(self) -> list[Task]:
+        return [
+            task for task in self._tasks if task.desired_state.wants_up and not task.status.state.terminal
+        ]
+
+    @cached_property
+    def _running(self) -> int:
+        return sum(task.status.state is _RUNNING and not (task.silence or task.canary) for task in self._live)
+
+    @cached_property
+    def _late(self) -> list[Task]:
+        """The tasks that should run, and do not. A global service is not meant to run on a node that is down."""
+        late = [
+            task
+            for task in self._live
+            if (task.status.state < _RUNNING or task.silence)
+            and task_reason(task.status) != TaskReason.AWAITS_MOVE
+        ]
+        if self.stable.spec.mode.kind.everywhere and self._running:
+            return [task for task in late if not task.silence]
+        return late
+
+    def _outage(self, tasks: Sequence[Task]) -> str:
+        """Return the key of a node's outage, if all of these tasks are on, wait for, or replace one on such a node."""
+        if not self._facts.down or not tasks:
+            return ""
+        former = {slot_of(self.stable, task): task.node_id for task in in_order(self._tasks) if task.node_id}
+        keys = [
+            self._facts.outage_of(
+                [
+                    task.node_id or former.get(slot_of(self.stable, task), ""),
+                    missing.node_id if (missing := awaited_data(task)) else "",
+                ]
+            )
+            for task in tasks
+        ]
+        return min(keys)
+
+    def _is_recent(self, at_ns: int) -> bool:
+        return self._facts.now_ns - at_ns < bounds.problem_event_shown_s * _SECOND_NS
+
+
+def _since(tasks: Sequence[Task]) -> int:
+    """Return when the first of these tasks got into its state. That of a silent one is the leader's word."""
+    return min(task.meta.updated_at_ns if task.silence else task.status.at_ns for task in tasks)
+
+
+def _how(failed: Task) -> str:
+    """Say how a task has failed, without its error: that may quote its output, or values of its variables."""
+    status = failed.status
+    if known := _HOW.get(task_reason(status)):
+        return known
+    if status.exit_code is not None:
+        return f"exit code {status.exit_code}"
+    return "its node was lost" if status.state is TaskState.ORPHANED else "it could not be started"

@@ -1,0 +1,71 @@
+"""The cluster's problems, as pages get them. Pure."""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Any
+
+from covey.feature_level import PROBLEMS
+from covey.model.objects import Cluster, ClusterImage, Network, Node, Revision, Service, Task
+from covey.model.problem import ClusterProblem, ProblemSeverity
+from covey.model.stored_objects import T
+from covey.problems.facts import ProblemFacts
+from covey.problems.listing import ADVICE_FINDERS, FINDERS, find_problems
+
+from ...read_model import StateTables
+from ..page import Visit
+
+
+class TablesView:
+    """The dashboard's tables, as `covey.problems` reads them. Of the kinds that the change feed lacks, it has none."""
+
+    def __init__(self, tables: StateTables) -> None:
+        self._tables = tables
+        self._rows: Mapping[type, Mapping[str, Any]] = {
+            Cluster: tables.cluster,
+            Node: tables.node,
+            Service: tables.service,
+            Revision: tables.revision,
+            Task: tables.task,
+            Network: tables.network,
+        }
+
+    def get(self, kind: type[T], id: str) -> T | None:
+        """See `ClusterView`."""
+        found: T | None = self._rows.get(kind, {}).get(id)
+        return found
+
+    def all(self, kind: type[T]) -> Iterable[T]:
+        """See `ClusterView`."""
+        return self._rows.get(kind, {}).values()
+
+    def tasks_of(self, service_id: str) -> Collection[Task]:
+        """See `ClusterView`."""
+        return self._tables.tasks_of.get(service_id, {}).values()
+
+    def images_in_use(self) -> Iterable[ClusterImage]:
+        """See `ClusterView`."""
+        return ()
+
+
+def facts_of(tables: StateTables, now_ns: int) -> ProblemFacts:
+    """Return what the dashboard itself knows."""
+    return ProblemFacts(TablesView(tables), now_ns)
+
+
+def problems_of(visit: Visit) -> Sequence[ClusterProblem]:
+    """Return the manager's list. An older manager has only sentences, so the rest is then found here."""
+    status = visit.status
+    if status.feature_level >= PROBLEMS.level:
+        return status.problems
+    told = [
+        ClusterProblem(
+            f"advice:{number}",
+            severity=ProblemSeverity.WARNING
+            if status.has_quorum and text not in status.warnings
+            else ProblemSeverity.CRITICAL,
+            title="Cluster",
+            cause=text,
+        )
+        for number, text in enumerate(status.advice)
+    ]
+    facts = ProblemFacts(TablesView(visit.tables), visit.now_ns, audit=status.audit)
+    return [*told, *find_problems(facts, [each for each in FINDERS if each not in ADVICE_FINDERS])]

@@ -1,0 +1,177 @@
+"""What the list of problems says of clusters that the real planners run."""
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from covey.cli.show.problems import problem_lines
+from covey.model.conditions import DISK_FULL, EFFECT_EXCLUDE, PATH_BLOCKED
+from covey.model.objects import JobRun, NodeCondition, ScheduleState
+from covey.model.problem import ClusterProblem, ProblemKind
+from covey.model.specs import Schedule
+from covey.model.states import Availability, NodeState, RunState, TaskState
+from covey.problems import bounds
+from covey.problems.facts import ProblemFacts
+from covey.problems.listing import find_problems
+from manager.api.status.current_problems import StoreView
+from tests.support.data_cluster import DataCluster
+from tests.support.scenario import FRESH, spec_with
+
+
+def problems(cluster: DataCluster) -> list[ClusterProblem]:
+    return find_problems(ProblemFacts(StoreView(cluster.tables), cluster.now_ns()))
+
+
+def summary(cluster: DataCluster) -> list[str]:
+    return [f"{each.key} {each.kind} {each.severity} {each.caused_by}".strip() for each in problems(cluster)]
+
+
+def create(cluster: DataCluster, name: str, words: str = "") -> str:
+    return cluster.create(spec_with(replace(FRESH, name=name), words.split()))
+
+
+def moments(cluster: DataCluster, seconds: float) -> Iterator[list[ClusterProblem]]:
+    """Run the cluster, and yield the list after each step."""
+    for _ in range(int(seconds * 10)):
+        cluster.run(0.1)
+        yield problems(cluster)
+
+
+def test_healthy_changes_are_never_a_problem() -> None:
+    cluster = DataCluster()
+    web, _ = create(cluster, "web", "replicas=3"), create(cluster, "agent", "mode=global")
+    create(cluster, "once", "mode=replicated-job total=2")
+    for change in (
+        lambda: None,
+        lambda: cluster.change(web, "image=web:2"),
+        lambda: cluster.scale(web, 5),
+        lambda: cluster.set_node("a", availability=Availability.DRAIN),
+        lambda: cluster.roll_back(web),
+        lambda: cluster.stop(web),
+        lambda: cluster.stop(web, False),
+        lambda: cluster.scale(web, 0),
+        lambda: cluster.remove(web),
+    ):
+        change()
+        assert not problems(cluster)
+        assert not any(moments(cluster, 10))
+
+
+def test_a_lost_node_is_one_problem_with_consequences() -> None:
+    cluster = DataCluster()
+    cluster.deploy_on_c()
+    create(cluster, "agent", "mode=global")
+    create(cluster, "web", "replicas=3")
+    cluster.run(2)
+    cluster.set_node("c", NodeState.DOWN)
+    for found in moments(cluster, 30):
+        assert [each.key for each in found if not each.caused_by] == ["node-down:c"]
+    assert summary(cluster) == [
+        "node-down:c node-down critical",
+        "service:db service-awaits-data critical node-down:c",
+        "service:load-db service-pending critical node-down:c",
+    ]
+    lines = list(problem_lines(problems(cluster), 0, cluster.now_ns()))
+    assert lines[1].startswith("- Node c is down (critical, for 3")
+    assert lines[3].startswith("  - db: waits for data")
+    assert "covey service start --empty db" in lines[4]
+    cluster.set_node("c", NodeState.READY)
+    cluster.run(5)
+    assert not problems(cluster)
+
+
+def test_a_drained_node_that_is_down_is_advice_unless_a_service_needs_it() -> None:
+    cluster = DataCluster()
+    db = cluster.deploy()
+    (node,) = cluster.where(db)
+    cluster.set_node(node, availability=Availability.DRAIN)
+    cluster.run(5)
+    assert summary(cluster) == ["service:db service-awaits-data critical"]
+    cluster.set_node(node, NodeState.DOWN)
+    cluster.run(1)
+    assert summary(cluster)[0] == f"node-down:{node} node-down critical"
+    cluster.stop(db)
+    cluster.run(1)
+    assert summary(cluster) == [f"node-down:{node} node-down advice"]
+
+
+def test_a_crash_loop_keeps_its_key_and_quotes_no_error() -> None:
+    cluster = DataCluster()
+    web = create(cluster, "web", "restart-delay=1s")
+    cluster.run(1)
+    cluster.report(cluster.running(web)[0], TaskState.FAILED, "output: hunter2")
+    (first,) = problems(cluster)
+    assert first.detail == "output: hunter2"
+    assert "hunter2" not in first.title + first.text
+    cluster.fails = lambda task: TaskState.FAILED if task.status.state is TaskState.RUNNING else None
+    assert {tuple((p.key, p.severity) for p in each) for each in moments(cluster, 40)} == {
+        (("service:web", "critical"),)
+    }
+    cluster.fails = lambda task: None
+    cluster.run(80, 1_000)
+    assert not problems(cluster)
+
+
+def test_failures_after_longer_runs_are_a_problem_once_they_repeat() -> None:
+    cluster = DataCluster()
+    web = create(cluster, "web", "restart-delay=1s")
+    for _ in range(bounds.problem_restarts):
+        cluster.run(30, 500)
+        assert not problems(cluster)
+        cluster.report(cluster.running(web)[0], TaskState.FAILED)
+    cluster.run(30, 500)
+    assert summary(cluster) == ["service:web service-restarting warning"]
+    cluster.run(bounds.problem_restarts_window_s, 60_000)
+    assert not problems(cluster)
+
+
+def test_an_automatic_rollback_is_told_until_the_next_update() -> None:
+    cluster = DataCluster()
+    web = create(cluster, "web", "replicas=2 action=rollback")
+    cluster.run(2)
+    cluster.change(web, "image=bad")
+    bad = cluster.revision(web).id
+    cluster.fails = lambda task: TaskState.FAILED if task.revision_id == bad else None
+    cluster.run(60, 500)
+    assert summary(cluster) == ["rolled-back:web rolled-back warning"]
+    cluster.change(web, "image=good")
+    cluster.run(30, 500)
+    assert not problems(cluster)
+
+
+def test_a_failed_run_counts_until_a_later_one_has_completed() -> None:
+    cluster = DataCluster()
+    job = cluster.create(
+        replace(spec_with(FRESH, ["mode=replicated-job"]), name="job", schedule=Schedule("@daily"))
+    )
+    for second, expected in ((RunState.RUNNING, [5]), (RunState.FAILED, [5]), (RunState.COMPLETE, [])):
+        runs = (JobRun(1, ended_at_ns=5, state=RunState.FAILED), JobRun(2, ended_at_ns=9, state=second))
+        after = replace(cluster.service(job), schedule=ScheduleState(runs=runs))
+        cluster.write(lambda draft, after=after: draft.put(after))
+        assert [each.began_at_ns for each in problems(cluster)] == expected
+
+
+def test_the_worst_comes_first_and_a_path_is_broken_once() -> None:
+    cluster = DataCluster()
+    create(cluster, "some", "replicas=4 max-per-node=1")
+    create(cluster, "none", "constraint=node.labels.gpu==yes")
+    cluster.run(2)
+    cluster.describe("a", conditions=(NodeCondition(PATH_BLOCKED, "cause", "remedy", "b"),))
+    cluster.describe("b", conditions=(NodeCondition(PATH_BLOCKED, "cause", "remedy", "a"),))
+    cluster.describe("c", conditions=(NodeCondition(DISK_FULL, "cause", "remedy", effect=EFFECT_EXCLUDE),))
+    assert summary(cluster) == [
+        "service:none service-pending critical",
+        "disk-full:c node-condition critical",
+        "path-blocked:a:b node-condition warning",
+        "service:some service-degraded warning",
+        "path-blocked:b:a node-condition warning path-blocked:a:b",
+    ]
+
+
+def test_the_reference_has_every_kind() -> None:
+    page = (Path(__file__).parents[3] / "docs/reference/problems.md").read_text()
+    assert set(re.findall(r"^\| `([a-z-]+)` ", page.partition("## Services")[2], re.MULTILINE)) == set(
+        ProblemKind
+    )
