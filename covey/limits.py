@@ -19,6 +19,10 @@ label_count_max = 256
 label_length_bytes_max = 4096
 spec_bytes_max = 512 * 1024
 secret_bytes_max = 500 * 1024  # as in Docker
+variable_bytes_max = 128 * 1024  # of a secret as a variable, with its name: the kernel takes no longer one
+secret_variables_bytes_max = (
+    1024 * 1024
+)  # of all such secrets of a container: half of the kernel's usual limit
 config_bytes_max = 1000 * 1024  # as in Docker
 file_templates_max = 5_000  # in a secret or config
 template_work_max = 50_000_000  # characters that a template of --format may handle

@@ -36,6 +36,17 @@ class ContainerFile(Struct, frozen=True, gc=False):
         return f"ContainerFile(target={self.target!r}, {len(self.data)} bytes)"
 
 
+class SecretVariable(Struct, frozen=True, gc=False):
+    """A secret as a variable of the container and its commands. The runtime keeps `value` only in memory."""
+
+    name: str
+    value: str
+
+    def __repr__(self) -> str:
+        """Leave out the value, because containers are printed in errors and logs."""
+        return f"SecretVariable({self.name!r})"
+
+
 class Container(Struct, frozen=True, kw_only=True):
     """Everything that a runtime needs to run one container.
 
@@ -52,7 +63,7 @@ class Container(Struct, frozen=True, kw_only=True):
     - `resolv_conf`, `hosts`: the contents of these files; empty leaves the image's own.
     - `stop_signal`: saved for the next agent (`ObservedContainer.stop_signal`).
     - `mounts`: an anonymous volume (kind volume, no source) is removed with the container.
-    - `files`: secrets and configs. They are gone once the container has ended.
+    - `files`, `secret_variables`: secrets and configs. They are gone once the container has ended.
     - `labels`, `image_id`, `exposed_ports`, and `entrypoint`, which is how `args` begin: only for `Runtime.describe`.
     - `log_origin`: set if its log is sent to a collector; saved for the next agent (`ContainerFacts.log_origin`).
     """
@@ -77,6 +88,7 @@ class Container(Struct, frozen=True, kw_only=True):
     log: LogLimits = LogLimits()
     log_origin: LogOrigin | None = None
     files: tuple[ContainerFile, ...] = ()
+    secret_variables: tuple[SecretVariable, ...] = ()
     image_id: str = ""
     exposed_ports: tuple[str, ...] = ()
     entrypoint: tuple[str, ...] = ()

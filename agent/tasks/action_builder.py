@@ -27,7 +27,7 @@ from .events import (
     StartContainer,
 )
 from .lifecycle import ActionKind, Goal
-from .task_files import container_files, wanted_files
+from .task_files import container_files, secret_variables, wanted_files
 from .task_record import TaskRecord
 from .volume_exclusion import volume_use
 
@@ -94,7 +94,11 @@ class ActionBuilder:
             spec, facts = revision.spec.task.container, None
             if any(file.templated for file in record.files):
                 facts = self.assignments.template_facts(record.task)
-            container = replace(container, files=container_files(spec, record.files, facts))
+            container = replace(
+                container,
+                files=container_files(spec, record.files, facts),
+                secret_variables=secret_variables(spec, record.files, facts),
+            )
         declared = len(container.mounts) > len(container.spec.mounts)
         record.status = replace(record.status, image_volumes=declared)
         record.stop_signal = container.stop_signal

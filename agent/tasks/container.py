@@ -21,6 +21,7 @@ from covey.model.log_limits import log_limits
 from covey.model.log_origin import LogOrigin, described
 from covey.model.names import container_id, container_name, task_name
 from covey.model.objects import Revision, Task
+from covey.model.secret_variables import variables_of
 from covey.model.signals import signal_number
 from covey.model.specs import FORWARDING_DRIVERS, ContainerSpec, Device, LogConfig, Mount
 from covey.model.states import MountKind
@@ -161,7 +162,10 @@ def _environment(
         f"COVEY_SERVICE_NAME={spec.name}",
     )
     given = generic.variables(task.generic)
-    return _merged((PATH, f"HOSTNAME={hostname}", *image.env, *spec.task.container.env, *ours, *given))
+    secret = (each.env for each in variables_of(spec.task.container))  # only the runtime adds these
+    return _merged(
+        (PATH, f"HOSTNAME={hostname}", *image.env, *spec.task.container.env, *ours, *given, *secret)
+    )
 
 
 def _merged(entries: Iterable[str]) -> tuple[str, ...]:

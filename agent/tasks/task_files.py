@@ -3,12 +3,13 @@
 The data passes through the agent's memory on its way into the container. It is never saved, and never printed.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from msgspec import Struct
 
-from agent.runtime.runtime import ContainerFile
+from agent.runtime.runtime import ContainerFile, SecretVariable
 from covey.model.file_template import fill_file_template
+from covey.model.secret_variables import check_values, variables_of
 from covey.model.specs import ContainerSpec, FileReference, file_target
 from covey.model.template import Facts
 
@@ -50,6 +51,31 @@ def container_files(
 
     Raises `InvalidArgument` for a template that cannot be filled in.
     """
+    data = _filler(spec, fetched, facts)
+    return tuple(
+        ContainerFile(file_target(noun, each), data(noun, each), each.uid, each.gid, each.mode)
+        for noun, each in _references(spec)
+        if not each.env
+    )
+
+
+def secret_variables(
+    spec: ContainerSpec, fetched: Sequence[FetchedFile], facts: Facts | None
+) -> tuple[SecretVariable, ...]:
+    """Build the variables that are secrets, like `container_files`.
+
+    Raises `InvalidArgument` also for data that no variable can have. Managers cannot know what a template gives.
+    """
+    data = _filler(spec, fetched, facts)
+    values = [(each, data("secret", each)) for each in variables_of(spec)]
+    check_values(values)
+    return tuple(SecretVariable(each.env, value.decode()) for each, value in values)
+
+
+def _filler(
+    spec: ContainerSpec, fetched: Sequence[FetchedFile], facts: Facts | None
+) -> Callable[[str, FileReference], bytes]:
+    """Return the function that gives the data of a secret or config, with its templates filled in."""
     by_version = {(each.file_id, each.version): each for each in fetched}
 
     def look_up(function: str, argument: str) -> bytes | None:
@@ -61,15 +87,15 @@ def container_files(
                 return by_version[each.file, each.version].data
         return None
 
-    def build(noun: str, reference: FileReference) -> ContainerFile:
+    def build(noun: str, reference: FileReference) -> bytes:
         found = by_version[reference.file, reference.version]
         data = found.data
         if found.templated:
             assert facts is not None, "they are known by now"
             data = fill_file_template(noun, reference.name, data, facts, look_up)
-        return ContainerFile(file_target(noun, reference), data, reference.uid, reference.gid, reference.mode)
+        return data
 
-    return tuple(build(noun, reference) for noun, reference in _references(spec))
+    return build
 
 
 def _references(spec: ContainerSpec) -> Iterator[tuple[str, FileReference]]:

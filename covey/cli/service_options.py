@@ -303,7 +303,8 @@ REPEATED_OPTIONS = (
         "--secret",
         FILE,
         str,
-        "Show a secret to the tasks at /run/secrets/NAME: NAME, or source=NAME,target=PATH,mode=0400,version=1.",
+        "Show a secret to the tasks at /run/secrets/NAME: NAME, or source=NAME,target=PATH,mode=0400,version=1. "
+        "With source=NAME,env=VARIABLE it is an environment variable instead.",
         "NAME",
         "Take a secret from the tasks.",
     ),

@@ -1,6 +1,6 @@
 """The container of a service, as `docker stack deploy` would create it."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from msgspec.structs import replace
@@ -148,19 +148,22 @@ def _mount(stack: Stack, mount: ComposeServiceVolume, name: str) -> model.Mount:
 
 
 def _references(
-    used: Iterable[ComposeServiceFile], known: Mapping[str, ComposeFile], name: str
+    used: Sequence[ComposeServiceFile], known: Mapping[str, ComposeFile], name: str
 ) -> tuple[model.FileReference, ...]:
     found = list[model.FileReference]()
     for each in used:
         stored = full_name(known[each.source].name, each.source, name)
+        # A variable has the target that `docker stack deploy` sends for it, so that this keeps it a variable.
+        is_ambiguous = each.env and sum((other.target or other.source) == each.source for other in used) > 1
         found.append(
             model.FileReference(
                 file=stored,
                 name=stored,
-                target=each.target or each.source,
+                target="" if is_ambiguous else each.target or each.source,
                 uid=int(each.uid or 0),
                 gid=int(each.gid or 0),
                 mode=number_or(each.mode, model.FileReference().mode),
+                env=each.env,
             )
         )
     return tuple(sorted(found, key=lambda reference: reference.name))

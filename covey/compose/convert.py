@@ -15,6 +15,7 @@ from covey.io.text_files import decode_text
 from covey.model import predefined
 from covey.model import specs as model
 from covey.model.names import name_fault
+from covey.model.secret_variables import SECRET_ENV_LABEL, follow_secret_label
 from covey.model.stacks import IMAGE_LABEL, NAMESPACE_LABEL, NewFile, StackSpecs
 from covey.model.states import (
     DependencyCondition,
@@ -137,9 +138,17 @@ def _external_volumes(stack: Stack, name: str) -> tuple[str, ...]:
 
 
 def _as_meant(services: dict[str, model.ServiceSpec], loaded: LoadedStack) -> dict[str, model.ServiceSpec]:
+    services = {key: _with_secret_label(spec, key, loaded.problems) for key, spec in services.items()}
     if not loaded.is_project:
         return services
     return {key: with_literal_variables(spec, key, loaded.problems) for key, spec in services.items()}
+
+
+def _with_secret_label(spec: model.ServiceSpec, key: str, problems: Problems) -> model.ServiceSpec:
+    path = ("services", key, "deploy", "labels", SECRET_ENV_LABEL)
+    with problems.collect(problems.place_of(path), path):
+        return follow_secret_label(spec, {})
+    return spec  # with an error
 
 
 def _needed_files(loaded: LoadedStack) -> list[tuple[str, FileKind, str, ComposeFile]]:

@@ -147,6 +147,8 @@ class _Merge:
             case ComposePort():
                 meets = self._is_docker or new.host_ip == old.host_ip or not (new.host_ip and old.host_ip)
                 return meets and (new.published, new.protocol) == (old.published, old.protocol)
+            case ComposeServiceFile() if new.env and old.env:
+                return bool(new.env == old.env)
             case ComposeServiceFile():
                 targets = {join(_FOLDERS[key], each.target or each.source) for each in (new, old)}
                 return len(targets) == 1 or (self._is_docker and new.source == old.source)

@@ -4,10 +4,11 @@ import re
 
 from covey.errors import InvalidArgument
 from covey.model.quantity import size_bytes
+from covey.model.secret_variables import name_fault
 from covey.model.specs import PortConfig
 from covey.parse import ports
 
-from .items import StackItem, mode, part, size, text, texts, truth, word
+from .items import Reader, StackItem, fields, mode, part, size, text, texts, truth, word
 from .stack import (
     ComposeBindOptions,
     ComposePort,
@@ -201,12 +202,41 @@ def _port(port: PortConfig) -> ComposePort:
     )
 
 
-_FILE = part(ComposeServiceFile, {"source": text, "target": text, "uid": text, "gid": text, "mode": mode})
+_OF_FILES: dict[str, Reader] = {"target": text, "uid": text, "gid": text, "mode": mode}
+_ENV = "x-env"
+_FILE = part(
+    ComposeServiceFile,
+    {"source": text, **_OF_FILES},
+    {_ENV: "it takes the name of a variable, and only in the secrets of a service"},
+)
+
+
+def secret_of_service(item: StackItem) -> ComposeServiceFile:
+    """Read an entry of a service's `secrets`. With `x-env` it is a variable."""
+    said = dict(item.entries()) if isinstance(item.node.value, dict) else {}
+    if _ENV not in said or said[_ENV].node.value is None:
+        return file_of_service(item)
+    known = {"source": text, _ENV: _variable}
+    found = fields(
+        item, known, dict.fromkeys(_OF_FILES, f"with {_ENV} there is no file; for both, list it twice")
+    )
+    return _checked(item, ComposeServiceFile(found.get("source", ""), env=found.get(_ENV, "")))
+
+
+def _variable(item: StackItem) -> str:
+    if fault := name_fault(text(item)):
+        raise InvalidArgument(f"this {fault}")
+    return text(item)
 
 
 def file_of_service(item: StackItem) -> ComposeServiceFile:
-    """Read an entry of a service's `secrets` or `configs`: a name, or a map."""
-    found = _FILE(item) if isinstance(item.node.value, dict) else ComposeServiceFile(text(item))
+    """Read a secret or config that is a file: a name, or a map."""
+    return _checked(
+        item, _FILE(item) if isinstance(item.node.value, dict) else ComposeServiceFile(text(item))
+    )
+
+
+def _checked(item: StackItem, found: ComposeServiceFile) -> ComposeServiceFile:
     if not found.source:
         raise InvalidArgument("this has no source: write the name of one that the stack has")
     item.problems.places[(*item.path[:-1], found.source)] = item.place

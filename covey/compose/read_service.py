@@ -47,7 +47,7 @@ from .read_build import build
 from .read_deploy import cpus, deploy, device, generic
 from .read_develop import develop
 from .read_devices import DEVICE_KEYS
-from .read_mounts import file_of_service, published, tmpfs, volume
+from .read_mounts import file_of_service, published, secret_of_service, tmpfs, volume
 from .stack import (
     PASS_THROUGH,
     STARTED,
@@ -347,7 +347,7 @@ _OWN: Mapping[str, Reader] = {
     "networks": _networks,
     "network_mode": _network_mode,
     "container_name": text,
-    "secrets": each(file_of_service),
+    "secrets": each(secret_of_service),
     "configs": each(file_of_service),
     "depends_on": _depends_on,
     "deploy": deploy,

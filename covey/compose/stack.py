@@ -98,13 +98,14 @@ class ComposeServiceVolume(ComposePart, frozen=True):
 
 
 class ComposeServiceFile(ComposePart, frozen=True):
-    """A secret or config of the stack as a service sees it."""
+    """A secret or config of the stack as a service sees it: as a file, or a secret as the variable `env`."""
 
     source: str = ""
     target: str = ""
     uid: str = ""
     gid: str = ""
     mode: FileMode | None = None
+    env: str = field(default="", name="x-env")
 
 
 class ComposeServiceNetwork(ComposePart, frozen=True):

@@ -3,9 +3,11 @@
 from typing import Any
 
 from msgspec import field
+from msgspec.structs import replace
 
 from covey import limits
-from covey.model.specs import ContainerSpec, FileReference, HealthCheck, Mount, TmpfsOptions
+from covey.model.secret_variables import docker_target, variables_of
+from covey.model.specs import ContainerSpec, FileReference, HealthCheck, Mount, TmpfsOptions, file_target
 from covey.model.states import MountKind
 
 from .common import DockerDriver, DockerPart, always
@@ -282,7 +284,8 @@ def container_spec(spec: ContainerSpec, defaults: bool) -> DockerContainerSpec:
         Hosts=tuple(_host(entry) for entry in spec.hosts),
         DNSConfig=DockerDns(dns.nameservers, dns.search, dns.options) if dns else DockerDns(),
         Secrets=tuple(
-            DockerSecretReference(_file(each), each.file, each.name or each.file) for each in spec.secrets
+            DockerSecretReference(_secret_file(each, spec), each.file, each.name or each.file)
+            for each in spec.secrets
         ),
         Configs=tuple(
             DockerConfigReference(_file(each), each.file, each.name or each.file) for each in spec.configs
@@ -351,5 +354,11 @@ def _host(entry: str) -> str:
 
 
 def _file(reference: FileReference) -> DockerFileTarget:
-    name = reference.target or reference.name or reference.file
-    return DockerFileTarget(name, str(reference.uid), str(reference.gid), reference.mode)
+    return DockerFileTarget(docker_target(reference), str(reference.uid), str(reference.gid), reference.mode)
+
+
+def _secret_file(secret: FileReference, spec: ContainerSpec) -> DockerFileTarget:
+    """A variable looks like a file. A real one with the same name has its whole path, so updates tell them apart."""
+    if not secret.env and docker_target(secret) in map(docker_target, variables_of(spec)):
+        secret = replace(secret, target=file_target("secret", secret))
+    return _file(secret)

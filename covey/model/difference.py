@@ -230,6 +230,8 @@ def _dependency(dependency: Dependency) -> tuple[str, str]:
 
 def describe_file(reference: FileReference) -> tuple[str, str]:
     """Return the name of a service's secret or config, and its version and options as text."""
+    if reference.env:
+        return reference.name or reference.file, f"version {reference.version} as variable {reference.env}"
     parts = [f"version {reference.version}", *([f"at {reference.target}"] if reference.target else [])]
     parts += [f"owner {reference.uid}:{reference.gid}"] if reference.uid or reference.gid else []
     parts += [f"mode {reference.mode:04o}"] if reference.mode != FileReference().mode else []

@@ -213,11 +213,12 @@ class HealthCheck(Spec, frozen=True):
 
 
 class FileReference(Spec, frozen=True):
-    """A secret or config that the container sees as a file.
+    """A secret or config that the container sees as a file, or a secret that is its environment variable `env`.
 
     `file` is its id (the control API also accepts names), and `version` the version that the tasks get; 0 means the
     newest one when the service is created or updated. `name` is that of the secret or config. A relative `target` is
-    below `/run/secrets` for a secret, and below `/` for a config; empty means `name`.
+    below `/run/secrets` for a secret, and below `/` for a config; empty means `name`. A variable has no file, and
+    its `target` is only the name that Docker's clients see (`covey.model.secret_variables`).
     """
 
     file: str = ""
@@ -227,6 +228,7 @@ class FileReference(Spec, frozen=True):
     uid: int = 0
     gid: int = 0
     mode: int = 0o444
+    env: Annotated[str, Option(since=4)] = ""
 
 
 def file_target(noun: str, reference: FileReference) -> str:

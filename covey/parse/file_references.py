@@ -1,15 +1,20 @@
-"""Secrets and configs of a service: `NAME`, or `source=NAME,target=PATH,uid=1000,gid=1000,mode=0400,version=2`."""
+"""Secrets and configs of a service: `NAME`, or `source=NAME,target=PATH,uid=1000,gid=1000,mode=0400,version=2`.
+
+A secret with `env=VARIABLE` is that variable instead of a file.
+"""
 
 import re
 
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
+from covey.model.secret_variables import name_fault
 from covey.model.specs import FileReference
 
 from .pairs import pairs
 
-_KEYS = "source, target, uid, gid, mode and version"
+_KEYS = "source, target, uid, gid, mode and version, and for secrets env"
+_OF_FILES = ("target", "uid", "gid", "mode")
 _OCTAL = re.compile("(0o)?[0-7]{1,5}")
 _NUMBER = re.compile("[0-9]{1,10}")
 
@@ -23,6 +28,10 @@ def file_reference(text: str) -> FileReference:
         found = _with(found, key, value or "", text)
     if not found.file:
         raise InvalidArgument(f"{text!r} has no source; write it like source=NAME,target=PATH")
+    if found.env and (key := next((key for key, _ in pairs(text) if key in _OF_FILES), "")):
+        raise InvalidArgument(
+            f"{text!r}: with env there is no file, so leave {key} out; for a file too, give the secret twice"
+        )
     return found
 
 
@@ -32,6 +41,10 @@ def _with(found: FileReference, key: str, value: str, text: str) -> FileReferenc
             return replace(found, file=value, name=value)
         case "target" if value:
             return replace(found, target=value)
+        case "env":
+            if fault := name_fault(value):  # not repeated: it may be NAME=VALUE
+                raise InvalidArgument(f"env {fault}")
+            return replace(found, env=value)
         case "uid":
             return replace(found, uid=_number(key, value, text, "; write the id of a user"))
         case "gid":

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.quantity import duration_ns
+from covey.model.secret_variables import SECRET_ENV_LABEL
 from covey.model.specs import HttpRoute, PlacementRules, Schedule, ServiceSpec
 
 from .access import allow_list, login_name
@@ -165,6 +166,10 @@ def misspelled_labels(labels: Iterable[str]) -> Iterator[tuple[str, str]]:
         own = _OWN_LABEL.fullmatch(label)
         if own and (option := option_like(own[1])) and label != option.label:
             yield label, option.label
+        elif (
+            own and label != SECRET_ENV_LABEL and get_close_matches(label.lower(), [SECRET_ENV_LABEL], 1, 0.9)
+        ):
+            yield label, SECRET_ENV_LABEL
 
 
 def follow_labels(spec: ServiceSpec, labels_before: Mapping[str, str]) -> ServiceSpec:

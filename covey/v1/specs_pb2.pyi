@@ -122,7 +122,7 @@ class HealthCheck(_message.Message):
     def __init__(self, test: _Optional[_Iterable[str]] = ..., interval_ns: _Optional[int] = ..., timeout_ns: _Optional[int] = ..., start_period_ns: _Optional[int] = ..., start_interval_ns: _Optional[int] = ..., retries: _Optional[int] = ...) -> None: ...
 
 class FileReference(_message.Message):
-    __slots__ = ("file", "name", "version", "target", "uid", "gid", "mode")
+    __slots__ = ("file", "name", "version", "target", "uid", "gid", "mode", "env")
     FILE_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -130,6 +130,7 @@ class FileReference(_message.Message):
     UID_FIELD_NUMBER: _ClassVar[int]
     GID_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
+    ENV_FIELD_NUMBER: _ClassVar[int]
     file: str
     name: str
     version: int
@@ -137,7 +138,8 @@ class FileReference(_message.Message):
     uid: int
     gid: int
     mode: int
-    def __init__(self, file: _Optional[str] = ..., name: _Optional[str] = ..., version: _Optional[int] = ..., target: _Optional[str] = ..., uid: _Optional[int] = ..., gid: _Optional[int] = ..., mode: _Optional[int] = ...) -> None: ...
+    env: str
+    def __init__(self, file: _Optional[str] = ..., name: _Optional[str] = ..., version: _Optional[int] = ..., target: _Optional[str] = ..., uid: _Optional[int] = ..., gid: _Optional[int] = ..., mode: _Optional[int] = ..., env: _Optional[str] = ...) -> None: ...
 
 class LogConfig(_message.Message):
     __slots__ = ("driver", "options")

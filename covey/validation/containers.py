@@ -6,7 +6,7 @@ from ipaddress import ip_address
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.model import expansion, reference
+from covey.model import expansion, reference, secret_variables
 from covey.model.address import HOST_GATEWAY
 from covey.model.capability import CAPABILITIES
 from covey.model.log_drivers import check_log
@@ -16,6 +16,7 @@ from covey.model.signals import signal_number
 from covey.model.specs import (
     ContainerSpec,
     Device,
+    FileReference,
     HealthCheck,
     LogConfig,
     Mount,
@@ -102,6 +103,10 @@ def check_references(container: ContainerSpec) -> None:
                 raise invalid(noun, "", "has no name; give source=NAME")
             if file.version < 0:
                 raise invalid(noun, file.version, "is not a version; use 0 for the newest one")
+            if file.env:
+                with checking(noun):
+                    _check_variable(noun, file, container)
+                continue
             if "\0" in target or ".." in target.split("/") or target.endswith("/"):
                 raise invalid(
                     f"{noun} {name}: target", file.target, "is not the path of a file in the container"
@@ -120,6 +125,22 @@ def check_references(container: ContainerSpec) -> None:
             check_unique(
                 "target", targets, "is given twice; use another target for one of the files or mounts"
             )
+
+
+def _check_variable(noun: str, file: FileReference, container: ContainerSpec) -> None:
+    what, default = f"{noun} {file.name or file.file}", FileReference()
+    if noun != "secret":
+        raise InvalidArgument(f"{what} cannot be a variable; make it a secret, or use a plain variable")
+    if fault := secret_variables.name_fault(file.env):
+        raise InvalidArgument(f"{what}: env {fault}")
+    if (file.uid, file.gid, file.mode) != (default.uid, default.gid, default.mode):
+        raise InvalidArgument(f"{what}: the variable {file.env} has no owner and no mode; leave them out")
+    if any(each.startswith(f"{file.env}=") for each in container.env):
+        raise InvalidArgument(
+            f"{what}: {file.env} is a plain variable too; remove that one (--env-rm {file.env}), or use another name"
+        )
+    if sum(each.env == file.env for each in container.secrets) > 1:
+        raise InvalidArgument(f"{what}: the variable {file.env} is given twice; keep one")
 
 
 def _check_isolation(container: ContainerSpec) -> None:

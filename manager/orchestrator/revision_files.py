@@ -1,13 +1,14 @@
 """Keeps the secrets and configs of a revision from being removed while it becomes the current one."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 
 from msgspec.structs import replace
 
-from covey.errors import FailedPrecondition
+from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model import predefined
-from covey.model.objects import Network, Revision, StoredFile
-from covey.model.specs import FileReference, ServiceSpec, files_of
+from covey.model.objects import FileContent, Network, Revision, StoredFile, content_id
+from covey.model.secret_variables import check_values, variables_of
+from covey.model.specs import ContainerSpec, FileReference, ServiceSpec, files_of
 from manager.store.draft import Draft
 from manager.store.view import View
 
@@ -26,6 +27,10 @@ def with_present_files(draft: Draft, current: Revision, back: Revision) -> Revis
     if present != container:
         spec = replace(back.spec, task=replace(back.spec.task, container=present))
         back = replace(back, spec=spec, restart_generation=back.number)
+        try:
+            check_variables(draft, present)
+        except InvalidArgument as error:
+            raise FailedPrecondition(f"the version of that revision was revoked, and {error}") from None
     touch_files(draft, back.spec, files_of(current.spec))
     return back
 
@@ -41,6 +46,21 @@ def present_reference(view: View, noun: str, reference: FileReference) -> FileRe
     if any(version.number == reference.version for version in file.versions):
         return reference
     return replace(reference, version=file.versions[-1].number)
+
+
+def variable_values(view: View, container: ContainerSpec) -> Iterator[tuple[FileReference, bytes]]:
+    """Yield the secrets that are variables, with the data that tasks get. The references are pinned."""
+    for each in variables_of(container):
+        content = view.get(
+            FileContent, content_id(each.file, present_reference(view, "secret", each).version)
+        )
+        assert content is not None, f"every version of {each.file} has its data"
+        yield each, content.data
+
+
+def check_variables(view: View, container: ContainerSpec) -> None:
+    """Raise `InvalidArgument` if a secret of a container is a variable, and has data that none can have."""
+    check_values(variable_values(view, container))
 
 
 def touch_files(draft: Draft, spec: ServiceSpec, present: Collection[FileReference]) -> None:

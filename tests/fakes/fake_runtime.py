@@ -98,7 +98,7 @@ class FakeHost:
         """End a container's process with `code`, whether an agent is running or not."""
         container = self.containers[container_id]
         if container.state is not ContainerState.EXITED:
-            container.spec = replace(container.spec, files=())
+            container.spec = replace(container.spec, files=(), secret_variables=())
             container.state = ContainerState.EXITED
             container.exit = Exit(code, oom_killed, reason)
             container.ended.set()

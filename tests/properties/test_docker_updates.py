@@ -34,6 +34,9 @@ FIXED: dict[tuple[type, str], st.SearchStrategy[Any]] = {
     (ContainerSpec, "capability_add"): st.just(("NET_ADMIN",)) | st.just(()),
     (ContainerSpec, "capability_drop"): st.just(("ALL",)) | st.just(()),
     (FileReference, "file"): st.sampled_from(["f1", "f2"]),
+    (FileReference, "env"): st.just(
+        ""
+    ),  # Docker's clients see files: tests/unit/files/test_secret_variables.py
     (LogConfig, "driver"): st.just("local"),
     (HealthCheck, "retries"): st.integers(1, 2),
     (GenericResource, "value"): st.just(""),

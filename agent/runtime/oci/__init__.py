@@ -19,6 +19,7 @@ Also here:
   each one, and `io/volume_files.py` reads and writes their files in a process of its own.
 * `devices.py` looks up devices and disks on the host, and `cdi.py` reads the files that describe devices.
 * `docker_socket.py` decides what a task gets that binds Docker's socket; `command_spec.py` what commands inherit.
+* `memory_files.py` keeps secrets and configs in memory; `secret_variables.py` gives some to processes as variables.
 * `interpreter.py` refuses a command whose interpreter or loader is missing.
 * `garbage.py` finds what containers that are gone left on the host.
 * `io/log_rotation.py` keeps logs within their size limit.

@@ -94,8 +94,13 @@ class Bundle(Struct, frozen=True, gc=False):
 
     @property
     def config(self) -> Path:
-        """The OCI runtime specification."""
+        """The OCI runtime specification. It is a link for as long as it has secrets: see `secret_variables.py`."""
         return self.directory / "config.json"
+
+    @property
+    def variables(self) -> Path:
+        """A link to the values of the container's secret variables, if it has any."""
+        return self.directory / "variables.json"
 
     @property
     def notes(self) -> Path:

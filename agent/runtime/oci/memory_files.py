@@ -12,12 +12,15 @@ from contextlib import suppress
 from pathlib import Path
 
 from agent.runtime.runtime import ContainerFile
+from covey import limits
 
 from .mounts import mount, unmount
 from .spec import BoundMount
 
-_SPARE_BYTES = 64 * 1024
 _PAGE_BYTES_MAX = 64 * 1024  # on some ARM kernels
+# Secret variables and the specification with them, in JSON, which has up to 6 characters for a byte. Only what is
+# written takes memory.
+_ADDED_BYTES_MAX = 2 * 6 * (limits.secret_variables_bytes_max + limits.spec_bytes_max)
 _NOSUID, _NODEV = 2, 4  # mount(2)
 
 
@@ -31,11 +34,23 @@ class MemoryFiles:
         """Write a container's files. Returns the mounts by which it sees them."""
         if not files:
             return []
+        directory = self._mount(container_id, sum(len(file.data) + _PAGE_BYTES_MAX for file in files))
+        return [_write(directory / str(number), file) for number, file in enumerate(files)]
+
+    def add(self, container_id: str, name: str, data: bytes) -> Path:
+        """Write a file that only root on the host sees, after `write`. Returns its absolute path."""
+        directory = self.root / container_id
+        if not os.path.ismount(directory):
+            self._mount(container_id, 0)
+        _write(directory / name, ContainerFile("", data, mode=0o600))
+        return (directory / name).absolute()
+
+    def _mount(self, container_id: str, size_bytes: int) -> Path:
         self.remove(container_id)
         directory = self.root / container_id
         directory.mkdir(mode=0o700, parents=True)
-        _mount_memory(directory, sum(len(file.data) + _PAGE_BYTES_MAX for file in files) + _SPARE_BYTES)
-        return [_write(directory / str(number), file) for number, file in enumerate(files)]
+        _mount_memory(directory, size_bytes + _ADDED_BYTES_MAX)
+        return directory
 
     def remove(self, container_id: str) -> None:
         """Remove a container's files, if it has any. They are gone even if another process keeps the mount."""

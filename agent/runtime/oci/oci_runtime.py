@@ -54,6 +54,7 @@ from .memory_files import MemoryFiles
 from .mounts import unmount
 from .preparation import Preparation, check_id
 from .runtime_errors import has_ended_before_start
+from .secret_variables import withdraw_values
 from .stored_volumes import StoredVolumes
 from .volume_records import VolumeRecords, volumes_of
 from .volumes import Volumes
@@ -198,6 +199,8 @@ class OciRuntime:
                     stdin_once=container.spec.stdin_once,
                 )
                 pid = await launch(argv, bundle.directory, self._place_conmon)
+                if container.secret_variables:
+                    await asyncio.to_thread(withdraw_values, bundle, self._runtime_root / bundle.id)
                 record = await asyncio.to_thread(record_created, bundle, record, container, pid)
             except (CoveyError, OSError) as error:
                 failure = await asyncio.to_thread(not_created, bundle.directory, error)
@@ -267,7 +270,11 @@ class OciRuntime:
         """See `Runtime.exec`. Takes about 30 ms more than the command."""
         handle = await self._ready_for_commands(container_id)
         cgroup = cgroups.location(handle.record.cgroup)
-        result = await self._executor.run(handle.bundle, cgroup, argv, timeout_s)
+        try:
+            result = await self._executor.run(handle.bundle, cgroup, argv, timeout_s)
+        except Unavailable:
+            await self._check_running(handle)
+            raise
         if result.code in (None, _KILLED) or handle.has_ended:
             await self._check_running(handle)
         return result

@@ -34,6 +34,7 @@ from .memory_files import MemoryFiles
 from .mounts import LAYERS_MAX, mount_of, mount_overlay
 from .open_in_root import directory_in_root, link_in_root, read_in_root
 from .seccomp import PROFILE, compile_profile, profile_compiler
+from .secret_variables import write_specification
 from .spec import BoundMount, clamped, specification
 from .users import ContainerUser, resolve_user
 from .volumes import Volumes
@@ -149,7 +150,8 @@ class Preparation:
             devices=devices,
             block_io=block_io(container.spec, self._host),
         )
-        bundle.config.write_bytes(msgspec.json.encode(spec))
+        values = {each.name: each.value for each in container.secret_variables}
+        write_specification(bundle, spec, values, self._memory_files)
         bundle.notes.write_bytes(msgspec.json.encode(_notes(container)))
         for what in clamped(container.spec.ulimits, self._host.rlimit_hard):
             _log.warning("container %s: ulimit %s: this host allows no more", container.id, what)

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from covey.client.views import ServiceDetail
 from covey.model.objects import StoredFile
+from covey.model.secret_variables import line_end_warning, variables_of
 from covey.model.specs import FileReference, files_of
 from covey.wording import text
 from covey.wording.text import enum_text
@@ -87,8 +88,16 @@ def services_left(change: FileUpdate, details: Sequence[ServiceDetail]) -> Itera
         yield f"{service} keeps version {used[0].version}{why}; `{remedy}` gives it the newest one"
 
 
+def variable_warnings(file_id: str, data: bytes, details: Sequence[ServiceDetail]) -> list[str]:
+    """Warn of the new data of a secret if it is hardly meant for a variable that a service has."""
+    used = (each for detail in details for each in variables_of(detail.revision.spec.task.container))
+    return sorted({line_end_warning(each, data) for each in used if each.file == file_id} - {""})
+
+
 def _argument(reference: FileReference) -> str:
     """Return what `--secret-add` takes to replace a version, and nothing else."""
+    if reference.env:
+        return f"source={reference.name},env={reference.env}"
     given = [f"source={reference.name}"]
     given += [f"target={reference.target}"] if reference.target else []
     given += [f"uid={reference.uid}"] if reference.uid else []

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from covey.errors import InvalidArgument, NotFound
 from covey.model.cluster_images import is_pinned_name
+from covey.model.secret_variables import follow_secret_label
 from covey.model.specs import DnsConfig, HealthCheck, LogConfig, NodeSpec, PortConfig, ServiceSpec
 from covey.model.states import PublishMode, ServiceModeKind
 from covey.parse.labelled_options import LABELLED_OPTIONS, ROUTE, follow_labels
@@ -57,7 +58,7 @@ def update_spec(spec: ServiceSpec, given: GivenOptions) -> ServiceSpec:
             result = _put(result, listed.path, entries)
     result = _put(result, PORTS, _ports(spec.endpoint.ports, given))
     result = _with_health(_with_capabilities(result, given), given)
-    result = _with_labelled_options(result, spec.labels, given)
+    result = follow_secret_label(_with_labelled_options(result, spec.labels, given), spec.labels)
     return _with_log(_with_security(result, given), given)
 
 

@@ -77,7 +77,9 @@ def _plainest(text: str) -> str:
 
 
 def _name_and_target(entry: FileReference) -> str:
-    """Return the key of a secret or config, which a service can see at several paths."""
+    """Return the key of a secret or config, which a service can see at several paths. A variable has one secret."""
+    if entry.env:
+        return f"variable {entry.env}"
     name = entry.name or entry.file
     return name if entry.target in ("", name) else f"{name} ({entry.target})"
 

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
 from covey.model.autoscaling import with_replicas
+from covey.model.secret_variables import follow_secret_label
 from covey.model.specs import (
     EndpointSpec,
     GenericResource,
@@ -62,6 +63,11 @@ def new_service(spec: DockerServiceSpec, networks: Mapping[str, str]) -> Service
 
     Raises `InvalidArgument` for what Covey does not have.
     """
+    return follow_secret_label(_service(spec, networks), {})
+
+
+def _service(spec: DockerServiceSpec, networks: Mapping[str, str]) -> ServiceSpec:
+    """Translate a spec, in which all secrets are files."""
     endpoint = spec.EndpointSpec
     task = _task(spec.TaskTemplate, spec.TaskTemplate.Networks or spec.Networks, networks)
     unlabelled = ServiceSpec(
@@ -92,9 +98,10 @@ def updated_service(
     `shown` is `current` as clients read it, if that is in their own wording.
     """
     own = {attachment.target: attachment.target for attachment in current.task.networks}
-    base = new_service(shown or service_spec(current), own)
-    wanted = new_service(spec, networks)
+    base = _service(shown or service_spec(current), own)
+    wanted = _service(spec, networks)
     result = follow_labels(three_way_merge(current, base, wanted), base.labels)
+    result = follow_secret_label(result, base.labels, current.task.container.secrets)
     replicated = spec.Mode.Replicated if spec.Mode else None
     names_number = replicated is not None and replicated.Replicas is not None  # stack files need not
     if result.autoscale and not names_number and (current.autoscale or current.mode.replicas):

@@ -1,13 +1,13 @@
 """Creates, changes and removes secrets and configs in a draft, as people ask."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Container, Iterator
 from functools import partial
 from random import Random
 
 from msgspec.structs import replace
 
 from covey import limits
-from covey.errors import AlreadyExists, Conflict, FailedPrecondition, NotFound
+from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound
 from covey.ids import new_id
 from covey.model.canaries import revision_ids_in_force
 from covey.model.file_template import check_file_template
@@ -31,6 +31,7 @@ from manager.certificates.own_certificates import (
     is_own_certificate,
 )
 from manager.orchestrator import trials
+from manager.orchestrator.revision_files import check_variables
 from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
 from manager.store.revisions import current_revision
@@ -89,10 +90,12 @@ def update_file(
     roll: bool = True,
     revoke: bool = False,
     author: str = "",
+    together: Container[str] = (),
 ) -> tuple[StoredFile, list[str]]:
     """Change the labels, and with new `data` add a version. Returns the names of the services that are updated to it.
 
     With `revoke`, the data of all versions before the newest one is deleted, even if older revisions need it.
+    The services named in `together` get new specs next, which are checked then.
     """
     file = _get_unchanged(draft, file_id, version)
     if (spec.kind, spec.name) != (file.spec.kind, file.spec.name):
@@ -110,8 +113,29 @@ def update_file(
         draft.put(file)
     else:
         file = _add_version(draft, file, newest + 1, data, now_ns)
+    if is_new or roll or revoke:
+        _check_as_variable(draft, file, together)
     services = list(roll_services(draft, file, rng, author, revoke=revoke)) if roll else []
     return _forget_versions(draft, file, all_older=revoke), services
+
+
+def _check_as_variable(view: View, file: StoredFile, without: Container[str]) -> None:
+    """Refuse a newest version that a service cannot have as its variable, also if it would only get it later."""
+    for revision in view.find(Revision, BY_FILE, file.id):
+        service = view.get(Service, revision.service_id)
+        if (
+            service is None
+            or service.pending_delete
+            or service.name in without
+            or revision.spec.one_off is not None
+        ):
+            continue
+        if revision.id in revision_ids_in_force(service):
+            renewed = _with_version(revision.spec, file.id, file.versions[-1].number)
+            try:
+                check_variables(view, renewed.task.container)
+            except InvalidArgument as error:
+                raise InvalidArgument(f"service {service.name}: {error}") from None
 
 
 def remove_file(draft: Draft, file_id: str) -> StoredFile:

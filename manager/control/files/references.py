@@ -4,12 +4,18 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
-from covey.errors import InvalidArgument, NotFound, PermissionDenied
+from covey.errors import InvalidArgument, NotFound, PermissionDenied, Refused
 from covey.model.objects import FileContent, Revision, StoredFile, Task, content_id
-from covey.model.specs import FileReference, ServiceSpec, files_of
+from covey.model.secret_variables import line_end_warning, variables_of
+from covey.model.specs import ContainerSpec, FileReference, ServiceSpec, files_of
 from covey.model.states import FileKind, TaskState
 from covey.validation.containers import check_references
-from manager.orchestrator.revision_files import present_reference, touch_files
+from manager.orchestrator.revision_files import (
+    check_variables,
+    present_reference,
+    touch_files,
+    variable_values,
+)
 from manager.store.draft import Draft
 from manager.store.lookup import find_file
 from manager.store.view import View
@@ -35,13 +41,25 @@ def with_files(draft: Draft, spec: ServiceSpec, present: Collection[FileReferenc
         configs=tuple(pinned(FileKind.CONFIG, each) for each in container.configs),
     )
     check_references(container)  # again, because two names can mean the same file
+    check_variables(draft, container)
     spec = replace(spec, task=replace(spec.task, container=container))
     touch_files(draft, spec, present)
     return spec
 
 
-def _pinned(draft: Draft, kind: FileKind, reference: FileReference) -> FileReference:
-    file = find_file(draft, kind, reference.file, in_spec=True)
+def variable_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
+    """Warn of data that is hardly meant for a variable, if the service did not have it `before`."""
+    known = before.task.container.secrets if before is not None else ()
+    try:
+        pinned = tuple(_pinned(view, FileKind.SECRET, each) for each in variables_of(spec.task.container))
+    except Refused:
+        return []  # `with_files` refuses the spec, or replaces a version that was revoked
+    new = ContainerSpec(secrets=tuple(each for each in pinned if each not in known))
+    return [text for pair in variable_values(view, new) if (text := line_end_warning(*pair))]
+
+
+def _pinned(view: View, kind: FileKind, reference: FileReference) -> FileReference:
+    file = find_file(view, kind, reference.file, in_spec=True)
     numbers = [version.number for version in file.versions]
     if reference.version and reference.version not in numbers:
         noun = kind.name.lower()

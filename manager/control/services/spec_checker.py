@@ -20,6 +20,7 @@ from covey.parse.labelled_options import misspelled_labels
 from covey.v1 import specs_pb2
 from covey.validation import validate
 from covey.wire.codec import from_message
+from manager.control.files.references import variable_warnings
 from manager.images.catalog import image_meant_by, image_with_digest, image_with_name
 from manager.store.revisions import current_revision
 from manager.store.store import Store
@@ -84,6 +85,7 @@ class SpecChecker:
             spec = replace(spec, task=replace(spec.task, placement=sent.task.placement))
         if spec.depends_on != (() if before is None else before.depends_on):
             warnings += dependency_warnings(self._store, spec)
+        warnings += variable_warnings(self._store, spec, before)
         known_doubts = [] if before is None else validate.doubts_about(before)
         warnings += [": ".join(each) for each in validate.doubts_about(spec) if each not in known_doubts]
         new_labels = (label for label in spec.labels if before is None or label not in before.labels)

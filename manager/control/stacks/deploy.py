@@ -26,6 +26,7 @@ from covey.v1.control_pb2 import (
     StackAction,
 )
 from manager.control.files.changes import create_file, roll_services, update_file
+from manager.control.files.references import variable_warnings
 from manager.control.networks.changes import create_network
 from manager.control.networks.settings import settings_of
 from manager.control.services.changes import (
@@ -155,6 +156,7 @@ class _StackWriter:
             if spec.name not in present:
                 self._warnings += port_warnings(self._draft, spec)
             self._warnings += dependency_warnings(self._draft, spec)
+            self._warnings += variable_warnings(self._draft, spec, before.get(spec.name))
             self._note_suspension(spec)
         return Deployment(tuple(parts), tuple(dict.fromkeys(self._warnings)))
 
@@ -253,6 +255,7 @@ class _StackWriter:
             self._rng,
             self._now_ns,
             roll=False,
+            together=self._stack.members,
         )
         before, after = present.versions[-1].number, file.versions[-1].number
         if before != after:

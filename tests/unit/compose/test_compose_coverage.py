@@ -28,7 +28,7 @@ services:
       - {type: volume, source: data, target: /a, read_only: true, volume: {nocopy: true, subpath: s}}
       - {type: bind, source: /b, target: /b, bind: {propagation: rshared, recursive: disabled}}
       - {type: tmpfs, target: /c, tmpfs: {size: 1000, mode: 0700}}
-    secrets: [{source: key, uid: "5", gid: "5", mode: 0400}]
+    secrets: [{source: key, uid: "5", gid: "5", mode: 0400}, {source: key, x-env: KEY}]
     configs: [{source: conf, uid: "5", gid: "5", mode: 0400}]
     depends_on: {job: {condition: service_completed_successfully}}
     healthcheck: {test: "true", interval: 1s, timeout: 1s, start_period: 1s, start_interval: 1s, retries: 1}
@@ -95,6 +95,7 @@ NOT_SET_BY_PEOPLE = (
     "task.container.registry_auth",  # the command adds it
     "task.container.secrets.version",  # managers set these
     "task.container.configs.version",
+    "task.container.configs.env",  # only secrets are variables
     "task.container.image_from_cluster",
     "task.container.open_stdin",  # only in projects
     "task.placement.platforms",

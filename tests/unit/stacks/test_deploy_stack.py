@@ -242,3 +242,16 @@ def test_files_end_the_suspension_that_files_began(world: World) -> None:
     for in_file, stored in ((2, 2), (0, 0), (0, 0), (3, 3)):
         assert not world.deploy(stack(with_replicas(SCALES, in_file))).warnings
         assert world.spec("web").mode.replicas == stored
+
+
+def test_a_secret_gets_data_that_no_variable_can_have_only_if_it_becomes_a_file() -> None:
+    world, file = World(), service("web", secrets=("shop_key",))
+    change(world.tables, replace(next(iter(world.tables.all(Cluster))), feature_level=FEATURE_LEVEL))
+    container = replace(file.task.container, secrets=(FileReference("shop_key", env="KEY"),))
+    variable = replace(file, task=replace(file.task, container=container))
+    (warning,) = world.deploy(stack(variable, files=(secret(b"one\n"),))).warnings
+    assert warning.startswith("secret shop_key ends with a line end")
+    assert world.deploy(stack(variable, files=(secret(b"one\n"),))).warnings == ()
+    with pytest.raises(InvalidArgument, match="service shop_web: secret shop_key cannot be the variable KEY"):
+        world.deploy(stack(variable, files=(secret(b"\0"),)))
+    assert world.actions(stack(file, files=(secret(b"\0"),)))["shop_web"] == "UPDATE"

@@ -8,6 +8,7 @@ import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
+from typing import BinaryIO
 
 from agent.runtime.oci import cgroups
 from agent.runtime.oci.bundle import Bundle
@@ -15,6 +16,7 @@ from agent.runtime.oci.host_info import process_start
 from covey import limits
 from covey.errors import Unavailable
 from covey.io.process import open_pidfd, wait_ended, wait_readable
+from covey.io.syscalls import memfd_create
 from covey.statemachine.backoff import Backoff
 
 from . import command_reaper
@@ -36,7 +38,8 @@ class CommandProcess:
         self.pid = 0
         self._home = home
         self._name = name
-        self._pid_file, self._process, self.console = command_files(bundle, name)
+        self._pid_file, self.console = command_files(bundle, name)
+        self._process: BinaryIO | None = None
         self._tree = tree
         self._start = 0
         self._child: subprocess.Popen[bytes] | None = None
@@ -60,10 +63,14 @@ class CommandProcess:
         self._spawn([*reaper, *runtime, "exec", "--detach", *console], process, streams)
 
     def _spawn(self, argv: Sequence[str], process: bytes, streams: tuple[int, int, int]) -> None:
-        self._process.write_bytes(process)
+        # In memory, as the environment may have secrets. The runtime opens it by our pid: nobody inherits it.
+        self._process = os.fdopen(memfd_create("process"), "wb")
+        self._process.write(process)
+        self._process.flush()
+        path = f"/proc/{os.getpid()}/fd/{self._process.fileno()}"
         cgroups.make(self._tree, self.cgroup)
         place = self._name if self._tree.v2 else f"{self._tree.controllers[0]}:{self._name}"
-        options = ["--cgroup", place, "--pid-file", str(self._pid_file), "--process", str(self._process)]
+        options = ["--cgroup", place, "--pid-file", str(self._pid_file), "--process", path]
         stdin, stdout, stderr = streams
         self._child = subprocess.Popen(
             [*argv, *options, self.bundle.id],
@@ -90,7 +97,13 @@ class CommandProcess:
         finally:
             exiting.cancel()
             await asyncio.wait([exiting])
+        self._close_process()
         self._read_pid()
+
+    def _close_process(self) -> None:
+        """Close the specification. The OCI runtime must be done with it, or it could open another file of ours."""
+        if self._process is not None:
+            self._process.close()
 
     def _read_pid(self) -> bool:
         """Read the command's pid, if the OCI runtime has written it."""
@@ -180,7 +193,13 @@ class CommandProcess:
         The runtime gets a moment to notice the command's end. Else the command would stay as a zombie until the host's
         first process waits for it, and the container could not end before that.
         """
-        await kill_process_tree(self._tree, self.cgroup)
+        try:
+            await kill_process_tree(self._tree, self.cgroup)
+            await self._stop_runtime()
+        finally:
+            self._close_process()
+
+    async def _stop_runtime(self) -> None:
         if self._child is None or self._child.returncode is not None:
             return
         ending = asyncio.ensure_future(wait_ended(self._child))
@@ -191,9 +210,9 @@ class CommandProcess:
         await ending
 
 
-def command_files(bundle: Bundle, name: str) -> tuple[Path, Path, Path]:
-    """The files of a command while it runs: its pid, its `process`, and the socket for its terminal."""
-    return bundle.file(f"{name}.pid"), bundle.file(f"{name}.json"), bundle.file(f"{name}.sock")
+def command_files(bundle: Bundle, name: str) -> tuple[Path, Path]:
+    """The files of a command while it runs: its pid, and the socket for its terminal."""
+    return bundle.file(f"{name}.pid"), bundle.file(f"{name}.sock")
 
 
 def _group_of(pid: int) -> int:

@@ -5,6 +5,7 @@ container has started; and conmon writes the exit code when it has ended. So thi
 """
 
 import os
+import stat
 from collections.abc import Sequence
 from functools import lru_cache
 from pathlib import Path
@@ -54,8 +55,9 @@ def read_facts(bundles: Sequence[Bundle], *, sizes: bool) -> dict[str, Container
 
 def _read(bundle: Bundle, *, sizes: bool) -> ContainerFacts | None:
     try:
+        if not stat.S_ISREG((status := bundle.config.lstat()).st_mode):
+            return None  # it is being created, and the link leads to its secrets
         spec = msgspec.json.decode(bundle.config.read_bytes(), type=_ContainerSpecification)
-        created_ns = bundle.config.stat().st_mtime_ns
     except (FileNotFoundError, msgspec.DecodeError):
         return None
     record, notes, process = bundle.read_record(), _notes(bundle), spec.process
@@ -67,7 +69,7 @@ def _read(bundle: Bundle, *, sizes: bool) -> ContainerFacts | None:
     args = process.args[2:] if process.args[:1] == (INIT_TARGET,) else process.args
     written = _size(bundle.upper) if sizes else 0
     return ContainerFacts(
-        created_ns=created_ns,
+        created_ns=status.st_mtime_ns,
         started_ns=started_ns,
         finished_ns=finished_ns,
         args=args,

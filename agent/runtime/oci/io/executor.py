@@ -36,6 +36,7 @@ from agent.runtime.oci.runtime_errors import (
     is_missing_program,
     is_process_limit,
 )
+from agent.runtime.oci.secret_variables import with_values
 from agent.runtime.runtime import Command, CommandNotStarted, DetachedCommand, ExecResult
 from covey import limits
 from covey.errors import InvalidArgument, Unavailable
@@ -101,7 +102,7 @@ class Executor:
         Raises `Unavailable` if the command could not be started, or cannot be killed; `FailedPrecondition` if this
         host's OCI runtime does not support this.
         """
-        process = msgspec.json.encode(check_process(container_process(bundle.config.read_bytes()), argv))
+        process = msgspec.json.encode(check_process(_own_process(bundle), argv))
         output = CommandBeginning()
         kills = cgroups.oom_kills(self._host.trees, cgroup)
         try:
@@ -323,10 +324,18 @@ def _process(bundle: Bundle, command: Command, container_pid: int) -> bytes:
     root = Path(f"/proc/{container_pid}/root")
     passwd, group = (read_in_root(root, f"/etc/{name}", _PASSWD_BYTES_MAX) for name in ("passwd", "group"))
     try:
-        process = command_process(container_process(bundle.config.read_bytes()), command, passwd, group)
+        process = command_process(_own_process(bundle), command, passwd, group)
     except InvalidArgument as error:
         raise CommandNotStarted(_CANNOT_RUN, str(error)) from error
     return msgspec.json.encode(process)
+
+
+def _own_process(bundle: Bundle) -> dict[str, Any]:
+    """The specification of the container's own command. Raises `Unavailable` if its secrets are gone."""
+    try:
+        return with_values(bundle, container_process(bundle.config.read_bytes()))
+    except OSError as error:
+        raise _cannot_run(bundle, error) from error
 
 
 def _leftovers(bundle: Bundle) -> list[Path]:
