@@ -133,7 +133,7 @@ def without_newer_fields(value: S, level: int) -> S:
 
 def storable(value: S, level: int) -> S:
     """Return an object as a cluster of `level` may store it. Those who write fields of levels 2 and 3 check them."""
-    return _reset(value, fields_of(type(value), _is_held_back), level)
+    return _reset(value, fields_of(type(value), _is_held_back), max(level, 3))  # theirs may hold new fields
 
 
 def _is_held_back(option: Option) -> bool:
