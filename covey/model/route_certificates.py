@@ -63,3 +63,9 @@ def status_text(status: CertificateStatus | None, now_ns: int) -> str:
     if status.problem is not None:
         return f"{text}; {status.problem.cause}"
     return f"{text}; ordering" if status.ordering else text
+
+
+def problem_text(problem: CertificateProblem) -> str:
+    """Give cause, detail and remedy in one line."""
+    detail = f" ({problem.detail})" if problem.detail else ""
+    return f"{problem.cause}{detail}; {problem.remedy}"

@@ -17,7 +17,7 @@ from covey.errors import Conflict, FailedPrecondition, ResourceExhausted
 from covey.feature_level import ROUTE_CERTIFICATES
 from covey.io.waiting import within
 from covey.model.objects import RouteAuthority, RouteCertificate, Service, StoredFile
-from covey.model.route_certificates import AcmeRegistration, minute_text
+from covey.model.route_certificates import AcmeRegistration, minute_text, problem_text
 from covey.v1 import objects_pb2
 from covey.v1 import route_certificates_pb2 as pb
 from covey.wire.codec import from_message, to_message
@@ -37,7 +37,7 @@ from manager.certificates.io.ca_calls import call_ca
 from manager.certificates.io.keys import KEYS
 from manager.certificates.orders import Orders, begin_orders, record
 from manager.certificates.planner import CertificatePlanner
-from manager.certificates.status import problem_text, statuses
+from manager.certificates.status import statuses
 from manager.control.services.details import author_of
 from manager.control.services.spec_checker import RequireFeature
 from manager.store.draft import Draft

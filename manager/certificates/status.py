@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from covey.model.objects import CertificateProblem, RouteCertificate
-from covey.model.route_certificates import CertificateStatus, minute_text
+from covey.model.objects import RouteCertificate
+from covey.model.route_certificates import CertificateStatus, minute_text, problem_text
 from covey.model.specs import ServiceSpec
 from covey.model.states import CertificateIssuer
 from manager.store.view import View
@@ -38,9 +38,3 @@ def certificate_advice(view: View, spec: ServiceSpec) -> Iterator[str]:
         if certificate.failures and certificate.retry_at_ns:
             text += f"; the next attempt is at {minute_text(certificate.retry_at_ns)}, or now: covey route renew {host}"
         yield f"certificate of {host} (ends {minute_text(certificate.served.expires_at_ns)}): {text}"
-
-
-def problem_text(problem: CertificateProblem) -> str:
-    """Give cause, detail and remedy in one line."""
-    detail = f" ({problem.detail})" if problem.detail else ""
-    return f"{problem.cause}{detail}; {problem.remedy}"

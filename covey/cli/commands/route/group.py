@@ -1,10 +1,12 @@
 """`covey route`: the host names that the nodes serve by HTTP and HTTPS."""
 
 import time
+from collections.abc import Iterable
 
 import click
 from click import echo
 
+from covey import limits
 from covey.cli.app import print_notes, run
 from covey.cli.docker_compat import DockerCompatGroup
 from covey.cli.options import Filters, example, filters, matches_filters, output_format
@@ -14,6 +16,7 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.routes import RouteDetail, list_routes, withheld_route_texts
 from covey.gotemplate import Fields
+from covey.model.route_certificates import problem_text
 from covey.model.routes import unserved_texts
 from covey.wording import text
 
@@ -66,7 +69,19 @@ def list_(host: Host, filters: Filters, form: str | ListTemplate) -> None:
         headers = _HEADERS | ({"Options": "OPTIONS"} if any(each.options for each in shown) else {})
         rows = ([fields[name] for name in headers] for fields in map(_fields, shown))
         echo(text.table(tuple(headers.values()), rows))
-        print_notes(unserved)
+        print_notes([*_certificate_problems(shown), *unserved])
+
+
+def _certificate_problems(routes: Iterable[RouteDetail]) -> list[str]:
+    """Give the CA's own words and the remedy, for which the table has no room, for the first few hosts."""
+    problems = {each.host: each.certificate.problem for each in routes if each.certificate}
+    texts = [f"certificate of {host}: {problem_text(each)}" for host, each in problems.items() if each]
+    if len(texts) <= limits.conditions_shown_max:
+        return texts
+    return [
+        *texts[: limits.conditions_shown_max],
+        "more hosts have such problems; choose one with --filter host=HOST",
+    ]
 
 
 async def _unserved(cluster: ClusterClient) -> list[str]:
