@@ -1,14 +1,19 @@
 """The options of routes with a real HAProxy. Each is set and taken away while the same process runs."""
 
 import re
+import select
+import socket
 import ssl
 import subprocess
 from contextlib import closing
 from email.message import Message
+from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
+from agent.proxy.config import configuration
+from covey.io import netns
 from covey.model.specs import HttpRoute, RouteSettings
 from covey.model.tables import NetworkTable
 from covey.parse.routes import routes
@@ -186,3 +191,35 @@ def test_an_option_that_managers_would_refuse_never_reaches_haproxy(bed: ProxyBe
     odd = HttpRoute("b.test", target_port=PORT, plain_http=True, sticky_cookie="a\nc.test/ r1:http:0:0:0")
     bed.apply(table_of({"web": ([odd, HttpRoute("a.test", "", PORT, plain_http=True)], [1])}))
     assert [bed.client.get(f"http://{name}.test").status for name in "abc"] == [200, 404, 404]
+
+
+@pytest.mark.parametrize("version", ["--http1.1", "--http2"])
+def test_a_long_timeout_is_not_cut_short_by_that_for_clients(
+    bed: ProxyBed, monkeypatch: pytest.MonkeyPatch, version: str
+) -> None:
+    """The default of five minutes is made one second here. The task is silent before its answer, and within it."""
+
+    def with_short_timeouts(*given: Any, **more: Any) -> tuple[str, str]:
+        text, digest = configuration(*given, **more)
+        text, count = re.subn(r"(timeout (client|server)) \d+s", r"\1 1s", text)
+        assert count == 2
+        return text, digest
+
+    monkeypatch.setattr("agent.proxy.node_proxy.configuration", with_short_timeouts)
+    serve(bed, "a.test", web=("a.test", [1]))
+    bed.apply(table(web=("a.test,timeout=1m", [2])))
+    with netns.socket_inside(bed.namespace, socket.AF_INET, socket.SOCK_STREAM) as listener:
+        listener.bind(("127.0.1.2", PORT))
+        listener.listen()
+        listener.settimeout(30)
+        with (
+            subprocess.Popen(
+                bed.client.curl("https://a.test", version, "-m30"), stdout=subprocess.PIPE
+            ) as curl,
+            listener.accept()[0] as task,
+        ):
+            task.recv(4096)
+            for part in (b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\na", b"b"):
+                assert not select.select([task], [], [], 1.5)[0], "the proxy has closed the connection"
+                task.sendall(part)
+            assert curl.communicate()[0] == b"ab"
