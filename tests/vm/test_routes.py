@@ -25,7 +25,10 @@ def test_the_proxy_outlives_coveyd_and_ends_with_the_last_route(vm: Vm) -> None:
         vm.until("covey node ls | grep -i ready")
         vm.run("covey service update --env-add A=1 --route-rm shop.test/api --route-add new.test=80 shop")
         vm.until(ANSWER.replace("shop.test", "new.test"))
-        vm.run("covey service update --route-rm new.test shop")
+        vm.run("covey service update --route-add new.test/a=80,sticky=true,hsts=1h,strip-prefix=true shop")
+        stripped = ANSWER.replace("shop.test", "new.test").replace("-sf", "-sfi") + "a"
+        vm.until(f"[ $({stripped} | grep -c -e version=1 -e covey_task= -e max-age=3600) = 3 ]")
+        vm.run("covey service update --route-rm new.test --route-rm new.test/a shop")
         vm.until(f"[ $({SERVERS}) = 1 ]")
         assert "No problems" in vm.run("covey system audit --local")
         assert vm.run(OURS) == pid
