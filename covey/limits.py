@@ -15,6 +15,7 @@ route_hsts_ns_max = 2 * route_hsts_ns  # of the option `hsts` of a route
 route_trusted_proxies_max = 256  # subnets of load balancers whose forwarded headers count
 allow_from_subnets_max = 256  # of one service
 route_login_users_max = 100  # lines of the secret of a login
+route_login_line_bytes_max = 1024  # of a user with the password
 label_count_max = 256
 label_length_bytes_max = 4096
 spec_bytes_max = 512 * 1024

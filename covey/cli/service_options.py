@@ -35,7 +35,17 @@ from covey.parse import (
     routes,
     security,
 )
-from covey.parse.labelled_options import AUTOSCALE, CANARY, DATA_WAIT, LINGER, PLACE, SCHEDULE, TIME_LIMIT
+from covey.parse.labelled_options import (
+    ALLOW_FROM,
+    AUTOSCALE,
+    CANARY,
+    DATA_WAIT,
+    LINGER,
+    PLACE,
+    ROUTE_LOGIN,
+    SCHEDULE,
+    TIME_LIMIT,
+)
 
 from .device_options import REPEATED_DEVICE_OPTIONS, SINGLE_DEVICE_OPTIONS
 from .option_rows import RepeatedOption, SingleOption
@@ -181,6 +191,12 @@ SINGLE_OPTIONS = (
         ParsedType("duration", LINGER.checked),
         "How long a task that will stop goes on serving at its own address, for proxies that poll for tasks: a "
         "duration, or auto to go by the service's labels. [default: auto]",
+    ),
+    SingleOption(
+        "--route-login",
+        ParsedType("secret", ROUTE_LOGIN.checked),
+        "Let all routes ask for a password. The secret has a line of USER:PASSWORD for each user. none removes the "
+        "login.",
     ),
     SingleOption(
         "--health-cmd",
@@ -422,6 +438,13 @@ _ROWS: tuple[SingleOption | RepeatedOption, ...] = (*SINGLE_OPTIONS, *REPEATED_O
 _BY_FLAG = {each.flags.split()[-1]: each for each in _ROWS}
 
 SHARED_OPTIONS = (
+    click.option(
+        "--allow-from",
+        type=ParsedType("cidr", ALLOW_FROM.checked),
+        multiple=True,
+        help="Admit only these addresses and subnets to all published ports and routes. Repeat it, or use commas. It "
+        "replaces the whole list; any admits everybody.",
+    ),
     click.option("--cap-add", multiple=True, metavar="CAP", help="Add a Linux capability."),
     click.option(
         "--cap-drop", multiple=True, metavar="CAP", help="Drop a Linux capability; ALL drops all of them."
@@ -546,10 +569,12 @@ def update_options(command: F) -> F:
 
 
 def flattened(options: dict[str, Any]) -> dict[str, Any]:
-    """Flatten the values of an option: a range of ports has several, and an unset variable has none."""
+    """Flatten the values of an option: a range of ports has several, an unset variable none, an allow list is one."""
     for name in ("publish", "publish_add", "publish_rm"):
         if name in options:
             options[name] = tuple(port for several in options[name] for port in several)
+    if "allow_from" in options:
+        options["allow_from"] = ",".join(options["allow_from"])
     for name in ("env", "env_add"):
         if name in options:
             options[name] = tuple(variable for variable in options[name] if variable)

@@ -1,11 +1,12 @@
 """Calls a manager: the control API and logs."""
 
-from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager
 from typing import TYPE_CHECKING
 
 from covey import limits
 from covey.errors import Unavailable
+from covey.feature_level import FEATURE_LEVEL
 from covey.model.audit import AuditReport
 from covey.model.host_files import HostFile
 from covey.model.objects import (
@@ -341,22 +342,41 @@ class ClusterClient:
             resolve_image=resolve_image,
             force=force,
             docker_wording=docker_wording,
+            feature_level=FEATURE_LEVEL,
         )
         return list((await self._change(ControlService.update_service, request)).warnings)
 
     async def roll_back_service(
-        self, service_id: str, version: int, revision: int = 0, *, with_replicas: bool = False
+        self,
+        service_id: str,
+        version: int,
+        revision: int = 0,
+        *,
+        with_replicas: bool = False,
+        warn: Callable[[Sequence[str]], object] = lambda _warnings: None,
     ) -> int:
-        """Roll a service back to a revision, or to the previous one (0). Returns the number of that revision."""
+        """Roll a service back to a revision, or to the previous one (0). Returns the number of that revision.
+
+        `warn` gets the warnings, such as that this removes an allow list.
+        """
         request = pb.RollBackServiceRequest(
             service_id=service_id, version=version, revision=revision, with_replicas=with_replicas
         )
-        return (await self._change(ControlService.roll_back_service, request)).revision
+        answer = await self._change(ControlService.roll_back_service, request)
+        warn(list(answer.warnings))
+        return answer.revision
 
-    async def roll_back_together(self, services: Sequence[tuple[str, int, int]]) -> None:
-        """Roll back services that exchange ports in one change. Each is given as for `roll_back_service`."""
+    async def roll_back_together(
+        self, services: Sequence[tuple[str, int, int]], *, automatic: bool = False
+    ) -> None:
+        """Roll back services that exchange ports in one change. Each is given as for `roll_back_service`.
+
+        If it is `automatic`, it removes and widens no allow list or login.
+        """
         (service_id, version, revision), *others = services
-        request = pb.RollBackServiceRequest(service_id=service_id, version=version, revision=revision)
+        request = pb.RollBackServiceRequest(
+            service_id=service_id, version=version, revision=revision, automatic=automatic
+        )
         for service_id, version, revision in others:
             request.together.add(service_id=service_id, version=version, revision=revision)
         await self._change(ControlService.roll_back_service, request)
@@ -391,6 +411,7 @@ class ClusterClient:
             spec=to_message(spec, specs_pb2.ServiceSpec),
             resolve_image=resolve_image,
             force=force,
+            feature_level=FEATURE_LEVEL,
         )
         answer = await self._read(ControlService.plan_service, request)
         return from_message(answer, Plan)
@@ -439,6 +460,7 @@ class ClusterClient:
     ) -> StackDeployment:
         """Create and update all that belongs to a stack. `prune` removes its other services; `plan` changes nothing."""
         request = pb.DeployStackRequest(
+            feature_level=FEATURE_LEVEL,
             name=name,
             networks=[to_message(spec, specs_pb2.NetworkSpec) for spec in specs.networks],
             files=[to_message(file, pb.NewFile) for file in specs.files],

@@ -10,7 +10,6 @@ from hashlib import sha256
 
 from covey import limits
 
-_LINE_BYTES_MAX = 1024
 _HASH = re.compile(r"\$(apr1|1|2[abxy]?|5|6|y)\$.+\$.+|\{SHA\}.{27}=")
 
 
@@ -33,8 +32,8 @@ def _line_fault(line: str) -> str:
     user, _, password = line.partition(":")
     if not user or not password:
         return "lacks a user or a password; write USER:PASSWORD"
-    if len(line.encode()) > _LINE_BYTES_MAX:
-        return f"has more than {_LINE_BYTES_MAX} bytes; use a shorter password"
+    if len(line.encode()) > limits.route_login_line_bytes_max:
+        return f"has more than {limits.route_login_line_bytes_max} bytes; use a shorter password"
     if re.search(r"[\x00-\x1f\x7f]", line):
         return "has a control character, which no browser sends; remove it"
     if user != user.strip() or password != password.strip():

@@ -593,7 +593,7 @@ class GetServiceResponse(_message.Message):
     def __init__(self, detail: _Optional[_Union[ServiceDetail, _Mapping]] = ...) -> None: ...
 
 class UpdateServiceRequest(_message.Message):
-    __slots__ = ("service_id", "version", "spec", "resolve_image", "force", "docker_wording", "scale")
+    __slots__ = ("service_id", "version", "spec", "resolve_image", "force", "docker_wording", "scale", "feature_level")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -601,6 +601,7 @@ class UpdateServiceRequest(_message.Message):
     FORCE_FIELD_NUMBER: _ClassVar[int]
     DOCKER_WORDING_FIELD_NUMBER: _ClassVar[int]
     SCALE_FIELD_NUMBER: _ClassVar[int]
+    FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     version: int
     spec: _specs_pb2.ServiceSpec
@@ -608,7 +609,8 @@ class UpdateServiceRequest(_message.Message):
     force: bool
     docker_wording: str
     scale: bool
-    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., force: _Optional[bool] = ..., docker_wording: _Optional[str] = ..., scale: _Optional[bool] = ...) -> None: ...
+    feature_level: int
+    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., force: _Optional[bool] = ..., docker_wording: _Optional[str] = ..., scale: _Optional[bool] = ..., feature_level: _Optional[int] = ...) -> None: ...
 
 class UpdateServiceResponse(_message.Message):
     __slots__ = ("warnings",)
@@ -627,18 +629,20 @@ class RemoveServiceResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class RollBackServiceRequest(_message.Message):
-    __slots__ = ("service_id", "version", "revision", "together", "with_replicas")
+    __slots__ = ("service_id", "version", "revision", "together", "with_replicas", "automatic")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     TOGETHER_FIELD_NUMBER: _ClassVar[int]
     WITH_REPLICAS_FIELD_NUMBER: _ClassVar[int]
+    AUTOMATIC_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     version: int
     revision: int
     together: _containers.RepeatedCompositeFieldContainer[ServiceRollback]
     with_replicas: bool
-    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., revision: _Optional[int] = ..., together: _Optional[_Iterable[_Union[ServiceRollback, _Mapping]]] = ..., with_replicas: _Optional[bool] = ...) -> None: ...
+    automatic: bool
+    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., revision: _Optional[int] = ..., together: _Optional[_Iterable[_Union[ServiceRollback, _Mapping]]] = ..., with_replicas: _Optional[bool] = ..., automatic: _Optional[bool] = ...) -> None: ...
 
 class ServiceRollback(_message.Message):
     __slots__ = ("service_id", "version", "revision")
@@ -651,10 +655,12 @@ class ServiceRollback(_message.Message):
     def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., revision: _Optional[int] = ...) -> None: ...
 
 class RollBackServiceResponse(_message.Message):
-    __slots__ = ("revision",)
+    __slots__ = ("revision", "warnings")
     REVISION_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
     revision: int
-    def __init__(self, revision: _Optional[int] = ...) -> None: ...
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, revision: _Optional[int] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class StopServiceRequest(_message.Message):
     __slots__ = ("service_id",)
@@ -763,7 +769,7 @@ class StartServiceEmptyResponse(_message.Message):
     def __init__(self, tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ...) -> None: ...
 
 class PlanServiceRequest(_message.Message):
-    __slots__ = ("service_id", "version", "spec", "resolve_image", "force", "roll_back", "revision", "promote", "scale")
+    __slots__ = ("service_id", "version", "spec", "resolve_image", "force", "roll_back", "revision", "promote", "scale", "feature_level")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -773,6 +779,7 @@ class PlanServiceRequest(_message.Message):
     REVISION_FIELD_NUMBER: _ClassVar[int]
     PROMOTE_FIELD_NUMBER: _ClassVar[int]
     SCALE_FIELD_NUMBER: _ClassVar[int]
+    FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     version: int
     spec: _specs_pb2.ServiceSpec
@@ -782,7 +789,8 @@ class PlanServiceRequest(_message.Message):
     revision: int
     promote: bool
     scale: bool
-    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., force: _Optional[bool] = ..., roll_back: _Optional[bool] = ..., revision: _Optional[int] = ..., promote: _Optional[bool] = ..., scale: _Optional[bool] = ...) -> None: ...
+    feature_level: int
+    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., force: _Optional[bool] = ..., roll_back: _Optional[bool] = ..., revision: _Optional[int] = ..., promote: _Optional[bool] = ..., scale: _Optional[bool] = ..., feature_level: _Optional[int] = ...) -> None: ...
 
 class PlanStep(_message.Message):
     __slots__ = ("action", "task_id", "slot", "node_id", "node_name", "revision", "reason", "replaces")
@@ -932,7 +940,7 @@ class WatchServiceResponse(_message.Message):
     def __init__(self, detail: _Optional[_Union[ServiceDetail, _Mapping]] = ..., tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ..., down_nodes: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class DeployStackRequest(_message.Message):
-    __slots__ = ("name", "networks", "files", "services", "resolve_images", "prune", "plan", "by_compose", "take_over")
+    __slots__ = ("name", "networks", "files", "services", "resolve_images", "prune", "plan", "by_compose", "take_over", "feature_level")
     NAME_FIELD_NUMBER: _ClassVar[int]
     NETWORKS_FIELD_NUMBER: _ClassVar[int]
     FILES_FIELD_NUMBER: _ClassVar[int]
@@ -942,6 +950,7 @@ class DeployStackRequest(_message.Message):
     PLAN_FIELD_NUMBER: _ClassVar[int]
     BY_COMPOSE_FIELD_NUMBER: _ClassVar[int]
     TAKE_OVER_FIELD_NUMBER: _ClassVar[int]
+    FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     name: str
     networks: _containers.RepeatedCompositeFieldContainer[_specs_pb2.NetworkSpec]
     files: _containers.RepeatedCompositeFieldContainer[NewFile]
@@ -951,7 +960,8 @@ class DeployStackRequest(_message.Message):
     plan: bool
     by_compose: bool
     take_over: bool
-    def __init__(self, name: _Optional[str] = ..., networks: _Optional[_Iterable[_Union[_specs_pb2.NetworkSpec, _Mapping]]] = ..., files: _Optional[_Iterable[_Union[NewFile, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[_specs_pb2.ServiceSpec, _Mapping]]] = ..., resolve_images: _Optional[_Union[ResolveImages, str]] = ..., prune: _Optional[bool] = ..., plan: _Optional[bool] = ..., by_compose: _Optional[bool] = ..., take_over: _Optional[bool] = ...) -> None: ...
+    feature_level: int
+    def __init__(self, name: _Optional[str] = ..., networks: _Optional[_Iterable[_Union[_specs_pb2.NetworkSpec, _Mapping]]] = ..., files: _Optional[_Iterable[_Union[NewFile, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[_specs_pb2.ServiceSpec, _Mapping]]] = ..., resolve_images: _Optional[_Union[ResolveImages, str]] = ..., prune: _Optional[bool] = ..., plan: _Optional[bool] = ..., by_compose: _Optional[bool] = ..., take_over: _Optional[bool] = ..., feature_level: _Optional[int] = ...) -> None: ...
 
 class NewFile(_message.Message):
     __slots__ = ("spec", "data")

@@ -31,6 +31,7 @@ from covey.model.objects import (
 )
 from covey.model.specs import NodeSpec
 from covey.model.states import EndpointState, SilenceState, TaskState, UpdateOrder
+from covey.older_nodes import withheld
 from manager.allocator.ports import with_numbers
 from manager.store.revisions import access_in_force
 from manager.store.view import BY_NODE, BY_TASK, View
@@ -53,6 +54,8 @@ def assignment_set(view: View, node_id: str) -> AssignmentSet:
         dict[str, Network](),
         dict[str, Endpoint](),
     )
+    node = view.get(Node, node_id)
+    level = node.description.feature_level if node is not None else 1
     for task in view.find(Task, BY_NODE, node_id):
         if task.status.state < TaskState.ASSIGNED or task.status.state is TaskState.ORPHANED:
             continue
@@ -72,7 +75,7 @@ def assignment_set(view: View, node_id: str) -> AssignmentSet:
             )
         )
         if revision.id not in revisions:
-            revisions[revision.id] = _with_allow_list(_with_current_settings(revision, view), view)
+            revisions[revision.id] = _with_allow_list(_with_current_settings(revision, view), view, level)
         for endpoint in view.find(Endpoint, BY_TASK, task.id):
             endpoints[endpoint.id] = endpoint
     for endpoint in view.find(Endpoint, BY_NODE, node_id):
@@ -89,7 +92,7 @@ def assignment_set(view: View, node_id: str) -> AssignmentSet:
         endpoints=tuple(
             replace(endpoints[id], meta=_NO_META, state=EndpointState.JOINING) for id in sorted(endpoints)
         ),
-        nodes=_for_templates(view.get(Node, node_id)),
+        nodes=_for_templates(node),
     )
 
 
@@ -125,13 +128,20 @@ def _with_current_settings(revision: Revision, view: View) -> Revision:
     return replace(revision, spec=replace(revision.spec, endpoint=known))
 
 
-def _with_allow_list(revision: Revision, view: View) -> Revision:
-    """Return a revision with the allow list in force, so that a port in host mode never arrives without it."""
+def _with_allow_list(revision: Revision, view: View, level: int) -> Revision:
+    """Return a revision with the allow list in force, so that a port in host mode never arrives without it.
+
+    A node of an older feature `level` would ignore the list, and gets no ports. It can have a task of such a service
+    during a hold, since the scheduler goes by the task's own revision.
+    """
     service, endpoint = view.get(Service, revision.service_id), revision.spec.endpoint
     allowed = merged(endpoint.allow_from if service is None else access_in_force(view, service).allow_from)
-    if allowed == endpoint.allow_from:
+    if not allowed and not endpoint.allow_from:
         return revision
-    return replace(revision, spec=replace(revision.spec, endpoint=replace(endpoint, allow_from=allowed)))
+    endpoint = replace(endpoint, allow_from=allowed)
+    if any(each.what in endpoint.ports for each in withheld(endpoint, level)):
+        endpoint = replace(endpoint, ports=())
+    return replace(revision, spec=replace(revision.spec, endpoint=endpoint))
 
 
 def _orders(revision: Revision) -> tuple[UpdateOrder, UpdateOrder]:

@@ -21,7 +21,7 @@ from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.table_queue import NetworkUpdate
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.assignments import AssignmentSet, ReportedVolume, VolumeReport
-from covey.model.objects import NodeDescription
+from covey.model.objects import NodeDescription, NodeNetworking
 from covey.model.specs import Platform, Resources
 from covey.model.tables import NetworkTable
 from manager.dispatcher import events
@@ -124,6 +124,7 @@ class Agent:
             data_address=f"192.0.2.{name[1:]}",
             feature_level=FEATURE_LEVEL,
             boot_id="boot 0",
+            networking=NodeNetworking(serves_routes=world.profile == "operator"),
         )
         self.stream: AgentStream | None = None
         self.applied_tables: dict[str, NetworkTable] = {}  # in the kernel, so they survive an agent crash
@@ -248,6 +249,8 @@ class Agent:
                 self.applied_tables.pop(network_id, None)
             case session_events.NotifyWithdrawn(task_ids):
                 self.withdrawn.update(task_ids)
+            case session_events.ServeCertificates():
+                pass  # the session has them, and no proxy is simulated
             case session_events.ApplyMembership():
                 return [session_events.MembershipApplied(ok=True)]
             case table_queue.KernelTableApplied(network_id, version):

@@ -2,6 +2,7 @@
 
 import pytest
 
+from covey.model.canaries import settings_revision_id
 from manager.orchestrator import trials
 from tests.sim.__main__ import run_seeds, world_of
 from tests.sim.operations.operator import COMMANDS
@@ -41,6 +42,16 @@ def publish_the_ports_of_canaries(patch: pytest.MonkeyPatch) -> None:
     patch.setattr("covey.model.canaries.settings_revision_id", lambda service: service.revision_id)
 
 
+def roll_back_limits(patch: pytest.MonkeyPatch) -> None:
+    """An automatic rollback restores the allow list and login of its target."""
+    patch.setattr("manager.orchestrator.rollout_outcome.with_limits_kept", lambda restored, present: restored)
+
+
+def limit_at_the_promotion(patch: pytest.MonkeyPatch) -> None:
+    """A candidate's allow list and login wait for its promotion, as its ports do."""
+    patch.setattr("covey.model.access.access_revision_ids", lambda service: (settings_revision_id(service),))
+
+
 def trust_the_backup(patch: pytest.MonkeyPatch) -> None:
     """After a restore, slots return to the copies that the backup knows."""
     patch.setattr(
@@ -52,6 +63,8 @@ def trust_the_backup(patch: pytest.MonkeyPatch) -> None:
     ("plant", "expected"),
     [
         (publish_the_ports_of_canaries, "is reached while it holds"),
+        (limit_at_the_promotion, "which its allow list excludes|has the login"),
+        pytest.param(roll_back_limits, "nothing loosens the limits", marks=pytest.mark.campaign),
         (trust_the_backup, "starts on an (old|empty) copy"),
         pytest.param(  # few seeds show it, so the search is long once the known one is stale
             forget_rejected_canaries, "a rollback of .* which nobody promoted", marks=pytest.mark.campaign

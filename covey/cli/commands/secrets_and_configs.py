@@ -329,6 +329,7 @@ async def _renew(
     if data is not None and newest == before.versions[-1].number:
         print_notes([f"{before.spec.name} already has this data, so there is no new version"])
     print_warnings(show.variable_warnings(before.id, data or b"", details))
+    print_notes(show.logins_changed(change, details))
     if not only_labels and not revoke:
         print_notes(show.services_left(change, details))
     if planned:

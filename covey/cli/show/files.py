@@ -7,6 +7,7 @@ from covey.client.views import ServiceDetail
 from covey.model.objects import StoredFile
 from covey.model.secret_variables import line_end_warning, variables_of
 from covey.model.specs import FileReference, files_of
+from covey.model.states import FileKind
 from covey.wording import text
 from covey.wording.text import enum_text
 
@@ -92,6 +93,20 @@ def variable_warnings(file_id: str, data: bytes, details: Sequence[ServiceDetail
     """Warn of the new data of a secret if it is hardly meant for a variable that a service has."""
     used = (each for detail in details for each in variables_of(detail.revision.spec.task.container))
     return sorted({line_end_warning(each, data) for each in used if each.file == file_id} - {""})
+
+
+def logins_changed(change: FileUpdate, details: Sequence[ServiceDetail]) -> Iterator[str]:
+    """Yield a note if a new version changes the login of services. That needs no update of theirs."""
+    spec = change.before.spec
+    names = [
+        each.service.name
+        for each in details
+        if spec.name.casefold()
+        in (side.spec.endpoint.route_login.casefold() for side in (each.revision, each.stable))
+    ]
+    if names and spec.kind is FileKind.SECRET and change.newest != change.before.versions[-1].number:
+        verb = "would take" if change.planned else "take"
+        yield f"the routes of {', '.join(sorted(names))} {verb} only the new passwords, at once"
 
 
 def _argument(reference: FileReference) -> str:

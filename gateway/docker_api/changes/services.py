@@ -107,10 +107,11 @@ async def _roll_back(request: ChangeRequest, found: ServiceDetail) -> Sequence[s
         raise FailedPrecondition(f"service {service.name} does not have a previous spec; {further}")
     if previous.id == found.revision.id:
         return (f"the last update changed nothing, so the previous spec is the current one; {further}",)
+    warnings = list[str]()
     await request.cluster.roll_back_service(
-        service.id, service.meta.version, previous.number, with_replicas=True
+        service.id, service.meta.version, previous.number, with_replicas=True, warn=warnings.extend
     )
-    return ()
+    return warnings
 
 
 async def _remove(request: ChangeRequest, wanted: str) -> DockerAnswer:

@@ -35,6 +35,7 @@ from manager.orchestrator.revision_files import check_variables
 from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
 from manager.store.revisions import current_revision
+from manager.store.route_logins import check_login_change, check_login_removal
 from manager.store.view import BY_FILE, BY_NAME, BY_SERVICE, View, file_key
 
 
@@ -108,6 +109,7 @@ def update_file(
     is_new = data is not None and data != content.data
     if is_new or is_own_certificate(spec) != is_own_certificate(file.spec):
         check_own_certificate(spec, content.data if data is None else data, now_ns)
+    check_login_change(draft, spec, content.data if data is None else data)
     file = replace(file, spec=spec)
     if data is None or not is_new:
         draft.put(file)
@@ -141,6 +143,7 @@ def _check_as_variable(view: View, file: StoredFile, without: Container[str]) ->
 def remove_file(draft: Draft, file_id: str) -> StoredFile:
     """Remove a secret or config. Refused while a service or a task uses it; old revisions do not count."""
     file = _get_file(draft, file_id)
+    check_login_removal(draft, file.spec)
     if users := sorted(set(_users(draft, file))):
         noun = file.spec.kind.name.lower()
         raise FailedPrecondition(

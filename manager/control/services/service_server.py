@@ -5,6 +5,7 @@
 import asyncio
 import time
 from collections.abc import AsyncIterator
+from itertools import chain
 from random import Random
 
 from covey import limits
@@ -30,6 +31,7 @@ from manager.store.view import BY_SERVICE
 from manager.store.watch_queue import Lagged
 
 from . import changes, details
+from .access_notes import rollback_warnings
 from .notes import kept_replicas_warnings, port_warnings
 from .spec_checker import RequireFeature, ResolveImage, SpecChecker
 
@@ -103,6 +105,7 @@ class ServiceServer:
             request.resolve_image,
             request.service_id,
             keep_platforms=bool(request.docker_wording),
+            client_level=request.feature_level,
         )
         if (present := self._store.get(Service, request.service_id)) is not None:
             check_member(self._store, spec.labels, current_revision(self._store, present).spec.labels)
@@ -131,17 +134,25 @@ class ServiceServer:
     ) -> pb.RollBackServiceResponse:
         wanted = [(request.service_id, request.version, request.revision)]
         wanted += [(each.service_id, each.version, each.revision) for each in request.together]
-        restored = await self._store.update(
-            lambda draft: changes.roll_back_together(
+
+        def roll_back(draft: Draft) -> pb.RollBackServiceResponse:
+            def specs() -> list[ServiceSpec]:
+                return [current_revision(draft, changes.get_service(draft, id)).spec for id, _, _ in wanted]
+
+            before = specs()
+            restored = changes.roll_back_together(
                 draft,
                 wanted,
                 self._rng,
                 now_ns=time.time_ns(),
                 author=self._author(draft, caller),
                 with_replicas=request.with_replicas,
+                automatic=request.automatic,
             )
-        )
-        return pb.RollBackServiceResponse(revision=restored[0].number)
+            warnings = chain.from_iterable(map(rollback_warnings, specs(), before))
+            return pb.RollBackServiceResponse(revision=restored[0].number, warnings=warnings)
+
+        return await self._store.update(roll_back)
 
     async def _promote_service(
         self, request: pb.PromoteServiceRequest, caller: Caller
@@ -176,6 +187,7 @@ class ServiceServer:
         before = result.before if result.before is not None else ServiceSpec()
         names = {network.id: network.spec.name for network in self._store.all(Network)}
         found = difference.changes(before, result.after, names) if request.service_id else []
+        warnings += rollback_warnings(result.after, before) if request.roll_back else []
         return pb.PlanServiceResponse(
             steps=result.steps[: limits.plan_steps_max],
             changes=[to_message(change, pb.FieldChange) for change in found],
@@ -200,7 +212,9 @@ class ServiceServer:
 
         if request.roll_back or request.promote:
             return roll_back if request.roll_back else promote, []
-        spec, warnings = await self._specs.checked(request.spec, request.resolve_image, service_id)
+        spec, warnings = await self._specs.checked(
+            request.spec, request.resolve_image, service_id, client_level=request.feature_level
+        )
 
         def create(draft: Draft, rng: Random) -> str:
             return changes.create_service(draft, spec, rng).id

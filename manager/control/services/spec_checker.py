@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import Refused, Unavailable
-from covey.feature_level import needed_by_managers
+from covey.feature_level import FEATURE_LEVEL, needed_by_managers
 from covey.images.registry import ResolvedImage
 from covey.model import reference
 from covey.model.address import port_of
@@ -26,8 +26,10 @@ from manager.store.revisions import current_revision
 from manager.store.store import Store
 
 from . import changes
+from .access_notes import access_warnings
 from .last_image import last_image
 from .notes import dependency_warnings, volume_warnings
+from .older_clients import with_unknown_limits
 
 RequireFeature = Callable[[int, str], None]
 """Refuse something (named by the text) that needs a feature level which the cluster does not have yet."""
@@ -68,12 +70,13 @@ class SpecChecker:
         service_id: str = "",
         *,
         keep_platforms: bool = False,
+        client_level: int = FEATURE_LEVEL,
     ) -> tuple[ServiceSpec, list[str]]:
         """Read and check a spec, and add its image's digest. Returns it with warnings.
 
         With `keep_platforms`, those of the spec are the client's choice, and the image's do not replace them.
         """
-        sent = from_message(message, ServiceSpec)
+        sent = with_unknown_limits(self._store, from_message(message, ServiceSpec), client_level)
         self.check(sent)
         present = self._store.get(Service, service_id)
         before = None if present is None else current_revision(self._store, present).spec
@@ -88,12 +91,13 @@ class SpecChecker:
         warnings += variable_warnings(self._store, spec, before)
         known_doubts = [] if before is None else validate.doubts_about(before)
         warnings += [": ".join(each) for each in validate.doubts_about(spec) if each not in known_doubts]
+        own = before if spec.one_off is None else None  # a one-off task is only like that service
         new_labels = (label for label in spec.labels if before is None or label not in before.labels)
         warnings += [
             f"label {label} has no effect; did you mean {meant}?"
             for label, meant in misspelled_labels(new_labels)
         ]
-        return spec, warnings + volume_warnings(spec, before)
+        return spec, warnings + volume_warnings(spec, before) + access_warnings(self._store, spec, own)
 
     async def with_digest(
         self, spec: ServiceSpec, resolve: bool, known: ResolvedImage | None = None

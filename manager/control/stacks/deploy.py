@@ -29,6 +29,7 @@ from manager.control.files.changes import create_file, roll_services, update_fil
 from manager.control.files.references import variable_warnings
 from manager.control.networks.changes import create_network
 from manager.control.networks.settings import settings_of
+from manager.control.services.access_notes import access_warnings
 from manager.control.services.changes import (
     claim_endpoint,
     create_service,
@@ -156,6 +157,7 @@ class _StackWriter:
             if spec.name not in present:
                 self._warnings += port_warnings(self._draft, spec)
             self._warnings += dependency_warnings(self._draft, spec)
+            self._warnings += access_warnings(self._draft, spec, before.get(spec.name))
             self._warnings += variable_warnings(self._draft, spec, before.get(spec.name))
             self._note_suspension(spec)
         return Deployment(tuple(parts), tuple(dict.fromkeys(self._warnings)))

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from covey.model import one_offs
-from covey.model.objects import Node, Revision, Service, StoredFile
+from covey.model.objects import Node, Revision, Service
 from covey.model.replicas import scale_spec
 from covey.model.specs import ServiceSpec
 from covey.model.states import Availability, ServiceModeKind
@@ -24,7 +24,7 @@ from manager.store.draft import Draft
 from manager.store.revisions import stable_revision
 from manager.store.view import BY_SERVICE
 from tests.sim.operations import stack
-from tests.sim.operations.told import Typed, inspect
+from tests.sim.operations.told import Typed, inspect, secret_named
 
 if TYPE_CHECKING:
     from tests.sim.operations.operator import Operator
@@ -200,7 +200,7 @@ def rebalance(operator: "Operator", draft: Draft) -> Typed:
 
 def update_secret(operator: "Operator", draft: Draft) -> Typed:
     """Give the secret a new version, mostly with `--revoke`."""
-    file, revoke = next(iter(draft.all(StoredFile))), operator.rng.random() < 0.7
+    file, revoke = secret_named(draft, stack.SECRET), operator.rng.random() < 0.7
     number = file.versions[-1].number + 1
     data, version = f"{stack.SECRET} {number}".encode(), file.meta.version
     update_file(draft, file.id, version, file.spec, data, operator.rng, operator.now_ns, revoke=revoke)

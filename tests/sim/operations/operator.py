@@ -11,7 +11,7 @@ from covey.model.states import Availability
 from manager.store import entry as entries
 from manager.store.draft import Draft
 from manager.store.transaction import Commit, Transaction
-from tests.sim.operations import commands, data_commands
+from tests.sim.operations import access, commands, data_commands
 from tests.sim.operations.stack import draw_stack
 from tests.sim.operations.told import Typed, find_service, inspect
 
@@ -37,6 +37,7 @@ COMMANDS: dict[Command, int] = {
     commands.activate: 3,
     commands.rebalance: 2,
     commands.update_secret: 2,
+    access.change_password: 1,
     data_commands.move_volume: 4,
     data_commands.start_empty: 1,
     data_commands.use_newest_copy: 1,

@@ -36,6 +36,7 @@ from covey.model.states import (
 )
 
 STACK, SECRET = "shop", "password"
+LOGINS = ("staff", "guests")
 NETWORKS = ("net-a", "net-b")
 NO_NODE = "node.hostname==nowhere"
 REPLICAS_MAX = 5
@@ -186,6 +187,20 @@ def endpoint(rng: Random, spec: ServiceSpec) -> ServiceSpec:
     return replace(spec, endpoint=replace(spec.endpoint, ports=ports, routes=routes))
 
 
+def access(rng: Random, spec: ServiceSpec) -> ServiceSpec:
+    """Draw who may connect."""
+    lists = (
+        (),
+        (),
+        ("192.0.2.7/32",),
+        ("192.0.2.0/24",),
+        ("2001:db8::/32",),
+        ("192.0.2.0/24", "2001:db8::/32"),
+    )
+    limits = {"allow_from": rng.choice(lists), "route_login": rng.choice(("", "", *LOGINS))}
+    return replace(spec, endpoint=replace(spec.endpoint, **limits))
+
+
 def network(rng: Random, spec: ServiceSpec) -> ServiceSpec:
     """Draw the network, and an alias there."""
     aliases = rng.choice(((), (f"{_role(spec)}-{rng.randrange(2)}",)))
@@ -216,7 +231,7 @@ def edited(rng: Random, spec: ServiceSpec) -> ServiceSpec:
     """Return a spec with a few random edits. Most have a new image."""
     chances: dict[Edit, float] = {good_image: 0.7, bad_image: 0.1}
     if _role(spec) in _FIRST_PORT:
-        chances |= {replicas: 0.25, endpoint: 0.25, network: 0.15, canary: 0.1, autoscale: 0.15}
+        chances |= {replicas: 0.25, endpoint: 0.25, network: 0.15, access: 0.3, canary: 0.1, autoscale: 0.15}
     if not spec.mode.kind.job:
         chances[update_options] = 0.1
     if spec.schedule is not None:

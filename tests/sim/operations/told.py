@@ -6,7 +6,7 @@ from dataclasses import replace as replace_told
 
 from msgspec.structs import replace
 
-from covey.model.objects import Revision, Service, Task
+from covey.model.objects import Revision, Service, StoredFile, Task
 from covey.model.specs import ServiceSpec
 from covey.model.states import HealthState, TaskState
 from manager.store.view import BY_NAME, BY_SERVICE, View
@@ -66,6 +66,10 @@ class Told:
 def find_service(view: View, name: str) -> Service | None:
     """Find a service that is not being removed."""
     return next((each for each in view.find(Service, BY_NAME, name) if not each.pending_delete), None)
+
+
+def secret_named(view: View, name: str) -> StoredFile:
+    return next(each for each in view.all(StoredFile) if each.spec.name == name)
 
 
 def inspect(view: View, service: Service) -> Revision:

@@ -11,7 +11,7 @@ from tests.sim.checkers import InvariantViolation
 from tests.sim.containers import RunningContainer
 from tests.sim.operations.promise import Promise
 from tests.sim.operations.stack import SECRET, image_of
-from tests.sim.operations.told import AUTOMATIC, Told, Typed, inspect
+from tests.sim.operations.told import AUTOMATIC, Told, Typed, inspect, secret_named
 
 
 class OnlyPromotionsPromote(Promise):
@@ -124,7 +124,8 @@ class RevokedDataGoes(Promise):
     def on_command(self, typed: Typed, commit: Commit) -> None:
         if typed.verb == "revoke":
             self._oldest = typed.number
-            if kept := [each.version for each in self.world.tables.all(FileContent)][:-1]:
+            tables, id = self.world.tables, secret_named(self.world.tables, SECRET).id
+            if kept := [each.version for each in tables.all(FileContent) if each.file_id == id][:-1]:
                 raise InvariantViolation(f"versions {kept} of {SECRET} are kept after --revoke")
 
     def on_restore(self) -> None:

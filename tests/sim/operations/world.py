@@ -11,7 +11,7 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.model.objects import Cluster, Network, Node, Object, Revision, Service, StoredFile, Task
+from covey.model.objects import Cluster, Network, Node, Object, Revision, Service, Task
 from covey.model.specs import DataWait, NetworkSpec, StoredFileSpec
 from covey.model.states import Availability, NodeState, ServiceModeKind
 from manager.control.files.changes import create_file
@@ -26,11 +26,11 @@ from tests.sim.containers import ContainerChecker, RunningContainer
 from tests.sim.host import behavior_of
 from tests.sim.logs import LogChecker
 from tests.sim.manager import Manager
-from tests.sim.operations import commands, data, jobs, replicas, versions
+from tests.sim.operations import access, commands, data, jobs, replicas, versions
 from tests.sim.operations.operator import Operator
 from tests.sim.operations.promise import Promise
-from tests.sim.operations.stack import NETWORKS, SECRET, image_of, is_bad, volume_of
-from tests.sim.operations.told import AUTOMATIC, Told, Typed, after, find_service, wanted_tasks
+from tests.sim.operations.stack import LOGINS, NETWORKS, SECRET, image_of, is_bad, volume_of
+from tests.sim.operations.told import AUTOMATIC, Told, Typed, after, find_service, secret_named, wanted_tasks
 from tests.sim.world import World
 
 PROMISES: tuple[type[Promise], ...] = (
@@ -39,6 +39,8 @@ PROMISES: tuple[type[Promise], ...] = (
     versions.SameDeployChangesNothing,
     versions.RevokedDataGoes,
     versions.AskedVersionRuns,
+    access.OnlyPeopleLoosenLimits,
+    access.LimitsHoldAtOnce,
     replicas.NumberIsKept,
     replicas.EnoughTasksServe,
     replicas.LoadIsCarried,
@@ -128,6 +130,8 @@ class OperatorWorld(World):
         draft.put(replace(cluster, spec=replace(cluster.spec, data_wait=DataWait())))
         draft.put(Network(id=NETWORKS[1], spec=NetworkSpec(name="b")))
         create_file(draft, StoredFileSpec(name=SECRET), f"{SECRET} 1".encode(), self.rng, 1)
+        for name in LOGINS:
+            create_file(draft, StoredFileSpec(name=name), b"ada:first", self.rng, 1)
 
     def _admit_managers(self) -> None:
         if len(self.managers) > 1:
@@ -301,7 +305,7 @@ class OperatorWorld(World):
 
     def awaits_secret(self, told: Told) -> bool:
         """Whether a task of a service runs with a version of the secret that is revoked."""
-        oldest = next(iter(self.tables.all(StoredFile))).versions[0].number
+        oldest = secret_named(self.tables, SECRET).versions[0].number
         found = (self.containers.secret_versions.get(each.task.id, oldest) for each in self.running(told))
         return any(version < oldest for version in found)
 

@@ -5,7 +5,7 @@ import time
 import click
 from click import echo
 
-from covey.cli.app import for_each, run
+from covey.cli.app import for_each, print_warnings, run
 from covey.cli.options import BoundedInt, detach, example, output_format_of_one, stale
 from covey.cli.plan_option import plan_option, print_plan
 from covey.cli.show.jsonable import formatted
@@ -87,7 +87,9 @@ def roll_back(host: Host, service: str, number: int, *, planned: bool, quiet: bo
             async def act() -> WaitTarget:
                 detail = await cluster.get_service(service)
                 version = detail.service.meta.version
-                restored = await cluster.roll_back_service(detail.service.id, version, number)
+                restored = await cluster.roll_back_service(
+                    detail.service.id, version, number, warn=print_warnings
+                )
                 echo(f"{detail.service.name} rolls back to revision {restored}")
                 return WaitTarget(detail.service.id, detail.service.name, ConvergeGoal.ROLLBACK)
 

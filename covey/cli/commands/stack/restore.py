@@ -15,13 +15,14 @@ from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.client.views import StackAction, StackStep
 from covey.errors import ResourceExhausted
+from covey.model.access import access_of
 from covey.model.objects import Revision
 
 
 def restore_stack(host: Host, steps: Sequence[StackStep]) -> None:
     """Roll back the services that a deployment has updated, remove what it has created, and wait for both.
 
-    A secret or config keeps its new version, which nothing uses then.
+    A secret or config keeps its new version, which no task uses then. No allow list or login is removed or widened.
     """
     created = [step for step in reversed(steps) if step.action is StackAction.CREATE]
     updated = [
@@ -33,12 +34,26 @@ def restore_stack(host: Host, steps: Sequence[StackStep]) -> None:
             # New services go first, as they may have the ports of others. The rest goes when nothing uses it.
             await _remove(cluster, [step for step in created if step.kind == "service"])
             await _roll_back_all(cluster, updated)
-            await _remove(cluster, [step for step in created if step.kind != "service"])
+            kept = await _kept_logins(cluster, updated)
+            rest = [step for step in created if step.kind != "service"]
+            await _remove(cluster, [step for step in rest if step.kind != "secret" or step.name not in kept])
             for step in updated:
                 goal, display = ConvergeGoal.ROLLBACK, ProgressDisplay(quiet=True)
                 await converge(cluster, step.id, goal, display, limits.converge_timeout_s)
 
     run(work)
+
+
+async def _kept_logins(cluster: ClusterClient, steps: Sequence[StackStep]) -> set[str]:
+    """Say which services keep newer limits than they had before, and return the names of all their logins."""
+    logins = set[str]()
+    for step in steps:
+        revisions = {each.number: access_of(each.spec) for each in await cluster.revisions(step.id)}
+        current = (await cluster.get_service(step.id)).revision
+        if (access := access_of(current.spec)) != revisions.get(current.restores, access):
+            echo(f"Service {step.name} keeps the newer limits of who may connect")
+        logins.add(access.route_login)
+    return logins
 
 
 async def _remove(cluster: ClusterClient, steps: Sequence[StackStep]) -> None:
@@ -67,7 +82,7 @@ async def _roll_back(cluster: ClusterClient, steps: Sequence[StackStep]) -> None
         if number not in (detail.revision.number, detail.revision.restores):
             wanted.append((step.id, detail.service.meta.version, number))
     if wanted:
-        await cluster.roll_back_together(wanted)
+        await cluster.roll_back_together(wanted, automatic=True)
     for name, number in numbers.items():
         echo(f"Rolled back service {name} to revision {number}")
 
