@@ -10,6 +10,7 @@ from covey.client.host import Host
 from covey.client.localhost import LocalhostForwards, localhost_forwards
 from covey.errors import FailedPrecondition, Unavailable
 from covey.feature_level import ROUTES
+from covey.model.conditions import should_serve_routes
 from covey.model.objects import Cluster, Node
 from covey.model.routes import route_key, route_settings, route_url, unserved_texts
 from covey.model.specs import EndpointSpec, RouteSettings, ServiceSpec
@@ -51,7 +52,7 @@ def print_routes(host: Host, specs: Iterable[ServiceSpec], *, err: bool = False)
     settings = _on_this_machine(host, route_settings([cluster]))
     for name, route in routes:
         echo(f"{name} answers at {route_url(route, settings)}", err=err)
-    willing = [node for node in nodes if node.description.networking.serves_routes]
+    willing = [node for node in nodes if should_serve_routes(node)]
     print_warnings(unserved_texts(willing or nodes))
 
 

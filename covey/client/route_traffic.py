@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from covey.errors import CoveyError
+from covey.model.conditions import should_serve_routes
 from covey.model.objects import Node
 from covey.model.states import NodeState
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -26,11 +27,7 @@ async def read_route_traffic(
     channel: Channel, nodes: Iterable[Node], most_s: float = 2.0
 ) -> list[NodeTraffic]:
     """Ask those of the nodes that are ready and serve routes; each has `most_s` to answer."""
-    asked = (
-        node
-        for node in nodes
-        if node.status.state is NodeState.READY and node.description.networking.serves_routes
-    )
+    asked = (node for node in nodes if node.status.state is NodeState.READY and should_serve_routes(node))
     found = list[NodeTraffic]()
     for answer in await ask_nodes(
         channel, asked, NodeCallRequest(read_route_traffic=ReadRouteTraffic()), most_s=most_s

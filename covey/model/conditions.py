@@ -142,8 +142,15 @@ def is_unreachable(node: Node) -> bool:
     return any(each.effect == EFFECT_UNREACHABLE for each in _effective(node))
 
 
+def should_serve_routes(node: Node) -> bool:
+    """Tell whether a node offers to serve routes, and the managers let it."""
+    return node.description.networking.serves_routes and not node.spec.routes_denied
+
+
 def why_no_routes(node: Node) -> str:
     """Say why a node does not serve the cluster's routes; empty if it does."""
+    if node.spec.routes_denied:
+        return "it is denied routes; to change that: covey node update --routes allow NODE"
     if not node.description.networking.serves_routes:
         return "it has the setting no-routes, or runs an older release"
     found = (each for each in node.description.conditions if each.kind in _NO_ROUTES)

@@ -658,6 +658,9 @@ class NodeSpec(Spec, frozen=True):
 
     When a node is drained, each of its tasks stops once its replacement is ready. Tasks that are left after
     `drain_deadline_ns` are stopped anyway; 0 means all at once.
+
+    With `routes_denied`, the node gets no keys of routes, and serves none. An update allows them with False; None keeps
+    it as it is.
     """
 
     labels: dict[str, str] = {}
@@ -666,6 +669,7 @@ class NodeSpec(Spec, frozen=True):
     drain_deadline_ns: Annotated[int, Option(bounds=not_negative("0 stops all tasks at once"))] = (
         limits.drain_deadline_ns
     )
+    routes_denied: Annotated[bool | None, Option(since=4, label="--routes")] = None
 
 
 class IpamConfig(Spec, frozen=True):
@@ -744,6 +748,8 @@ class ClusterSpec(Spec, frozen=True):
 
     With `closed_ingress`, a task reaches another on the ingress network only where everybody may. Clusters that earlier
     releases created have None, and are open. An update with None keeps it as it is.
+
+    With `new_node_routes_denied`, hosts that join as workers get `NodeSpec.routes_denied`. An update with None keeps it.
     """
 
     address_pools: tuple[str, ...] = (limits.address_pool_default,)
@@ -770,3 +776,4 @@ class ClusterSpec(Spec, frozen=True):
     )
     routes: Annotated[RouteSettings | None, Option(since=3, label="settings of routes")] = None
     closed_ingress: Annotated[bool | None, Option(since=4, label="--ingress")] = None
+    new_node_routes_denied: Annotated[bool | None, Option(since=4, label="--new-node-routes")] = None

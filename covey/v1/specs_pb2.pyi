@@ -593,7 +593,7 @@ class OneOff(_message.Message):
     def __init__(self, auto_remove: _Optional[bool] = ...) -> None: ...
 
 class NodeSpec(_message.Message):
-    __slots__ = ("labels", "role", "availability", "drain_deadline_ns")
+    __slots__ = ("labels", "role", "availability", "drain_deadline_ns", "routes_denied")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -605,11 +605,13 @@ class NodeSpec(_message.Message):
     ROLE_FIELD_NUMBER: _ClassVar[int]
     AVAILABILITY_FIELD_NUMBER: _ClassVar[int]
     DRAIN_DEADLINE_NS_FIELD_NUMBER: _ClassVar[int]
+    ROUTES_DENIED_FIELD_NUMBER: _ClassVar[int]
     labels: _containers.ScalarMap[str, str]
     role: _types_pb2.NodeRole
     availability: _types_pb2.Availability
     drain_deadline_ns: int
-    def __init__(self, labels: _Optional[_Mapping[str, str]] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., drain_deadline_ns: _Optional[int] = ...) -> None: ...
+    routes_denied: bool
+    def __init__(self, labels: _Optional[_Mapping[str, str]] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., drain_deadline_ns: _Optional[int] = ..., routes_denied: _Optional[bool] = ...) -> None: ...
 
 class IpamConfig(_message.Message):
     __slots__ = ("subnet", "ip_range", "gateway", "reserved")
@@ -681,7 +683,7 @@ class DataWait(_message.Message):
     def __init__(self, single_ns: _Optional[int] = ..., others_ns: _Optional[int] = ...) -> None: ...
 
 class ClusterSpec(_message.Message):
-    __slots__ = ("address_pools", "subnet_prefix_length", "vxlan_port", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "address_pools_ipv6", "data_wait", "autolock", "docker", "rebalance_after_ns", "routes", "closed_ingress")
+    __slots__ = ("address_pools", "subnet_prefix_length", "vxlan_port", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "address_pools_ipv6", "data_wait", "autolock", "docker", "rebalance_after_ns", "routes", "closed_ingress", "new_node_routes_denied")
     ADDRESS_POOLS_FIELD_NUMBER: _ClassVar[int]
     SUBNET_PREFIX_LENGTH_FIELD_NUMBER: _ClassVar[int]
     VXLAN_PORT_FIELD_NUMBER: _ClassVar[int]
@@ -696,6 +698,7 @@ class ClusterSpec(_message.Message):
     REBALANCE_AFTER_NS_FIELD_NUMBER: _ClassVar[int]
     ROUTES_FIELD_NUMBER: _ClassVar[int]
     CLOSED_INGRESS_FIELD_NUMBER: _ClassVar[int]
+    NEW_NODE_ROUTES_DENIED_FIELD_NUMBER: _ClassVar[int]
     address_pools: _containers.RepeatedScalarFieldContainer[str]
     subnet_prefix_length: int
     vxlan_port: int
@@ -710,7 +713,8 @@ class ClusterSpec(_message.Message):
     rebalance_after_ns: int
     routes: RouteSettings
     closed_ingress: bool
-    def __init__(self, address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., address_pools_ipv6: _Optional[_Iterable[str]] = ..., data_wait: _Optional[_Union[DataWait, _Mapping]] = ..., autolock: _Optional[bool] = ..., docker: _Optional[_Union[DockerSettings, _Mapping]] = ..., rebalance_after_ns: _Optional[int] = ..., routes: _Optional[_Union[RouteSettings, _Mapping]] = ..., closed_ingress: _Optional[bool] = ...) -> None: ...
+    new_node_routes_denied: bool
+    def __init__(self, address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., address_pools_ipv6: _Optional[_Iterable[str]] = ..., data_wait: _Optional[_Union[DataWait, _Mapping]] = ..., autolock: _Optional[bool] = ..., docker: _Optional[_Union[DockerSettings, _Mapping]] = ..., rebalance_after_ns: _Optional[int] = ..., routes: _Optional[_Union[RouteSettings, _Mapping]] = ..., closed_ingress: _Optional[bool] = ..., new_node_routes_denied: _Optional[bool] = ...) -> None: ...
 
 class DockerSettings(_message.Message):
     __slots__ = ("labels", "raft")

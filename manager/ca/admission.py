@@ -108,10 +108,12 @@ def admit(
             f"covey node {'promote' if role is NodeRole.MANAGER else 'demote'} {node_name(known)}"
         )
     if known is None:
+        # A manager has all keys in its store, whatever its spec says.
+        is_denied = cluster.spec.new_node_routes_denied if role is NodeRole.WORKER else None
         draft.put(
             Node(
                 id=node_id,
-                spec=NodeSpec(role=role, availability=availability),
+                spec=NodeSpec(role=role, availability=availability, routes_denied=is_denied),
                 description=NodeDescription(hostname=hostname),
                 role=role,
             )

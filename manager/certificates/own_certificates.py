@@ -15,7 +15,7 @@ from .pem import NamedCertificate, check_valid_now, read_keyed_certificate
 _ON, _OFF = ("", "true", UNTIL_ACME), "false"
 
 
-class OwnCertificate(NamedTuple):
+class SecretCertificate(NamedTuple):
     """The certificate in a secret. With `until_acme`, its owner wants the ACME CA's in its place."""
 
     secret: str
@@ -67,7 +67,7 @@ class OwnCertificates:
     def __init__(self) -> None:
         self.unreadable: dict[str, str] = {}
         self._parsed: dict[str, NamedCertificate | str] = {}
-        self._by_name: dict[str, list[OwnCertificate]] = {}
+        self._by_name: dict[str, list[SecretCertificate]] = {}
 
     def read(self, view: View) -> None:
         """Load the certificates from the secrets of a view."""
@@ -81,14 +81,14 @@ class OwnCertificates:
                 self.unreadable[file.spec.name] = found
                 continue
             until_acme = file.spec.labels[CERTIFICATE_LABEL].lower() == UNTIL_ACME
-            own = OwnCertificate(file.spec.name, found.keyed, found.names, until_acme)
+            own = SecretCertificate(file.spec.name, found.keyed, found.names, until_acme)
             for name in found.names:
                 self._by_name.setdefault(name, []).append(own)
 
-    def best_for(self, host: str, now_ns: int) -> OwnCertificate | None:
+    def best_for(self, host: str, now_ns: int) -> SecretCertificate | None:
         """Choose a secret for a host: not expired, then not `until_acme`, then no wildcard, then the latest end."""
 
-        def rank(each: OwnCertificate) -> tuple[bool, bool, bool, int, str]:
+        def rank(each: SecretCertificate) -> tuple[bool, bool, bool, int, str]:
             end_ns = each.keyed.expires_at_ns
             return end_ns > now_ns, not each.until_acme, host in each.names, end_ns, each.secret
 

@@ -18,7 +18,7 @@ from manager.store.routes import current_routes
 
 from . import problems
 from .authority import DELIVERY_NS, SECOND_NS, KeyMaker, ensure_authority, takes_acme
-from .own_certificates import OwnCertificate, OwnCertificates
+from .own_certificates import OwnCertificates, SecretCertificate
 
 CHANGES_PER_PLAN = 25  # each may need a new key, and has up to 28 kB
 FAILURES_KEPT_NS = 3_600 * SECOND_NS  # after the next attempt was due, for a host that has lost its route
@@ -140,7 +140,7 @@ def _only_attempts(present: RouteCertificate) -> RouteCertificate:
 
 
 def _standing_in(
-    present: RouteCertificate, own: OwnCertificate, authority: RouteAuthority, now_ns: int
+    present: RouteCertificate, own: SecretCertificate, authority: RouteAuthority, now_ns: int
 ) -> RouteCertificate:
     """Serve a secret's certificate while one is ordered to replace it."""
     after = replace(
@@ -155,7 +155,7 @@ def _standing_in(
     return after
 
 
-def _own_ending(own: OwnCertificate, now_ns: int) -> CertificateProblem | None:
+def _own_ending(own: SecretCertificate, now_ns: int) -> CertificateProblem | None:
     return _ending(own.keyed, now_ns, f"give the secret a new one: covey secret update {own.secret} FILE")
 
 

@@ -2,6 +2,7 @@
 
 import re
 
+from covey.model.conditions import should_serve_routes
 from covey.model.names import node_name
 from covey.model.objects import CertificateProblem, Cluster, Node
 from covey.model.routes import route_settings
@@ -108,7 +109,7 @@ def _no_connection(view: View, address: str) -> tuple[str, str, str]:
     for node in view.all(Node):
         if address in (node.status.address, node.description.data_address):
             where = f"node {node_name(node)} ({address})"
-            if not node.description.networking.serves_routes:
+            if not should_serve_routes(node):
                 return "name-points-elsewhere", f"the name points at {where}, which serves no routes", _POINT
             remedy = "open it in the firewall; `covey node ls` shows whether the node's proxy runs"
             return "port-closed", f"port 80 of {where} is closed to the CA", remedy

@@ -63,6 +63,9 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
     spec = replace(spec, routes=spec.routes or present.spec.routes)
     after_ns = present.spec.rebalance_after_ns if spec.rebalance_after_ns is None else spec.rebalance_after_ns
     spec = replace(spec, rebalance_after_ns=after_ns or None)
+    denies = spec.new_node_routes_denied
+    denies = present.spec.new_node_routes_denied if denies is None else denies
+    spec = replace(spec, new_node_routes_denied=denies or None)
     changed = replace(present, spec=spec, unlock_keys=keys)
     draft.touch(changed)  # also an update without changes raises the version, as with Docker
     return changed

@@ -31,6 +31,10 @@ def update_node(
             _check_promotion(draft, node)
         else:
             _check_demotion(draft, node, group)
+    is_denied = node.spec.routes_denied if spec.routes_denied is None else spec.routes_denied
+    spec = replace(
+        spec, routes_denied=is_denied or None
+    )  # None is from a client that does not know the setting
     draft.touch(replace(node, spec=spec))  # also an update without changes raises the version, as with Docker
     return replace(node, spec=spec)
 

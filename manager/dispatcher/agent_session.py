@@ -36,6 +36,7 @@ class AgentSession:
     updated_at_ms: int = 0
     version: ClusterVersion = _NEVER
     assigned: AssignmentSet = _NOTHING
+    has_route_keys: bool = False  # it was sent them all, and gets their changes
     kept_volumes: KeptVolumes | None = None  # as it was told
     sent_tables: dict[str, ClusterVersion] = field(default_factory=dict[str, ClusterVersion])
     applied_tables: dict[str, ClusterVersion] = field(default_factory=dict[str, ClusterVersion])

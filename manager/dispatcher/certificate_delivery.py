@@ -1,15 +1,15 @@
 """Sends the certificates of routes, with their keys, and their logins to the agents that serve routes.
 
 All of them get the same messages, which are encoded once. An agent registers with the digest of what it has, so after
-an election nothing is sent again.
+an election nothing is sent again. A node that the managers deny routes is told so, and drops what it has.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from hashlib import sha256
 from typing import NamedTuple
 
 from covey.model.assignments import ProxyCertificates
-from covey.model.objects import RouteAuthority, RouteCertificate, Service, StoredFile, content_id
+from covey.model.objects import Node, RouteAuthority, RouteCertificate, Service, StoredFile, content_id
 from covey.model.route_logins import login_digests
 from manager.certificates.authority import find_authority, takes_acme
 from manager.dispatcher.agent_session import AgentSession
@@ -17,6 +17,10 @@ from manager.dispatcher.events import SendUpdate
 from manager.store.route_logins import find_login, logins_in_use
 from manager.store.transaction import Commit
 from manager.store.view import View
+
+_DENIED = ProxyCertificates(
+    full=True, digest=b"denied", denied=True
+)  # agents of release 0.3.0 drop their keys, too
 
 
 class CertificateDelivery:
@@ -28,25 +32,41 @@ class CertificateDelivery:
         self._hosts_digest = (
             0  # the XOR of those of all hosts, so that a change costs the same however many there are
         )
-        self._logins = dict[str, _Login]()
+        self._logins = dict[str, _DeliveredLogin]()
         self._read_logins()
         self._follow(each.id for each in view.all(RouteCertificate))
 
     def session_started(self, session: AgentSession, digest: bytes) -> Iterator[SendUpdate]:
         """Send an agent everything, unless that is what it has."""
-        if _serves_routes(session) and digest != self._whole.digest:
-            yield SendUpdate(session.id, self._whole if self._whole.full else ProxyCertificates(full=True))
+        session.has_route_keys = may_have_route_keys(self._view, session)
+        if (
+            session.description.networking.serves_routes
+            and digest != (whole := self._whole_for(session)).digest
+        ):
+            yield SendUpdate(session.id, whole)
 
-    def committed(self, commit: Commit, sessions: Iterable[AgentSession]) -> Iterator[SendUpdate]:
-        """Send what a commit has changed."""
+    def committed(self, commit: Commit, by_node: Mapping[str, AgentSession]) -> Iterator[SendUpdate]:
+        """Send what a commit has changed. Keys and rights are read from the same view, which may be ahead of it."""
         changes = [each for each in commit.changes if each.kind in (RouteCertificate, RouteAuthority)]
         has_logins = (
             any(each.kind in (Service, StoredFile) for each in commit.changes) and self._read_logins()
         )
-        if (changes or has_logins) and (
-            delta := self._follow(each.id for each in changes if each.kind is RouteCertificate)
-        ):
-            yield from (SendUpdate(session.id, delta) for session in sessions if _serves_routes(session))
+        hosts = (each.id for each in changes if each.kind is RouteCertificate)
+        delta = self._follow(hosts) if changes or has_logins else None
+        changed_nodes = (
+            by_node[each.id] for each in commit.changes if each.kind is Node and each.id in by_node
+        )
+        for session in by_node.values() if delta else changed_nodes:
+            if session.has_route_keys != may_have_route_keys(self._view, session):
+                session.has_route_keys = not session.has_route_keys
+                yield SendUpdate(session.id, self._whole_for(session))
+            elif session.has_route_keys and delta:
+                yield SendUpdate(session.id, delta)
+
+    def _whole_for(self, session: AgentSession) -> ProxyCertificates:
+        if not session.has_route_keys:
+            return _DENIED
+        return self._whole if self._whole.full else ProxyCertificates(full=True)
 
     def _read_logins(self) -> bool:
         """Read the logins that services have, and tell whether they have changed."""
@@ -57,7 +77,9 @@ class CertificateDelivery:
                 content, known = content_id(file.id, file.versions[-1].number), before.get(name)
                 is_known = known is not None and known.content == content
                 self._logins[name] = (
-                    before[name] if is_known else _Login(content, " ".join(login_digests(name, data)))
+                    before[name]
+                    if is_known
+                    else _DeliveredLogin(content, " ".join(login_digests(name, data)))
                 )
         return self._logins != before
 
@@ -93,12 +115,16 @@ class CertificateDelivery:
         return delta
 
 
-def _serves_routes(session: AgentSession) -> bool:
-    """Tell whether a node may have keys. One that has opted out, or runs an older release, may not."""
-    return session.description.networking.serves_routes
+def may_have_route_keys(view: View, session: AgentSession) -> bool:
+    """Tell whether a node may be sent the keys and logins of routes. This is the only place that decides it.
+
+    Its own word can only refuse them: one that has opted out, or runs a release without routes, gets none.
+    """
+    node = view.get(Node, session.node_id)
+    return node is not None and not node.spec.routes_denied and session.description.networking.serves_routes
 
 
-class _Login(NamedTuple):
+class _DeliveredLogin(NamedTuple):
     """The id of the content of a login's secret, and what nodes get of it."""
 
     content: str

@@ -377,7 +377,7 @@ class Sessions:
         self.index = max(self.index, commit.index)
         self.withdrawals.committed(commit)
         effects: list[Effect] = list(self.volume_keeping.committed(commit, self.by_node))
-        effects.extend(self.certificates.committed(commit, self.by_node.values()))
+        effects.extend(self.certificates.committed(commit, self.by_node))
         for change in commit.changes:
             if change.kind is Node:
                 self.ready.changed(change.id)

@@ -238,6 +238,20 @@ def test_settings_reach_the_proxies_and_localhost(dev: DevCluster, tmp_path: Pat
         update("--route-http-port", "80", "--route-https-port", "443", "--route-trusted-proxies", "")
 
 
+@pytest.mark.usefixtures("quick_commands")
+def test_a_node_that_is_denied_routes_stops_its_proxy(dev: DevCluster, tmp_path: Path) -> None:
+    dev.create("web", "--route", "shop.test=80", f"{dev.web}:1")
+    clients = clients_of(dev, tmp_path)
+    try:
+        dev.covey("node", "update", "--routes", "deny", "w1")
+        dev.until("its proxy to end", lambda: "w1" not in haproxies(dev))
+        assert "denied routes" in why_no_routes(dev.call(lambda client: client.get_node("w1")))
+        assert clients[0].get(SHOP).status == 200
+    finally:
+        dev.covey("node", "update", "--routes", "allow", "w1")
+    until_served(dev, clients, SHOP)
+
+
 @pytest.mark.campaign
 def test_a_node_that_opts_out_or_has_its_port_taken_runs_tasks(dev: DevCluster, tmp_path: Path) -> None:
     dev.create("web", "--route", "shop.test=80", "--mode", "global", f"{dev.web}:1")

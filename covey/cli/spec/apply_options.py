@@ -66,6 +66,8 @@ def update_node_spec(spec: NodeSpec, given: GivenOptions) -> NodeSpec:
     """Return a node's spec with the given options applied."""
     fields = {"role": "role", "availability": "availability", "drain_deadline": "drain_deadline_ns"}
     new = {field: given[option] for option, field in fields.items() if option in given}
+    if "routes" in given:
+        new["routes_denied"] = given["routes"] == "deny"
     return replace(spec, labels=changed_labels(spec.labels, given, "the node"), **new)
 
 

@@ -4,16 +4,21 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, Unauthenticated
+from covey.feature_level import FEATURE_LEVEL
 from covey.identity import Identity, make_token
 from covey.ids import new_id
 from covey.model.objects import Cluster, JoinSecrets, Node, RootCa
+from covey.model.specs import ClusterSpec
 from covey.model.states import Availability, NodeRole
-from manager.ca.admission import admit, join_token, next_identity, role_of_token, rotate_token
+from manager.ca.admission import admit, get_cluster, join_token, next_identity, role_of_token, rotate_token
+from manager.control.clusters import update_cluster
 from manager.store.draft import Draft
 from manager.store.tables import Tables
+from tests.support.cluster_objects import change
 
 CLUSTER = Cluster(
     id="c" * 25,
+    feature_level=FEATURE_LEVEL,
     root_ca=RootCa(digest="d" * 50),
     join_secrets=JoinSecrets(worker="w" * 25, manager="m" * 25),
 )
@@ -54,6 +59,26 @@ def test_a_host_with_a_token_becomes_a_node() -> None:
     assert node is not None
     assert (node.description.hostname, node.spec.availability) == ("w1", Availability.DRAIN)
     assert node.role is node.spec.role is NodeRole.WORKER
+
+
+def test_new_workers_are_denied_routes_until_the_cluster_allows_them_again() -> None:
+    tables = Tables()
+    change(tables, CLUSTER)
+
+    def joins_denied(id: str, role: NodeRole, setting: bool | None) -> bool | None:
+        draft = Draft(tables)
+        update_cluster(draft, get_cluster(draft).meta.version, ClusterSpec(new_node_routes_denied=setting))
+        admit(draft, str(join_token(CLUSTER, role)), id * 25, "host", Availability.ACTIVE)
+        tables.commit(draft.transaction(), 0)
+        (node,) = (each for each in tables.all(Node) if each.id == id * 25)
+        return node.spec.routes_denied
+
+    assert not joins_denied("a", NodeRole.WORKER, None)
+    assert joins_denied("b", NodeRole.WORKER, True)
+    assert joins_denied("c", NodeRole.WORKER, None), "a client that does not know the setting keeps it"
+    assert not joins_denied("d", NodeRole.MANAGER, None)
+    assert not joins_denied("e", NodeRole.WORKER, False)
+    assert joins_denied("b", NodeRole.WORKER, None), "asking again lifts nothing"
 
 
 def test_asking_again_changes_nothing() -> None:

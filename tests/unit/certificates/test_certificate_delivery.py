@@ -17,10 +17,11 @@ from covey.model.objects import (
     RouteCertificate,
 )
 from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME
-from covey.model.specs import StoredFileSpec
+from covey.model.specs import NodeSpec, StoredFileSpec
 from covey.v1.dispatcher_pb2 import ManagerMessage
 from manager.api.feed.history import CommitHistory
 from manager.certificates.authority import SECOND_NS
+from manager.control.nodes import update_node
 from manager.dispatcher.encoding import Encoder
 from manager.dispatcher.events import CommitApplied, Effect, Registered, SendUpdate
 from manager.dispatcher.sessions import Sessions
@@ -45,6 +46,10 @@ class Nodes:
     def _registered(self, id: str) -> Registered:
         description = NodeDescription(networking=NodeNetworking(serves_routes=id != "out"))
         return Registered(id, id, "", description, ClusterVersion(), certificates_digest=self.held[id].digest)
+
+    def update(self, id: str, spec: NodeSpec) -> None:
+        (node,) = (each for each in self.cluster.tables.all(Node) if each.id == id)
+        self.cluster.write(lambda draft: update_node(draft, id, node.meta.version, spec))
 
     def deliver(self) -> None:
         commits, self.cluster.commits = self.cluster.commits, []
@@ -95,6 +100,43 @@ def test_nodes_answer_challenges_only_for_hosts_that_the_cluster_orders_for() ->
     assert (list(nodes.held["a"].by_host), nodes.held["a"].unordered) == (["own.test"], ())
     nodes.elect()
     assert not nodes.sent
+
+
+def test_a_denied_node_loses_its_keys_and_gets_none_whatever_it_says() -> None:
+    nodes = Nodes("a", "denied")
+    nodes.cluster.route("one.test")
+    nodes.deliver()
+    nodes.update("denied", NodeSpec(routes_denied=True))
+    nodes.deliver()
+    assert (nodes.held["denied"].denied, nodes.held["denied"].by_host) == (True, {})
+    nodes.update("denied", NodeSpec(labels={"by": "a client that does not know the setting"}))
+    nodes.cluster.route("one.test", "two.test")
+    nodes.deliver()
+    assert len(nodes.sent) == 1
+    for claimed in (ProxyCertificates(), nodes.held["a"]):
+        nodes.held["denied"] = claimed
+        nodes.elect()
+        assert (nodes.held["denied"].denied, nodes.held["denied"].by_host) == (True, {})
+    nodes.update("denied", NodeSpec(routes_denied=False))
+    nodes.deliver()
+    assert nodes.held["denied"] == nodes.held["a"]
+
+
+def test_a_key_made_after_the_denial_is_not_sent_with_an_earlier_commit() -> None:
+    nodes = Nodes("denied")
+    nodes.cluster.route("one.test")
+    nodes.update("denied", NodeSpec(routes_denied=True))
+    nodes.cluster.secret("tls", "one.test")
+    nodes.deliver()
+    assert [b"PRIVATE" in each for each in nodes.sent] == [False]
+
+
+def test_a_node_that_was_allowed_while_it_was_away_learns_it_without_any_certificate() -> None:
+    nodes = Nodes("a")
+    for is_denied in (True, False):
+        nodes.update("a", NodeSpec(routes_denied=is_denied))
+        nodes.elect()
+        assert nodes.held["a"].denied is is_denied
 
 
 def test_a_change_is_encoded_once_for_a_thousand_nodes_and_an_election_sends_nothing() -> None:

@@ -40,6 +40,7 @@ _NEWER_SETTINGS = {
     "autolock": "--autolock",
     "routes": "routes",
     "closed_ingress": "--ingress",
+    "new_node_routes_denied": "--new-node-routes",
 }
 
 _LAZY = {
@@ -107,6 +108,12 @@ def status(host: Host, form: str | ListTemplate) -> int:
     help="On a closed ingress network, a task reaches another only at the targets of ports that are published for "
     "everybody. On an open one it reaches all its ports.",
 )
+@click.option(
+    "--new-node-routes",
+    type=click.Choice(["allow", "deny"]),
+    help="Whether hosts that join as workers serve routes, and so get their private keys. With deny, each needs "
+    "`covey node update --routes allow`. [default: allow]",
+)
 @click.option("--route-http-port", type=_PORT, help="Port on which nodes serve routes by HTTP. [default: 80]")
 @click.option(
     "--route-https-port", type=_PORT, help="Port on which nodes serve routes by HTTPS. [default: 443]"
@@ -125,6 +132,8 @@ def update(host: Host, /, **options: Any) -> None:
     chosen = {name: value for name, value in chosen.items() if not name.startswith("route_")}
     if ingress := chosen.pop("ingress", None):
         chosen["closed_ingress"] = ingress == "closed"
+    if new_node_routes := chosen.pop("new_node_routes", None):
+        chosen["new_node_routes_denied"] = new_node_routes == "deny"
 
     async def work() -> ClusterSpec:
         async with connect(host) as manager:
@@ -190,6 +199,7 @@ def _print_settings(spec: ClusterSpec) -> None:
     echo(f"Encryption keys: replaced every {duration_text(spec.tunnel_rotation_ns)}")
     echo(f"Data wait: {_data_wait_text(spec.data_wait)}")
     echo(f"Autolock: {'on' if spec.autolock else 'off'}")
+    echo(f"Routes on new workers: {'denied' if spec.new_node_routes_denied else 'allowed'}")
     echo(f"Ingress network: {'closed' if spec.closed_ingress else 'open'}")
     after_ns = spec.rebalance_after_ns
     echo(f"Rebalancing: {f'once a node has been well for {duration_text(after_ns)}' if after_ns else 'off'}")

@@ -251,6 +251,7 @@ def ps(host: Host, /, nodes: tuple[str, ...], **options: Any) -> None:
         "covey node update --availability drain --drain-deadline 10m w1",
         "covey node update --availability drain --move-volumes w1",
         "covey node update --label-add disk=ssd w1",
+        "covey node update --routes deny w1",
     )
 )
 @click.argument("name", metavar="NODE")
@@ -278,6 +279,11 @@ def ps(host: Host, /, nodes: tuple[str, ...], **options: Any) -> None:
     is_flag=True,
     help="With --availability drain: first move the volumes that bind tasks to the node, as `covey volume move` does.",
 )
+@click.option(
+    "--routes",
+    type=click.Choice(["allow", "deny"]),
+    help="Whether the node serves routes. A denied one is sent none of their private keys, and drops those that it has.",
+)
 @click.option("--role", type=EnumChoice(NodeRole), help="Role of the node: worker or manager.")
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the drain of a node that has volumes.")
 @plan_option
@@ -295,8 +301,6 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, planned: 
     from covey.cli.spec.apply_options import (
         update_node_spec,  # here, because `covey node ls` needs none of it
     )
-
-    from .wait_for_drain import services_with_data, wait_for_drain
 
     chosen = given_options(options)
     if planned:
@@ -320,18 +324,41 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, planned: 
                 return await cluster.update_node(found.id, found.meta.version, spec)
 
             changed = await retry_on_conflict(act)
+            if chosen.get("routes") == "deny":
+                print_warnings(limits_of_denial(changed, await cluster.cluster()))
             echo(name)
-            if chosen.get("availability") is not Availability.DRAIN:
-                return
-            services = [] if detach else await services_with_data(cluster, changed)
-            if services:
-                await wait_for_drain(cluster, changed, services)
-            if left := (await _left(cluster, [changed])).get(changed.id):
-                echo(f"{drain_text(left)}; `covey node ls` shows the progress.", err=True)
-            elif services:
-                echo(f"{name} is drained.", err=True)
+            if chosen.get("availability") is Availability.DRAIN:
+                await _follow_drain(cluster, changed, name, detach)
 
     run(work)
+
+
+async def _follow_drain(cluster: ClusterClient, changed: Node, name: str, detach: bool) -> None:
+    """Wait for the services that have data on a drained node, and say what is left."""
+    from .wait_for_drain import services_with_data, wait_for_drain
+
+    services = [] if detach else await services_with_data(cluster, changed)
+    if services:
+        await wait_for_drain(cluster, changed, services)
+    if left := (await _left(cluster, [changed])).get(changed.id):
+        echo(f"{drain_text(left)}; `covey node ls` shows the progress.", err=True)
+    elif services:
+        echo(f"{name} is drained.", err=True)
+
+
+def limits_of_denial(denied: Node, cluster: Cluster) -> list[str]:
+    """Say how root on a node that was just denied routes could still get their keys. Raises if it was not denied."""
+    name = node_name(denied)
+    if not denied.spec.routes_denied:
+        raise FailedPrecondition("this manager's release has no --routes; upgrade all managers first")
+    if NodeRole.MANAGER in (denied.role, denied.spec.role):
+        return [f"{name} is a manager, so root there can still read the keys of routes in its store"]
+    if cluster.spec.new_node_routes_denied:
+        return []
+    return [
+        f"with the workers' join token, {name} can join anew and get the keys of routes; to prevent that: "
+        "covey cluster update --new-node-routes deny"
+    ]
 
 
 @node.command(epilog=example("covey node promote w1", "covey node promote w1 w2"))

@@ -69,10 +69,10 @@ def list_(host: Host, filters: Filters, form: str | ListTemplate) -> None:
         headers = _HEADERS | ({"Options": "OPTIONS"} if any(each.options for each in shown) else {})
         rows = ([fields[name] for name in headers] for fields in map(_fields, shown))
         echo(text.table(tuple(headers.values()), rows))
-        print_notes([*_certificate_problems(shown), *unserved])
+        print_notes([*certificate_notes(shown), *unserved])
 
 
-def _certificate_problems(routes: Iterable[RouteDetail]) -> list[str]:
+def certificate_notes(routes: Iterable[RouteDetail]) -> list[str]:
     """Give the CA's own words and the remedy, for which the table has no room, for the first few hosts."""
     problems = {each.host: each.certificate.problem for each in routes if each.certificate}
     texts = [f"certificate of {host}: {problem_text(each)}" for host, each in problems.items() if each]
