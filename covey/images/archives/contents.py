@@ -60,15 +60,20 @@ class Contents(Protocol):
 
 
 class FolderContents:
-    """The files below a folder. They stay open until `opened` is closed."""
+    """The files below a folder, to which links may lead as in an archive. They stay open until `opened` is closed."""
 
     def __init__(self, folder: Path, opened: ExitStack) -> None:
-        self._folder, self._opened = folder, opened
+        self._folder, self._opened = Path(os.path.realpath(folder)), opened
         self._found = dict[str, Extent]()
 
     def find(self, name: str) -> Extent | None:
         """See `Contents.find`."""
-        path = self._folder / _inside(name)
+        path = Path(os.path.realpath(self._folder / _inside(name)))
+        if not path.is_relative_to(self._folder):
+            raise InvalidArgument(
+                f"{name[:200]!r} is a link to {str(path)[:200]!r}, which is outside of the folder; if that file belongs "
+                "to the image, copy the folder with `cp -rL`, and load the copy"
+            )
         try:
             if name not in self._found and path.is_file():
                 fd = self._opened.enter_context(path.open("rb")).fileno()

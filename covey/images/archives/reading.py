@@ -1,7 +1,7 @@
 """Finds the images in an archive. It blocks.
 
-Manifests and configurations are verified here. Layers are not read, but for compressed ones that `manifest.json` lists:
-their digests are known from the documents, and the node that gets one verifies it.
+Manifests and configurations are verified here. The node that gets a layer verifies its digest, so plain layers are not
+read. Compressed ones are unpacked once, as their digests do not show that they are what the configuration lists.
 """
 
 import hashlib
@@ -10,11 +10,13 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cache
-from typing import Any, TypeVar
+from itertools import chain
+from typing import Any, NamedTuple, TypeVar
 
 import msgspec
 
 from covey import limits
+from covey.archives.compression import Decompression, is_compressed
 from covey.archives.entry import BLOCK_BYTES
 from covey.errors import InvalidArgument, NotFound
 from covey.model.cluster_images import ClusterImage, ImageBlob, image_name
@@ -101,7 +103,7 @@ class _Reader:
         self._documents = dict[Extent, _Document]()
         self._decoded = dict[tuple[_Document, type], Any]()
         self._images = dict[tuple[_Document, str], list[ArchivedImage]]()
-        self._hashed = cache(_hashed)
+        self._digests = cache(_digests)
 
     def document(self, file: Extent, what: str) -> _Document:
         if file not in self._documents:
@@ -181,10 +183,7 @@ class _Reader:
         blobs: dict[str, Extent | bytes] = {manifest.config.digest: config.raw}
         for layer, diff_id in zip(layers, settings.diff_ids, strict=True):
             blobs[layer.digest] = file = self._blob(layer)
-            if layer.media_type.endswith(".tar") and layer.digest != diff_id and not _compression(file):
-                raise InvalidArgument(
-                    f"layer {layer.digest} is not the one that its image lists, {diff_id}; {_AGAIN}"
-                )
+            self._verify_layer(file, layer.digest, diff_id)
         yield _archived(
             raw, manifest, manifest.media_type or media_type or documents.OCI_MANIFEST, settings, blobs
         )
@@ -203,12 +202,18 @@ class _Reader:
         return document
 
     def _describe_layer(self, file: Extent, diff_id: str) -> Descriptor:
-        digest, compression = _digest(diff_id), _compression(file)
-        return Descriptor(
-            media_type=documents.OCI_LAYER + compression,
-            digest=self._hashed(file) if compression else digest,
-            size=file.size,
-        )
+        diff_id, compression = _digest(diff_id), _compression(file)
+        digest = self._digests(file).stored if compression else diff_id
+        self._verify_layer(file, digest, diff_id)
+        return Descriptor(media_type=documents.OCI_LAYER + compression, digest=digest, size=file.size)
+
+    def _verify_layer(self, file: Extent, digest: str, diff_id: str) -> None:
+        """Refuse a layer whose uncompressed bytes are not those that the configuration of its image lists."""
+        found = self._digests(file).uncompressed if is_compressed(file.read(0, BLOCK_BYTES)) else digest
+        if found != diff_id:
+            raise InvalidArgument(
+                f"the uncompressed layer {found} is not the one that its image lists, {diff_id[:140]}; {_AGAIN}"
+            )
 
 
 def _archived(
@@ -237,11 +242,23 @@ def _archived(
     return ArchivedImage(image, {**blobs, digest: raw})
 
 
-def _hashed(file: Extent) -> str:
-    hashed = hashlib.sha256()
-    for piece in file.pieces():
-        hashed.update(piece)
-    return f"sha256:{hashed.hexdigest()}"
+class _LayerDigests(NamedTuple):
+    stored: str
+    uncompressed: str
+
+
+def _digests(layer: Extent) -> _LayerDigests:
+    """Read and unpack a compressed layer."""
+    stored, uncompressed, decompression = hashlib.sha256(), hashlib.sha256(), Decompression()
+    try:
+        for data in chain(layer.pieces(), (b"",)):
+            stored.update(data)
+            for piece in decompression.pieces(data):
+                uncompressed.update(piece)
+        decompression.require_end()
+    except InvalidArgument as error:
+        raise InvalidArgument(f"a layer cannot be unpacked: {error}") from None
+    return _LayerDigests(f"sha256:{stored.hexdigest()}", f"sha256:{uncompressed.hexdigest()}")
 
 
 def _compression(layer: Extent) -> str:

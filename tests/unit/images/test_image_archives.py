@@ -105,11 +105,64 @@ def test_files_streams_and_compression_change_nothing(pack: Callable[[bytes], by
 
 
 def test_a_folder_is_read_like_its_archive(tmp_path: Path) -> None:
-    for name, data in oci(WEB).items():
-        assert isinstance(data, bytes)
-        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
-        (tmp_path / name).write_bytes(data)
-    assert read(tmp_path) == read(tar(oci(WEB)))
+    assert read(folder_with(oci(WEB), tmp_path)) == read(tar(oci(WEB)))
+
+
+def folder_with(files: Files, folder: Path) -> Path:
+    for name, data in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        if isinstance(data, Path):
+            (folder / name).symlink_to(data)
+        else:
+            (folder / name).write_bytes(data)
+    return folder
+
+
+@pytest.mark.parametrize("absolute", [False, True])
+@pytest.mark.parametrize("linked", ["manifest.json", "layers", "layers/one"])
+def test_no_link_leads_out_of_a_folder(linked: str, absolute: bool, tmp_path: Path) -> None:
+    files = listed(Layers=["layers/one"]) | {"layers/one": gzip.compress(BASE)}
+    outside = folder_with(files, tmp_path / "image-2") / linked
+    target = outside if absolute else Path(os.path.relpath(outside, (tmp_path / "image" / linked).parent))
+    inside = {name: data for name, data in files.items() if not name.startswith(linked)}
+    with pytest.raises(InvalidArgument, match=r"is a link to .*image-2.*, which is outside of the folder"):
+        read(folder_with(inside | {linked: target}, tmp_path / "image"))
+
+
+def test_links_within_a_folder_and_to_it_are_followed(tmp_path: Path) -> None:
+    files = listed(Layers=["a/layer"]) | {"a/layer": Path("../layer"), "layer": BASE}
+    (tmp_path / "link").symlink_to(folder_with(files, tmp_path / "image"))
+    assert read(tmp_path / "link") == read(tar(files))
+
+
+def with_layer(form: str, data: bytes) -> Files:
+    """An image that lists `BASE`, and has `data` as its layer."""
+    if form == "docker":
+        return listed(Layers=["x"]) | {"x": data}
+    files: Files = {}
+    config, layer = (
+        made.put(files, NAMELESS.config, "config.v1+json"),
+        made.put(files, data, f"layer.v1.{form}"),
+    )
+    manifest = made.encoded({"schemaVersion": 2, "config": config, "layers": [layer]})
+    return made.with_index(files, [made.put(files, manifest, "manifest.v1+json")])
+
+
+@pytest.mark.parametrize("pack", [gzip.compress, zstd.compress])
+@pytest.mark.parametrize("form", ["docker", "tar", "tar+gzip"])
+def test_a_compressed_layer_must_be_the_one_that_its_image_lists(
+    form: str, pack: Callable[[bytes], bytes]
+) -> None:
+    assert len(read(tar(with_layer(form, pack(BASE))))) == 1
+    with pytest.raises(InvalidArgument, match="is not the one that its image lists"):
+        read(tar(with_layer(form, pack(TOP))))
+    with pytest.raises(InvalidArgument, match=r"cannot be unpacked: .* ends in the middle"):
+        read(tar(with_layer(form, pack(BASE)[:-2])))
+
+
+def test_so_must_a_plain_one_that_is_said_to_be_compressed() -> None:
+    with pytest.raises(InvalidArgument, match="is not the one that its image lists"):
+        read(tar(with_layer("tar+gzip", TOP)))
 
 
 def test_a_compressed_layer_of_the_old_format_has_its_own_digest() -> None:
@@ -222,8 +275,10 @@ def test_too_many_files_are_named_as_the_reason(monkeypatch: pytest.MonkeyPatch)
 def test_what_images_share_is_read_once(
     form: Callable[..., Files], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    layer, sizes, pread = gzip.compress(os.urandom(100_000)), list[int](), os.pread
+    layer, sizes, pread = tar({"noise": os.urandom(100_000)}), list[int](), os.pread
     files = form(SampleImage([layer], [f"web:{number}" for number in range(40)]))
+    if form is old_docker:  # the layers that are read are the compressed ones
+        files[next(iter(files))] = gzip.compress(layer)
     if isinstance(saved := files.get("manifest.json"), bytes):
         files["manifest.json"] = made.encoded(json.loads(saved) * 40)
     (tmp_path / "file").write_bytes(tar(files))
