@@ -4,7 +4,6 @@ A spec is first flattened to one text per field. Entries of lists and maps get t
 80/tcp`). A difference consists of two such texts. The names are the labels of the fields (`covey.option`).
 """
 
-import re
 import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from enum import IntEnum
@@ -42,9 +41,9 @@ from .specs import (
     Ulimit,
 )
 from .states import MeshMode, PublishMode, ServiceModeKind
+from .volumes import shown_options
 
 _HIDDEN: Final = "(hidden)"
-_PASSWORD: Final = re.compile(r"\bpass(?:word)?=(?:[^,]|,,)*")  # CIFS writes a comma in it twice
 _IMAGE, _DIGEST = "image", "image-digest"
 
 
@@ -189,7 +188,7 @@ def _mount(mount: Mount) -> tuple[str, str]:
     parts += [word for word, given in (("read-only", mount.read_only), ("no-copy", mount.no_copy)) if given]
     parts += [mount.propagation] if mount.propagation else []
     parts += [f"{key}={text}" for key, text in mount.labels.items()]
-    parts += [f"{key}={_PASSWORD.sub('password=***', text)}" for key, text in mount.volume_options.items()]
+    parts += [f"{key}={text}" for key, text in shown_options(mount.volume_options).items()]
     parts += [f"subpath {mount.subpath}"] if mount.subpath else []
     parts += ["not recursive"] if mount.not_recursive else []
     if mount.tmpfs is not None:

@@ -99,6 +99,11 @@ def _uses(mount: Mount, *prefixes: str) -> bool:
     )
 
 
+def shown_options(options: Mapping[str, str]) -> dict[str, str]:
+    """Hide the options of a volume but for its type and device. Each file system has its own words for a password."""
+    return {name: value if name in ("type", "device") else "(hidden)" for name, value in options.items()}
+
+
 def options_fault(options: Mapping[str, str]) -> tuple[str, str] | None:
     """Say what is wrong with the options of a volume: the value, and the problem with what to do. None if all is well."""
     for option, value in options.items():

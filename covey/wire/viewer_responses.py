@@ -11,16 +11,13 @@ from typing import Any
 from google.protobuf.descriptor import Descriptor
 from google.protobuf.message import Message
 
+from covey.model.volumes import shown_options
 from covey.v1 import control_pb2, types_pb2
-
-HIDDEN = "(hidden)"
 
 
 def hide_mount_options(options: MutableMapping[str, str]) -> None:
-    """Hide the options of a volume but for its type and device. Each file system has its own words for a password."""
-    for name in list(options):
-        if name not in ("type", "device"):
-            options[name] = HIDDEN
+    """Hide, in place, those options of a volume that may have a password."""
+    options.update(shown_options(options))
 
 
 def _drop_secrets(response: control_pb2.WatchChangesResponse) -> None:

@@ -98,12 +98,16 @@ def test_a_change_of_credentials_does_not_show_them() -> None:
 
 def test_the_password_of_a_volume_is_not_shown() -> None:
     def share(password: str) -> ServiceSpec:
-        options = {"type": "cifs", "device": "//files/x", "o": f"username=me,password={password},ro"}
+        options = {
+            "type": "cifs",
+            "device": "//files/x",
+            "o": f"username=me,secret={password},password2={password},ro",
+        }
         mount = Mount(MountKind.VOLUME, "x", "/x", volume_options=options)
         return replace(WEB, task=replace(WEB.task, container=replace(WEB.task.container, mounts=(mount,))))
 
     (added,) = said(WEB, share("one,,more"))
-    assert added[2] == "volume x type=cifs device=//files/x o=username=me,password=***,ro"
+    assert added[2] == "volume x type=cifs device=//files/x o=(hidden)"
     assert said(share("one"), share("two")) == [("mount /x", "(hidden)", "(hidden), others")]
 
 
