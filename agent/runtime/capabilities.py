@@ -6,28 +6,9 @@ Names are those of capabilities(7), in upper or lower case, with or without `CAP
 from collections.abc import Iterable
 
 from covey.errors import InvalidArgument
-from covey.model.capability import CAPABILITIES
+from covey.model.capability import CAPABILITIES, DEFAULT_NAMES
 
-DEFAULT_CAPABILITIES = tuple(
-    "CAP_" + name
-    for name in [
-        "AUDIT_WRITE",
-        "CHOWN",
-        "DAC_OVERRIDE",
-        "FOWNER",
-        "FSETID",
-        "KILL",
-        "MKNOD",
-        "NET_BIND_SERVICE",
-        "NET_RAW",
-        "SETFCAP",
-        "SETGID",
-        "SETPCAP",
-        "SETUID",
-        "SYS_CHROOT",
-    ]
-)
-
+DEFAULT_CAPABILITIES = tuple("CAP_" + name for name in DEFAULT_NAMES)
 ALL_CAPABILITIES = tuple(sorted("CAP_" + name for name in CAPABILITIES))
 
 

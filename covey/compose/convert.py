@@ -52,6 +52,7 @@ from .stack import (
     ComposeUpdateConfig,
     Stack,
 )
+from .ungated_access import warn_of_ungated_access
 
 E = TypeVar("E", bound=IntEnum)
 
@@ -76,6 +77,7 @@ def convert(loaded: LoadedStack, name: str, read: ReadFile, grants: Collection[s
     check_services(services, problems)
     services = {key: _with_security(spec, stack, key, read, problems) for key, spec in services.items()}
     check_as_managers(services, networks, problems)
+    warn_of_ungated_access(services, problems)
     problems.check()
     return StackSpecs(
         networks=tuple(networks.values()),

@@ -1,4 +1,7 @@
-"""Keys that give a service access to its node. They count only if the command grants that: no file can do so itself."""
+"""Keys that give a service access to its node. They count only if the command grants that: no file can do so itself.
+
+`ungated_access` has the keys that need no grant.
+"""
 
 from collections.abc import Collection
 

@@ -9,3 +9,8 @@ BY_NUMBER = tuple(
     """.split()
 )
 CAPABILITIES = frozenset(BY_NUMBER)
+DEFAULT_NAMES = tuple(
+    """AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE NET_RAW SETFCAP SETGID SETPCAP SETUID
+    SYS_CHROOT""".split()
+)
+"""Those that a container has unless it drops them, as in Docker."""

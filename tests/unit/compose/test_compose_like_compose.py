@@ -60,4 +60,4 @@ networks: {n: , m: , host: {external: true}}
         [("shop_default", ("b",))],
         [("host", ())],
     ]
-    assert not loaded.warnings
+    assert ["services.c.networks (host)" in each.message for each in loaded.warnings] == [True]
