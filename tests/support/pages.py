@@ -170,6 +170,7 @@ EXPECTED = {
     "use-secrets-and-configs.md": (
         r"shop\.1\..* \| 14 /run/secrets/db-password",
         r"shop\.1\..* \| workers = 4",
+        r"the password has 14 characters",
         r"Services that would be updated: shop",
         r"secret db-password: version 1 → version 2",
         r"- db-password version 1",

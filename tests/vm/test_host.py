@@ -30,6 +30,19 @@ def test_containers_have_limits_and_a_profile(vm: Vm) -> None:
     assert log.endswith("v2 by cgroupfs")
 
 
+def test_a_secret_is_a_variable_with_crun(vm: Vm) -> None:
+    """Unlike runc, crun keeps a copy of a container's specification."""
+    vm.run("printf %s marked-value | covey secret create marked -")
+    vm.run(f"covey service create --name variable --secret source=marked,env=A {TOOLS} idle")
+    assert (
+        vm.run("covey exec variable sh -c 'echo $A; cat /proc/1/environ' </dev/null | grep -ac marked-value")
+        == "2"
+    )
+    (place,) = vm.run("grep -rlFs -D skip marked-value /run/covey /var/lib/covey || true").split()
+    assert place.startswith("/run/covey/files/")
+    vm.run("covey service rm variable")
+
+
 def test_a_task_mounts_an_nfs_export(vm: Vm) -> None:
     vm.run(
         "mkdir -p /srv/nfs /mnt/nfs /etc/nfs.conf.d && echo '/srv/nfs *(rw,no_root_squash,fsid=0)' >/etc/exports && "

@@ -72,6 +72,21 @@ def test_the_longest_values_that_managers_accept_can_be_variables(bed: Container
     played(bed, steps, secret_variables=longest)
 
 
+def test_a_copy_that_the_runtime_keeps_loses_the_value(
+    bed: ContainerBed, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """crun keeps one. It runs only in tests/vm."""
+    copy = bed.directory / "run/runtime/a/config.json"
+    keep = f'case " $* " in *" create "*) cat {bed.file("a", "config.json")} >{copy};; esac'
+    bed.stand_in("runc", f'#!/bin/sh\n{bed.runc} "$@" || exit\n{keep}\n', monkeypatch)
+
+    async def steps() -> None:
+        assert copy.read_bytes() == bed.file("a", "config.json").read_bytes()
+        assert places(bed) == ["./run/files/a/variables.json"]
+
+    played(bed, steps, secret_variables=SECRET)
+
+
 def test_no_command_runs_without_its_secrets(bed: ContainerBed) -> None:
     async def steps() -> None:
         bed.file("a", "variables.json").readlink().unlink()
