@@ -72,7 +72,10 @@ class PlanStep(Part, frozen=True):
 
 
 class Plan(Part, frozen=True):
-    """The steps that a request would cause, in the order in which they would begin."""
+    """The steps that a request would cause, in the order in which they would begin.
+
+    `harms` are the `warnings` that say that the service would have no running task, or that tasks would lack their data.
+    """
 
     steps: tuple[PlanStep, ...] = ()
     changes: tuple[FieldChange, ...] = ()
@@ -80,6 +83,7 @@ class Plan(Part, frozen=True):
     rollout: str = ""
     lingering: str = ""
     notes: tuple[str, ...] = ()
+    harms: tuple[str, ...] = ()
 
 
 class ServicePlan(Part, frozen=True):

@@ -823,20 +823,22 @@ class FieldChange(_message.Message):
     def __init__(self, path: _Optional[str] = ..., before: _Optional[str] = ..., after: _Optional[str] = ...) -> None: ...
 
 class PlanServiceResponse(_message.Message):
-    __slots__ = ("steps", "changes", "warnings", "rollout", "lingering", "notes")
+    __slots__ = ("steps", "changes", "warnings", "rollout", "lingering", "notes", "harms")
     STEPS_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     ROLLOUT_FIELD_NUMBER: _ClassVar[int]
     LINGERING_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
+    HARMS_FIELD_NUMBER: _ClassVar[int]
     steps: _containers.RepeatedCompositeFieldContainer[PlanStep]
     changes: _containers.RepeatedCompositeFieldContainer[FieldChange]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     rollout: str
     lingering: str
     notes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, steps: _Optional[_Iterable[_Union[PlanStep, _Mapping]]] = ..., changes: _Optional[_Iterable[_Union[FieldChange, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., rollout: _Optional[str] = ..., lingering: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
+    harms: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, steps: _Optional[_Iterable[_Union[PlanStep, _Mapping]]] = ..., changes: _Optional[_Iterable[_Union[FieldChange, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., rollout: _Optional[str] = ..., lingering: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., harms: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ExplainServiceRequest(_message.Message):
     __slots__ = ("target",)

@@ -51,8 +51,14 @@ def node_plan_lines(plan: NodePlan) -> Iterator[str]:
 
 
 def node_plan_warnings(plan: NodePlan) -> list[str]:
-    """Return the warnings of a plan for a node, and those of its services."""
-    return [*plan.warnings, *(text for each in plan.services for text in each.tasks.warnings)]
+    """Return the warnings of a plan for a node, and those of its services. Harm comes first."""
+    others = (text for each in plan.services for text in each.tasks.warnings)
+    return list(dict.fromkeys([*node_plan_harms(plan), *plan.warnings, *others]))
+
+
+def node_plan_harms(plan: NodePlan) -> list[str]:
+    """Return the harm that a change of a node would do to services."""
+    return [text for each in plan.services for text in each.tasks.harms]
 
 
 def step_lines(steps: Sequence[PlanStep], name: str, kind: ServiceModeKind) -> Iterator[str]:

@@ -51,7 +51,8 @@ def without_values(deployment: StackDeployment, values: Sequence[str]) -> StackD
 def stack_plan_text(name: str, deployment: StackDeployment, specs: StackSpecs) -> str:
     """Describe what deploying a stack would create, change and remove, and on which nodes."""
     services = {spec.name: spec for spec in specs.services}
-    lines = [line for step in deployment.steps for line in _step_lines(step, services)]
+    lines = [f"Warning: {text}" for step in deployment.steps for text in step.tasks.harms]
+    lines += (line for step in deployment.steps for line in _step_lines(step, services))
     kept = [f"{step.kind} {step.name}" for step in deployment.steps if step.action is StackAction.KEEP]
     if kept:
         lines.append(f"Unchanged: {first_few(kept)}")
@@ -70,7 +71,7 @@ def _step_lines(step: StackStep, services: Mapping[str, ServiceSpec]) -> Iterato
     yield from (f"    {line}" for line in changes_text(own))
     if spec is not None:
         yield from (f"    {line}" for line in task_lines(step.tasks, step.name, spec.mode.kind))
-        yield from (f"    Warning: {text}" for text in step.tasks.warnings)
+        yield from (f"    Warning: {text}" for text in step.tasks.warnings if text not in step.tasks.harms)
 
 
 def summary_text(name: str, services: Sequence[ServiceDetail], missing: Mapping[str, str]) -> str:

@@ -23,7 +23,7 @@ from covey.model.names import node_name
 from covey.model.objects import Node
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability
-from covey.wording.plan import node_plan_lines, node_plan_warnings, task_lines
+from covey.wording.plan import node_plan_harms, node_plan_lines, node_plan_warnings, task_lines
 from covey.wording.text import enum_text
 
 from ..page import Html, SeeOther, Visit, url
@@ -103,6 +103,7 @@ async def plan_for_service(visit: Visit) -> Html:
         changes=plan.changes,
         lines=lines,
         warnings=plan.warnings,
+        harms=plan.harms,
         refusal=refusal,
     )
 
@@ -140,6 +141,7 @@ async def plan_for_node(visit: Visit) -> Html:
         changes=[FieldChange("availability", before, after)] * (before != after),
         lines=list(node_plan_lines(plan)),
         warnings=node_plan_warnings(plan),
+        harms=node_plan_harms(plan),
         refusal="",
     )
 

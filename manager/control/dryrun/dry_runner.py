@@ -38,6 +38,8 @@ class DryRunResult:
     warnings: list[str]
     lingering: str
     notes: list[str]
+    harms: list[str]
+    """The first of the `warnings`, as `PlanServiceResponse` has them."""
 
 
 class DryRunner:
@@ -85,19 +87,20 @@ def _result(
     service = _get_service(tables, service_id)
     revision = tables.get(Revision, service.revision_id)
     assert revision is not None, "the current revision of a service is there"
-    steps = report.steps(service)
+    steps, harms = report.steps(service), report.harms(service)
     return DryRunResult(
         before.spec if before is not None else None,
         revision.spec,
         steps,
         describe_rollout(revision.spec, steps, back=bool(revision.restores)),
         [
-            *report.data_warnings(service),
+            *harms,
             *warnings_of(service, ended=ended),
             *lingering_advice(tables, revision.spec),
         ],
         lingering_text(tables, revision.spec),
         service_notes(tables, service, revision),
+        harms,
     )
 
 

@@ -48,16 +48,15 @@ def plan_node_update(
     answer = pb.PlanNodeUpdateResponse(
         warnings=[*_left_running(tables, node), *([] if ended else [INCOMPLETE])]
     )
-    room = limits.plan_steps_max
+    room, drained_id = limits.plan_steps_max, node.id * (node.spec.availability is Availability.DRAIN)
     for service in sorted((each for each in tables.all(Service) if each.id in reports), key=lambda s: s.name):
         steps = reports[service.id].steps(service)
         for step in steps:
             if step.task_id in pending and step.node_id and step.action == pb.PLAN_ACTION_KEEP:
                 step.action, step.reason = pb.PLAN_ACTION_CREATE, "it is pending now"
+        harms = reports[service.id].harms(service, drained_id=drained_id)
         if steps := [step for step in steps if step.action != pb.PLAN_ACTION_KEEP]:
-            plan = pb.PlanServiceResponse(
-                steps=steps[:room], warnings=reports[service.id].data_warnings(service)
-            )
+            plan = pb.PlanServiceResponse(steps=steps[:room], warnings=harms, harms=harms)
             if len(steps) > room:
                 plan.warnings.append(f"{len(steps) - room} steps of {service.name} are not listed")
             room = max(0, room - len(steps))

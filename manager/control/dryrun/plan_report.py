@@ -1,12 +1,16 @@
 """The report of a dry run: what happened to a service's tasks, as steps in the order in which they began."""
 
+from collections.abc import Iterator
+
 from covey.model.dependencies import describe_wait, held_for, waits_for
 from covey.model.jobs import extent
 from covey.model.missing_data import awaited_data, left_data, left_text, waits_for_ever
-from covey.model.objects import Node, Revision, Service, Task
+from covey.model.names import listed
+from covey.model.objects import Node, Revision, Service, Task, VolumeLocation
 from covey.model.quantity import counted
 from covey.model.specs import ServiceSpec, UpdateConfig
 from covey.model.states import FailureAction, TaskState, UpdateOrder
+from covey.model.volumes import local_mounts, volume_name
 from covey.v1.control_pb2 import (
     PLAN_ACTION_CREATE,
     PLAN_ACTION_KEEP,
@@ -16,8 +20,9 @@ from covey.v1.control_pb2 import (
     PlanStep,
 )
 from manager.orchestrator.slots import SlotKey, slot_key
+from manager.store.lookup import name_of_node
 from manager.store.transaction import Change
-from manager.store.view import BY_SERVICE, View
+from manager.store.view import BY_SERVICE, BY_VOLUME, View
 from manager.volumes.data_notes import notes
 
 INCOMPLETE = "the plan is incomplete: working it out to the end would take too long"
@@ -42,6 +47,7 @@ class PlanReport:
         self._made: dict[str, str] = {}  # with the services that they wait for when they are made, as text
         self._waited: dict[SlotKey, str] = {}  # why a slot waited for its data
         self._had_node = {task.id for task in view.find(Task, BY_SERVICE, service.id) if task.node_id}
+        self._served = any(map(_serves, view.find(Task, BY_SERVICE, service.id)))
         self._refilled: set[SlotKey] = set()
         self._lingered: set[str] = set()
         self._promoted: set[int] = set()  # the slots that canaries have moved into
@@ -90,7 +96,32 @@ class PlanReport:
         kept = [task for id, task in self._latest.items() if id not in self._begun and _is_live(task)]
         return steps + [self._step(PLAN_ACTION_KEEP, task) for task in kept]
 
-    def data_warnings(self, service: Service) -> list[str]:
+    def harms(self, service: Service, *, drained_id: str = "") -> list[str]:
+        """Say what people may regret: an outage, and tasks without data. Tasks on a drained node stop in the end."""
+        left = (task for task in self._latest.values() if _is_live(task) and not task.silence)
+        may_run = any(task.node_id != drained_id if task.node_id else not task.status.err for task in left)
+        is_down = self._served and not may_run and not self._kind.job
+        outage = [f"{service.name} would have no running task"] * is_down
+        return [*outage, *notes(service, self._on_empty_volumes()), *self._data_warnings(service)]
+
+    def _on_empty_volumes(self) -> Iterator[tuple[Task, str]]:
+        """Find new replicas whose volume has its data on other nodes. Global services are meant to have one on each."""
+        for task in () if self._kind.everywhere else self._latest.values():
+            node, revision = self._view.get(Node, task.node_id), self._view.get(Revision, task.revision_id)
+            if node is None or revision is None or task.id in self._had_node or task.missing_data is not None:
+                continue
+            for mount in local_mounts(revision.spec):
+                name = volume_name(mount, revision.spec, task, node)
+                copies = self._view.find(VolumeLocation, BY_VOLUME, name)
+                holders = {each.node_id for each in copies if each.used}
+                if holders and node.id not in holders and not any(each.shared for each in copies):
+                    where = listed(sorted(name_of_node(self._view, id) for id in holders))
+                    yield (
+                        task,
+                        f"would start with an empty volume {name}: its data is on node {where}, and is not copied",
+                    )
+
+    def _data_warnings(self, service: Service) -> list[str]:
         """Say which tasks would start without their data, and which wait for it although no step shows them."""
         texts = list[tuple[Task, str]]()
         for task in self._latest.values():
@@ -138,6 +169,10 @@ class PlanReport:
             reason=reason,
             replaces=replaces,
         )
+
+
+def _serves(task: Task) -> bool:
+    return task.desired_state.wants_up and task.status.state is TaskState.RUNNING and not task.silence
 
 
 def _is_live(task: Task) -> bool:

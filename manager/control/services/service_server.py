@@ -191,7 +191,8 @@ class ServiceServer:
         return pb.PlanServiceResponse(
             steps=result.steps[: limits.plan_steps_max],
             changes=[to_message(change, pb.FieldChange) for change in found],
-            warnings=[*warnings, *result.warnings, *_left_out(len(result.steps))],
+            warnings=[*result.warnings, *warnings, *_left_out(len(result.steps))],
+            harms=result.harms,
             rollout=result.rollout,
             lingering=result.lingering,
             notes=result.notes,

@@ -211,6 +211,7 @@ class StackServer:
             name: pb.PlanServiceResponse(
                 steps=result.steps[: limits.plan_steps_max],
                 warnings=result.warnings,
+                harms=result.harms,
                 rollout=result.rollout,
                 lingering=result.lingering,
                 notes=result.notes,

@@ -74,7 +74,8 @@ def test_a_task_that_no_other_node_takes_is_told() -> None:
     plan = plan_of(running(PINNED), "a", Availability.DRAIN)
     assert "  wait   pinned.1 would stay pending: " in list(node_plan_lines(plan))[1]
     assert node_plan_warnings(plan) == [
-        "1 task on a would be stopped after 1m, at the drain deadline, although no replacement is ready"
+        "pinned would have no running task",
+        "1 task on a would be stopped after 1m, at the drain deadline, although no replacement is ready",
     ]
 
 
