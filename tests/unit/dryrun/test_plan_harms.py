@@ -68,7 +68,7 @@ def test_a_drain_names_the_services_that_it_takes_down() -> None:
     ("words", "expected"),
     [
         ("replicas=0", [OUTAGE]),
-        ("constraint=node.labels.gpu==yes order=stop-first", [OUTAGE]),
+        ("constraint=node.labels.gpu==yes", []),  # the old task runs until the new one has a node
         ("image=db:2", []),
     ],
 )
