@@ -1,14 +1,18 @@
-"""Routes in a cluster that is being upgraded from a release without them."""
+"""Routes in a cluster that is being upgraded from a release without them, or without their options."""
 
+import signal
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
 from covey.feature_level import ROUTES
+from devcluster import cluster, nodes
+from devcluster.paths import OUTSIDE, address_of
 from tests.e2e.test_upgrade import _restart
 from tests.support.managers import MANAGERS, several_managers
-from tests.support.released import V0_2, Release
+from tests.support.released import V0_2, V0_3, Release
+from tests.support.route_clients import RouteClient
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(500)]
 
@@ -36,3 +40,47 @@ def test_routes_wait_for_all_managers_and_reach_tasks_on_older_nodes(tmp_path: P
         dev.create("web", *routed)
         assert "node=w1" in dev.exec("m2", "curl", "-sS", "http://web.localhost/")
         assert "routes do not answer on w1: " in dev.covey("service", "why", "web")
+
+
+def test_options_wait_for_all_nodes_and_an_older_one_that_joins_later_gets_none_of_the_host(
+    tmp_path: Path,
+) -> None:
+    release = Release(tmp_path / "released", V0_3)
+    with ExitStack() as stack:
+        with release.for_new_nodes():
+            dev = stack.enter_context(several_managers("ro", managers=1))
+
+        def upgrade(node: str) -> None:
+            dev.kill(node, "node", signal.SIGTERM)
+            dev.until(f"the end of {node}'s coveyd", lambda: not nodes.coveyd_runs(dev.paths, node))
+            nodes.boot(dev.paths, node)
+            nodes.wait_for_answer(dev.paths, node)
+
+        def status(url: str) -> int:
+            return RouteClient(dev.paths.netns(OUTSIDE), address_of("w1"), tmp_path).get(url).status
+
+        plain = ("--route=http://a.test", "--route=http://b.test", "--constraint=node.hostname==m1")
+        dev.create("web", *plain, f"{dev.web}:1")
+        add = ("service", "update", "--detach", "--route-add=http://a.test/api,strip-prefix=true", "web")
+        assert "has no options of routes" in dev.refused(*add)
+        upgrade("m1")
+        dev.until("the refusal", lambda: "upgrade or remove w1 first" in dev.refused(*add))
+
+        dev.covey("leave", node="w1")
+        dev.until("w1 to be removed", lambda: dev.covey("node", "rm", "w1"))
+        dev.covey(*add)
+        token = dev.covey("join-token", "--quiet", "worker").strip()
+        dev.covey("join", "--token", token, address_of("m1"), node="w1")
+        dev.until("the other host", lambda: status("http://b.test") == 200)
+        assert (status("http://a.test"), status("http://a.test/api")) == (404, 404)
+        for command in ("route ls", "cluster status", "service why web"):
+            done = cluster.run_command(
+                command.split(), {"COVEY_HOST": f"unix://{dev.paths.socket('m1')}"}, 60
+            )
+            said = " ".join((done.stdout + done.stderr).split())
+            assert "do not serve a.test, as they lack the route option strip-prefix" in said
+            assert "upgrade or remove w1" in said
+
+        upgrade("w1")
+        dev.until("the host", lambda: status("http://a.test/api") == 200)
+        assert "older release" not in dev.covey("service", "why", "web")
