@@ -4,6 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import Refused
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.objects import Node
 from covey.model.specs import EndpointSpec
 from covey.parse.routes import routes
 from manager.control.stacks.deploy import deploy_stack
@@ -35,3 +37,17 @@ def test_routes_are_swapped_but_not_shared() -> None:
 def test_routes_take_over_the_ports_of_a_proxy(others: dict[str, str]) -> None:
     shop = Shop({"a": [], "proxy": [mesh(80), mesh(443)]})
     assert deploy(shop, a="a.test", **others) == {"a.test": "shop_a"}
+
+
+def test_a_redirect_turns_around_in_one_deploy_but_closes_no_loop() -> None:
+    shop = Shop({})
+    for node in shop.tables.all(Node):
+        shop.describe(node.id, feature_level=FEATURE_LEVEL)
+    deploy(shop, a="a.test", b="b.test,redirect=a.test")
+    deploy(shop, a="a.test,redirect=b.test", b="b.test")
+    with pytest.raises(Refused, match=r"service shop_b: .* which is a loop"):
+        deploy(shop, a="a.test,redirect=b.test", b="b.test,redirect=a.test")
+    assert {route.host: route.redirect_host for _, route in current_routes(shop.tables)} == {
+        "a.test": "b.test",
+        "b.test": "",
+    }
