@@ -190,6 +190,15 @@ def activate(operator: "Operator", draft: Draft) -> Typed | None:
     return Typed("activate", node.id)
 
 
+def deny_or_allow_routes(operator: "Operator", draft: Draft) -> Typed | None:
+    if not (workers := operator.workers(draft, *Availability)):
+        return None
+    node = operator.rng.choice(workers)
+    spec = replace(node.spec, routes_denied=not node.spec.routes_denied)
+    nodes.update_node(draft, node.id, node.meta.version, spec)
+    return Typed("deny routes" if spec.routes_denied else "allow routes", node.id)
+
+
 def rebalance(operator: "Operator", draft: Draft) -> Typed:
     request_rebalance(draft)
     return Typed("rebalance")

@@ -43,6 +43,7 @@ COMMANDS: dict[Command, int] = {
     data_commands.use_newest_copy: 1,
     data_commands.back_up: 1,
     data_commands.restore: 1,
+    commands.deny_or_allow_routes: 1,
 }
 """With their weights. A run leaves out some at random, so that the others meet more often."""
 
