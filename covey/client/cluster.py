@@ -30,6 +30,7 @@ from covey.wire.metadata import Metadata, operator_metadata, stale_reads, user_m
 from covey.wire.method import RequestT, ResponseT, ServerStream, Unary
 from covey.wire.services import ControlService
 
+from .access_limits import require_known_limits
 from .host import Host
 from .log_stream import log_responses
 from .manager_connection import open_manager
@@ -73,6 +74,7 @@ class ClusterClient:
         return await retry_unavailable(lambda: self._channel.call(method, request))
 
     async def _change(self, method: Unary[RequestT, ResponseT], request: RequestT) -> ResponseT:
+        await require_known_limits(self._channel, request)
         return await change_once(lambda: self._channel.call(method, request))
 
     async def _pages(self, method: ServerStream[RequestT, ResponseT], request: RequestT) -> list[ResponseT]:

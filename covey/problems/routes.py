@@ -2,6 +2,9 @@
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
+from covey.model.access import access_in_force
 from covey.model.canaries import stable_revision
 from covey.model.objects import Network, RouteCertificate, Service
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
@@ -48,12 +51,12 @@ def blocked_networks(facts: ProblemFacts) -> Iterator[ClusterProblem]:
 def older_nodes(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Say which nodes are too old to serve some hosts and ports."""
     services = (each for each in facts.view.all(Service) if not each.pending_delete)
-    revisions = (
-        revision
+    endpoints = (
+        (each.name, replace(revision.spec.endpoint, **access_in_force(each, facts.revision)._asdict()))
         for each in services
         for revision in (stable_revision(each, facts.revision), facts.revision(each.revision_id))
     )
-    texts = withheld_texts(facts.nodes, ((each.spec.name, each.spec.endpoint) for each in revisions))
+    texts = withheld_texts(facts.nodes, endpoints)
     for number, text in enumerate(texts):
         title = "Older nodes do not serve everything"
         yield ClusterProblem(

@@ -48,12 +48,8 @@ def assignment_set(view: View, node_id: str) -> AssignmentSet:
 
     Tasks stay in the set after they have ended, until they are deleted, as people may still read their logs.
     """
-    tasks, revisions, networks, endpoints = (
-        [],
-        dict[str, Revision](),
-        dict[str, Network](),
-        dict[str, Endpoint](),
-    )
+    tasks, revisions = list[Task](), dict[str, Revision]()
+    networks, endpoints = dict[str, Network](), dict[str, Endpoint]()
     node = view.get(Node, node_id)
     level = node.description.feature_level if node is not None else 1
     for task in view.find(Task, BY_NODE, node_id):

@@ -16,6 +16,7 @@ SLOW = (
     "use-secrets-and-configs.md",
     "publish-a-port.md",
     "serve-https.md",
+    "limit-who-may-connect.md",
     "find-out-why-a-start-is-slow.md",
     "drain-a-node.md",
     "deploy-stacks.md",

@@ -3,10 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
+from covey.errors import FailedPrecondition
 from covey.model.access import Access, merged, without_loosening
-from covey.model.objects import Node
-from covey.model.specs import PortConfig, ServiceSpec
-from covey.model.states import PublishMode
+from covey.model.objects import Node, StoredFile
+from covey.model.specs import PortConfig, ServiceSpec, StoredFileSpec, UpdateConfig
+from covey.model.states import FailureAction, PublishMode, TaskState, UpdateState
+from manager.control.files.changes import create_file, remove_file
 from manager.dispatcher.assignments import assignment_set
 from tests.unit.orchestrator.test_stable_revision import Shop, with_image
 
@@ -65,3 +67,59 @@ def test_lists_are_compared_by_their_addresses() -> None:
     assert merged(halves) == OFFICE
     assert without_loosening(Access(OFFICE), Access((*halves, *HOME))).allow_from == OFFICE
     assert without_loosening(Access(("::/0",)), Access(("0.0.0.0/0",))).allow_from == ("0.0.0.0/0",)
+
+
+def with_login(shop: Shop) -> None:
+    shop.write(lambda draft: create_file(draft, StoredFileSpec(name="staff"), b"ada:pw", shop.rng, 1))
+
+
+def login_told(shop: Shop) -> str:
+    return shop.table("ingress").services[0].route_login
+
+
+@pytest.mark.parametrize("canaries", ["0", "1"])
+@pytest.mark.parametrize(
+    ("before", "asked", "after"), [((), OFFICE, OFFICE), (OFFICE, (), OFFICE), (BOTH, HOME, HOME)]
+)
+def test_an_automatic_rollback_admits_nobody_anew(
+    canaries: str, before: tuple[str, ...], asked: tuple[str, ...], after: tuple[str, ...]
+) -> None:
+    shop = Shop(canaries, update=UpdateConfig(failure_action=FailureAction.ROLLBACK))
+    with_login(shop)
+    shop.ask(limited(shop.spec, before))
+    shop.fails = lambda task: TaskState.FAILED if shop.spec_of(task).task.container.image == "v2" else None
+    shop.ask(limited(with_image(shop.spec, "v2"), asked, "staff"), 40)
+    assert (shop.images(), told(shop), login_told(shop)) == ({"v1": 3}, after, "staff")
+    assert shop.service(shop.id).update_status.state is UpdateState.ROLLBACK_COMPLETED
+
+
+def test_a_login_that_canaries_give_up_stays_with_its_secret_until_their_promotion() -> None:
+    shop = Shop()
+    with_login(shop)
+    shop.ask(limited(shop.spec, (), "staff"))
+    shop.ask(limited(with_image(shop.spec, "v2"), ()))
+    id = next(each.id for each in shop.tables.all(StoredFile) if each.spec.name == "staff")
+    assert login_told(shop) == "staff"
+    with pytest.raises(FailedPrecondition, match="is the login of web"):
+        shop.write(lambda draft: remove_file(draft, id))
+    shop.promote()
+    assert login_told(shop) == ""
+    shop.write(lambda draft: remove_file(draft, id))
+
+
+def test_an_older_node_that_has_a_task_gets_none_of_its_ports() -> None:
+    shop = Shop()
+    port = PortConfig(target_port=81, publish_mode=PublishMode.HOST)
+    shop.ask(replace(shop.spec, canary=None, endpoint=replace(shop.spec.endpoint, ports=(port,))), 60)
+    shop.ask(limited(shop.spec, OFFICE))
+    shop.describe("x", feature_level=3)
+    ports = {
+        name: {
+            port.target_port
+            for each in assignment_set(shop.tables, name).revisions
+            for port in each.spec.endpoint.ports
+        }
+        for name in "xy"
+    }
+    assert (ports["x"], 81 in ports["y"]) == (set(), True)
+    assert assignment_set(shop.tables, "x").tasks

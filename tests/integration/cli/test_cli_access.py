@@ -1,0 +1,186 @@
+"""`--allow-from` and `--route-login` through the command, with a real control API and simulated agents."""
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+from msgspec.structs import replace
+
+from covey.client.cluster import connect
+from covey.client.host import Host
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.objects import Cluster, Node
+from covey.model.specs import ServiceSpec
+from covey.v1 import control_pb2 as pb
+from covey.v1 import specs_pb2
+from covey.wire.codec import to_message
+from covey.wire.services import ControlService
+from manager.store.draft import Draft
+from tests.support.cli_command import SHORT_MONITOR, covey, listed
+from tests.support.fake_cluster import FakeCluster
+from tests.support.leftovers import prefix
+
+OFFICE = "192.0.2.0/24"
+CREATE = ("service", "create", "-d", "--name", "web", *SHORT_MONITOR)
+UPDATE = ("service", "update", "-d")
+STACK = """
+services:
+  web:
+    image: {image}
+    x-route: shop.test
+    {limits}
+    deploy: {{update_config: {{monitor: 50ms}}, rollback_config: {{monitor: 50ms}}, restart_policy: {{condition: none}}}}
+{secrets}
+"""
+
+
+def set_cluster(cluster: FakeCluster, level: int = FEATURE_LEVEL, *, closed: bool = True) -> None:
+    def change(draft: Draft) -> None:
+        (present,) = draft.all(Cluster)
+        draft.put(replace(present, feature_level=level, spec=replace(present.spec, closed_ingress=closed)))
+
+    cluster.change(change)
+    cluster.change(change)  # the setting is stored only once the level is
+
+
+@pytest.fixture
+def cluster(tmp_path: Path) -> Iterator[FakeCluster]:
+    (tmp_path / "users").write_text("ada:marked-password\n")
+    with TemporaryDirectory(prefix=f"{prefix()}-access-") as folder, FakeCluster(Path(folder)) as made:
+        set_cluster(made)
+        yield made
+
+
+def limits(cluster: FakeCluster, name: str = "web") -> tuple[list[str], str]:
+    (found,) = json.loads(covey(cluster, "service", "inspect", name)[0])
+    endpoint = found["revision"]["spec"]["endpoint"]
+    return endpoint["allow_from"], endpoint["route_login"]
+
+
+def test_a_person_is_told_when_a_change_removes_or_widens_a_limit(
+    cluster: FakeCluster, tmp_path: Path
+) -> None:
+    covey(cluster, "secret", "create", "staff", str(tmp_path / "users"))
+    covey(cluster, *CREATE, "--route", "shop.test", "web")
+    flags = (
+        "--allow-from",
+        f"{OFFICE},2001:DB8::7",
+        "--allow-from",
+        "198.51.100.7",
+        "--route-login",
+        "staff",
+    )
+    assert "service web" not in covey(cluster, *UPDATE, *flags, "web")[1]
+    assert limits(cluster) == ([OFFICE, "2001:db8::7/128", "198.51.100.7/32"], "staff")
+    assert "ask for the login staff" in covey(cluster, "service", "why", "web")[0]
+    assert OFFICE in covey(cluster, "service", "inspect", "--pretty", "web")[0]
+    assert "allow-from" in covey(cluster, "service", "history", "web")[0]
+    for plan in (("--plan",), ()):
+        said = "".join(covey(cluster, *UPDATE, *plan, "--allow-from", "192.0.0.0/16", "web"))
+        assert "more clients may connect from 192.0.0.0/16" in said
+    for plan in (("--plan",), ("-d",)):
+        said = "".join(covey(cluster, "service", "rollback", *plan, "--to", "1", "web"))
+        assert "removes its allow list (192.0.0.0/16)" in said
+        assert "removes its login (staff)" in said
+    assert limits(cluster) == ([], "")
+    set_cluster(cluster, closed=False)
+    assert "the ingress network is open" in covey(cluster, *UPDATE, "--allow-from", OFFICE, "web")[1]
+
+
+def test_the_secret_of_a_login_stays_usable_and_is_never_quoted(cluster: FakeCluster, tmp_path: Path) -> None:
+    users, bad = str(tmp_path / "users"), str(tmp_path / "bad")
+    Path(bad).write_text("ada:fine\nmarked-password\n")
+    create = (*CREATE, "--route", "shop.test", "--route-login")
+    covey(cluster, "secret", "create", "staff", bad)
+    said = covey(cluster, *create, "staff", "web", code=1)[1]
+    said += covey(cluster, *create, "ada:marked-password", "web", code=2)[1]
+    assert "there is no secret 'nosuch'" in covey(cluster, *create, "nosuch", "web", code=1)[1]
+    covey(cluster, "secret", "update", "staff", users)
+    covey(cluster, *create, "staff", "web")
+    said += covey(cluster, "secret", "update", "staff", bad, code=1)[1]
+    assert (said.count("line 2 lacks a user or a password"), "marked" in said) == (2, False)
+    assert "is the login of web" in covey(cluster, "secret", "rm", "staff", code=1)[1]
+    Path(users).write_text("bob:other")
+    assert "routes of web take only the new passwords" in "".join(
+        covey(cluster, "secret", "update", "staff", users)
+    )
+    covey(cluster, *UPDATE, "--route-login", "none", "web")
+    covey(cluster, "secret", "rm", "staff")
+    assert "there is no secret 'staff'" in covey(cluster, "service", "rollback", "-d", "web", code=1)[1]
+
+
+def test_a_deploy_says_what_it_opens_and_its_automatic_rollback_opens_nothing(
+    cluster: FakeCluster, tmp_path: Path
+) -> None:
+    file = tmp_path / "stack.yml"
+
+    def deploy(*words: str, image: str = "web", limited: bool = False, code: int = 0) -> str:
+        own = f"x-allow-from: [{OFFICE}]\n    x-route-login: staff" * limited
+        file.write_text(
+            STACK.format(image=image, limits=own, secrets="secrets: {staff: {file: users}}" * limited)
+        )
+        return "".join(covey(cluster, "stack", *words, "-c", str(file), "shop", code=code))
+
+    deploy("deploy")
+    said = deploy("deploy", "--rollback-on-failure", image="broken", limited=True, code=1)
+    assert "shop_web keeps the newer limits" in said
+    assert limits(cluster, "shop_web") == ([OFFICE], "shop_staff")
+    assert listed(cluster, "service", "ls")[0]["spec"]["task"]["container"]["image"] == "web:latest"
+    assert "No changes" in deploy("deploy", limited=True)
+    assert OFFICE in deploy("diff", code=1)
+    for words in (("deploy", "--plan"), ("deploy",)):
+        said = deploy(*words)
+        assert (said.count("removes its allow list"), said.count("removes its login")) == (1, 1)
+    assert limits(cluster, "shop_web") == ([], "")
+
+
+def test_older_managers_nodes_and_clients_open_nothing(cluster: FakeCluster) -> None:
+    create = (*CREATE, "--publish", "8080:80", "--allow-from", OFFICE, "web")
+
+    def set_level(level: int) -> None:
+        def change(draft: Draft) -> None:
+            node = max(draft.all(Node), key=lambda each: each.id)
+            draft.put(replace(node, description=replace(node.description, feature_level=level)))
+
+        cluster.change(change)
+
+    async def update_as_before() -> None:
+        async with connect(Host(cluster.root / "covey.sock")) as client:
+            found = await client.get_service("web")
+            spec: ServiceSpec = found.revision.spec
+            sent = replace(spec, labels={"a": "b"}, endpoint=replace(spec.endpoint, allow_from=()))
+            request = pb.UpdateServiceRequest(
+                service_id=found.service.id,
+                version=found.service.meta.version,
+                spec=to_message(sent, specs_pb2.ServiceSpec),
+            )
+            await client.channel.call(ControlService.update_service, request)
+
+    set_cluster(cluster, 3)  # this manager would take it all the same, as an older one does
+    assert "once all nodes run this release" in covey(cluster, *create, code=1)[1]
+    set_cluster(cluster)
+    set_level(3)
+    assert "upgrade or remove w1" in covey(cluster, *create, code=1)[1]
+    set_level(FEATURE_LEVEL)
+    covey(cluster, *(each for each in create if each != "-d"))
+    cluster.start(update_as_before()).result(30)
+    assert (limits(cluster), listed(cluster, "service", "ls")[0]["spec"]["labels"]) == (
+        ([OFFICE], ""),
+        {"a": "b"},
+    )
+
+
+def test_a_one_off_task_like_a_service_has_its_list_for_the_ports_that_it_publishes(
+    cluster: FakeCluster,
+) -> None:
+    covey(cluster, *CREATE, "--publish", "8080:80", "--allow-from", OFFICE, "web")
+    for name, flags, wanted in (
+        ("quiet", (), []),
+        ("same", ("-p", "8081:80"), [OFFICE]),
+        ("open", ("-p", "8082:80", "--allow-from", "any"), []),
+    ):
+        # The simulated agents cannot start it, but it stays.
+        covey(cluster, "run", "-d", "--name", name, "--like", "web", *flags, code=125)
+        assert limits(cluster, name) == (wanted, "")
