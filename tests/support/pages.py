@@ -97,6 +97,10 @@ EXPECTED = {
         r"(version=2 task=api\..*\n){2}",
         r"https://shop\.localhost/cgi-bin +api +80 +1/1",
     ),
+    "limit-who-may-connect.md": (
+        r"only 192\.0\.2\.0/24, 198\.51\.100\.7/32 may connect",
+        r"a password is needed\nversion=1 task=staging\.",
+    ),
     "publish-a-port.md": (
         r"version=1 task=web\.",
         r"\*:30000->80/tcp|\*:3[0-2]\d{3}->80/tcp",

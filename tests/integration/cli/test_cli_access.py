@@ -129,7 +129,7 @@ def test_a_deploy_says_what_it_opens_and_its_automatic_rollback_opens_nothing(
     assert limits(cluster, "shop_web") == ([OFFICE], "shop_staff")
     assert listed(cluster, "service", "ls")[0]["spec"]["task"]["container"]["image"] == "web:latest"
     assert "No changes" in deploy("deploy", limited=True)
-    assert OFFICE in deploy("diff", code=1)
+    assert OFFICE in deploy("diff")
     for words in (("deploy", "--plan"), ("deploy",)):
         said = deploy(*words)
         assert (said.count("removes its allow list"), said.count("removes its login")) == (1, 1)

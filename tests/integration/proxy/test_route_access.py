@@ -155,3 +155,19 @@ def test_changing_limits_loses_no_request_of_a_client_that_they_admit(bed: Proxy
             bed.apply(table(allow_from=subnets))
             wait_until("more requests", lambda: len(posts.answered) > before + 5)  # noqa: B023
     assert not posts.lost
+
+
+def test_the_proxy_of_an_earlier_release_gets_no_route_with_limits(bed: ProxyBed) -> None:
+    """Otherwise it stays until the agent has the keys for its successor."""
+    bed.start_tasks(1)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("agent.proxy.config.ALLOW_RULES", "")
+        patch.setattr("agent.proxy.config.LOGIN_RULES", "")
+        bed.apply(table())
+        bed.stop_agent()
+    earlier = bed.pid
+    bed.start_agent()
+    bed.apply(table())
+    assert bed.pid == earlier
+    bed.apply(table(route_login="staff"))
+    assert (bed.client.get("http://plain.test").status, bed.pid != earlier) == (503, True)
