@@ -503,6 +503,21 @@ acme_retry_minutes = (1, 3, 10, 30, 60, 120, 360)  # after failures in a row; th
 acme_orders_burst = 100  # of the whole cluster
 acme_order_interval_s = 60  # between orders, once the burst is used up
 
+# --- scheduled backups -------------------------------------------------------------------------------
+backup_time_limit_ns = 6 * 3_600 * 10**9  # of an attempt, unless the service has its own
+backup_overdue_ns = 15 * 60 * 10**9  # after a due time without a good backup
+backup_retry_first_ms = 10_000  # after a failed attempt; it doubles with each failure in a row
+backup_retry_most_ms = 900_000
+backups_per_node = 2  # at the same time
+backups_at_once = 8  # in the cluster
+backup_stall_s = 300.0  # in which restic takes or gives no data
+backup_command_timeout_s = 120.0  # for a call of restic that moves no data
+backup_check_timeout_s = 25.0  # for the check of a destination; below `rpc_timeout_s`
+backup_prune_timeout_s = 3 * 3_600.0
+backup_task_start_s = 600.0  # for the task that a dump is loaded into, until it runs and is healthy
+backup_reason_chars_max = 300  # of restic's or a command's own words in an error
+backup_password_chars_advised = 16
+
 # --- stack files -------------------------------------------------------------------------------------
 stack_file_bytes_max = 16 * 1024 * 1024  # 10,000 services have about 5 MB
 stack_files_max = 200  # that one stack reads: with `-c`, `include` and `extends`

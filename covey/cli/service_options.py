@@ -38,6 +38,8 @@ from covey.parse import (
 from covey.parse.labelled_options import (
     ALLOW_FROM,
     AUTOSCALE,
+    BACKUP,
+    BACKUP_COMMAND,
     CANARY,
     DATA_WAIT,
     LINGER,
@@ -185,6 +187,18 @@ SINGLE_OPTIONS = (
         ParsedType("duration", TIME_LIMIT.checked),
         "How long a run of a job may take, with all its tasks and restarts. Then it is stopped, and has failed. "
         "[default: none]",
+    ),
+    SingleOption(
+        "--backup",
+        ParsedType("settings", BACKUP.checked),
+        "Save the named local volumes at these times, as in '30 2 * * * keep-daily=7 keep-weekly=4'. Also: keep-last, "
+        "-hourly, -monthly and -yearly, zone=Europe/Berlin, time-limit=6h. none ends it.",
+    ),
+    SingleOption(
+        "--backup-command",
+        ParsedType("command", BACKUP_COMMAND.checked),
+        "Save what this command prints in the running task, and not the volumes: 'pg_dumpall -U postgres'. A copy of "
+        "the files of a running database may not open. none saves the volumes again.",
     ),
     SingleOption(
         "--linger",

@@ -14,6 +14,8 @@ from msgspec import Struct, field
 from covey.parse.labelled_options import (
     ALLOW_FROM,
     AUTOSCALE,
+    BACKUP,
+    BACKUP_COMMAND,
     CANARY,
     DATA_WAIT,
     LINGER,
@@ -367,6 +369,8 @@ class ComposeService(ComposePart, frozen=True):
     time_limit: str = field(default="", name=TIME_LIMIT.key)
     allow_from: str = field(default="", name=ALLOW_FROM.key)
     route_login: str = field(default="", name=ROUTE_LOGIN.key)
+    backup: str = field(default="", name=BACKUP.key)
+    backup_command: str = field(default="", name=BACKUP_COMMAND.key)
 
     def labelled_options(self) -> dict[LabelledOption, str]:
         """Return what the keys of the options that also have labels say; empty for those that are left out."""
@@ -379,6 +383,8 @@ class ComposeService(ComposePart, frozen=True):
             PLACE: self.place,
             ROUTE: self.route,
             TIME_LIMIT: self.time_limit,
+            BACKUP: self.backup,
+            BACKUP_COMMAND: self.backup_command,
             ALLOW_FROM: self.allow_from,
             ROUTE_LOGIN: self.route_login,
         }

@@ -23,7 +23,7 @@ _MERGE = "<<"
 _RESET, _OVERRIDE = "!reset", "!override"
 _KNOWN_TAGS = ("str", "!", "int", "float", "bool", "null", "timestamp", "seq", "map", _RESET, _OVERRIDE)
 _STANDARD_TAG = "tag:yaml.org,2002:"
-_UNQUOTED_SCHEDULE = re.compile(r"(?:x-|covey\.)schedule: +([*@][^#\s}]*(?: +[^#\s}]+)*)")
+_UNQUOTED_SCHEDULE = re.compile(r"(?:x-|covey\.)(?:schedule|backup): +([*@][^#\s}]*(?: +[^#\s}]+)*)")
 _TYPOGRAPHIC = re.compile("[\u201c\u201d\u201e\u201f\u2018\u2019\u201a\u00ab\u00bb]")
 _LOADER: Any = getattr(yaml, "CLoader", yaml.Loader)  # its events only; nothing is constructed
 

@@ -14,6 +14,7 @@ import msgspec
 from covey.option import DeclaredField, fields_of
 
 from .autoscaling import autoscale_text, scales_itself
+from .backups import policy_text
 from .canaries import canary_text
 from .objects import Part
 from .placement_rules import rules_text
@@ -22,6 +23,7 @@ from .routes import option_texts, route_key
 from .schedules import schedule_text
 from .specs import (
     Autoscale,
+    BackupPolicy,
     Canary,
     Dependency,
     Device,
@@ -255,6 +257,7 @@ _WHOLE: Final[dict[type, Callable[[Any], str]]] = {
     RegistryAuth: lambda _: _HIDDEN,
     Autoscale: autoscale_text,
     Schedule: schedule_text,
+    BackupPolicy: policy_text,
     Canary: canary_text,
     PlacementRules: rules_text,
 }

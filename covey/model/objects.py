@@ -154,6 +154,13 @@ class RebalanceRun(Part, frozen=True):
     left_alone: tuple[str, ...] = ()
 
 
+class BackupSettings(Part, frozen=True):
+    """The secret that names the destination of backups, and the address in it, without a login. Empty: there is none."""
+
+    secret_id: str = ""
+    address: str = ""
+
+
 class Cluster(Part, frozen=True):
     """The cluster itself. There is one such object, and its id is the id of the cluster."""
 
@@ -172,6 +179,7 @@ class Cluster(Part, frozen=True):
     rebalance: Annotated[RebalanceRun, Option(since=3)] = RebalanceRun()
     unheard_nodes: Annotated[tuple[str, ...], Option(since=4)] = ()
     """The ids of the nodes that have not reported their volumes since the cluster was restored."""
+    backups: Annotated[BackupSettings, Option(since=4)] = BackupSettings()
 
 
 class TunnelKey(Part, frozen=True):
@@ -431,6 +439,8 @@ class Service(Part, frozen=True):
     job_timer: Annotated[JobTimer | None, Option(since=4)] = None
     suspended_by_deploy: Annotated[bool, Option(since=4)] = False
     """Its stack's files have suspended its autoscaling, by 0 replicas. So other files may resume it."""
+    unloaded: Annotated[tuple[str, ...], Option(since=4)] = ()
+    """The slots (of a global service: the nodes) that a dump is yet to be loaded into. Their tasks get no traffic."""
 
 
 class Scaling(Part, frozen=True):
@@ -687,6 +697,8 @@ class VolumeLocation(Part, frozen=True):
     borrowed: Annotated[bool, Option(since=4)] = False
     from_backup: Annotated[bool, Option(since=4)] = False
     unconfirmed: Annotated[bool, Option(since=4)] = False
+    lineage: Annotated[str, Option(since=4)] = ""
+    """Marks the data, once it has backups. It follows a move or a restored backup, and so do the series."""
 
 
 def location_id(node_id: str, name: str) -> str:
@@ -836,6 +848,44 @@ class RouteCertificate(Part, frozen=True):
     problem: CertificateProblem | None = None
     stand_in: Annotated[bool, Option(since=4)] = False
     no_acme: Annotated[bool, Option(since=4)] = False
+
+
+class BackupSource(Part, frozen=True):
+    """What a series of backups is of: a volume of a slot or, without `volume`, the dumps of its task.
+
+    `place` is the slot's number or, in a global service, the node's id. `lineage` is the volume's; for dumps, those
+    of all volumes with `+` between them.
+    """
+
+    service: str = ""
+    place: str = ""
+    volume: str = ""
+    lineage: str = ""
+
+
+class BackupSeries(Part, frozen=True):
+    """A series that is being written. Its id is its name, and its repository is ready at the destination `address`.
+
+    `owed_ns` is the first due time since the last good backup, or 0. Attempts are numbered: `attempts` have begun, the
+    last that came to an end is `finished`, and somebody has asked for number `wanted`. While one runs, it `ends_by_ns`.
+    `error` is that of the last one, which may also be about the removal of old backups after a good one.
+    """
+
+    id: str = ""
+    meta: Meta = Meta()
+    source: BackupSource = BackupSource()
+    node_id: str = ""
+    address: str = ""
+    schedule: ScheduleState = ScheduleState()
+    owed_ns: int = 0
+    attempts: int = 0
+    finished: int = 0
+    wanted: int = 0
+    ends_by_ns: int = 0
+    failures: int = 0
+    error: str = ""
+    good_id: str = ""
+    good_at_ns: int = 0
 
 
 Object = (

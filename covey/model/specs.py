@@ -39,6 +39,7 @@ FOREVER_NS = 2**63 - 1
 
 _NO_PREFIX = Option(label="")
 _NO_LIMIT = not_negative("0 means no limit")
+_NO_RULE = not_negative("0 means no such rule")
 _NO_TARGET = not_negative("0 means no target")
 _DATA_WAIT = Bounds(0, FOREVER_NS, "is not a time to wait; use 0s or more, or forever", shown=duration_text)
 _LINGER = Bounds(0, limits.linger_ns_max, "is out of range; use 0s to 1h, or auto", shown=duration_text)
@@ -610,6 +611,33 @@ class Schedule(Spec, frozen=True):
     suspended: Annotated[bool, Option(in_stack_files=False)] = False
 
 
+class Retention(Spec, frozen=True):
+    """How many backups of a series stay: the `last` ones, and the last of so many hours, days and so on. All 0: all."""
+
+    last: Annotated[int, Option(label="backup keep-last", bounds=_NO_RULE)] = 0
+    hourly: Annotated[int, Option(label="backup keep-hourly", bounds=_NO_RULE)] = 0
+    daily: Annotated[int, Option(label="backup keep-daily", bounds=_NO_RULE)] = 0
+    weekly: Annotated[int, Option(label="backup keep-weekly", bounds=_NO_RULE)] = 0
+    monthly: Annotated[int, Option(label="backup keep-monthly", bounds=_NO_RULE)] = 0
+    yearly: Annotated[int, Option(label="backup keep-yearly", bounds=_NO_RULE)] = 0
+
+
+class BackupPolicy(Spec, frozen=True):
+    """When the data of a service is saved, how many backups stay, and how long an attempt may take."""
+
+    cron: str = ""
+    zone: str = ""
+    keep: Retention = Retention()
+    time_limit_ns: Annotated[
+        int, Option(label="backup time-limit", bounds=not_negative("0 means the default"))
+    ] = 0
+
+    @property
+    def schedule(self) -> Schedule:
+        """Its times, as those of a job."""
+        return Schedule(self.cron, self.zone)
+
+
 class OneOff(Spec, frozen=True):
     """Makes a service a one-off task (`covey.model.one_offs`). With `auto_remove`, it is removed when it has ended."""
 
@@ -637,6 +665,9 @@ class ServiceSpec(Spec, frozen=True):
         int, Option(since=4, managers_only=True, unset_at_zero=True, bounds=not_negative("0 means no limit"))
     ] = 0
     """How long a run of a job may take."""
+    backup: Annotated[BackupPolicy | None, Option(since=4, managers_only=True)] = None
+    backup_command: Annotated[str, Option(since=4, managers_only=True)] = ""
+    """Its output in the running task is saved in place of the volumes."""
 
 
 def files_of(spec: ServiceSpec) -> tuple[FileReference, ...]:

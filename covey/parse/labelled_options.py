@@ -19,6 +19,7 @@ from covey.model.specs import HttpRoute, PlacementRules, Schedule, ServiceSpec
 
 from .access import allow_list, login_name
 from .autoscale import autoscale
+from .backup import backup_policy
 from .canary import canary
 from .data_wait import service_wait_ns
 from .placement import placement_rules
@@ -79,6 +80,10 @@ def _time_limit_ns(text: str) -> int:
         ) from None
 
 
+def _backup_command(text: str) -> str:
+    return "" if text.strip().lower() == "none" else text.strip()
+
+
 def _put_data_wait(spec: ServiceSpec, ns: int | None) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, placement=replace(spec.task.placement, data_wait_ns=ns)))
 
@@ -121,6 +126,10 @@ TIME_LIMIT: Final = LabelledOption(
 )
 ALLOW_FROM: Final = LabelledOption("allow-from", allow_list, _put_allow_list)
 ROUTE_LOGIN: Final = LabelledOption("route-login", login_name, _put_login)
+BACKUP: Final = LabelledOption("backup", backup_policy, lambda spec, value: replace(spec, backup=value))
+BACKUP_COMMAND: Final = LabelledOption(
+    "backup-command", _backup_command, lambda spec, text: replace(spec, backup_command=text or "")
+)
 LABELLED_OPTIONS: Final = (
     DATA_WAIT,
     LINGER,
@@ -132,6 +141,8 @@ LABELLED_OPTIONS: Final = (
     TIME_LIMIT,
     ALLOW_FROM,
     ROUTE_LOGIN,
+    BACKUP,
+    BACKUP_COMMAND,
 )
 
 

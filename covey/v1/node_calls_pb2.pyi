@@ -1,4 +1,5 @@
 from covey.v1 import archives_pb2 as _archives_pb2
+from covey.v1 import backups_pb2 as _backups_pb2
 from covey.v1 import containers_pb2 as _containers_pb2
 from covey.v1 import exec_pb2 as _exec_pb2
 from covey.v1 import images_pb2 as _images_pb2
@@ -27,7 +28,7 @@ class RequestAnswerResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class NodeCallRequest(_message.Message):
-    __slots__ = ("node_id", "task_id", "caller", "viewer", "data", "end_of_input", "resize", "signal", "release_start", "exec", "attach", "list_processes", "forward_port", "attach_streams", "read_archive", "write_archive", "read_path_status", "list_containers", "stop_container", "signal_container", "read_container_log", "watch_containers", "read_usage", "wait_container", "remove_container", "hold_starts", "list_volumes", "create_volume", "remove_volumes", "back_up_volume", "restore_volume", "digest_volume", "find_host_paths", "list_images", "pull_image", "remove_images", "read_disk_usage", "find_blobs", "write_blob", "read_blob", "push_image", "hold_image", "read_route_traffic")
+    __slots__ = ("node_id", "task_id", "caller", "viewer", "data", "end_of_input", "resize", "signal", "release_start", "exec", "attach", "list_processes", "forward_port", "attach_streams", "read_archive", "write_archive", "read_path_status", "list_containers", "stop_container", "signal_container", "read_container_log", "watch_containers", "read_usage", "wait_container", "remove_container", "hold_starts", "list_volumes", "create_volume", "remove_volumes", "back_up_volume", "restore_volume", "digest_volume", "find_host_paths", "save_backup", "load_backup", "list_images", "pull_image", "remove_images", "read_disk_usage", "find_blobs", "write_blob", "read_blob", "push_image", "hold_image", "read_route_traffic")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     CALLER_FIELD_NUMBER: _ClassVar[int]
@@ -61,6 +62,8 @@ class NodeCallRequest(_message.Message):
     RESTORE_VOLUME_FIELD_NUMBER: _ClassVar[int]
     DIGEST_VOLUME_FIELD_NUMBER: _ClassVar[int]
     FIND_HOST_PATHS_FIELD_NUMBER: _ClassVar[int]
+    SAVE_BACKUP_FIELD_NUMBER: _ClassVar[int]
+    LOAD_BACKUP_FIELD_NUMBER: _ClassVar[int]
     LIST_IMAGES_FIELD_NUMBER: _ClassVar[int]
     PULL_IMAGE_FIELD_NUMBER: _ClassVar[int]
     REMOVE_IMAGES_FIELD_NUMBER: _ClassVar[int]
@@ -104,6 +107,8 @@ class NodeCallRequest(_message.Message):
     restore_volume: _volumes_pb2.RestoreVolume
     digest_volume: _volumes_pb2.DigestVolume
     find_host_paths: _volumes_pb2.HostPaths
+    save_backup: _backups_pb2.SaveBackup
+    load_backup: _backups_pb2.LoadBackup
     list_images: _images_pb2.ListImages
     pull_image: _images_pb2.PullImage
     remove_images: _images_pb2.RemoveImages
@@ -114,14 +119,14 @@ class NodeCallRequest(_message.Message):
     push_image: _images_pb2.PushImage
     hold_image: _images_pb2.HoldImage
     read_route_traffic: _route_traffic_pb2.ReadRouteTraffic
-    def __init__(self, node_id: _Optional[str] = ..., task_id: _Optional[str] = ..., caller: _Optional[str] = ..., viewer: _Optional[str] = ..., data: _Optional[bytes] = ..., end_of_input: _Optional[_Union[EndOfInput, _Mapping]] = ..., resize: _Optional[_Union[_exec_pb2.TerminalSize, _Mapping]] = ..., signal: _Optional[int] = ..., release_start: _Optional[str] = ..., exec: _Optional[_Union[_exec_pb2.Exec, _Mapping]] = ..., attach: _Optional[_Union[_exec_pb2.Attach, _Mapping]] = ..., list_processes: _Optional[_Union[_exec_pb2.ListProcesses, _Mapping]] = ..., forward_port: _Optional[_Union[_port_forwarding_pb2.ForwardPort, _Mapping]] = ..., attach_streams: _Optional[_Union[_exec_pb2.AttachStreams, _Mapping]] = ..., read_archive: _Optional[_Union[_archives_pb2.ReadArchive, _Mapping]] = ..., write_archive: _Optional[_Union[_archives_pb2.WriteArchive, _Mapping]] = ..., read_path_status: _Optional[_Union[_archives_pb2.ReadPathStatus, _Mapping]] = ..., list_containers: _Optional[_Union[_containers_pb2.ListContainers, _Mapping]] = ..., stop_container: _Optional[_Union[_containers_pb2.StopContainer, _Mapping]] = ..., signal_container: _Optional[_Union[_containers_pb2.SignalContainer, _Mapping]] = ..., read_container_log: _Optional[_Union[_containers_pb2.ReadContainerLog, _Mapping]] = ..., watch_containers: _Optional[_Union[_containers_pb2.WatchContainers, _Mapping]] = ..., read_usage: _Optional[_Union[_usage_pb2.ReadUsage, _Mapping]] = ..., wait_container: _Optional[_Union[_containers_pb2.WaitContainer, _Mapping]] = ..., remove_container: _Optional[_Union[_containers_pb2.RemoveContainer, _Mapping]] = ..., hold_starts: _Optional[_Union[_containers_pb2.HoldStarts, _Mapping]] = ..., list_volumes: _Optional[_Union[_volumes_pb2.ListVolumes, _Mapping]] = ..., create_volume: _Optional[_Union[_volumes_pb2.CreateVolume, _Mapping]] = ..., remove_volumes: _Optional[_Union[_volumes_pb2.RemoveVolumes, _Mapping]] = ..., back_up_volume: _Optional[_Union[_volumes_pb2.BackUpVolume, _Mapping]] = ..., restore_volume: _Optional[_Union[_volumes_pb2.RestoreVolume, _Mapping]] = ..., digest_volume: _Optional[_Union[_volumes_pb2.DigestVolume, _Mapping]] = ..., find_host_paths: _Optional[_Union[_volumes_pb2.HostPaths, _Mapping]] = ..., list_images: _Optional[_Union[_images_pb2.ListImages, _Mapping]] = ..., pull_image: _Optional[_Union[_images_pb2.PullImage, _Mapping]] = ..., remove_images: _Optional[_Union[_images_pb2.RemoveImages, _Mapping]] = ..., read_disk_usage: _Optional[_Union[_images_pb2.ReadDiskUsage, _Mapping]] = ..., find_blobs: _Optional[_Union[_images_pb2.FindBlobs, _Mapping]] = ..., write_blob: _Optional[_Union[_images_pb2.Blob, _Mapping]] = ..., read_blob: _Optional[_Union[_images_pb2.ReadBlob, _Mapping]] = ..., push_image: _Optional[_Union[_images_pb2.PushImage, _Mapping]] = ..., hold_image: _Optional[_Union[_images_pb2.HoldImage, _Mapping]] = ..., read_route_traffic: _Optional[_Union[_route_traffic_pb2.ReadRouteTraffic, _Mapping]] = ...) -> None: ...
+    def __init__(self, node_id: _Optional[str] = ..., task_id: _Optional[str] = ..., caller: _Optional[str] = ..., viewer: _Optional[str] = ..., data: _Optional[bytes] = ..., end_of_input: _Optional[_Union[EndOfInput, _Mapping]] = ..., resize: _Optional[_Union[_exec_pb2.TerminalSize, _Mapping]] = ..., signal: _Optional[int] = ..., release_start: _Optional[str] = ..., exec: _Optional[_Union[_exec_pb2.Exec, _Mapping]] = ..., attach: _Optional[_Union[_exec_pb2.Attach, _Mapping]] = ..., list_processes: _Optional[_Union[_exec_pb2.ListProcesses, _Mapping]] = ..., forward_port: _Optional[_Union[_port_forwarding_pb2.ForwardPort, _Mapping]] = ..., attach_streams: _Optional[_Union[_exec_pb2.AttachStreams, _Mapping]] = ..., read_archive: _Optional[_Union[_archives_pb2.ReadArchive, _Mapping]] = ..., write_archive: _Optional[_Union[_archives_pb2.WriteArchive, _Mapping]] = ..., read_path_status: _Optional[_Union[_archives_pb2.ReadPathStatus, _Mapping]] = ..., list_containers: _Optional[_Union[_containers_pb2.ListContainers, _Mapping]] = ..., stop_container: _Optional[_Union[_containers_pb2.StopContainer, _Mapping]] = ..., signal_container: _Optional[_Union[_containers_pb2.SignalContainer, _Mapping]] = ..., read_container_log: _Optional[_Union[_containers_pb2.ReadContainerLog, _Mapping]] = ..., watch_containers: _Optional[_Union[_containers_pb2.WatchContainers, _Mapping]] = ..., read_usage: _Optional[_Union[_usage_pb2.ReadUsage, _Mapping]] = ..., wait_container: _Optional[_Union[_containers_pb2.WaitContainer, _Mapping]] = ..., remove_container: _Optional[_Union[_containers_pb2.RemoveContainer, _Mapping]] = ..., hold_starts: _Optional[_Union[_containers_pb2.HoldStarts, _Mapping]] = ..., list_volumes: _Optional[_Union[_volumes_pb2.ListVolumes, _Mapping]] = ..., create_volume: _Optional[_Union[_volumes_pb2.CreateVolume, _Mapping]] = ..., remove_volumes: _Optional[_Union[_volumes_pb2.RemoveVolumes, _Mapping]] = ..., back_up_volume: _Optional[_Union[_volumes_pb2.BackUpVolume, _Mapping]] = ..., restore_volume: _Optional[_Union[_volumes_pb2.RestoreVolume, _Mapping]] = ..., digest_volume: _Optional[_Union[_volumes_pb2.DigestVolume, _Mapping]] = ..., find_host_paths: _Optional[_Union[_volumes_pb2.HostPaths, _Mapping]] = ..., save_backup: _Optional[_Union[_backups_pb2.SaveBackup, _Mapping]] = ..., load_backup: _Optional[_Union[_backups_pb2.LoadBackup, _Mapping]] = ..., list_images: _Optional[_Union[_images_pb2.ListImages, _Mapping]] = ..., pull_image: _Optional[_Union[_images_pb2.PullImage, _Mapping]] = ..., remove_images: _Optional[_Union[_images_pb2.RemoveImages, _Mapping]] = ..., read_disk_usage: _Optional[_Union[_images_pb2.ReadDiskUsage, _Mapping]] = ..., find_blobs: _Optional[_Union[_images_pb2.FindBlobs, _Mapping]] = ..., write_blob: _Optional[_Union[_images_pb2.Blob, _Mapping]] = ..., read_blob: _Optional[_Union[_images_pb2.ReadBlob, _Mapping]] = ..., push_image: _Optional[_Union[_images_pb2.PushImage, _Mapping]] = ..., hold_image: _Optional[_Union[_images_pb2.HoldImage, _Mapping]] = ..., read_route_traffic: _Optional[_Union[_route_traffic_pb2.ReadRouteTraffic, _Mapping]] = ...) -> None: ...
 
 class EndOfInput(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class NodeCallResponse(_message.Message):
-    __slots__ = ("call_id", "data", "error_data", "end", "exec_started", "exited", "processes", "port_status", "path_status", "archive_written", "containers", "log_lines", "container_event", "usage", "held_start", "volumes", "removed", "volume_digest", "host_paths", "images", "pull_progress", "disk_usage", "missing_blobs", "push_progress", "route_traffic")
+    __slots__ = ("call_id", "data", "error_data", "end", "exec_started", "exited", "processes", "port_status", "path_status", "archive_written", "containers", "log_lines", "container_event", "usage", "held_start", "volumes", "removed", "volume_digest", "host_paths", "saved_backup", "images", "pull_progress", "disk_usage", "missing_blobs", "push_progress", "route_traffic")
     CALL_ID_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
     ERROR_DATA_FIELD_NUMBER: _ClassVar[int]
@@ -141,6 +146,7 @@ class NodeCallResponse(_message.Message):
     REMOVED_FIELD_NUMBER: _ClassVar[int]
     VOLUME_DIGEST_FIELD_NUMBER: _ClassVar[int]
     HOST_PATHS_FIELD_NUMBER: _ClassVar[int]
+    SAVED_BACKUP_FIELD_NUMBER: _ClassVar[int]
     IMAGES_FIELD_NUMBER: _ClassVar[int]
     PULL_PROGRESS_FIELD_NUMBER: _ClassVar[int]
     DISK_USAGE_FIELD_NUMBER: _ClassVar[int]
@@ -166,13 +172,14 @@ class NodeCallResponse(_message.Message):
     removed: _volumes_pb2.Removed
     volume_digest: _volumes_pb2.VolumeDigest
     host_paths: _volumes_pb2.HostPaths
+    saved_backup: _backups_pb2.SavedBackup
     images: _images_pb2.ImageList
     pull_progress: _images_pb2.PullProgress
     disk_usage: _images_pb2.DiskUsage
     missing_blobs: _images_pb2.BlobList
     push_progress: _images_pb2.PushProgress
     route_traffic: _route_traffic_pb2.RouteTrafficList
-    def __init__(self, call_id: _Optional[str] = ..., data: _Optional[bytes] = ..., error_data: _Optional[bytes] = ..., end: _Optional[_Union[CallEnd, _Mapping]] = ..., exec_started: _Optional[_Union[_exec_pb2.ExecStarted, _Mapping]] = ..., exited: _Optional[_Union[_exec_pb2.Exited, _Mapping]] = ..., processes: _Optional[_Union[_exec_pb2.ProcessList, _Mapping]] = ..., port_status: _Optional[_Union[_port_forwarding_pb2.PortStatus, _Mapping]] = ..., path_status: _Optional[_Union[_archives_pb2.PathStatus, _Mapping]] = ..., archive_written: _Optional[_Union[_archives_pb2.ArchiveWritten, _Mapping]] = ..., containers: _Optional[_Union[_containers_pb2.ContainerList, _Mapping]] = ..., log_lines: _Optional[_Union[_containers_pb2.LogLines, _Mapping]] = ..., container_event: _Optional[_Union[_containers_pb2.ContainerEvent, _Mapping]] = ..., usage: _Optional[_Union[_usage_pb2.UsageSamples, _Mapping]] = ..., held_start: _Optional[_Union[_containers_pb2.HeldStart, _Mapping]] = ..., volumes: _Optional[_Union[_volumes_pb2.VolumeList, _Mapping]] = ..., removed: _Optional[_Union[_volumes_pb2.Removed, _Mapping]] = ..., volume_digest: _Optional[_Union[_volumes_pb2.VolumeDigest, _Mapping]] = ..., host_paths: _Optional[_Union[_volumes_pb2.HostPaths, _Mapping]] = ..., images: _Optional[_Union[_images_pb2.ImageList, _Mapping]] = ..., pull_progress: _Optional[_Union[_images_pb2.PullProgress, _Mapping]] = ..., disk_usage: _Optional[_Union[_images_pb2.DiskUsage, _Mapping]] = ..., missing_blobs: _Optional[_Union[_images_pb2.BlobList, _Mapping]] = ..., push_progress: _Optional[_Union[_images_pb2.PushProgress, _Mapping]] = ..., route_traffic: _Optional[_Union[_route_traffic_pb2.RouteTrafficList, _Mapping]] = ...) -> None: ...
+    def __init__(self, call_id: _Optional[str] = ..., data: _Optional[bytes] = ..., error_data: _Optional[bytes] = ..., end: _Optional[_Union[CallEnd, _Mapping]] = ..., exec_started: _Optional[_Union[_exec_pb2.ExecStarted, _Mapping]] = ..., exited: _Optional[_Union[_exec_pb2.Exited, _Mapping]] = ..., processes: _Optional[_Union[_exec_pb2.ProcessList, _Mapping]] = ..., port_status: _Optional[_Union[_port_forwarding_pb2.PortStatus, _Mapping]] = ..., path_status: _Optional[_Union[_archives_pb2.PathStatus, _Mapping]] = ..., archive_written: _Optional[_Union[_archives_pb2.ArchiveWritten, _Mapping]] = ..., containers: _Optional[_Union[_containers_pb2.ContainerList, _Mapping]] = ..., log_lines: _Optional[_Union[_containers_pb2.LogLines, _Mapping]] = ..., container_event: _Optional[_Union[_containers_pb2.ContainerEvent, _Mapping]] = ..., usage: _Optional[_Union[_usage_pb2.UsageSamples, _Mapping]] = ..., held_start: _Optional[_Union[_containers_pb2.HeldStart, _Mapping]] = ..., volumes: _Optional[_Union[_volumes_pb2.VolumeList, _Mapping]] = ..., removed: _Optional[_Union[_volumes_pb2.Removed, _Mapping]] = ..., volume_digest: _Optional[_Union[_volumes_pb2.VolumeDigest, _Mapping]] = ..., host_paths: _Optional[_Union[_volumes_pb2.HostPaths, _Mapping]] = ..., saved_backup: _Optional[_Union[_backups_pb2.SavedBackup, _Mapping]] = ..., images: _Optional[_Union[_images_pb2.ImageList, _Mapping]] = ..., pull_progress: _Optional[_Union[_images_pb2.PullProgress, _Mapping]] = ..., disk_usage: _Optional[_Union[_images_pb2.DiskUsage, _Mapping]] = ..., missing_blobs: _Optional[_Union[_images_pb2.BlobList, _Mapping]] = ..., push_progress: _Optional[_Union[_images_pb2.PushProgress, _Mapping]] = ..., route_traffic: _Optional[_Union[_route_traffic_pb2.RouteTrafficList, _Mapping]] = ...) -> None: ...
 
 class CallEnd(_message.Message):
     __slots__ = ("error", "message")

@@ -504,7 +504,7 @@ class Dependency(_message.Message):
     def __init__(self, service: _Optional[str] = ..., condition: _Optional[_Union[_types_pb2.DependencyCondition, str]] = ...) -> None: ...
 
 class ServiceSpec(_message.Message):
-    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "grants", "autoscale", "schedule", "canary", "time_limit_ns", "one_off")
+    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "grants", "autoscale", "schedule", "canary", "time_limit_ns", "one_off", "backup", "backup_command")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -526,6 +526,8 @@ class ServiceSpec(_message.Message):
     CANARY_FIELD_NUMBER: _ClassVar[int]
     TIME_LIMIT_NS_FIELD_NUMBER: _ClassVar[int]
     ONE_OFF_FIELD_NUMBER: _ClassVar[int]
+    BACKUP_FIELD_NUMBER: _ClassVar[int]
+    BACKUP_COMMAND_FIELD_NUMBER: _ClassVar[int]
     name: str
     labels: _containers.ScalarMap[str, str]
     task: TaskSpec
@@ -540,7 +542,9 @@ class ServiceSpec(_message.Message):
     canary: Canary
     time_limit_ns: int
     one_off: OneOff
-    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., grants: _Optional[_Iterable[str]] = ..., autoscale: _Optional[_Union[Autoscale, _Mapping]] = ..., schedule: _Optional[_Union[Schedule, _Mapping]] = ..., canary: _Optional[_Union[Canary, _Mapping]] = ..., time_limit_ns: _Optional[int] = ..., one_off: _Optional[_Union[OneOff, _Mapping]] = ...) -> None: ...
+    backup: BackupPolicy
+    backup_command: str
+    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., grants: _Optional[_Iterable[str]] = ..., autoscale: _Optional[_Union[Autoscale, _Mapping]] = ..., schedule: _Optional[_Union[Schedule, _Mapping]] = ..., canary: _Optional[_Union[Canary, _Mapping]] = ..., time_limit_ns: _Optional[int] = ..., one_off: _Optional[_Union[OneOff, _Mapping]] = ..., backup: _Optional[_Union[BackupPolicy, _Mapping]] = ..., backup_command: _Optional[str] = ...) -> None: ...
 
 class Canary(_message.Message):
     __slots__ = ("count", "preview", "promote_ns")
@@ -551,6 +555,34 @@ class Canary(_message.Message):
     preview: str
     promote_ns: int
     def __init__(self, count: _Optional[int] = ..., preview: _Optional[str] = ..., promote_ns: _Optional[int] = ...) -> None: ...
+
+class BackupPolicy(_message.Message):
+    __slots__ = ("cron", "zone", "keep", "time_limit_ns")
+    CRON_FIELD_NUMBER: _ClassVar[int]
+    ZONE_FIELD_NUMBER: _ClassVar[int]
+    KEEP_FIELD_NUMBER: _ClassVar[int]
+    TIME_LIMIT_NS_FIELD_NUMBER: _ClassVar[int]
+    cron: str
+    zone: str
+    keep: Retention
+    time_limit_ns: int
+    def __init__(self, cron: _Optional[str] = ..., zone: _Optional[str] = ..., keep: _Optional[_Union[Retention, _Mapping]] = ..., time_limit_ns: _Optional[int] = ...) -> None: ...
+
+class Retention(_message.Message):
+    __slots__ = ("last", "hourly", "daily", "weekly", "monthly", "yearly")
+    LAST_FIELD_NUMBER: _ClassVar[int]
+    HOURLY_FIELD_NUMBER: _ClassVar[int]
+    DAILY_FIELD_NUMBER: _ClassVar[int]
+    WEEKLY_FIELD_NUMBER: _ClassVar[int]
+    MONTHLY_FIELD_NUMBER: _ClassVar[int]
+    YEARLY_FIELD_NUMBER: _ClassVar[int]
+    last: int
+    hourly: int
+    daily: int
+    weekly: int
+    monthly: int
+    yearly: int
+    def __init__(self, last: _Optional[int] = ..., hourly: _Optional[int] = ..., daily: _Optional[int] = ..., weekly: _Optional[int] = ..., monthly: _Optional[int] = ..., yearly: _Optional[int] = ...) -> None: ...
 
 class Schedule(_message.Message):
     __slots__ = ("cron", "zone", "overlap", "suspended")

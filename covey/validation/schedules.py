@@ -2,7 +2,7 @@
 
 from covey.model.cron import next_instant_ns, oversized_steps
 from covey.model.quantity import duration_text
-from covey.model.specs import ServiceSpec
+from covey.model.specs import Schedule, ServiceSpec
 from covey.option import checking
 
 from .errors import invalid
@@ -20,11 +20,16 @@ def check_schedule(spec: ServiceSpec) -> None:
         return
     if spec.one_off is not None or not spec.mode.kind.job:
         raise invalid("schedule", schedule.cron, _ONLY_JOBS)
+    check_times("schedule", schedule)
+
+
+def check_times(label: str, schedule: Schedule) -> None:
+    """Check that a schedule has instants. `label` names its option."""
     if len(schedule.cron) > _CRON_CHARS_MAX:
         raise invalid(
-            "schedule", schedule.cron, f"is longer than {_CRON_CHARS_MAX} characters; use ranges and steps"
+            label, schedule.cron, f"is longer than {_CRON_CHARS_MAX} characters; use ranges and steps"
         )
-    with checking("schedule"):
+    with checking(label):
         next_instant_ns(schedule, _SOME_TIME_NS)
 
 
@@ -35,9 +40,14 @@ def check_time_limit(spec: ServiceSpec) -> None:
 
 
 def schedule_doubts(spec: ServiceSpec) -> list[str]:
+    """Return the `step_doubts` about the schedule of a job."""
+    return step_doubts(spec.schedule.cron if spec.schedule else "")
+
+
+def step_doubts(cron: str) -> list[str]:
     """Say which steps of a schedule do not do what they seem to."""
     return [
         f"the step of {term!r} is larger than its field, so it is not every {step} {unit}: steps begin again "
         f"with each {period}; use a step of at most {most}, or list the times"
-        for term, step, (unit, period, most) in oversized_steps(spec.schedule.cron if spec.schedule else "")
+        for term, step, (unit, period, most) in oversized_steps(cron)
     ]

@@ -21,6 +21,7 @@ from covey.model.states import Affinity, EndpointMode, MeshMode, Protocol, Publi
 
 from .access import check_access
 from .autoscale import autoscale_doubts, check_autoscale
+from .backups import backup_doubts, check_backup
 from .containers import check_container, log_doubts
 from .errors import (
     check_alias,
@@ -64,6 +65,7 @@ def check_service(
     check_access(spec)
     _check_dependencies(spec)
     check_one_off(spec)
+    check_backup(spec)
     for grant in spec.grants:
         if grant not in GRANTS:
             raise invalid("allow", grant, f"is not known; use {', '.join(GRANTS)}")
@@ -81,6 +83,7 @@ def doubts_about(spec: ServiceSpec) -> list[tuple[str, str]]:
         *(("autoscale", text) for text in autoscale_doubts(spec)),
         *(("route", text) for text in route_doubts(spec)),
         *(("schedule", text) for text in schedule_doubts(spec)),
+        *(("backup", text) for text in backup_doubts(spec)),
         *(("log-opt", text) for text in log_doubts(spec.task.container.log)),
     ]
 

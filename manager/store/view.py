@@ -62,6 +62,7 @@ BY_STATE = Index("state")
 BY_FIREWALL = Index("firewall")  # True: the nodes that report a problem with their firewall
 BY_INGRESS = Index("ingress")  # True finds the ingress network, and those before it that are being removed
 BY_ROUTED = Index("routed")  # True finds the revisions that have routes
+BY_BACKUP = Index("backup")  # True finds the revisions that have backups
 BY_ROUTE = Index("route")  # the host names of routes
 BY_PORT = Index("port")  # the published numbers, with those of health ports; 0 is not among them
 
@@ -87,6 +88,7 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
         BY_FILE: lambda revision: {file.file for file in files_of(revision.spec)},
         BY_PORT: lambda revision: _port_numbers(revision.spec.endpoint.ports),
         BY_ROUTED: lambda revision: revision.spec.endpoint.routes and (True,),
+        BY_BACKUP: lambda revision: () if revision.spec.backup is None else (True,),
         BY_ROUTE: lambda revision: {route.host for route in revision.spec.endpoint.routes},
         BY_LOGIN: lambda revision: (
             ((name := revision.spec.endpoint.route_login) and (True, name.casefold())) or ()

@@ -13,6 +13,7 @@ from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.specs import (
     Autoscale,
+    BackupPolicy,
     Canary,
     ContainerSpec,
     Dependency,
@@ -36,6 +37,7 @@ from covey.model.specs import (
     RegistryAuth,
     ResourceRequirements,
     Resources,
+    Retention,
     Schedule,
     ServiceMode,
     ServiceSpec,
@@ -480,6 +482,11 @@ BAD: dict[str, object] = {
     "canary.preview": "a b",
     "canary.promote_ns": -1,
     "time_limit_ns": -1,
+    **{f"backup.keep.{name}": -1 for name in Retention.__struct_fields__},
+    "backup.cron": "61 * * * *",
+    "backup.zone": "Mars/Olympus",
+    "backup.time_limit_ns": -1,
+    "backup_command": "a\0b",
     **{f"task.placement.rules.{name}": ("a b",) for name in ("near", "away")},
     "task.placement.rules.pack": True,  # without reservations
     "endpoint.routes[].host": "a;b",
@@ -591,6 +598,7 @@ BAD: dict[str, object] = {
 """For each field a value that no service may have by itself; None where the type holds none."""
 
 ELEMENTS: dict[str, msgspec.Struct] = {
+    "backup": BackupPolicy("@daily"),
     "endpoint.routes[]": HttpRoute("shop.test"),
     "one_off": OneOff(),
     "canary": Canary(),
@@ -647,6 +655,7 @@ def test_every_field_of_a_service_is_listed_here() -> None:
 @pytest.mark.parametrize("path", [path for path, value in BAD.items() if value is not None])
 def test_a_bad_value_in_any_field_is_refused(path: str) -> None:
     bare = ServiceSpec(name="web", task=replace(VALID.task, container=ContainerSpec(image="web:1")))
+    bare = replace(bare, backup_command="dump")  # so that backups have something to save
     validate.check_service(bare)
     with pytest.raises(InvalidArgument):
         validate.check_service(put(bare, path, BAD[path]))

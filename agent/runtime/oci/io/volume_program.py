@@ -1,8 +1,6 @@
 """Runs `volume_files`, and passes on what it reads or writes, without a thread."""
 
 import asyncio
-import fcntl
-import os
 import subprocess
 import sys
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable
@@ -12,14 +10,10 @@ from typing import TypeVar
 
 from covey import limits
 from covey.errors import Unavailable
-from covey.io.process import ProcessTimeout, run, wait_ended, wait_readable
-from covey.io.syscalls import memfd_create
-from covey.io.waiting import within
+from covey.io.piped_process import PipedProcess
+from covey.io.process import ProcessTimeout, run
 
 from . import volume_files
-
-# Of an archive in one message; with 64 KiB, a backup takes more than twice as long.
-VOLUME_PIECE_BYTES = 256 * 1024
 
 T = TypeVar("T")
 
@@ -83,54 +77,30 @@ class _Program:
     """The program with a pipe from or to it. Raises `VolumeFault` if nothing happens for too long."""
 
     def __init__(self, work: str, directory: Path, *, has_output: bool) -> None:
-        self._errors = memfd_create("stderr")
-        try:
-            self._child = subprocess.Popen(
-                _argv(work, directory),
-                stdin=subprocess.DEVNULL if has_output else subprocess.PIPE,
-                stdout=subprocess.PIPE if has_output else subprocess.DEVNULL,
-                stderr=self._errors,
-                start_new_session=True,
-            )
-        except OSError:
-            os.close(self._errors)
-            raise
-        pipe = self._child.stdout if has_output else self._child.stdin
-        assert pipe is not None
-        self._pipe = pipe
-        os.set_blocking(pipe.fileno(), False)
-        fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, VOLUME_PIECE_BYTES)
+        stdin, stdout = (
+            (subprocess.DEVNULL, subprocess.PIPE) if has_output else (subprocess.PIPE, subprocess.DEVNULL)
+        )
+        self._process = PipedProcess(_argv(work, directory), stdin=stdin, stdout=stdout)
 
     async def read(self) -> bytes:
         """Return what it writes next; nothing at the end."""
-        await _within(limits.volume_stall_s, wait_readable(self._pipe.fileno()))
-        return os.read(self._pipe.fileno(), VOLUME_PIECE_BYTES)
+        return await _within(limits.volume_stall_s, self._process.read())
 
     async def write(self, data: bytes) -> None:
         """Pass data to it. Raises BrokenPipeError if it reads no more."""
-        rest = memoryview(data)
-        while rest:
-            try:
-                rest = rest[os.write(self._pipe.fileno(), rest) :]
-            except BlockingIOError:
-                await _within(limits.volume_stall_s, _wait_writable(self._pipe.fileno()))
+        await _within(limits.volume_stall_s, self._process.write(data))
 
     async def finish(self) -> list[str]:
         """Wait until it has done its work. Returns its warnings."""
-        self._pipe.close()
-        code = await _within(limits.volume_work_timeout_s, wait_ended(self._child))
-        text = os.pread(self._errors, limits.program_error_chars_max, 0).decode(errors="replace").strip()
+        self._process.end_input()
+        code = await _within(limits.volume_work_timeout_s, self._process.wait())
         if code != 0:
-            raise VolumeFault(text or f"exit code {code}")
-        return text.splitlines()
+            raise VolumeFault(self._process.errors() or f"exit code {code}")
+        return self._process.errors().splitlines()
 
     async def end(self) -> None:
         """Kill it if it still runs. One that waits for a file server may take a while to end: it is left behind."""
-        self._pipe.close()
-        os.close(self._errors)
-        if self._child.returncode is None:
-            self._child.kill()
-            await within(limits.volume_unmount_timeout_s, wait_ended(self._child))
+        await self._process.end(limits.volume_unmount_timeout_s)
 
 
 async def _within(most_s: float, coming: Awaitable[T]) -> T:
@@ -141,18 +111,3 @@ async def _within(most_s: float, coming: Awaitable[T]) -> T:
         raise VolumeFault(
             f"its files did not answer within {most_s:g} s; check the disk or file server"
         ) from None
-
-
-async def _wait_writable(fd: int) -> None:
-    loop = asyncio.get_running_loop()
-    ready: asyncio.Future[None] = loop.create_future()
-
-    def fire() -> None:
-        if not ready.done():
-            ready.set_result(None)
-
-    loop.add_writer(fd, fire)
-    try:
-        await ready
-    finally:
-        loop.remove_writer(fd)

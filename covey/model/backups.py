@@ -1,0 +1,92 @@
+"""Backups as people see them: series, their names, and when one is overdue. Pure.
+
+A *series* has the backups of one copy of a volume, or the dumps of one task. The destination lists all series
+(`SeriesEntry`). The store knows only those that are being written, and only their last result (`BackupSeries`).
+"""
+
+import hashlib
+import re
+
+from msgspec import Struct
+from msgspec.structs import asdict
+
+from covey import limits
+
+from .objects import BackupSeries, BackupSource
+from .quantity import duration_text
+from .schedules import schedule_text
+from .specs import BackupPolicy
+
+VOLUME_FILE, DUMP_FILE = "volume.tar", "dump"
+"""The name of the one file in a backup."""
+
+_VOLUME_CHARS = 64  # in the name of a series, which is that of a directory
+_PLAIN_WORDS = re.compile(r"[\w./-]+( +[\w@%+=:,./-]+)*")
+
+
+class Backup(Struct, frozen=True):
+    """A whole backup. `id` is the beginning of its snapshot's, and `size_bytes` is before compression."""
+
+    id: str = ""
+    at_ns: int = 0
+    size_bytes: int = 0
+
+
+class SeriesEntry(Struct, frozen=True):
+    """A series at the destination, begun on the node with the name `node`. `backups` are the oldest first."""
+
+    name: str = ""
+    source: BackupSource = BackupSource()
+    node: str = ""
+    backups: tuple[Backup, ...] = ()
+
+
+def series_name(cluster_id: str, source: BackupSource) -> str:
+    """Return the name of a series. No other cluster, and no other copy of the volume, has the same."""
+    parts = (cluster_id, source.service, source.place, source.volume, source.lineage)
+    digest = hashlib.sha256("\n".join(parts).encode()).hexdigest()[:10]
+    return f"{slot_name(source)}.{source.volume[:_VOLUME_CHARS] or DUMP_FILE}.{digest}"
+
+
+def slot_name(source: BackupSource) -> str:
+    """Name the slot that a series is of: `db.1`; for a global service, with the beginning of the node's id."""
+    return f"{source.service}.{source.place[:12]}"
+
+
+def source_text(source: BackupSource) -> str:
+    """Say what a series is of: `volume data of db.1`."""
+    return f"{f'volume {source.volume}' if source.volume else 'the dump'} of {slot_name(source)}"
+
+
+def policy_text(policy: BackupPolicy) -> str:
+    """Return the settings as `--backup` takes them."""
+    keep = [f"keep-{period}={count}" for period, count in asdict(policy.keep).items() if count]
+    limit = [f"time-limit={duration_text(policy.time_limit_ns)}"] if policy.time_limit_ns else []
+    return " ".join((schedule_text(policy.schedule), *keep, *limit))
+
+
+def attempt_limit_ns(policy: BackupPolicy) -> int:
+    """Return how long an attempt may take."""
+    return policy.time_limit_ns or limits.backup_time_limit_ns
+
+
+def command_argv(command: str) -> tuple[str, ...]:
+    """Return the arguments that run a command. Plain words need no shell, which some images lack."""
+    return tuple(command.split()) if _PLAIN_WORDS.fullmatch(command) else ("/bin/sh", "-c", command)
+
+
+def overdue_at_ns(series: BackupSeries) -> int:
+    """Return from when a series is overdue unless a backup succeeds; 0 if none is expected.
+
+    A first attempt may take its time, since its limit makes it fail if it hangs.
+    """
+    due_ns = series.owed_ns or series.schedule.next_ns
+    if not due_ns:
+        return 0
+    at_ns = due_ns + limits.backup_overdue_ns
+    return max(at_ns, series.ends_by_ns) if not series.failures else at_ns
+
+
+def is_overdue(series: BackupSeries, now_ns: int) -> bool:
+    """Tell whether a backup that was due has not been made for too long, for whatever reason."""
+    return 0 < overdue_at_ns(series) <= now_ns

@@ -1,0 +1,54 @@
+"""The value of `--backup`: `30 2 * * * keep-daily=7 keep-weekly=4`."""
+
+from covey.errors import InvalidArgument
+from covey.model.quantity import duration_ns
+from covey.model.specs import BackupPolicy, Retention
+
+from .schedule import schedule
+
+_KEEP = tuple(f"keep-{period}" for period in Retention.__struct_fields__)
+_ZONE = ("zone", "tz", "cron_tz")
+_COUNT_DIGITS_MAX = 6
+
+
+def backup_policy(text: str) -> BackupPolicy | None:
+    """Parse the settings of backups; None for `none`. Managers check the times and the zone."""
+    if text.strip().lower() == "none":
+        return None
+    times, settings = list[str](), dict[str, str]()
+    for word in text.split():
+        key, equals, value = word.partition("=")
+        if not equals or (key := key.lower()) in _ZONE:
+            times.append(word)
+        elif key not in (*_KEEP, "time-limit"):
+            raise InvalidArgument(
+                f"{text!r}: {key!r} is no setting of backups; there are {', '.join(_KEEP)}, zone and time-limit"
+            )
+        elif settings.setdefault(key, value) != value:
+            raise InvalidArgument(f"{text!r} has {key} twice; give it once")
+    if all("=" in word for word in times) or (when := schedule(" ".join(times))) is None:
+        raise InvalidArgument(f"{text!r} has no times; write it like '30 2 * * * keep-daily=7', or none")
+    keep = Retention(*(_count(key, settings[key]) if key in settings else 0 for key in _KEEP))
+    return BackupPolicy(
+        when.cron, when.zone, keep, _limit_ns(settings["time-limit"]) if "time-limit" in settings else 0
+    )
+
+
+def _count(key: str, text: str) -> int:
+    if not (text.isascii() and text.isdecimal() and len(text) <= _COUNT_DIGITS_MAX and int(text)):
+        raise InvalidArgument(
+            f"{key}={text} is not a number of backups from 1 to 999999; write it like {key}=7, followed by a space"
+        )
+    return int(text)
+
+
+def _limit_ns(text: str) -> int:
+    try:
+        ns = duration_ns(text)
+    except InvalidArgument:
+        ns = 0
+    if ns <= 0:
+        raise InvalidArgument(
+            f"time-limit={text} is not a time limit; write a number and a unit, such as 30m or 12h"
+        )
+    return ns
