@@ -493,6 +493,12 @@ BAD: dict[str, object] = {
     "endpoint.routes[].path": "/a b",
     "endpoint.routes[].target_port": 0,
     "endpoint.routes[].plain_http": None,  # both are possible
+    "endpoint.routes[].sticky_cookie": "a;b",
+    "endpoint.routes[].redirect_host": "a b",
+    "endpoint.routes[].hsts_ns": -1,
+    "endpoint.routes[].strip_prefix": True,  # without a path
+    "endpoint.routes[].timeout_ns": -1,
+    "endpoint.routes[].no_acme": None,  # both are possible
     "endpoint.linger_ns": 3601 * 10**9,
     "task.placement.platforms[].os": "a b",
     "task.placement.platforms[].architecture": "a b",
