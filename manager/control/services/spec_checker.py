@@ -29,7 +29,7 @@ from . import changes
 from .access_notes import access_warnings
 from .last_image import last_image
 from .notes import dependency_warnings, volume_warnings
-from .older_clients import with_unknown_limits
+from .older_clients import with_unknown_fields
 
 RequireFeature = Callable[[int, str], None]
 """Refuse something (named by the text) that needs a feature level which the cluster does not have yet."""
@@ -76,7 +76,7 @@ class SpecChecker:
 
         With `keep_platforms`, those of the spec are the client's choice, and the image's do not replace them.
         """
-        sent = with_unknown_limits(self._store, from_message(message, ServiceSpec), client_level)
+        sent = with_unknown_fields(self._store, from_message(message, ServiceSpec), client_level)
         self.check(sent)
         present = self._store.get(Service, service_id)
         before = None if present is None else current_revision(self._store, present).spec

@@ -28,7 +28,7 @@ from manager.control.files.changes import check_file
 from manager.control.networks.settings import check_settings
 from manager.control.services.changes import with_credentials
 from manager.control.services.details import author_of
-from manager.control.services.older_clients import with_unknown_limits
+from manager.control.services.older_clients import with_unknown_fields
 from manager.control.services.spec_checker import RequireFeature, SpecChecker
 from manager.images.catalog import image_meant_by
 from manager.store.draft import Draft
@@ -96,7 +96,7 @@ class StackServer:
         networks = tuple(from_message(each, NetworkSpec) for each in request.networks)
         files = tuple(NewFile(from_message(each.spec, StoredFileSpec), each.data) for each in request.files)
         services = tuple(
-            with_unknown_limits(self._store, from_message(each, ServiceSpec), request.feature_level)
+            with_unknown_fields(self._store, from_message(each, ServiceSpec), request.feature_level)
             for each in request.services
         )
         for network in networks:

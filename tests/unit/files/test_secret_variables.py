@@ -13,7 +13,7 @@ from covey.client.views import ServiceDetail
 from covey.docker_json.containers import DockerFileTarget, DockerSecretReference
 from covey.docker_json.parse.services import new_service, updated_service
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.feature_level import needed_by_agents, needed_by_managers
+from covey.feature_level import FEATURE_LEVEL, needed_by_agents, needed_by_managers
 from covey.model.difference import flat
 from covey.model.objects import Node
 from covey.model.one_offs import like
@@ -27,6 +27,7 @@ from covey.validation.containers import check_references
 from manager.control.files.changes import create_file
 from manager.control.files.references import variable_warnings
 from manager.control.services.changes import create_service, roll_back_service, update_service
+from manager.control.services.older_clients import with_unknown_fields
 from manager.store.revisions import current_revision
 from tests.support.task_host import TaskHost, full, revision, task
 from tests.unit.files.test_files import DB, RNG, World
@@ -111,6 +112,16 @@ def test_a_task_like_the_service_has_the_variable() -> None:
 def test_older_managers_and_agents_get_none() -> None:
     """They would make a file of it."""
     assert needed_by_managers(web(PASSWORD)) == needed_by_agents(web(PASSWORD)) == (4, "secret env")
+
+
+def test_an_older_client_which_drops_the_field_keeps_the_variable() -> None:
+    world, file = world_with(b"one"), FileReference("db", "db")
+    world.do(create_service, web(file, PASSWORD), RNG)
+    sent = web(*(replace(each, env="") for each in stored(world).task.container.secrets))
+    assert with_unknown_fields(world.tables, sent, 0).task == stored(world).task
+    assert with_unknown_fields(world.tables, sent, FEATURE_LEVEL) == sent
+    labelled = web(replace(file, target="A"), labels={SECRET_ENV_LABEL: "A"})
+    assert variables(with_unknown_fields(world.tables, labelled, 0)) == [("db", "A")]
 
 
 # --- Docker's clients ------------------------------------------------------------------------------
