@@ -65,9 +65,11 @@ class CertificateCluster:
             self.commits.append(self.tables.commit(transaction, self.now_ns))
         return bool(transaction)
 
-    def route(self, *routes: str) -> ServiceSpec:
+    def route(self, *routes: str, login: str = "") -> ServiceSpec:
         """Give the one service these routes, and plan."""
-        spec = ServiceSpec(name="web", endpoint=EndpointSpec(routes=tuple(map(route, routes))))
+        spec = ServiceSpec(
+            name="web", endpoint=EndpointSpec(routes=tuple(map(route, routes)), route_login=login)
+        )
 
         def change(draft: Draft) -> None:
             id, service = f"r{draft.index}", draft.get(Service, "web") or Service()

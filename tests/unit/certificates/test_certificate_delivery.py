@@ -17,6 +17,7 @@ from covey.model.objects import (
     RouteCertificate,
 )
 from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME
+from covey.model.route_logins import login_digests
 from covey.model.specs import NodeSpec, StoredFileSpec
 from covey.v1.dispatcher_pb2 import ManagerMessage
 from manager.api.feed.history import CommitHistory
@@ -120,6 +121,25 @@ def test_a_denied_node_loses_its_keys_and_gets_none_whatever_it_says() -> None:
     nodes.update("denied", NodeSpec(routes_denied=False))
     nodes.deliver()
     assert nodes.held["denied"] == nodes.held["a"]
+
+
+def test_logins_go_as_digests_to_the_nodes_that_may_have_keys() -> None:
+    nodes, staff = Nodes("a", "out", "denied"), StoredFileSpec(name="staff")
+    nodes.update("denied", NodeSpec(routes_denied=True))
+    nodes.cluster.put_secret(staff, b"ada:first")
+    nodes.cluster.put_secret(StoredFileSpec(name="unused"), b"bob:his")
+    nodes.cluster.route("http://one.test", login="staff")
+    for data in (b"ada:first", b"ada:second"):
+        nodes.cluster.put_secret(staff, data)
+        nodes.deliver()
+        wanted = {"a": {"staff": login_digests("staff", data)[0]}, "out": {}, "denied": {}}
+        assert {id: each.logins for id, each in nodes.held.items()} == wanted
+        assert not any(data in each for each in nodes.sent)
+    nodes.elect()
+    assert not nodes.sent
+    nodes.cluster.route("http://one.test")
+    nodes.deliver()
+    assert not nodes.held["a"].logins
 
 
 def test_a_key_made_after_the_denial_is_not_sent_with_an_earlier_commit() -> None:
