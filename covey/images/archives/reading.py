@@ -242,12 +242,12 @@ def _archived(
     return ArchivedImage(image, {**blobs, digest: raw})
 
 
-class _LayerDigests(NamedTuple):
+class _CompressedDigests(NamedTuple):
     stored: str
     uncompressed: str
 
 
-def _digests(layer: Extent) -> _LayerDigests:
+def _digests(layer: Extent) -> _CompressedDigests:
     """Read and unpack a compressed layer."""
     stored, uncompressed, decompression = hashlib.sha256(), hashlib.sha256(), Decompression()
     try:
@@ -258,7 +258,7 @@ def _digests(layer: Extent) -> _LayerDigests:
         decompression.require_end()
     except InvalidArgument as error:
         raise InvalidArgument(f"a layer cannot be unpacked: {error}") from None
-    return _LayerDigests(f"sha256:{stored.hexdigest()}", f"sha256:{uncompressed.hexdigest()}")
+    return _CompressedDigests(f"sha256:{stored.hexdigest()}", f"sha256:{uncompressed.hexdigest()}")
 
 
 def _compression(layer: Extent) -> str:
