@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from agent.health.health_checks import Probe, ProbeFinished
 from agent.images.images import ImageConfig, ImageHealthcheck, LocalImage
 from agent.runtime.node_volumes import volume_names
-from agent.runtime.runtime import ContainerFile, ContainerState, ExecResult, Exit, ObservedContainer
+from agent.runtime.runtime import ContainerState, ExecResult, Exit, ObservedContainer
 from agent.tasks import events as task_events
 from agent.tasks.events import ActionFailure, FailureKind
 from agent.tasks.io.action_runner import _to_failure
@@ -74,7 +74,7 @@ class Container:
 
     id: str
     image: str
-    files: tuple[ContainerFile, ...]
+    secrets: list[bytes]
     state: ContainerState = ContainerState.CREATED
     exit: Exit | None = None
     ignores_signal: bool = False
@@ -222,7 +222,8 @@ class Host:
                 return self._fetch(action)
             case task_events.CreateContainer(_, spec):
                 self._discard(id)
-                self.containers[id] = Container(id, spec.layers[0], spec.files)
+                values = [each.value.encode() for each in spec.secret_variables]
+                self.containers[id] = Container(id, spec.layers[0], [f.data for f in spec.files] + values)
                 if new := set(volume_names(spec.mounts)) - self.volumes:
                     self.volumes |= new
                     self.world.agent(self.name).list_volumes()
@@ -285,7 +286,7 @@ class Host:
             f"{container.id} is started in state {container.state}"
         )
         container.state = ContainerState.RUNNING
-        self.world.containers.on_start(self.name, container.id, [file.data for file in container.files])
+        self.world.containers.on_start(self.name, container.id, container.secrets)
         behavior = behavior_of(container.image)
         container.ignores_signal = self.rng.random() < behavior.ignores_signal
         now_ms = self.world.clock.now_ms

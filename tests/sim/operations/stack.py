@@ -111,7 +111,11 @@ def draw_stack(rng: Random) -> dict[str, ServiceSpec]:
 
 def _service(rng: Random, role: str, roles: tuple[str, ...]) -> ServiceSpec:
     name, kind = f"{STACK}_{role}", _MODES.get(role, ServiceModeKind.REPLICATED)
-    secrets = (FileReference(SECRET, SECRET),) if rng.random() < 0.6 else ()
+    secrets = (
+        (FileReference(SECRET, SECRET, env="PASSWORD" if role in ("db", "report") else ""),)
+        if rng.random() < 0.6
+        else ()
+    )
     spec = ServiceSpec(
         name=name,
         labels={NAMESPACE_LABEL: STACK},

@@ -580,6 +580,7 @@ BAD: dict[str, object] = {
                     "uid": -1,
                     "gid": 1 << 32,
                     "mode": 0o10000,
+                    "env": "A=b",
                 }.items()
             },
             "tty": None,
