@@ -502,6 +502,8 @@ class Agent:
                 self._spawn(runner.watch(task_id), f"watch {task_id}")
             case task_events.UpdateResolver(resolver):
                 self._parts.names.set_resolver(resolver)
+            case task_events.LimitPorts(task_id):
+                self._spawn(runner.limit_ports(effect), f"limit ports {task_id}")
             case task_events.RemoveOrphans(container_ids):
                 log.warning("removing %d containers that belong to no task of this node", len(container_ids))
                 for container_id in container_ids:

@@ -86,6 +86,7 @@ ONE_OFFS = _feature(Service, "unstarted", "one-off tasks")
 REBALANCING = _feature(Cluster, "rebalance", "rebalancing")
 ROUTES = _feature(EndpointSpec, "routes", "routes")
 ACCESS_LIMITS = _feature(EndpointSpec, "allow_from", "allow lists and logins")
+CLOSED_INGRESS = _feature(ClusterSpec, "closed_ingress", "a closed ingress network")
 COMPOSE = Feature(3, "covey compose")
 EMPTY_ENTRYPOINT = Feature(4, "an empty entrypoint")  # earlier agents take the empty word for a program
 SERVICE_INPUT = Feature(4, "open-stdin for services")  # earlier managers refuse each update of such a service

@@ -21,6 +21,8 @@ The namespaces of a node
   the active endpoints. So the backend sees the real client, and a removed backend keeps its open connections.
 - **Published ports.** The routing mesh (`covey_mesh` in the node's namespace) answers on every node, and sends
   connections to any active endpoint over the ingress network.
+- **Who may connect.** A closed ingress network lets a task reach another only where everybody may, and allow lists limit
+  published ports. All rules for that are in the node's namespace, out of the reach of tasks.
 - **The outside.** Tasks reach it over the gateway bridge, whose subnet overlaps no other, and are masqueraded.
 
 A MAC address is 02:42 and the endpoint's number, so tables contain no MAC addresses. An IPv6 address is its subnet's base
@@ -45,8 +47,8 @@ Which file does what
 - `reconcile_state`: decides what an attempt covers, and what follows if it fails. Its docstring has the phases.
 - `blocked_networks`: networks that this host refuses for now, since their VNI is taken.
 - `desired/`: computes what each namespace should hold.
-- `state`, `firewall`, `names`: the types for that, which are links, routes, FDB entries and nftables rules; and the names
-  by which ours are recognised.
+- `state`, `firewall`, `frame_statements`, `names`: the types for that, which are links, routes, FDB entries and nftables
+  rules; and the names by which ours are recognised.
 - `plan`, `ops`: the operations that lead from what is there to what should be.
 - `delta_dict`: dictionaries that know what changed in them, for tables with thousands of rows.
 - `stale_flows`: which conntrack entries must be deleted once an endpoint is gone.

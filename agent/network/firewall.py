@@ -19,19 +19,21 @@ from typing import NamedTuple
 
 from .delta_dict import DeltaDict
 from .digest_text import digest_text, in_digests, members_in_digests
+from .frame_statements import FrameStatement
 
 ENCODING = 1  # raise when the encoder makes other bytecode of the same statements
 
 
-@members_in_digests("Family", INET=1, IPV4=2, LINK=5, IPV6=10)
+@members_in_digests("Family", INET=1, IPV4=2, LINK=5, BRIDGE=7, IPV6=10)
 class Family(IntEnum):
-    """The family of a table (NFPROTO_*): it sees packets of IPv4, of IPv6, of both, or (`LINK`, netdev) all frames of
-    a link.
+    """The family of a table (NFPROTO_*): it sees packets of IPv4, of IPv6, of both, (`LINK`, netdev) all frames of
+    a link, or (`BRIDGE`) those of all bridges.
     """
 
     INET = 1
     IPV4 = 2
     LINK = 5
+    BRIDGE = 7
     IPV6 = 10
 
 
@@ -58,14 +60,19 @@ class Hook(IntEnum):
 
 RAW, MANGLE, DSTNAT, FILTER, SRCNAT = -300, -150, -100, 0, 100
 """Priorities of base chains, by nft's names for them."""
+BRIDGE_FILTER = -200  # before br_netfilter passes a frame to the tables of IPv4 and IPv6
 
 
 class KeyKind(StrEnum):
-    """The keys of a map: addresses, or transport protocol and destination port, or VNIs."""
+    """The keys of a map: addresses, or transport protocol and destination port, or VNIs. In the family `BRIDGE`: names
+    of the links that frames arrive by, or MAC addresses.
+    """
 
     ADDRESS = "address"
     PORT = "port"
     VNI = "vni"
+    LINK = "link"
+    MAC = "mac"
 
 
 @in_digests("OfFamily(family={})")
@@ -174,6 +181,35 @@ class CtInvalid:
 
     Their addresses are not translated, even if they belong to a connection whose addresses are.
     """
+
+
+@in_digests("IsOriginal()")
+class IsOriginal:
+    """Match packets that come from whoever opened their connection."""
+
+
+@in_digests("IsReply()")
+class IsReply:
+    """Match packets that go back to whoever opened their connection."""
+
+
+@in_digests("IsMidstream()")
+class IsMidstream:
+    """Match TCP segments of connections whose beginning conntrack has not seen."""
+
+
+@in_digests("ClientAddress(cidr={})")
+class ClientAddress:
+    """Match packets, in both directions, of connections that were opened from an address in `cidr`."""
+
+    cidr: str
+
+
+@in_digests("ServerJump(map={})")
+class ServerJump:
+    """Jump to the chain that the named map has for the address that answers on the connection, if any."""
+
+    map: str
 
 
 @in_digests("HasSocket(compared)")
@@ -326,8 +362,11 @@ ConntrackStatement = (
     | SetDestMacFromMark
     | Notrack
 )
+ConnectionMatch = IsOriginal | IsReply | IsMidstream | ClientAddress | ServerJump
 VerdictStatement = VmapJump | Jump | Balance | Masquerade | Reject | TcpReset | Drop | Accept
-Statement = PacketMatch | SenderStatement | ConntrackStatement | VerdictStatement
+Statement = (
+    PacketMatch | SenderStatement | ConntrackStatement | ConnectionMatch | FrameStatement | VerdictStatement
+)
 NftRule = tuple[Statement, ...]
 
 

@@ -32,6 +32,8 @@ TABLES = frozenset({VIP_TABLE, MESH_TABLE, GATEWAY_TABLE, RETURN_TABLE, UNDERLAY
 TABLES_IPV6 = frozenset(f"{name}6" for name in TABLES)
 TUNNELS_TABLE = "covey_tunnels"
 """The guard of `agent.tunnels`, in the node's own namespace: nothing in this package changes it."""
+BRIDGE_TABLE = "covey_bridges"
+"""The table of the family `bridge`, in the node's own namespace."""
 
 LINK_TABLES = frozenset({EGRESS_TABLE})
 """Tables of the family `netdev`, which sees the frames of one link: they disappear with the link."""
@@ -50,6 +52,8 @@ def table_family(table_name: str) -> Family:
     """The family of the table with this name."""
     if table_name in LINK_TABLES:
         return Family.LINK
+    if table_name == BRIDGE_TABLE:
+        return Family.BRIDGE
     if table_name == TUNNELS_TABLE:
         return Family.INET
     return Family.IPV6 if table_name.endswith("6") else Family.IPV4

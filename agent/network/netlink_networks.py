@@ -112,6 +112,17 @@ class NetlinkNetworks:
 
         await self._run(work)
 
+    async def limit_ports(self, task_id: str, allow_from: tuple[str, ...]) -> None:
+        """See `Networks.limit_ports`."""
+        state = self._state
+
+        def work() -> None:
+            if (sandbox := state.sandboxes.get(task_id)) is not None:
+                state.sandboxes[task_id] = replace(sandbox, allow_from=allow_from)
+                self._converge({NODE})
+
+        await self._run(work)
+
     async def wait_drained(self, pid: int) -> None:
         """See `Networks.wait_drained`."""
         await wait_drained(pid)

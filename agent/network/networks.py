@@ -42,6 +42,7 @@ class Sandbox:
 
     The ingress attachment may be anywhere among them: its interface is always created after the others.
     `host_ports` are the ports published in host mode: only this node forwards them to this task.
+    Only clients in the subnets `allow_from` reach them; with none, everybody does.
     With `loopback_only` it has only a loopback interface.
     """
 
@@ -49,6 +50,7 @@ class Sandbox:
     attachments: tuple[Attachment, ...] = ()
     host_ports: tuple[PortConfig, ...] = ()
     loopback_only: bool = False
+    allow_from: tuple[str, ...] = ()
 
 
 class Networks(Protocol):
@@ -75,6 +77,10 @@ class Networks(Protocol):
 
         No error if it has none, or is not here.
         """
+        ...
+
+    async def limit_ports(self, task_id: str, allow_from: tuple[str, ...]) -> None:
+        """Replace the allow list of the task's host-mode ports, also for open connections. No error if it is not here."""
         ...
 
     async def wait_drained(self, pid: int) -> None:

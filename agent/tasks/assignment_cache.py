@@ -109,7 +109,13 @@ class AssignmentCache:
                 attachments.append(Attachment(self.networks[network_id], endpoints[network_id]))
         ports = tuple(p for p in revision.spec.endpoint.ports if p.publish_mode is PublishMode.HOST)
         loopback_only = predefined.kind_of(revision.spec.task.networks) == predefined.NONE
-        return Sandbox(task.id, tuple(attachments), ports, loopback_only)
+        return Sandbox(task.id, tuple(attachments), ports, loopback_only, host_mode_allow_list(revision))
+
+
+def host_mode_allow_list(revision: Revision) -> tuple[str, ...]:
+    """The allow list of the revision's ports in host mode; empty if it has no list, or no such port."""
+    endpoint = revision.spec.endpoint
+    return endpoint.allow_from if any(p.publish_mode is PublishMode.HOST for p in endpoint.ports) else ()
 
 
 def redact_credentials(revision: Revision) -> Revision:

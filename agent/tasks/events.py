@@ -322,6 +322,13 @@ class UpdateResolver(Struct, frozen=True):
     resolver: Resolver
 
 
+class LimitPorts(Struct, frozen=True):
+    """Replace the allow list of a task's ports in host mode."""
+
+    task_id: str
+    allow_from: tuple[str, ...]
+
+
 class RemoveOrphans(Struct, frozen=True):
     """Remove containers that belong to no task of this node."""
 
@@ -340,5 +347,6 @@ Effect = (
     | NetworkUnassigned
     | RestoreNetworks
     | UpdateResolver
+    | LimitPorts
     | RemoveOrphans
 )

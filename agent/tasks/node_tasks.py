@@ -4,6 +4,7 @@ Every event ends in `_advance`, which asks the lifecycle for the next step of a 
 task has to wait.
 """
 
+import dataclasses
 import heapq
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
@@ -22,13 +23,14 @@ from covey.model.timeline import Stage
 from covey.statemachine import StateMachine, Tick
 
 from .action_builder import ActionBuilder, awaits_credentials
-from .assignment_cache import AssignmentCache
+from .assignment_cache import AssignmentCache, host_mode_allow_list
 from .concurrency_limits import ConcurrencyLimits
 from .container_files import NodeFacts
 from .events import (
     ActionFailure,
     ActionFinished,
     AssignmentsReceived,
+    AttachNetwork,
     CancelAction,
     ContainerExited,
     ContainerRemoved,
@@ -36,6 +38,7 @@ from .events import (
     Event,
     FailureKind,
     ForgetStatus,
+    LimitPorts,
     MonitorEnded,
     NetworkAssigned,
     NetworkReady,
@@ -208,7 +211,17 @@ class NodeTasks:
         record.awaited_networks = frozenset(attachment.network.id for attachment in sandbox.attachments)
         record.start_deadline_ms = self.now_ms + TASK_TABLE_WAIT_MS
         drains = record.goal >= Goal.STOP and record.drain.drain_time_ms
-        return Sandbox(sandbox.task_id, sandbox.attachments, (), sandbox.loopback_only) if drains else sandbox
+        record.allow_from = sandbox.allow_from
+        return dataclasses.replace(sandbox, host_ports=()) if drains else sandbox
+
+    def _follow_allow_list(self, record: TaskRecord) -> None:
+        """Tell the networks if the task's allow list has changed. While it is being attached, that has to wait."""
+        revision = self.assignments.revisions.get(record.task.revision_id)
+        if revision is None or not record.network_exists or record.action is ActionKind.ATTACH:
+            return
+        if (allow_from := host_mode_allow_list(revision)) != record.allow_from:
+            record.allow_from = allow_from
+            self._effects.append(LimitPorts(record.task.id, allow_from))
 
     def _apply_assignments(self, message: Assignments) -> None:
         networks_before = set(self.assignments.networks)
@@ -223,6 +236,8 @@ class NodeTasks:
         self._remove_tasks([id for id in self.records if id not in self.assignments.tasks])
         for task in message.changed.tasks:
             self._take_task(task)
+        for record in self.records.values() if message.changed.revisions else ():
+            self._follow_allow_list(record)
         if message.full:
             self._report_what_managers_missed()
 
@@ -386,6 +401,8 @@ class NodeTasks:
             self._action_failed(record, kind, ActionFailure(failure_kind, str(error)))
             return
         record.action = kind
+        if isinstance(action, AttachNetwork) and action.sandbox is not None:
+            record.allow_from = action.sandbox.allow_from
         self._effects.append(action)
         if kind is ActionKind.SIGNAL:
             self._reach(record, Stage.DRAINED)
@@ -410,6 +427,7 @@ class NodeTasks:
                 self._reach(record, _STAGES_OF_ACTIONS[event.kind])
             if event.kind is ActionKind.ATTACH:
                 self._effects.append(SaveRow("local", record.task.id, record.saved_state))
+                self._follow_allow_list(record)
             elif event.kind is ActionKind.START:
                 self._watch(record)
         self._advance(record)

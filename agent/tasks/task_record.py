@@ -74,6 +74,7 @@ class TaskRecord:
     gateway_addresses: tuple[
         str, ...
     ] = ()  # its addresses on the gateway bridge, until the container is created
+    allow_from: tuple[str, ...] = ()  # of its ports in host mode, as the networks were last told
     awaited_networks: frozenset[str] = frozenset()  # their tables should be in force before the start
     start_deadline_ms: int = 0  # start it then, whether these tables are in force or not
 

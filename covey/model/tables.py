@@ -21,7 +21,7 @@ class EndpointRow(Part, frozen=True):
     `task_name` is `service.slot.taskid` (or `service.nodeid.taskid`), `hostname` that of the container. A row
     without a `task_id` is the endpoint of a node. `keeps_client_address`: traffic from outside can be sent to
     the tasks of the node with the client's address, because replies find their way back. `probed`: its node
-    answers probes, and is not down.
+    answers probes, and is not down. `closed`, only in the rows of nodes: the ingress network is closed.
     """
 
     endpoint_id: str = ""
@@ -36,6 +36,7 @@ class EndpointRow(Part, frozen=True):
     service_id: str = ""
     keeps_client_address: bool = False
     probed: bool = False
+    closed: bool = False
 
 
 class ServiceRow(Part, frozen=True):

@@ -67,6 +67,9 @@ class DirtySet:
             for each in view.all(Network):
                 if network_options.encrypted(each.spec.options):
                     self.networks[each.id].whole = True
+        if _is_ingress_closed(change.before) != _is_ingress_closed(change.after):
+            for each in view.find(Network, BY_INGRESS, True):
+                self.networks[each.id].whole = True
         if _route_settings(change.before) != _route_settings(change.after):
             self._add_routes(view, view.find(Revision, BY_ROUTED, True))
 
@@ -151,6 +154,10 @@ def _visible_to_others(item: object) -> object:
 def _key_generation(item: object) -> object:
     """Return the generation of keys that tunnels must use."""
     return item.tunnels.generation if isinstance(item, Cluster) else None
+
+
+def _is_ingress_closed(item: object) -> bool:
+    return isinstance(item, Cluster) and bool(item.spec.closed_ingress)
 
 
 def _route_settings(item: object) -> object:

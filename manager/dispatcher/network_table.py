@@ -149,6 +149,7 @@ def _endpoint_row(view: View, endpoint: Endpoint, tunnels_of: str) -> EndpointRo
         service_id="" if preview else endpoint.service_id,
         keeps_client_address=node.description.networking.keeps_client_address,
         probed=is_probed(node),
+        closed=not endpoint.task_id and any(each.spec.closed_ingress for each in view.all(Cluster)),
     )
 
 

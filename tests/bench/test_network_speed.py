@@ -15,7 +15,7 @@ from covey.model.specs import PortConfig
 from covey.model.states import EndpointState, MeshMode
 from tests.bench.costs import pss_mb
 from tests.bench.figures import QUICK, REPEATS, Benchmark
-from tests.bench.network_paths import SENT_BYTES, NetworkPath, compare, sink
+from tests.bench.network_paths import SENT_BYTES, NetworkPath, compare, round_trips, sink, throughput
 from tests.bench.route_costs import AT_ONCE, both_proxies, request_cpu_us
 from tests.support.network_bed import OUTSIDE, PUBLISHED, VIP, Bed, run_in
 from tests.support.network_traffic import ask_tcp, seen_by
@@ -28,6 +28,7 @@ TARGET, BARE = 5201, 5202
 PORT = PortConfig(target_port=TARGET, published_port=PUBLISHED)
 ASKED = PortConfig(target_port=80, published_port=PUBLISHED + 1)
 ENCRYPTED_BYTES = SENT_BYTES // 16
+CLOSED_ROUNDS = 2 if QUICK else 40
 AnyBed = TypeVar("AnyBed", bound=Bed)
 
 
@@ -88,6 +89,36 @@ def test_paths(table: Benchmark) -> None:
                     ),
                 },
             )
+
+
+def test_closed_ingress(table: Benchmark) -> None:
+    listed = (*(f"198.51.100.{number}/32" for number in range(0, 18, 2)), f"{OUTSIDE}/32")
+    table.workload = (
+        f"The routing mesh as above, on a closed ingress network, to a service whose allow list has {len(listed)} "
+        f"subnets, the client's last. Each of {CLOSED_ROUNDS} rounds also measures it open and without a list, first or "
+        "second in turn."
+    )
+    with built(Bed) as bed:
+        first, second = bed.hosts
+        bed.attach(second, "t2", EndpointState.ACTIVE)
+        bed.ports = (PORT,)
+        path = NetworkPath(bed.outside, first.address, PUBLISHED)
+
+        def measure(*, closed: bool) -> tuple[float, float]:
+            bed.closed = closed
+            bed.limit(*(listed if closed else ()))
+            return throughput(path), round_trips(path)
+
+        with sink(second.task_path("t2"), TARGET):
+            for row, firewall in (("bridged frames filtered", 1), ("bridged frames not filtered", 0)):
+                for host in bed.hosts:
+                    run_in(host.path, "sysctl", "-qw", f"net.bridge.bridge-nf-call-iptables={firewall}")
+                for turn in range(CLOSED_ROUNDS):
+                    found = {closed: measure(closed=closed) for closed in (turn % 2 == 0, turn % 2 == 1)}
+                    (rate, trips), (open_rate, open_trips) = found[True], found[False]
+                    table.add(row, "One TCP stream", "Gbit/s", rate)
+                    table.add(row, "... of an open network's", "%", 100 * rate / open_rate)
+                    table.add(row, "Round trips, of an open network's", "%", 100 * trips / open_trips)
 
 
 def test_encrypted(table: Benchmark) -> None:

@@ -62,6 +62,12 @@ class FakeNetworks:
         if task_id in self.sandboxes:
             self.sandboxes[task_id] = replace(self.sandboxes[task_id], host_ports=())
 
+    async def limit_ports(self, task_id: str, allow_from: tuple[str, ...]) -> None:
+        """See `Networks.limit_ports`."""
+        self._raise_injected_error(task_id)
+        if task_id in self.sandboxes:
+            self.sandboxes[task_id] = replace(self.sandboxes[task_id], allow_from=allow_from)
+
     async def wait_drained(self, pid: int) -> None:
         """See `Networks.wait_drained`."""
         if pid in self.connected:

@@ -5,12 +5,14 @@ from typing import get_args
 import pytest
 
 from agent.network import firewall as f
+from agent.network import frame_statements as frame
 
 
 def _chain(*rule: f.Statement, base: f.BaseChain | None = None) -> f.Chain:
     return f.Chain("any", (rule,), base)
 
 
+MAC = "02:42:0a:00:00:02"
 CHAINS = {  # by the digests of the released code, unless a statement is new or is encoded otherwise now
     "ae6b641658e379f9": _chain(f.Nfproto(f.Family.IPV4), f.Drop()),
     "8a170680eac9c10f": _chain(f.Nfproto(f.Family.IPV6), f.Count(), f.Drop()),
@@ -44,6 +46,16 @@ CHAINS = {  # by the digests of the released code, unless a statement is new or 
     "38e53994c1cdb754": _chain(f.CtInvalid(), f.DestPortInSet("published")),
     "c5f73bc4a9fc9be4": _chain(f.CtInvalid(), f.HasSocket(), f.Accept()),
     "5106d21159b47cfa": _chain(f.DestInSet("gone"), f.TcpReset()),
+    "95e4db454a19cb31": _chain(f.IsOriginal(), f.IsReply(), f.IsMidstream()),
+    "9db2e554a6625f65": _chain(f.ClientAddress("10.0.0.0/8"), f.ServerJump("limited")),
+    "ab5c44974d48bb27": _chain(
+        *map(frame.EtherType, frame.FrameKind), frame.ArpSender("10.0.0.2"), frame.IsIcmp(4)
+    ),
+    "f365c3112d935571": _chain(
+        frame.SourceMacIsNot(MAC), frame.DestMac(MAC, negated=True), frame.DeliverLocally(MAC)
+    ),
+    "14a26c1d64fafb13": _chain(frame.SourceMacNotInSet("nodes"), frame.DestMacInSet("nodes")),
+    "f06ae98cf813f16c": _chain(frame.IsNeighbourSolicitation(), frame.IsNeighbourAdvertisement("fd00::2")),
     "61ce79f0533e14cd": f.Chain("two", ((f.Accept(),), (f.Drop(),))),
 }
 

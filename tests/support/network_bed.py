@@ -4,6 +4,7 @@ The hosts have IPv4 and IPv6 addresses. The networks are IPv4-only unless the be
 """
 
 import contextlib
+import dataclasses
 import os
 import select
 import signal
@@ -148,6 +149,8 @@ class Bed:
         self.version = 0
         self.ports: tuple[PortConfig, ...] = PORTS
         self.affinity = Affinity.NONE
+        self.closed = True  # the ingress network, as in new clusters
+        self.allow_from: tuple[str, ...] = ()
         self.servers: dict[str, Server] = {}
         self.fabric, self.outside = directory / "fabric", directory / "outside"
         self.hosts = [Host(self, number) for number in range(1, hosts + 1)]
@@ -252,6 +255,7 @@ class Bed:
             virtual_ips=() if network.spec.ingress else self._virtual_ips(network),
             ports=self.ports if network.spec.ingress else (),
             affinity=self.affinity,
+            allow_from=self.allow_from if network.spec.ingress else (),
         )
         self.version += 1
         return NetworkTable(
@@ -277,6 +281,7 @@ class Bed:
             task_id=endpoint.task_id,
             service_id="web" if state is not None else "",
             keeps_client_address=host.keeps,
+            closed=self.closed and not endpoint.task_id,
         )
 
     def known_of(self, host: Host) -> dict[str, object]:
@@ -295,6 +300,16 @@ class Bed:
             for host in self.hosts:
                 if host.process is not None:
                     host.call("apply", table=table)
+
+    def limit(self, *subnets: str) -> None:
+        """Give the service an allow list, also for its ports in host mode."""
+        self.allow_from = subnets
+        self.push()
+        for host in self.hosts:
+            for name in [name for name, each in host.sandboxes.items() if each.host_ports]:
+                host.sandboxes[name] = dataclasses.replace(host.sandboxes[name], allow_from=subnets)
+                if host.process is not None:
+                    host.call("limit_ports", name=name, allow_from=subnets)
 
     def close(self) -> None:
         for server in self.servers.values():

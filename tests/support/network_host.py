@@ -28,6 +28,7 @@ class Call(msgspec.Struct):
     sandbox: Sandbox | None = None
     table: NetworkTable | None = None
     name: str = ""
+    allow_from: tuple[str, ...] = ()
     networks: list[Network] = []
     tables: list[NetworkTable] = []
     sandboxes: list[Sandbox] = []
@@ -50,6 +51,8 @@ async def perform(driver: Networks, call: Call) -> str:
             await driver.detach(call.name)
         case "close_ports":
             await driver.close_ports(call.name)
+        case "limit_ports":
+            await driver.limit_ports(call.name, call.allow_from)
         case "apply":
             assert call.table is not None
             await driver.apply(call.table)

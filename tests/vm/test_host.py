@@ -84,6 +84,24 @@ def test_ports_answer_beside_other_firewalls(vm: Vm) -> None:
     vm.run("systemctl stop docker.socket docker && iptables -P FORWARD ACCEPT")
 
 
+def test_an_allow_list_holds_behind_ufw(vm: Vm) -> None:
+    """ufw's rules for ports do not see published ones, so only the list keeps out the client of the test above."""
+    outside = f"ip netns exec client {ANSWERS}"
+    vm.run("ufw default allow incoming && ufw deny 8080/tcp && ufw --force enable")
+    try:
+        vm.until(f"! {outside}")
+        vm.run("ufw route allow in on covey_gw0 && ufw route allow out on covey_gw0")
+        vm.run("ufw route allow in on covey_in0 && ufw route allow out on covey_in0 && ufw reload")
+        assert "version=1" in vm.until(outside)
+        vm.run("covey service update --allow-from 198.51.100.3 web")
+        vm.until(f"! {outside}")
+        vm.run(f"ufw reload && ! {outside} && {ANSWERS.replace(ADDRESS, '127.0.0.1')}")
+        vm.run("covey service update --allow-from 198.51.100.2 web")
+        assert "version=1" in vm.until(outside)
+    finally:
+        vm.run("ufw --force disable && covey service update --allow-from any web")
+
+
 def follow_advice(vm: Vm, of: str) -> None:
     """Wait for remarks on a firewall, run the commands that they give, and wait until the remarks are gone."""
     remarks = "covey node inspect --pretty vm"

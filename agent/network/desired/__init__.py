@@ -8,6 +8,9 @@
 - `node`: the node's own, with the table `covey_gateway`. `mesh` has `covey_mesh`, `underlay` has `covey_underlay`, and
   `invalid_segments` has `covey_invalid`.
 
+Who may connect is in the node's tables too: `closed_ingress` keeps tasks apart, and `allow_lists` limits published ports.
+Both have a chain for each service (`service_chains`), and rely on `bridge_filter`, which has `covey_bridges`.
+
 `forwarding_rules` has the firewall rules that these files share. `table_index` is an index of a network's table, kept up
 to date row by row; `cache` holds it and what else was computed already. `addressing` says who has which addresses.
 `gateway` assigns the addresses on the gateway bridge: the one thing that is decided here and not by managers, since no

@@ -39,6 +39,18 @@ class PortChains:
     )
 
 
+@dataclass(frozen=True, slots=True)
+class ServiceChains:
+    """A firewall chain for some services of the ingress network, in one family, and the index they were computed from.
+
+    `elements` maps the address of each of their tasks to the chain.
+    """
+
+    table_index: TableIndex
+    chains: DeltaDict[str, Chain] = field(default_factory=DeltaDict[str, Chain])
+    elements: DeltaDict[str, str] = field(default_factory=DeltaDict[str, str])
+
+
 @dataclass(slots=True)
 class DesiredStateCache:
     """Indexes by network and VXLAN device, each with what it was computed from; chains by task and family; and the VTEPs
@@ -58,6 +70,9 @@ class DesiredStateCache:
         default_factory=dict[str, tuple[tuple[object, ...], Netns]]
     )
     port_chains: dict[Family, PortChains] = field(default_factory=dict[Family, PortChains])
+    service_chains: dict[tuple[str, Family], ServiceChains] = field(
+        default_factory=dict[tuple[str, Family], ServiceChains]
+    )
     vteps: tuple[list[frozenset[str]], frozenset[str]] = field(
         default_factory=lambda: (list[frozenset[str]](), frozenset[str]())
     )

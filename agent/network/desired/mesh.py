@@ -38,7 +38,9 @@ from ..firewall import (
     VmapJump,
     family_of,
 )
+from .allow_lists import mesh_limits
 from .cache import PortChains
+from .closed_ingress import is_closed, mesh_closure, routed_back
 from .facts import NetworkFacts
 from .forwarding_rules import (
     LOOPBACK,
@@ -83,13 +85,16 @@ def mesh_table(facts: NetworkFacts, network_id: str, within: str) -> NftTable:
             BaseChain("filter", Hook.FORWARD, FILTER),
         ),
         Chain("postrouting", ((Oifname(names.INGRESS_BRIDGE), Jump(_MASQUERADED)),), out),
-        Chain(_MASQUERADED, tuple(_masqueraded(facts, ports, within))),
+        Chain(_MASQUERADED, tuple(_masqueraded(facts, index, ports, within))),
         *refuse_ipv6_loopback(facts, family),
     ]
     maps = [VerdictMap(PORTS, KeyKind.PORT, ports.elements)]
     if facts.host.keeps_client_address:
         chains.append(Chain(SNAT_CHAIN, ((Masquerade(),),)))
         maps.append(VerdictMap(_NEEDS_SNAT, KeyKind.ADDRESS, index.backends[family].needs_snat))
+    for part in (mesh_limits(facts, index, family), mesh_closure(facts, index, within)):
+        chains += part.chains
+        maps += part.maps
     return NftTable(
         names.table_name(names.MESH_TABLE, family),
         tuple(chains),
@@ -168,11 +173,11 @@ def _name(key: str) -> str:
     return key.replace(" ", "-")
 
 
-def _masqueraded(facts: NetworkFacts, ports: PortChains, within: str) -> list[NftRule]:
+def _masqueraded(facts: NetworkFacts, index: TableIndex, ports: PortChains, within: str) -> list[NftRule]:
     """Rules for the connections that get this node's address on their way to a task.
 
-    They match only connections that this node has translated (`IsDnatted`): with br_netfilter, frames from other nodes
-    pass this chain as well.
+    They match only connections that this node has translated (`IsDnatted`) or routed: with br_netfilter, frames from
+    other nodes pass this chain as well.
     """
     family = family_of(within)
     gateway = str(facts.gateway.subnet_in(family))  # tasks on other nodes have the same addresses
@@ -180,6 +185,9 @@ def _masqueraded(facts: NetworkFacts, ports: PortChains, within: str) -> list[Nf
         (SourceAddress(LOOPBACK[family]), Masquerade()),
         (SourceAddress(gateway), Masquerade()),
     ]
+    if is_closed(index):
+        how = VmapJump(_NEEDS_SNAT) if facts.host.keeps_client_address else Masquerade()
+        rules.append((*routed_back(index), how))
     if not facts.host.keeps_client_address:
         return [*rules, (SourceAddress(within, negated=True), Masquerade())]
     for service_id in sorted(ports.masqueraded):

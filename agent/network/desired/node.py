@@ -42,6 +42,9 @@ from ..networks import Sandbox
 from ..state import Address, Link, LinkKind, LinkMac, Netns, Vxlan
 from . import mesh, underlay
 from .addressing import subnet
+from .allow_lists import host_mode_limits
+from .bridge_filter import bridge_table
+from .closed_ingress import gateway_closure
 from .facts import NetworkFacts, has_ipv6, ingress_attachment, local_vtep, mtu
 from .forwarding_rules import (
     LOOPBACK,
@@ -194,17 +197,8 @@ def _gateway_table(facts: NetworkFacts, tasks: Mapping[str, Sandbox], family: Fa
     It keeps tasks apart, and drops VXLAN packets that they make: other nodes would trust them as this node's.
     """
     bridge, subnet_ = names.GATEWAY_BRIDGE, str(facts.gateway.subnet_in(family))
-    rules: dict[str, list[NftRule]] = {}
-    for task, sandbox in tasks.items():
-        if not sandbox.host_ports or family not in facts.families(sandbox):
-            continue
-        for port in sandbox.host_ports:
-            if port.publish_mode is PublishMode.HOST and is_published_in(port, family):
-                target = DnatTarget(facts.gateway.task_address_in(family, task), port.target_port)
-                balance = balance_rules((target,), RejectCode.PORT_UNREACHABLE, task)
-                balance = (*_refuse_lost(facts, family), *balance)
-                rules.setdefault(port_key(port), []).extend(only_at_port(port, balance))
-    chains = {key: Chain(f"host-{key.replace(' ', '-')}", tuple(balance)) for key, balance in rules.items()}
+    chains = _host_port_chains(facts, tasks, family)
+    limits = host_mode_limits(facts, tasks, family)
     return NftTable(
         names.table_name(names.GATEWAY_TABLE, family),
         (
@@ -229,10 +223,27 @@ def _gateway_table(facts: NetworkFacts, tasks: Mapping[str, Sandbox], family: Fa
             ),
             *refuse_ipv6_loopback(facts, family),
             *chains.values(),
+            *limits.chains,
+            *gateway_closure(facts, ingress_network(facts), family),
         ),
-        (VerdictMap(PORTS, KeyKind.PORT, {key: chain.name for key, chain in chains.items()}),),
+        (VerdictMap(PORTS, KeyKind.PORT, {key: chain.name for key, chain in chains.items()}), *limits.maps),
         family,
     )
+
+
+def _host_port_chains(facts: NetworkFacts, tasks: Mapping[str, Sandbox], family: Family) -> dict[str, Chain]:
+    """The chains of the ports in host mode, by their keys."""
+    rules: dict[str, list[NftRule]] = {}
+    for task, sandbox in tasks.items():
+        if not sandbox.host_ports or family not in facts.families(sandbox):
+            continue
+        for port in sandbox.host_ports:
+            if port.publish_mode is PublishMode.HOST and is_published_in(port, family):
+                target = DnatTarget(facts.gateway.task_address_in(family, task), port.target_port)
+                balance = balance_rules((target,), RejectCode.PORT_UNREACHABLE, task)
+                balance = (*_refuse_lost(facts, family), *balance)
+                rules.setdefault(port_key(port), []).extend(only_at_port(port, balance))
+    return {key: Chain(f"host-{key.replace(' ', '-')}", tuple(balance)) for key, balance in rules.items()}
 
 
 def _refuse_lost(facts: NetworkFacts, family: Family) -> tuple[NftRule, ...]:
@@ -274,14 +285,15 @@ def _ingress(facts: NetworkFacts) -> Netns | None:
         ),
     ]
     bridge_fdb = []
+    # only the table says whether the network is open
+    task_port = task_bridge_port(ipv6=ipv6, isolated=own_endpoint is None)
     for task, sandbox in facts.sandboxes.items():
         attachment = ingress_attachment(sandbox)
         if attachment is not None:
             port, end = names.ingress_port(task), interfaces(sandbox)[-1][1]
-            task_port = task_bridge_port(ipv6=ipv6)
             links.append(Link(port, LinkKind.VETH, size, master=bridge, port=task_port, peer=(task, end)))
             bridge_fdb.append((port, mac(attachment.endpoint.number)))
-    addresses, tables = [], []
+    addresses, tables = [], [frames] if (frames := bridge_table(facts, network, index)) else []
     for each in own_endpoint.addresses if own_endpoint else ():
         if family_of(each) is Family.IPV4 or ipv6:
             own_subnet = subnet(network, each)

@@ -62,6 +62,8 @@ class TableIndex:
     remote_vteps: frozenset[str] = frozenset()
     # this node's endpoint on the ingress network
     own_endpoint: EndpointRow | None = None
+    # the MAC addresses of all nodes there, as the elements of a set
+    node_macs: DeltaDict[str, str] = field(default_factory=DeltaDict[str, str])
     services: DeltaDict[str, ServiceRow] = field(default_factory=DeltaDict[str, ServiceRow])
     virtual_ips: DeltaDict[str, str] = field(default_factory=DeltaDict[str, str])
     backends: Mapping[Family, ServiceBackends] = field(
@@ -69,6 +71,8 @@ class TableIndex:
     )
     # addresses that may have connections: not those of endpoints that are only joining
     live_addresses: DeltaDict[str, str] = field(default_factory=DeltaDict[str, str])
+    # the service behind each address of a task, in whatever state
+    service_at: DeltaDict[str, str] = field(default_factory=DeltaDict[str, str])
     # what the next index is made from
     endpoints: DeltaDict[str, EndpointRow] = field(default_factory=DeltaDict[str, EndpointRow])
     service_endpoints: EndpointsByService = field(default_factory=EndpointsByService)
@@ -96,14 +100,11 @@ def index_table(
         before = TableIndex(NetworkTable(network_id=table.network_id))
     delta = table_delta(before.table, table)
     new_rows = delta.endpoints
-    changed_ids = (*delta.endpoints_removed, *(row.endpoint_id for row in new_rows))
-    old_rows = [row for id in changed_ids if (row := before.endpoints.get(id)) is not None]
+    old_rows = _replaced_rows(before, delta)
     endpoints = before.endpoints.with_changes(
         {row.endpoint_id: row for row in new_rows}, delta.endpoints_removed
     )
-    services = before.services.with_changes(
-        {row.service_id: row for row in delta.services}, delta.services_removed
-    )
+    new_services = {row.service_id: row for row in delta.services}
     virtual_ips = _virtual_ip_edit(before, delta)
     edits = _EndpointEdits(host, device, local_vtep)
     edits.replace_rows(old_rows, new_rows)
@@ -117,13 +118,15 @@ def index_table(
         neighbours=edits.neighbours.applied_to(before.neighbours),
         remote_vteps=_remote_vteps(before.remote_vteps, rows_per_vtep, host),
         own_endpoint=_own_endpoint(before.own_endpoint, new_rows, endpoints, host),
-        services=services,
+        node_macs=edits.node_macs.applied_to(before.node_macs),
+        services=before.services.with_changes(new_services, delta.services_removed),
         virtual_ips=virtual_ips.applied_to(before.virtual_ips),
         backends={
             family: _backends(before, service_endpoints, host, family, edits.needs_snat[family])
             for family in FAMILIES
         },
         live_addresses=edits.live_addresses.applied_to(before.live_addresses),
+        service_at=edits.service_at.applied_to(before.service_at),
         endpoints=endpoints,
         service_endpoints=service_endpoints,
         rows_per_vtep=rows_per_vtep,
@@ -166,10 +169,19 @@ class _EndpointEdits:
         self.vxlan_fdb = _Edit[tuple[str, str]]()
         self.neighbours = _Edit[tuple[str, str]]()
         self.live_addresses = _Edit[str]()
+        self.node_macs = _Edit[str]()
+        self.service_at = _Edit[str]()
         self.needs_snat = {family: _Edit[str]() for family in FAMILIES}
 
     def all(self) -> tuple[_Edit[Any], ...]:
-        return self.vxlan_fdb, self.neighbours, self.live_addresses, *self.needs_snat.values()
+        return (
+            self.vxlan_fdb,
+            self.neighbours,
+            self.live_addresses,
+            self.node_macs,
+            self.service_at,
+            *self.needs_snat.values(),
+        )
 
     def replace_rows(self, old_rows: Iterable[EndpointRow], new_rows: Iterable[EndpointRow]) -> None:
         for row in old_rows:
@@ -177,10 +189,16 @@ class _EndpointEdits:
                 edit.drop.add(key)
         for row in new_rows:
             for edit, key, value in self._entries(row):
-                edit.set(key, value)
+                # in a full subnet, a new endpoint gets the address of one that leaves
+                yields = edit is self.service_at and row.state is EndpointState.DRAINING
+                edit.set(key, edit.put.get(key, value) if yields else value)
 
     def _entries(self, row: EndpointRow) -> Iterator[tuple[_Edit[Any], object, str]]:
         """All entries that a row adds to the index: the mapping's edit, key and value."""
+        if not row.task_id:
+            yield self.node_macs, mac(row.number), ""
+        for address in row.addresses if row.task_id else ():
+            yield self.service_at, address, row.service_id
         if not is_joining(row):
             for address in row.addresses:
                 yield self.live_addresses, address, row.endpoint_id
@@ -202,6 +220,11 @@ class _EndpointEdits:
         """
         is_remote = row.node_id != self._host.node_id and bool(row.vtep) and row.vtep != self._host.vtep
         return is_remote and family_of(row.vtep) is self._vxlan_family and "%" not in row.vtep
+
+
+def _replaced_rows(before: TableIndex, delta: NetworkTableDelta) -> list[EndpointRow]:
+    changed_ids = (*delta.endpoints_removed, *(row.endpoint_id for row in delta.endpoints))
+    return [row for id in changed_ids if (row := before.endpoints.get(id)) is not None]
 
 
 def _virtual_ip_edit(before: TableIndex, delta: NetworkTableDelta) -> _Edit[str]:

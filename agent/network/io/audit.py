@@ -94,7 +94,7 @@ def _flows(channels: NetnsChannels, facts: NetworkFacts, name: str) -> Iterator[
 
 def _unknown_tables(channels: NetnsChannels) -> Iterator[Finding]:
     """Tables in the node's own namespace with a name like ours that this version does not create."""
-    known = names.TABLES | names.LINK_TABLES | {names.TUNNELS_TABLE}
+    known = names.TABLES | names.LINK_TABLES | {names.TUNNELS_TABLE, names.BRIDGE_TABLE}
     for number, name in sorted(readback.list_tables(channels.netfilter(NODE))):
         if name.startswith(_OURS) and name.removesuffix("6") not in known:
             command = f"nft delete table {FAMILY_NAMES.get(number, '')} {name}"

@@ -67,6 +67,7 @@ def observe_tables(channels: NetnsChannels, name: str) -> dict[str, NftTableStat
         readback.read_tables(netfilter, names.TABLES)
         | readback.read_tables(netfilter, names.TABLES_IPV6, Family.IPV6)
         | (readback.read_tables(netfilter, names.LINK_TABLES, Family.LINK) if name != NODE else {})
+        | (readback.read_tables(netfilter, {names.BRIDGE_TABLE}, Family.BRIDGE) if name == NODE else {})
     )
 
 

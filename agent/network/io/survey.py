@@ -32,6 +32,7 @@ from ..firewall import (
     VerdictMap,
     VmapJump,
 )
+from ..frame_statements import DeliverLocally
 from ..host_problems import HostSurvey
 from ..packet_filter import FilterChain, forwarded_packets, vxlan_packets
 from ..state import NODE, Link, LinkKind, Vxlan
@@ -52,6 +53,11 @@ _ADDRESSES = {
     Family.IPV4: ("10.0.0.0/8", "127.0.0.1", "127.0.0.2"),
     Family.IPV6: ("fd00::/8", "fd00::1", "fd00::2"),
 }
+_FOR_BRIDGES = NftTable(
+    "covey_probe",
+    (Chain("in", ((DeliverLocally("02:42:00:00:00:00"),),), BaseChain("filter", Hook.PREROUTING, 0)),),
+    family=Family.BRIDGE,
+)
 
 
 def survey_host(
@@ -158,6 +164,12 @@ def _tried(channels: NetnsChannels) -> Iterator[tuple[str, str]]:
             yield (
                 f"nftables{said} with nat, numgen, hash, fib, masquerade, reject and maps",
                 "CONFIG_NF_TABLES and CONFIG_NFT_*",
+            )
+    with suppress(OSError):  # no nf_tables at all, which has just been said
+        if _lacks(commit(channels.netfilter(_SCRATCH), ops.ReplaceTable(_SCRATCH, _FOR_BRIDGES))):
+            yield (
+                "nftables for bridges, which a closed ingress network and allow lists need",
+                "CONFIG_NF_TABLES_BRIDGE",
             )
     try:
         NetlinkChannel(NETLINK_NETFILTER).close()

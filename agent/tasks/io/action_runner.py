@@ -27,6 +27,7 @@ from agent.tasks.events import (
     DrainConnections,
     FailureKind,
     FetchFiles,
+    LimitPorts,
     MonitorEnded,
     PullImage,
     RemoveContainer,
@@ -103,6 +104,7 @@ class ActionRunner:
     _failures: RepeatFilter = field(default_factory=RepeatFilter)
     stats: ActionStats = field(default_factory=ActionStats)
     start_holds: StartHolds = field(default_factory=StartHolds)
+    _limits_due: dict[str, LimitPorts] = field(default_factory=dict[str, LimitPorts])  # by task
 
     async def perform(self, action: Action, ticket: int) -> None:
         """Perform `action`; posts one ActionFinished.
@@ -275,6 +277,22 @@ class ActionRunner:
                 continue
             self.post(ContainerExited(task_id, exit))
             return
+
+    async def limit_ports(self, limit: LimitPorts) -> None:
+        """Apply a task's allow list, trying again until that works or a newer one has come."""
+        task_id, due = limit.task_id, self._limits_due
+        due[task_id] = limit
+        while due.get(task_id) is limit:
+            try:
+                await self.networks.limit_ports(task_id, limit.allow_from)
+            except (CoveyError, OSError) as error:
+                line = f"task {task_id}: its allow list is not in force yet, trying again: {error}"
+                if self._failures.is_new(line):
+                    log.error("%s", line)
+                await asyncio.sleep(limits.task_retry_delay_ms / 1000)
+            else:
+                if due.get(task_id) is limit:
+                    del due[task_id]
 
     async def apply_update(self, apply: ApplyUpdate) -> None:
         """Apply a network's update to the kernel and the DNS server; posts one UpdateApplied."""

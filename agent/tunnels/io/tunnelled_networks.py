@@ -49,6 +49,10 @@ class TunnelledNetworks:
         """See `Networks.close_ports`."""
         await self._inner.close_ports(task_id)
 
+    async def limit_ports(self, task_id: str, allow_from: tuple[str, ...]) -> None:
+        """See `Networks.limit_ports`."""
+        await self._inner.limit_ports(task_id, allow_from)
+
     async def wait_drained(self, pid: int) -> None:
         """See `Networks.wait_drained`."""
         await self._inner.wait_drained(pid)

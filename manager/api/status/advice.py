@@ -4,9 +4,10 @@ from collections.abc import Iterable, Iterator
 
 from covey import limits
 from covey.client.views import Reachability
-from covey.feature_level import VOLUME_LOCATIONS
+from covey.feature_level import CLOSED_INGRESS, VOLUME_LOCATIONS
 from covey.identity.certificates import load_root, utc_ns
 from covey.model.address import tell_manager_command
+from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node
 from covey.model.quantity import duration_text
 from covey.model.root_rotation import progress_text
@@ -31,6 +32,33 @@ def notes_on(cluster: Cluster | None) -> tuple[str, ...]:
         f"for {duration_text(limits.data_wait_ns)}; to have services with one replica wait for their data, run "
         "`covey cluster update --data-wait auto`",
     )
+
+
+def notes_on_ingress(cluster: Cluster | None, nodes: Iterable[Node]) -> Iterator[str]:
+    """Say that the ingress network is open, unless somebody chose that, or which nodes are too old to close it."""
+    if cluster is None:
+        return
+    older = sorted(node_name(node) for node in nodes if _cannot_close(node))
+    if cluster.spec.closed_ingress is None:
+        when = (
+            ""
+            if cluster.feature_level >= CLOSED_INGRESS.level and not older
+            else "upgrade all nodes, and then "
+        )
+        yield (
+            "the ingress network is open: tasks with published ports or routes reach all ports of each other there; to "
+            f"close it, {when}run `covey cluster update --ingress closed`"
+        )
+    elif cluster.spec.closed_ingress and older:
+        yield (
+            "the ingress network is not fully closed: nodes of an earlier release do not enforce that, so their tasks "
+            f"can reach all ports of other tasks there, and be reached; upgrade or remove {listed(older)}"
+        )
+
+
+def _cannot_close(node: Node) -> bool:
+    """Tell whether a node's agent is too old. One that has never described itself runs no task."""
+    return bool(node.description.data_address) and node.description.feature_level < CLOSED_INGRESS.level
 
 
 def notes_on_moved_manager(nodes: Iterable[Node], facts: ClusterFacts) -> Iterator[str]:

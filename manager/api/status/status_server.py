@@ -26,7 +26,7 @@ from covey.wire.services import ControlService
 from manager.group.roles.raft_group import RaftGroup, group_state
 from manager.store.store import Store
 
-from .advice import notes_on, notes_on_autolock, notes_on_moved_manager, notes_on_root
+from .advice import notes_on, notes_on_autolock, notes_on_ingress, notes_on_moved_manager, notes_on_root
 from .cluster_facts import describe_managers, with_answers
 from .current_problems import CurrentProblems, StoreView
 
@@ -102,6 +102,7 @@ class StatusServer:
             more_problems=len(problems[bounds.problems_listed_max :]),
             notes=(
                 *notes_on(cluster),
+                *notes_on_ingress(cluster, self._store.all(Node)),
                 *notes_on_root(self._store, now_ns),
                 *notes_on_moved_manager(self._store.all(Node), facts),
                 *notes_on_autolock(cluster, facts),

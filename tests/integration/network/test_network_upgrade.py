@@ -35,6 +35,7 @@ def test_an_upgrade_migrates_the_firewall_and_ends_no_connection(
 ) -> None:
     release = Release(tmp_path / "released", commit)
     bed = Bed(scratch, hosts=2, ipv6=True)
+    bed.closed = False  # as in every cluster that is upgraded
     first = bed.hosts[0]
     try:
         for host in bed.hosts:
@@ -64,6 +65,7 @@ def test_an_upgrade_migrates_the_firewall_and_ends_no_connection(
 @pytest.mark.campaign
 def test_no_new_connection_fails_while_the_firewall_is_migrated(scratch: Path, tmp_path: Path) -> None:
     bed, upgraded = Bed(scratch, hosts=2, ipv6=True), threading.Event()
+    bed.closed = False
     first = bed.hosts[0]
 
     def keep_asking(path: Path, to: str, port: int) -> int:

@@ -168,6 +168,7 @@ def test_vxlan_that_a_task_sends_is_dropped(bed: Bed) -> None:
 
 def test_vxlan_with_a_forged_node_address_is_dropped(bed: Bed) -> None:
     """With a raw socket a task can forge any address, so the link by which the packet arrives decides."""
+    bed.closed = False  # else the bridges drop all that has a forged address, and nothing is counted
     first, second, third = bed.hosts
     bed.attach(first, "t1", EndpointState.ACTIVE)
     bed.attach(second, "t2", EndpointState.ACTIVE)

@@ -17,6 +17,8 @@ from ...firewall import (
     Accept,
     AddSourceToSet,
     Balance,
+    ClientAddress,
+    ConnectionMatch,
     ConntrackStatement,
     Count,
     CtInvalid,
@@ -32,9 +34,13 @@ from ...firewall import (
     HasSocket,
     Iifname,
     IsDnatted,
+    IsMidstream,
+    IsOriginal,
+    IsReply,
     IsTcp,
     IsUdp,
     Jump,
+    KeyKind,
     Masquerade,
     Nfproto,
     Notrack,
@@ -44,6 +50,7 @@ from ...firewall import (
     RejectCode,
     RestoreMark,
     SenderStatement,
+    ServerJump,
     SetCtMarkFromSourceMac,
     SetDestMacFromMark,
     SourceAddress,
@@ -53,6 +60,19 @@ from ...firewall import (
     VmapJump,
     VniInSet,
     family_of,
+)
+from ...frame_statements import (
+    ArpSender,
+    DeliverLocally,
+    DestMac,
+    DestMacInSet,
+    EtherType,
+    FrameStatement,
+    IsIcmp,
+    IsNeighbourAdvertisement,
+    IsNeighbourSolicitation,
+    SourceMacIsNot,
+    SourceMacNotInSet,
 )
 from ..netlink import attribute, nested, packed_address, text, u8, u32_big
 
@@ -71,8 +91,13 @@ _DESTINATION_PORT_OFFSET = 2
 _LOOKUP_INVERTED = 1
 _UPDATE = 1
 _META_IIFNAME, _META_OIFNAME, _META_NFPROTO, _META_L4PROTO = 6, 7, 15, 16
-_META_MARK = 3
-_CT_STATE, _STATE_INVALID = 0, 1
+_META_MARK, _META_PKTTYPE, _PACKET_HOST = 3, 19, 0
+_MAC_BYTES, _ETHER_TYPE_OFFSET, _ARP_SENDER_OFFSET = 6, 12, 14
+_ICMP = {4: 1, 6: 58}
+_SOLICITATION, _ADVERTISEMENT, _TARGET_OFFSET = 135, 136, 8
+_TCP_FLAGS_OFFSET, _SYN = 13, 2
+_CT_STATE, _STATE_INVALID, _STATE_NEW = 0, 1, 8
+_CT_DIRECTION, _REPLY = 1, 1
 _CT_MARK, _CT_PROTOCOL, _CT_PROTO_DST, _ORIGINAL = 3, 10, 12, 0
 _CT_STATUS, _IPS_DST_NAT = 2, 1 << 5
 _FIB_RESULT_ADDRTYPE, _FIB_DADDR, _RTN_LOCAL = 3, 2, 2
@@ -80,7 +105,7 @@ _NAT_DNAT = 1
 _SOCKET_TRANSPARENT = 0
 _NF_DROP, _NF_ACCEPT, _NFT_JUMP = 0, 1, 0xFFFFFFFD
 _REJECT_BY_ICMP, _REJECT_BY_RESET = 0, 1
-_LINK_NAME_BYTES = 16
+LINK_NAME_BYTES = 16
 
 
 class _Layout(NamedTuple):
@@ -92,11 +117,12 @@ class _Layout(NamedTuple):
     bytes: int
     after: int  # the first register after an address
     tracked: int  # NFT_CT_DST_IP, NFT_CT_DST_IP6
+    tracked_source: int  # NFT_CT_SRC_IP, NFT_CT_SRC_IP6
 
 
 _LAYOUT = {
-    Family.IPV4: _Layout(socket.AF_INET, 12, 16, 4, NEXT_REGISTER, 20),
-    Family.IPV6: _Layout(socket.AF_INET6, 8, 24, 16, _AFTER_IPV6, 22),
+    Family.IPV4: _Layout(socket.AF_INET, 12, 16, 4, NEXT_REGISTER, 20, 19),
+    Family.IPV6: _Layout(socket.AF_INET6, 8, 24, 16, _AFTER_IPV6, 22, 21),
 }
 _REJECT_CODES = {
     Family.IPV4: {code: int(code) for code in RejectCode},
@@ -111,6 +137,12 @@ def expression(name: str, *data: bytes) -> bytes:
 
 def encode(statement: Statement, map_id: int, family: Family = Family.IPV4) -> bytes:
     """The expressions of one statement. `map_id` is the number of a `Balance`'s map in the transaction."""
+    if isinstance(statement, FrameStatement):
+        return _of_frame(statement)
+    if isinstance(statement, ConnectionMatch):
+        return _match_connection(statement, family)
+    if isinstance(statement, ConntrackStatement):
+        return _of_connection(statement, family)
     match statement:
         case Nfproto(wanted):
             return _meta(_META_NFPROTO, REGISTER) + _compare(bytes((wanted,)))
@@ -119,9 +151,9 @@ def encode(statement: Statement, map_id: int, family: Family = Family.IPV4) -> b
         case DestAddress(cidr, negated):
             return _address(_LAYOUT[family_of(cidr)].destination, cidr, negated)
         case Iifname(name, negated):
-            return _meta(_META_IIFNAME, REGISTER) + _compare(_link_name(name), negated)
+            return _meta(_META_IIFNAME, REGISTER) + _compare(link_name_bytes(name), negated)
         case Oifname(name, negated):
-            return _meta(_META_OIFNAME, REGISTER) + _compare(_link_name(name), negated)
+            return _meta(_META_OIFNAME, REGISTER) + _compare(link_name_bytes(name), negated)
         case DestInSet() | DestPort() | DestPortInSet() | HasSocket():
             return _to_destination(statement, family)
         case IsTcp():
@@ -130,17 +162,6 @@ def encode(statement: Statement, map_id: int, family: Family = Family.IPV4) -> b
             return _l4proto("udp")
         case SourceInSet() | VniInSet() | AddSourceToSet() | Count():
             return _of_sender(statement, family)
-        case (
-            OriginalDest()
-            | IsDnatted()
-            | CtInvalid()
-            | CtMarkUnset()
-            | SetCtMarkFromSourceMac()
-            | RestoreMark()
-            | SetDestMacFromMark()
-            | Notrack()
-        ):
-            return _of_connection(statement, family)
         case Jump(chain):
             return _verdict(_NFT_JUMP, text(2, chain))
         case DestIsLocal():
@@ -158,7 +179,7 @@ def encode(statement: Statement, map_id: int, family: Family = Family.IPV4) -> b
             has_ports = bool(statement.targets[0].port)
             return _balance(len(statement.targets), statement.by_client, has_ports, map_id, family)
         case VmapJump():
-            raise AssertionError("a Dispatch needs its map's kind: use `dispatch`")
+            raise AssertionError("a jump by a map needs the map's kind: use `vmap`")
 
 
 def _to_destination(statement: DestInSet | DestPort | DestPortInSet | HasSocket, family: Family) -> bytes:
@@ -185,19 +206,25 @@ def _l4proto(protocol: str) -> bytes:
     return _meta(_META_L4PROTO, REGISTER) + _compare(bytes((PROTOCOL_NUMBERS[protocol],)))
 
 
-def vmap_by_address(name: str, family: Family = Family.IPV4) -> bytes:
-    """Jump to the chain that the map has for the destination address."""
-    return _destination(family) + _verdict_of(name)
+def vmap(name: str, kind: KeyKind, family: Family) -> bytes:
+    """Jump to the chain that the map has for the packet's destination, or for the link that it arrived by."""
+    match kind:
+        case KeyKind.ADDRESS:
+            key = _destination(family)
+        case KeyKind.PORT:
+            key = _load_port()
+        case KeyKind.MAC:
+            key = _load_mac(_MAC_DESTINATION)
+        case KeyKind.LINK:
+            key = _meta(_META_IIFNAME, REGISTER)
+        case KeyKind.VNI:
+            raise AssertionError(f"{name} is a set of VNIs, and no map")
+    return key + _verdict_of(name)
 
 
 def _destination(family: Family) -> bytes:
     layout = _LAYOUT[family]
     return _payload(_NETWORK_HEADER, layout.destination, layout.bytes, REGISTER)
-
-
-def vmap_by_port(name: str) -> bytes:
-    """Jump to the chain that the map has for the transport protocol and destination port."""
-    return _load_port() + _verdict_of(name)
 
 
 def _load_port() -> bytes:
@@ -248,19 +275,8 @@ def _of_connection(statement: ConntrackStatement, family: Family) -> bytes:
                 + (_sent_to(address, family) if address else b"")
             )
         case IsDnatted(negated):
-            status = struct.pack("=I", _IPS_DST_NAT)
-            return (
-                expression("ct", u32_big(1, REGISTER), u32_big(2, _CT_STATUS))
-                + expression(
-                    "bitwise",
-                    u32_big(1, REGISTER),
-                    u32_big(2, REGISTER),
-                    u32_big(3, 4),
-                    nested(4, attribute(1, status)),
-                    nested(5, attribute(1, bytes(4))),
-                )
-                + _compare(bytes(4), negated=not negated)
-            )
+            status = _tracked(_CT_STATUS) + _mask(struct.pack("=I", _IPS_DST_NAT))
+            return status + _compare(bytes(4), negated=not negated)
         case CtInvalid():
             return _tracked(_CT_STATE) + _compare(struct.pack("=I", _STATE_INVALID))
         case CtMarkUnset():
@@ -273,9 +289,80 @@ def _of_connection(statement: ConntrackStatement, family: Family) -> bytes:
             return marked + expression("meta", u32_big(2, _META_MARK), u32_big(3, REGISTER))
         case SetDestMacFromMark():
             # this family has no `ct` expression, so the packet's own mark is used
-            return _meta(_META_MARK, REGISTER) + _compare(bytes(4), negated=True) + _write_mac()
+            return _meta(_META_MARK, REGISTER) + _compare(bytes(4), negated=True) + _write_mac(_MAC_NUMBER, 4)
         case Notrack():
             return expression("notrack")
+
+
+def _match_connection(statement: ConnectionMatch, family: Family) -> bytes:
+    """Statements that ask who has connected to whom."""
+    source = _LAYOUT[family].tracked_source
+    match statement:
+        case IsOriginal():
+            return _tracked(_CT_DIRECTION) + _compare(bytes((_ORIGINAL,)))
+        case IsReply():
+            return _tracked(_CT_DIRECTION) + _compare(bytes((_REPLY,)))
+        case IsMidstream():
+            is_new = _tracked(_CT_STATE) + _compare(struct.pack("=I", _STATE_NEW))
+            flags = _payload(_TRANSPORT_HEADER, _TCP_FLAGS_OFFSET, 1, REGISTER)
+            return is_new + _l4proto("tcp") + flags + _mask(bytes((_SYN,))) + _compare(b"\0")
+        case ClientAddress(cidr):
+            return _tracked(source, original=True) + _within(cidr)
+        case ServerJump(name):
+            answers = expression("ct", u32_big(1, REGISTER), u32_big(2, source), u8(3, _REPLY))
+            return answers + _verdict_of(name)
+
+
+def _of_frame(statement: FrameStatement) -> bytes:
+    """Statements on Ethernet headers, and on the protocols that find MAC addresses."""
+    match statement:
+        case EtherType(kind):
+            return _payload(_LINK_HEADER, _ETHER_TYPE_OFFSET, 2, REGISTER) + _compare(struct.pack(">H", kind))
+        case SourceMacIsNot(mac):
+            return _load_mac(_MAC_SOURCE) + _compare(mac_bytes(mac), negated=True)
+        case DestMac(mac, negated):
+            return _load_mac(_MAC_DESTINATION) + _compare(mac_bytes(mac), negated)
+        case SourceMacNotInSet(name):
+            inverted = u32_big(5, _LOOKUP_INVERTED)
+            return _load_mac(_MAC_SOURCE) + expression(
+                "lookup", text(1, name), u32_big(2, REGISTER), inverted
+            )
+        case DestMacInSet(name):
+            return _load_mac(_MAC_DESTINATION) + expression("lookup", text(1, name), u32_big(2, REGISTER))
+        case ArpSender(address):
+            return _address(_ARP_SENDER_OFFSET, address, negated=False)
+        case IsIcmp(version):
+            return _meta(_META_L4PROTO, REGISTER) + _compare(bytes((_ICMP[version],)))
+        case IsNeighbourSolicitation():
+            return _icmpv6_type(_SOLICITATION)
+        case IsNeighbourAdvertisement(""):
+            return _icmpv6_type(_ADVERTISEMENT)
+        case IsNeighbourAdvertisement():
+            target = _payload(_TRANSPORT_HEADER, _TARGET_OFFSET, 16, REGISTER)
+            return _icmpv6_type(_ADVERTISEMENT) + target + _compare(packed_address(statement.target))
+        case DeliverLocally(mac):
+            # The kernel has already noted that the frame is for another host, and IP would drop it.
+            for_host = expression("meta", u32_big(2, _META_PKTTYPE), u32_big(3, REGISTER))
+            written = _load(mac_bytes(mac)) + _write_mac(0, _MAC_BYTES)
+            return written + _load(bytes((_PACKET_HOST,))) + for_host
+
+
+def mac_bytes(mac: str) -> bytes:
+    """A MAC address as it is in a frame."""
+    return bytes.fromhex(mac.replace(":", ""))
+
+
+def _load_mac(offset: int) -> bytes:
+    return _payload(_LINK_HEADER, offset, _MAC_BYTES, REGISTER)
+
+
+def _icmpv6_type(number: int) -> bytes:
+    is_icmp = _of_frame(IsIcmp(6))
+    return is_icmp + _payload(_TRANSPORT_HEADER, 0, 1, REGISTER) + _compare(bytes((number,)))
+
+
+def _load(value: bytes) -> bytes:
+    return expression("immediate", u32_big(1, REGISTER), nested(2, attribute(1, value)))
 
 
 def _sent_to(address: str, family: Family) -> bytes:
@@ -288,9 +375,9 @@ def _tracked(key: int, *, original: bool = False) -> bytes:
     return expression("ct", u32_big(1, REGISTER), u32_big(2, key), *direction)
 
 
-def _write_mac() -> bytes:
-    """Write the register to the end of the frame's destination address, which is in no checksum."""
-    where = u32_big(2, _LINK_HEADER), u32_big(3, _MAC_DESTINATION + _MAC_NUMBER), u32_big(4, 4)
+def _write_mac(offset: int, length: int) -> bytes:
+    """Write the register to the frame's destination address, which is in no checksum."""
+    where = u32_big(2, _LINK_HEADER), u32_big(3, _MAC_DESTINATION + offset), u32_big(4, length)
     return expression("payload", u32_big(5, REGISTER), *where, u32_big(6, 0), u32_big(7, 0), u32_big(8, 0))
 
 
@@ -326,19 +413,23 @@ def _verdict_of(name: str) -> bytes:
 
 
 def _address(offset: int, cidr: str, negated: bool) -> bytes:
+    size = _LAYOUT[family_of(cidr)].bytes
+    return _payload(_NETWORK_HEADER, offset, size, REGISTER) + _within(cidr, negated)
+
+
+def _within(cidr: str, negated: bool = False) -> bytes:
+    """Go on only if the address in the register is in `cidr` (or, negated, is not)."""
     net = ip_network(cidr)
-    masked, size = b"", net.max_prefixlen // 8
-    if net.prefixlen < net.max_prefixlen:
-        masked = expression(
-            "bitwise",
-            u32_big(1, REGISTER),
-            u32_big(2, REGISTER),
-            u32_big(3, size),
-            nested(4, attribute(1, net.netmask.packed)),
-            nested(5, attribute(1, bytes(size))),
-        )
-    loaded = _payload(_NETWORK_HEADER, offset, size, REGISTER)
-    return loaded + masked + _compare(net.network_address.packed, negated)
+    masked = _mask(net.netmask.packed) if net.prefixlen < net.max_prefixlen else b""
+    return masked + _compare(net.network_address.packed, negated)
+
+
+def _mask(mask: bytes) -> bytes:
+    """Keep only these bits of the register."""
+    registers = u32_big(1, REGISTER), u32_big(2, REGISTER), u32_big(3, len(mask))
+    return expression(
+        "bitwise", *registers, nested(4, attribute(1, mask)), nested(5, attribute(1, bytes(len(mask))))
+    )
 
 
 def _payload(base: int, offset: int, length: int, register: int) -> bytes:
@@ -356,5 +447,6 @@ def _compare(value: bytes, negated: bool = False) -> bytes:
     return expression("cmp", u32_big(1, REGISTER), u32_big(2, how), nested(3, attribute(1, value)))
 
 
-def _link_name(name: str) -> bytes:
-    return name.encode().ljust(_LINK_NAME_BYTES, b"\0")
+def link_name_bytes(name: str) -> bytes:
+    """The name of a link as the kernel has it."""
+    return name.encode().ljust(LINK_NAME_BYTES, b"\0")

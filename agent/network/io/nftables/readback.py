@@ -20,6 +20,7 @@ from .transactions import SET_ANONYMOUS, SET_EVAL, key_text
 from .userdata import digest_of_rule
 
 _KINDS = {3: KeyKind.VNI, 4: KeyKind.ADDRESS, 8: KeyKind.PORT, 16: KeyKind.ADDRESS}  # by the bytes of a key
+_BRIDGE_KINDS = {6: KeyKind.MAC, 16: KeyKind.LINK}
 _UNREADABLE_BASE = "base-changed"  # equals no digest, but begins like that of a base chain
 
 
@@ -82,11 +83,11 @@ def _digest(rules: list[bytes], base: bool) -> str:
 
 def _maps(channel: NetlinkChannel, table: str, family: Family) -> dict[str, dict[str, str]]:
     """The maps of a table with their elements. One that we cannot have created gets a name that none of ours has."""
-    found = {}
+    found, kinds = {}, _BRIDGE_KINDS if family is Family.BRIDGE else _KINDS
     for each in dump_entries(channel, GETSET, text(1, table), family):
         flags = int.from_bytes(each.get(3, b""), "big")
         if string(each[1]) == table and not flags & (SET_ANONYMOUS | SET_EVAL):
-            name, kind = string(each[2]), _KINDS.get(int.from_bytes(each[5], "big"))
+            name, kind = string(each[2]), kinds.get(int.from_bytes(each[5], "big"))
             elements = _elements(channel, table, name, kind, family) if kind else None
             found[name if elements is not None else f"{name}, unknown"] = elements or {}
     return found

@@ -30,16 +30,19 @@ from ..netlink import (
     attribute,
     nested,
     packed_address,
+    string,
     text,
     u32_big,
 )
 from . import userdata
 from .expressions import (
+    LINK_NAME_BYTES,
     PROTOCOL_NUMBERS,
     encode,
+    link_name_bytes,
+    mac_bytes,
     target_bytes,
-    vmap_by_address,
-    vmap_by_port,
+    vmap,
 )
 from .messages import (
     BEGIN,
@@ -62,9 +65,15 @@ JUMP = -3
 
 _DATA_VERDICT = 0xFFFFFF00
 _TYPE_ADDRESS = {Family.IPV4: 7, Family.IPV6: 8}  # only for `nft list`: the kernel does not use these numbers
-_TYPE_INTEGER, _TYPE_PROTOCOL, _TYPE_PORT = 4, 12, 13
+_TYPE_INTEGER, _TYPE_MAC, _TYPE_PROTOCOL, _TYPE_PORT, _TYPE_LINK = 4, 9, 12, 13, 41
 _ADDRESS_BYTES = {Family.IPV4: 4, Family.IPV6: 16}
-_KEYS = {KeyKind.PORT: (_TYPE_PROTOCOL << 6 | _TYPE_PORT, 8), KeyKind.VNI: (_TYPE_INTEGER, 3)}  # type, bytes
+_KEYS = {  # type, bytes
+    KeyKind.PORT: (_TYPE_PROTOCOL << 6 | _TYPE_PORT, 8),
+    KeyKind.VNI: (_TYPE_INTEGER, 3),
+    KeyKind.MAC: (_TYPE_MAC, 6),
+    KeyKind.LINK: (_TYPE_LINK, LINK_NAME_BYTES),
+}
+_KEY_USERDATA = {KeyKind.VNI: userdata.VNI_KEYS, KeyKind.LINK: userdata.HOST_ORDER_KEYS}
 _ELEMENTS_PER_MESSAGE = 1_000  # an attribute has at most 64 KiB
 
 
@@ -96,6 +105,10 @@ def key_bytes(kind: KeyKind, key: str) -> bytes:
         return packed_address(key)
     if kind is KeyKind.VNI:
         return int(key).to_bytes(3, "big")
+    if kind is KeyKind.MAC:
+        return mac_bytes(key)
+    if kind is KeyKind.LINK:
+        return link_name_bytes(key)
     protocol, port = key.split()
     return bytes((PROTOCOL_NUMBERS[protocol], 0, 0, 0)) + struct.pack(">H", int(port)) + b"\0\0"
 
@@ -106,6 +119,10 @@ def key_text(kind: KeyKind, key: bytes) -> str:
         return address_text(key)
     if kind is KeyKind.VNI:
         return str(int.from_bytes(key[:3], "big"))
+    if kind is KeyKind.MAC:
+        return key[:6].hex(":")
+    if kind is KeyKind.LINK:
+        return string(key)
     names = {number: name for name, number in PROTOCOL_NUMBERS.items()}
     return f"{names.get(key[0], key[0])} {int.from_bytes(key[4:6], 'big')}"
 
@@ -130,8 +147,9 @@ def _replace(table: NftTable) -> Iterator[NetlinkMessage]:
 def _edit(step: EditTable) -> Iterator[NetlinkMessage]:
     table = step.table
     numbers = count(1)
+    # chains may jump to each other: all are there before any rule, and all are empty before any goes
+    yield from (_chain(table, chain) for chain in step.put)
     for chain in step.put:
-        yield _chain(table, chain)
         yield message(DELRULE, text(1, table.name) + text(2, chain.name), family=table.family)
         yield from _rules(table, chain, numbers)
     kinds = {each.name: each.kind for each in table.maps}
@@ -142,6 +160,7 @@ def _edit(step: EditTable) -> Iterator[NetlinkMessage]:
         yield from _elements(NEWSETELEM, table, name, kinds[name], elements)
     for name in step.drop:
         yield message(DELRULE, text(1, table.name) + text(2, name), family=table.family)
+    for name in step.drop:
         yield message(DELCHAIN, text(1, table.name) + text(3, name), family=table.family)
 
 
@@ -165,7 +184,7 @@ def _map(table: NftTable, each: VerdictMap, number: int) -> NetlinkMessage:
         + u32_big(5, size)
         + (u32_big(6, _DATA_VERDICT) + u32_big(7, 0) if each.verdicts else b"")
         + u32_big(10, number)
-        + (attribute(13, userdata.VNI_KEYS) if each.kind is KeyKind.VNI else b""),
+        + (attribute(13, _KEY_USERDATA[each.kind]) if each.kind in _KEY_USERDATA else b""),
         family=table.family,
     )
 
@@ -236,8 +255,7 @@ def _bytecode(table: NftTable, rule: NftRule, number: int) -> bytes:
     code = b""
     for statement in rule:
         if isinstance(statement, VmapJump):
-            by_port = kinds[statement.map] is KeyKind.PORT
-            code += vmap_by_port(statement.map) if by_port else vmap_by_address(statement.map, table.family)
+            code += vmap(statement.map, kinds[statement.map], table.family)
         else:
             code += encode(statement, number, table.family)
     return code
@@ -259,7 +277,7 @@ def _targets(table: NftTable, balance: Balance, number: int) -> Iterator[Netlink
         + u32_big(7, size + 4 if with_port else size)
         + nested(9, u32_big(1, total))
         + u32_big(10, number)
-        + attribute(13, userdata.NUMBER_KEYS),
+        + attribute(13, userdata.HOST_ORDER_KEYS),
         family=family,
     )
     start = 0 if balance.by_client else balance.start

@@ -31,8 +31,8 @@ def _raw_payload(base: int, offset_bits: int, length_bits: int) -> bytes:
     return _number(0, _PAYLOAD) + _entry(1, fields)
 
 
-NUMBER_KEYS = _number(_KEY_BYTE_ORDER, _HOST_ORDER)
-"""For a map from the results of `numgen` or `jhash`. Without it, nft prints 1 as 16777216."""
+HOST_ORDER_KEYS = _number(_KEY_BYTE_ORDER, _HOST_ORDER)
+"""For a map from the results of `numgen` or `jhash`, or from names of links. Without it, nft prints 1 as 16777216."""
 
 VNI_KEYS = _number(_KEY_BYTE_ORDER, _NETWORK_ORDER) + _entry(
     _KEY_TYPEOF, _raw_payload(_TRANSPORT_HEADER, 8 * VNI_OFFSET, 24)

@@ -1,0 +1,89 @@
+"""Firewall rules that keep clients outside a service's allow list from its published ports. Pure.
+
+They are in the table that translates the port, so one transaction changes both, and no port is ever there without its
+list. They see every packet, after the translation, and ask conntrack who has connected to which task. So a narrower
+list also cuts open connections, in both directions and whatever port they were made to, and the ICMP errors of routers
+pass. A service without a list has no rules here.
+
+Loopback is always admitted. Tasks of this node never are: their addresses differ from start to start, and would be in
+a list of private subnets by accident.
+"""
+
+from collections.abc import Mapping
+
+from .. import names
+from ..firewall import (
+    FILTER,
+    Accept,
+    BaseChain,
+    Chain,
+    ClientAddress,
+    Drop,
+    Family,
+    Hook,
+    Iifname,
+    IsDnatted,
+    IsOriginal,
+    KeyKind,
+    NftRule,
+    ServerJump,
+    VerdictMap,
+    family_of,
+)
+from ..networks import Sandbox
+from .facts import NetworkFacts
+from .forwarding_rules import LOOPBACK
+from .service_chains import TablePart, service_chains
+from .table_index import TableIndex
+
+_LIMITED = "limited"
+
+
+def mesh_limits(facts: NetworkFacts, index: TableIndex, family: Family) -> TablePart:
+    """What the mesh's table needs for the lists of ports in ingress mode."""
+    found = service_chains(
+        facts, index, family, _LIMITED, lambda row: _admit(row.allow_from, family) if row.ports else ()
+    )
+    return _limits(tuple(found.chains.values()), found.elements, family, (IsDnatted(), ServerJump(_LIMITED)))
+
+
+def host_mode_limits(facts: NetworkFacts, tasks: Mapping[str, Sandbox], family: Family) -> TablePart:
+    """What the gateway's table needs for the lists of ports in host mode."""
+    chains = {
+        facts.gateway.task_address_in(family, task): Chain(
+            f"{_LIMITED}-{task}", _admit(each.allow_from, family)
+        )
+        for task, each in tasks.items()
+        if each.allow_from and family in facts.families(each)
+    }
+    elements = {address: chain.name for address, chain in chains.items()}
+    # also what is not translated: a neighbour of this host can route packets to the task's own address
+    return _limits(tuple(chains.values()), elements, family, (ServerJump(_LIMITED),))
+
+
+def _admit(allow_from: tuple[str, ...], family: Family) -> tuple[NftRule, ...]:
+    """The rules of one list. If it has no subnet of the family, nobody is admitted in that."""
+    if not allow_from:
+        return ()
+    bridges = names.GATEWAY_BRIDGE, names.INGRESS_BRIDGE
+    return (
+        *((IsOriginal(), Iifname(each), Drop()) for each in bridges),
+        *((ClientAddress(each), Accept()) for each in allow_from if family_of(each) is family),
+        (Drop(),),
+    )
+
+
+def _limits(
+    chains: tuple[Chain, ...], elements: Mapping[str, str], family: Family, forwarded: NftRule
+) -> TablePart:
+    if not chains:
+        return TablePart()
+    sent = (ClientAddress(LOOPBACK[family]), Accept()), (IsDnatted(), ServerJump(_LIMITED))
+    return TablePart(
+        (
+            Chain("limits-forward", (forwarded,), BaseChain("filter", Hook.FORWARD, FILTER)),
+            Chain("limits-output", sent, BaseChain("filter", Hook.OUTPUT, FILTER)),
+            *chains,
+        ),
+        (VerdictMap(_LIMITED, KeyKind.ADDRESS, elements),),
+    )

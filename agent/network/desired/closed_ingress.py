@@ -1,0 +1,121 @@
+"""Firewall rules of a closed ingress network: a task reaches another only at the targets of public ports. Pure.
+
+A port is public if it is published on all addresses, and its service has no allow list. To tell a request from an answer
+takes conntrack, which bridges do not have. So `bridge_filter` hands all packets between tasks to the node, which routes
+them back onto the ingress network, past the rules here. Those also see what tasks send by their gateway, and what
+neighbours of the host route through it. What a node sends itself, such as the requests of routes, does not come here.
+
+The answer must pass the same node. It does by the return path; where there is none, the node masquerades.
+"""
+
+from collections.abc import Iterable
+
+from covey.model.addressing import mac
+from covey.model.objects import Network
+from covey.model.tables import ServiceRow
+
+from .. import names
+from ..firewall import (
+    FILTER,
+    Accept,
+    BaseChain,
+    Chain,
+    CtInvalid,
+    DestPort,
+    Drop,
+    Family,
+    Hook,
+    Iifname,
+    IsDnatted,
+    IsMidstream,
+    IsReply,
+    KeyKind,
+    NftRule,
+    Oifname,
+    SourceAddress,
+    TcpReset,
+    VerdictMap,
+    VmapJump,
+    family_of,
+)
+from ..frame_statements import DestMac
+from .facts import NetworkFacts
+from .forwarding_rules import PROTOCOLS, reject_rules
+from .service_chains import TablePart, service_chains
+from .table_index import TableIndex
+
+_PUBLIC = "public"
+
+
+def is_closed(index: TableIndex) -> bool:
+    """Tell whether the table of the ingress network says that it is closed."""
+    return index.own_endpoint is not None and index.own_endpoint.closed
+
+
+def own_mac(index: TableIndex) -> str:
+    """The MAC address of this node on the ingress network, whose table must have arrived."""
+    assert index.own_endpoint is not None
+    return mac(index.own_endpoint.number)
+
+
+def routed_back(index: TableIndex) -> NftRule:
+    """Match packets that came by the ingress network to be routed. With br_netfilter, chains also see bridged ones."""
+    return Iifname(names.INGRESS_BRIDGE), DestMac(own_mac(index))
+
+
+def mesh_closure(facts: NetworkFacts, index: TableIndex, within: str) -> TablePart:
+    """What the mesh's table needs, in the family of the ingress network's subnet `within`."""
+    if not is_closed(index):
+        return TablePart()
+    bridge, family = names.INGRESS_BRIDGE, family_of(within)
+    public = service_chains(facts, index, family, _PUBLIC, _public_targets)
+    rules: tuple[NftRule, ...] = (
+        (Oifname(bridge, negated=True), Accept()),
+        (
+            Iifname(bridge),
+            DestMac(own_mac(index), negated=True),
+            Accept(),
+        ),  # bridged: to or from another node
+        *_forged(facts, family, (within,)),
+        (IsDnatted(), Accept()),
+        (IsReply(), Accept()),
+        # It was opened before the network was closed. Its answers do not come this way, so it would hang.
+        (IsMidstream(), TcpReset()),
+        (VmapJump(_PUBLIC),),
+        (CtInvalid(), Drop()),  # a reset would end a good connection
+        *reject_rules(),
+    )
+    return TablePart(
+        (Chain("closed", rules, BaseChain("filter", Hook.FORWARD, FILTER)), *public.chains.values()),
+        (VerdictMap(_PUBLIC, KeyKind.ADDRESS, public.elements),),
+    )
+
+
+def gateway_closure(facts: NetworkFacts, ingress: Network | None, family: Family) -> tuple[Chain, ...]:
+    """What the gateway's table needs: only answers, and connections to published ports, are forwarded to tasks."""
+    if ingress is None or not is_closed(facts.table_index(ingress.id, names.INGRESS_VXLAN)):
+        return ()
+    rules: tuple[NftRule, ...] = (
+        (Oifname(names.GATEWAY_BRIDGE, negated=True), Accept()),
+        *_forged(facts, family, (each.cidr for each in ingress.subnets)),
+        (IsReply(), Accept()),
+        (IsDnatted(), Accept()),
+        (Drop(),),
+    )
+    return (Chain("closed", rules, BaseChain("filter", Hook.FORWARD, FILTER)),)
+
+
+def _forged(facts: NetworkFacts, family: Family, ingress_subnets: Iterable[str]) -> list[NftRule]:
+    """Drop what claims to be from a task on a bridge, and is not: the answer would go to any port of that task."""
+    subnets = [(names.GATEWAY_BRIDGE, str(facts.gateway.subnet_in(family)))]
+    subnets += [(names.INGRESS_BRIDGE, each) for each in ingress_subnets if family_of(each) is family]
+    return [(SourceAddress(subnet), Iifname(bridge, negated=True), Drop()) for bridge, subnet in subnets]
+
+
+def _public_targets(service: ServiceRow) -> tuple[NftRule, ...]:
+    if service.allow_from:
+        return ()
+    targets = {
+        (PROTOCOLS[each.protocol], each.target_port) for each in service.ports if not each.published_address
+    }
+    return tuple((DestPort(*each), Accept()) for each in sorted(targets))
