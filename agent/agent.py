@@ -40,7 +40,9 @@ from agent.logs.log_publisher import LogPublisher
 from agent.metrics.agent_metrics import agent_families, read_agent
 from agent.network.networks import Networks
 from agent.proxy.proxy import Proxy
+from agent.proxy.route_watcher import RouteWatcher
 from agent.runtime.runtime import Runtime
+from agent.session.events import RouteFaultsChanged
 from agent.session.manager_session import ManagerSession, SessionPhase
 from agent.session.manager_streams import ManagerStreams
 from agent.session.messages import AuditAnswer, AuditQuestion, NodeMembership
@@ -191,6 +193,11 @@ class Agent:
             for source in sources:
                 self._spawn(source.run(self._is_connected), type(source).__name__)
             self._spawn(report_conditions(sources, self._inbox.put_nowait), "conditions")
+            for each in proxy:
+                routes = RouteWatcher(each, self.session.tables.values)
+                self._spawn(
+                    routes.run(lambda faults: self._inbox.put_nowait(RouteFaultsChanged(faults))), "routes"
+                )
             if (read := self._parts.read_resources) is not None:
                 told = self.session.description.resources
                 self._spawn(report_resources(told, read, self._inbox.put_nowait), "resources")

@@ -1,7 +1,7 @@
 """Finds out whether the node's disks can be written, by writing to them, and reports conditions if not.
 
 Free space alone does not tell: a quota may be used up, the disk may be read-only or failing, and some blocks are only for
-root. A slow disk is no condition.
+root. A disk whose syncs take long is a condition without an effect: tasks work on it, and so may all other disks be.
 """
 
 # shell: writes a file without a name to each directory, at intervals
@@ -15,13 +15,18 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from covey import limits
+from covey.io.clock import now_ms
 from covey.io.files import free_bytes, try_writing
 from covey.model import conditions
 from covey.model.conditions import EFFECT_EXCLUDE, EFFECT_RANK_LAST
 from covey.model.objects import NodeCondition
+from covey.model.quantity import duration_text
 
 DISK_CHECK_S = 2.0
 DISK_CHECKS_PER_SYNC = 3  # only an fsync shows I/O errors, but it wears the disk
+SLOW_SYNCS_MIN = 3  # in a row, until it is slow
+QUICK_SYNCS_MIN = 5  # in a row, until it is no longer
+HANGING_SYNC_MS = 15_000  # one that takes this long is enough, and counts before it has ended
 IMAGE_MISFIT_S = 600.0  # how long a node is ranked last after an image did not fit, unless space is freed
 
 _FULL = {
@@ -32,6 +37,33 @@ _FREE_SOME = (
     "see `covey system df`, and free space with `covey service rm SERVICE` or `covey system prune -a`"
 )
 _REPAIR = "read `dmesg` on that host; repair or replace the disk, or make it writable"
+
+
+class SlowSyncs:
+    """The syncs of one disk. A single slow one is common, and says little."""
+
+    def __init__(self) -> None:
+        self._is_slow = False
+        self._contrary = 0  # syncs in a row that speak against that
+        self._begun_ms: int | None = None
+
+    def begin(self, at_ms: int) -> None:
+        """A sync begins."""
+        self._begun_ms = at_ms
+
+    def end(self, at_ms: int) -> None:
+        """It has ended."""
+        assert self._begun_ms is not None, "a sync begins before it ends"
+        was_slow = at_ms - self._begun_ms >= limits.disk_slow_sync_ms
+        self._is_slow, self._begun_ms = self.is_slow(at_ms), None
+        self._contrary = self._contrary + 1 if was_slow != self._is_slow else 0
+        if self._contrary >= (QUICK_SYNCS_MIN if self._is_slow else SLOW_SYNCS_MIN):
+            self._is_slow, self._contrary = was_slow, 0
+
+    def is_slow(self, at_ms: int) -> bool:
+        """Tell whether the disk is slow. Another thread may be syncing meanwhile."""
+        begun_ms = self._begun_ms
+        return self._is_slow or (begun_ms is not None and at_ms - begun_ms >= HANGING_SYNC_MS)
 
 
 class DiskWatcher:
@@ -47,14 +79,16 @@ class DiskWatcher:
             state / "volumes": EFFECT_RANK_LAST,
         }
         self._images, self._log = state / "images", state / "manager" / "log.db"
+        self._syncs = {directory: SlowSyncs() for directory in (*self._effects, self._log.parent)}
         self._database_error = database_error
         self._misfit: tuple[float, int] | None = None  # when an image did not fit, and what was free then
         self._failing: frozenset[Path] = frozenset()
         self._conditions: tuple[NodeCondition, ...] = ()
 
     def conditions(self) -> tuple[NodeCondition, ...]:
-        """What the last check has found."""
-        return self._conditions
+        """What the last check has found, and the first disk that is slow."""
+        slow = [_slow(directory) for directory, syncs in self._syncs.items() if syncs.is_slow(now_ms())]
+        return (*self._conditions, *slow[:1])
 
     async def run(self, is_connected: Callable[[], bool]) -> None:
         """Check until cancelled."""
@@ -86,10 +120,19 @@ class DiskWatcher:
 
     def _try_all(self, sync: bool) -> Iterator[tuple[Path, OSError]]:
         synced = set[int]()
-        for directory in [*self._effects, *([self._log.parent] if os.path.exists(self._log) else [])]:
+        if not (has_log := os.path.exists(self._log)):
+            self._syncs[self._log.parent] = SlowSyncs()
+        for directory in [*self._effects, *([self._log.parent] if has_log else [])]:
             failed, device = directory in self._failing, _device(directory)
             size = limits.disk_free_again_bytes if failed else limits.disk_free_bytes_min
-            error = try_writing(directory, size, sync=failed or (sync and device not in synced))
+            if failed or (sync and device not in synced):
+                self._syncs[directory].begin(now_ms())
+                error = try_writing(directory, size, sync=True)
+                self._syncs[directory].end(now_ms())
+            else:
+                error = try_writing(directory, size)
+                if sync:  # another directory stands for this disk now
+                    self._syncs[directory] = SlowSyncs()
             if error is None:
                 synced.add(device)
             else:
@@ -121,6 +164,15 @@ def _failed(directory: Path, error: OSError, effect: str) -> NodeCondition:
         return NodeCondition(conditions.DISK_UNWRITABLE, cause, _REPAIR, effect=effect)
     cause = "no inodes left on the disk of {}" if _has_no_inodes(directory) else _FULL[error.errno]
     return NodeCondition(conditions.DISK_FULL, cause.format(directory), _FREE_SOME, effect=effect)
+
+
+def _slow(directory: Path) -> NodeCondition:
+    most = duration_text(limits.disk_slow_sync_ms * 1_000_000)
+    cause = f"the disk of {directory} is slow: each sync takes more than {most}"
+    remedy = (
+        "find what loads it (`covey stats`, `iostat -x`), read `dmesg` on that host, or use a faster disk"
+    )
+    return NodeCondition(conditions.DISK_SLOW, cause, remedy)
 
 
 def _log_failed(path: Path, error: OSError) -> NodeCondition:

@@ -14,7 +14,14 @@ from covey.model.assignments import (
     VolumeReport,
 )
 from covey.model.autoscaling import UsageSample
-from covey.model.objects import AuditSummary, ClusterVersion, NodeCondition, NodeDescription, TunnelKey
+from covey.model.objects import (
+    AuditSummary,
+    ClusterVersion,
+    NodeCondition,
+    NodeDescription,
+    RouteFault,
+    TunnelKey,
+)
 from covey.model.specs import Resources
 from covey.model.tables import NetworkTable, NetworkTableDelta
 
@@ -99,6 +106,12 @@ class ConditionsChanged(Struct, frozen=True):
     conditions: tuple[NodeCondition, ...]
 
 
+class RouteFaultsChanged(Struct, frozen=True):
+    """The routes whose requests fail on this node are these now."""
+
+    faults: tuple[RouteFault, ...]
+
+
 class KeysChanged(Struct, frozen=True):
     """The public keys of the node's tunnels are these now, the newest last."""
 
@@ -147,6 +160,7 @@ Event = (
     | ResourcesChanged
     | RemarksChanged
     | ConditionsChanged
+    | RouteFaultsChanged
     | KeysChanged
     | VolumesListed
     | UsageSampled

@@ -43,6 +43,7 @@ from .events import (
     OpenStream,
     RemarksChanged,
     ResourcesChanged,
+    RouteFaultsChanged,
     RunAudit,
     SaveSession,
     SelfAudited,
@@ -201,6 +202,8 @@ class ManagerSession:
                 return self._update_remarks(remarks, interfaces)
             case ConditionsChanged(conditions):
                 return self._update_description(replace(self.description, conditions=conditions))
+            case RouteFaultsChanged(faults):
+                return self._update_description(replace(self.description, route_faults=faults))
             case KeysChanged(keys):
                 networking = replace(self.description.networking, tunnel_keys=keys)
                 return self._update_description(replace(self.description, networking=networking))

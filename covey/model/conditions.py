@@ -26,6 +26,7 @@ from covey.model.states import NodeState
 
 DISK_FULL = "disk-full"
 DISK_LOW = "disk-low"
+DISK_SLOW = "disk-slow"
 DISK_UNWRITABLE = "disk-unwritable"
 LOG_DISK_FULL = "log-disk-full"
 LOG_COLLECTOR_DOWN = "log-collector-down"
@@ -121,6 +122,7 @@ def for_planners(description: NodeDescription) -> NodeDescription:
     return replace(
         description,
         conditions=tuple(filter(_has_effect, description.conditions)),
+        route_faults=(),
         audit=AuditSummary(),
         trust=NodeTrust(),
         networking=replace(description.networking, tunnel_keys=(), remarks=()),

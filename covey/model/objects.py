@@ -227,6 +227,14 @@ class NodeCondition(Part, frozen=True):
     effect: str = ""
 
 
+class RouteFault(Part, frozen=True):
+    """A route (host and path) whose requests to this `port` of its tasks fail. See `covey.model.route_faults`."""
+
+    route: str = ""
+    port: int = 0
+    reason: str = ""
+
+
 class AuditCount(Part, frozen=True):
     """The number of problems of one kind."""
 
@@ -266,6 +274,7 @@ class NodeDescription(Part, frozen=True):
     trust: Annotated[NodeTrust, Option(since=3)] = NodeTrust()
     conditions: Annotated[tuple[NodeCondition, ...], Option(since=3)] = ()
     allowed: Annotated[tuple[str, ...], Option(since=3)] = ()
+    route_faults: Annotated[tuple[RouteFault, ...], Option(since=4)] = ()
 
 
 class NodeHost(Part, frozen=True):
@@ -307,6 +316,8 @@ class Node(Part, frozen=True):
     role: NodeRole = NodeRole.WORKER
     certificate_expires_at_ns: Annotated[int, Option(since=3)] = 0
     certificate_begins_at_ns: Annotated[int, Option(since=3)] = 0
+    troubles_began_ns: Annotated[dict[str, int], Option(since=4)] = {}
+    """By the leader's clock; see `covey.model.node_troubles`."""
 
 
 class VirtualIp(Part, frozen=True):

@@ -30,6 +30,7 @@ FINDERS: tuple[Finder, ...] = (
     nodes.invalid_certificates,
     nodes.audits,
     services.of_services,
+    routes.failing,
     routes.certificates,
     routes.blocked_networks,
 )

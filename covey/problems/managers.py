@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator, Sequence
 
+from covey import limits
 from covey.client.views import Reachability
 from covey.identity.certificates import load_root, utc_ns
 from covey.model.address import tell_manager_command
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
-from covey.problems import bounds
 
 from .facts import ProblemFacts
 from .manager_facts import ClusterFacts, ManagerInfo
@@ -40,7 +40,7 @@ def expiring_root(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     cluster = facts.cluster
     if cluster.root_ca.certificate_pem and not cluster.root_rotation.in_progress:
         end = load_root(cluster.root_ca.certificate_pem.encode()).not_valid_after_utc
-        began_at_ns = utc_ns(end) - bounds.problem_root_expiry_days * _DAY_NS
+        began_at_ns = utc_ns(end) - limits.problem_root_expiry_days * _DAY_NS
         if began_at_ns <= facts.now_ns:
             yield ClusterProblem(
                 ProblemKind.ROOT_EXPIRING,

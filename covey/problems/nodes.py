@@ -5,7 +5,8 @@ from collections.abc import Iterator
 from covey import limits
 from covey.model.conditions import excluding, in_effect
 from covey.model.names import listed, node_name
-from covey.model.objects import AuditSummary
+from covey.model.node_troubles import DOWN, trouble_name
+from covey.model.objects import AuditSummary, Node
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import duration_text
 from covey.model.reasons import NodeReason
@@ -32,7 +33,7 @@ def down(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             node.status.message,
             ("" if has_left else "check that coveyd runs there; ")
             + f"`covey node rm {name}` removes it if it is gone for good",
-            began_at_ns=node.meta.updated_at_ns,
+            began_at_ns=_down_since(node),
             caused_by=ProblemKind.LOG_LOST if node.id in ahead else silence,
             node_id=node.id,
         )
@@ -55,7 +56,7 @@ def mass_silence(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         + listed(sorted(map(node_name, silent))),
         f"Check the network between them and the managers. After {hold} their tasks are replaced, a few nodes every "
         f"{step}; to replace those of a node now, run `covey node update --availability drain NODE`",
-        began_at_ns=min(node.meta.updated_at_ns for node in silent),
+        began_at_ns=min(map(_down_since, silent)),
     )
 
 
@@ -71,7 +72,7 @@ def lost_log(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             f"{listed(sorted(map(node_name, ahead)))} {'has' if len(ahead) == 1 else 'have'} seen newer ones. "
             "Services may be missing or outdated here. Those nodes keep their tasks, and follow no changes",
             LOSS_REMEDIES,
-            began_at_ns=min(node.meta.updated_at_ns for node in ahead),
+            began_at_ns=min(map(_down_since, ahead)),
         )
 
 
@@ -107,6 +108,7 @@ def conditions(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             f"{'Path' if condition.peer_id else 'Node'} {each.place}: {condition.kind}",
             f"{each.place}: {condition.cause}",
             condition.remedy,
+            began_at_ns=node.troubles_began_ns.get(trouble_name(condition), 0),
             caused_by=way_back if way_back in keys else "",
             node_id=node.id,
         )
@@ -149,6 +151,11 @@ def audits(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             f"the last audit found problems on {listed(places)}",
             "`covey system audit` lists them",
         )
+
+
+def _down_since(node: Node) -> int:
+    """Below feature level 4, only the last change of the node is known."""
+    return node.troubles_began_ns.get(DOWN, node.meta.updated_at_ns)
 
 
 def _has_findings(audit: AuditSummary) -> bool:

@@ -1,17 +1,84 @@
 """The problems of routes, their certificates, and networks."""
 
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
 from covey.model.access import access_in_force
-from covey.model.canaries import stable_revision
-from covey.model.objects import Network, RouteCertificate, Service
+from covey.model.canaries import settings_revision_id, stable_revision
+from covey.model.names import listed, node_name
+from covey.model.node_troubles import trouble_name
+from covey.model.objects import Network, Node, RouteCertificate, RouteFault, Service
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.route_certificates import minute_text
+from covey.model.route_faults import RouteFaultReason
+from covey.model.routes import route_key
 from covey.older_nodes import withheld_texts
 
 from .facts import ProblemFacts
+from .services import service_key
+
+_FAULTS: Mapping[str, tuple[str, str]] = {
+    RouteFaultReason.REFUSED: (
+        "nothing answers on port {port} of the tasks of {service}",
+        "give the route the port on which the program listens, and have it listen on more than localhost",
+    ),
+    RouteFaultReason.NO_ANSWER: (
+        "connections to port {port} of the tasks of {service} get no answer",
+        "see whether the tasks hang (`covey service logs {service}`), or a path is broken (`covey node ls`)",
+    ),
+    RouteFaultReason.ERRORS: (
+        "most requests to port {port} of the tasks of {service} end with a status of 500 or more",
+        "read `covey service logs {service}`, and check that the program speaks HTTP without TLS on that port",
+    ),
+}
+_OTHER_FAULT = "requests to port {port} of the tasks of {service} fail", "read `covey service logs {service}`"
+
+
+def failing(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Find the routes whose requests fail, each once. A report counts while the route still has the port in it."""
+    reports = defaultdict[tuple[str, int], list[tuple[Node, RouteFault]]](list)
+    for node in facts.nodes:
+        for fault in node.description.route_faults:
+            if node.id not in facts.down:
+                reports[fault.route, fault.port].append((node, fault))
+    for service in facts.view.all(Service) if reports else ():
+        if service.stopped or service.pending_delete:
+            continue
+        first_keys = dict[int, str]()  # routes to the same port fail together
+        for route in facts.revision(settings_revision_id(service)).spec.endpoint.routes:
+            if seen := reports.get((route_key(route), route.target_port)):
+                problem = _failing(
+                    service, seen, first_keys.get(route.target_port, service_key(service.name))
+                )
+                first_keys.setdefault(route.target_port, problem.key)
+                yield problem
+
+
+def failing_key(route: str) -> str:
+    """Return the key of the problem that the route for this host and path fails."""
+    return f"route:{route}"
+
+
+def _failing(service: Service, seen: Sequence[tuple[Node, RouteFault]], caused_by: str) -> ClusterProblem:
+    reasons, fault = {each.reason for _, each in seen}, seen[0][1]
+    reason = next((each for each in _FAULTS if each in reasons), "")
+    cause, remedy = (
+        each.format(port=fault.port, service=service.name) for each in _FAULTS.get(reason, _OTHER_FAULT)
+    )
+    began = (node.troubles_began_ns.get(trouble_name(fault), 0) for node, _ in seen)
+    return ClusterProblem(
+        failing_key(fault.route),
+        ProblemKind.ROUTE_FAILING,
+        ProblemSeverity.WARNING if reason == RouteFaultReason.ERRORS else ProblemSeverity.CRITICAL,
+        f"Route {fault.route} fails",
+        f"{cause} (seen on {listed(sorted(node_name(node) for node, _ in seen))})",
+        remedy,
+        began_at_ns=min(filter(None, began), default=0),
+        caused_by=caused_by,
+        service=service.name,
+    )
 
 
 def certificates(facts: ProblemFacts) -> Iterator[ClusterProblem]:

@@ -6,6 +6,7 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
+from covey import limits
 from covey.model.canaries import stable_revision
 from covey.model.history import AUTOMATIC
 from covey.model.missing_data import awaited_data, left_data, left_text, waiting_summary
@@ -17,7 +18,6 @@ from covey.model.reasons import TaskReason
 from covey.model.released_texts import task_reason
 from covey.model.schedules import explained_run_text
 from covey.model.states import RunState, TaskState
-from covey.problems import bounds
 
 from .facts import ProblemFacts
 from .failures import FAILED_STATES, current_failures, in_order, is_stable, is_still_wanted, slot_of
@@ -204,7 +204,7 @@ class ServiceCheck:
 
     def _restarting(self) -> ClusterProblem | None:
         """Find a slot whose tasks fail again and again, though each runs for a while."""
-        after_ns = self._facts.now_ns - bounds.problem_restarts_window_s * _SECOND_NS
+        after_ns = self._facts.now_ns - limits.problem_restarts_window_s * _SECOND_NS
         slots = defaultdict[str, list[Task]](list)
         for task in self._tasks:
             if task.status.state in FAILED_STATES and not task.quick_ends and task.status.at_ns > after_ns:
@@ -213,9 +213,9 @@ class ServiceCheck:
                 if is_current and is_still_wanted(self._facts.view, self._service, self.stable, task):
                     slots[slot_of(self.stable, task)].append(task)
         worst = max(map(in_order, slots.values()), key=len, default=list[Task]())
-        if len(worst) < bounds.problem_restarts or self.stable.spec.mode.kind.job:
+        if len(worst) < limits.problem_restarts or self.stable.spec.mode.kind.job:
             return None
-        window = duration_text(bounds.problem_restarts_window_s * _SECOND_NS)
+        window = duration_text(limits.problem_restarts_window_s * _SECOND_NS)
         cause = f"tasks of one slot have failed {len(worst)} times in {window}; the last: {_how(worst[-1])}"
         kind = ProblemKind.SERVICE_RESTARTING
         return self._problem(kind, "restarts often", cause, worst[0].status.at_ns, worst[-1])
@@ -308,7 +308,7 @@ class ServiceCheck:
         return min(keys)
 
     def _is_recent(self, at_ns: int) -> bool:
-        return self._facts.now_ns - at_ns < bounds.problem_event_shown_s * _SECOND_NS
+        return self._facts.now_ns - at_ns < limits.problem_event_shown_s * _SECOND_NS
 
 
 def _since(tasks: Sequence[Task]) -> int:

@@ -204,6 +204,16 @@ class NodeCondition(_message.Message):
     effect: str
     def __init__(self, kind: _Optional[str] = ..., cause: _Optional[str] = ..., remedy: _Optional[str] = ..., peer_id: _Optional[str] = ..., effect: _Optional[str] = ...) -> None: ...
 
+class RouteFault(_message.Message):
+    __slots__ = ("route", "port", "reason")
+    ROUTE_FIELD_NUMBER: _ClassVar[int]
+    PORT_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    route: str
+    port: int
+    reason: str
+    def __init__(self, route: _Optional[str] = ..., port: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+
 class AuditCount(_message.Message):
     __slots__ = ("kind", "number")
     KIND_FIELD_NUMBER: _ClassVar[int]
@@ -227,7 +237,7 @@ class AuditSummary(_message.Message):
     def __init__(self, at_ns: _Optional[int] = ..., compared: _Optional[int] = ..., counts: _Optional[_Iterable[_Union[AuditCount, _Mapping]]] = ..., unused_images: _Optional[int] = ..., unused_image_bytes: _Optional[int] = ...) -> None: ...
 
 class NodeDescription(_message.Message):
-    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "data_address", "networking", "audit", "feature_level", "boot_id", "trust", "conditions", "allowed")
+    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "data_address", "networking", "audit", "feature_level", "boot_id", "trust", "conditions", "allowed", "route_faults")
     class EngineLabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -248,6 +258,7 @@ class NodeDescription(_message.Message):
     TRUST_FIELD_NUMBER: _ClassVar[int]
     CONDITIONS_FIELD_NUMBER: _ClassVar[int]
     ALLOWED_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_FAULTS_FIELD_NUMBER: _ClassVar[int]
     hostname: str
     platform: _specs_pb2.Platform
     resources: _specs_pb2.Resources
@@ -261,7 +272,8 @@ class NodeDescription(_message.Message):
     trust: NodeTrust
     conditions: _containers.RepeatedCompositeFieldContainer[NodeCondition]
     allowed: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[_specs_pb2.Platform, _Mapping]] = ..., resources: _Optional[_Union[_specs_pb2.Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., data_address: _Optional[str] = ..., networking: _Optional[_Union[NodeNetworking, _Mapping]] = ..., audit: _Optional[_Union[AuditSummary, _Mapping]] = ..., feature_level: _Optional[int] = ..., boot_id: _Optional[str] = ..., trust: _Optional[_Union[NodeTrust, _Mapping]] = ..., conditions: _Optional[_Iterable[_Union[NodeCondition, _Mapping]]] = ..., allowed: _Optional[_Iterable[str]] = ...) -> None: ...
+    route_faults: _containers.RepeatedCompositeFieldContainer[RouteFault]
+    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[_specs_pb2.Platform, _Mapping]] = ..., resources: _Optional[_Union[_specs_pb2.Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., data_address: _Optional[str] = ..., networking: _Optional[_Union[NodeNetworking, _Mapping]] = ..., audit: _Optional[_Union[AuditSummary, _Mapping]] = ..., feature_level: _Optional[int] = ..., boot_id: _Optional[str] = ..., trust: _Optional[_Union[NodeTrust, _Mapping]] = ..., conditions: _Optional[_Iterable[_Union[NodeCondition, _Mapping]]] = ..., allowed: _Optional[_Iterable[str]] = ..., route_faults: _Optional[_Iterable[_Union[RouteFault, _Mapping]]] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
     __slots__ = ("state", "message", "address", "keeps_tasks", "lost_after", "clones", "reason")
@@ -290,7 +302,14 @@ class NodeHost(_message.Message):
     def __init__(self, address: _Optional[str] = ..., boot_id: _Optional[str] = ...) -> None: ...
 
 class Node(_message.Message):
-    __slots__ = ("id", "meta", "spec", "description", "status", "role", "certificate_expires_at_ns", "certificate_begins_at_ns")
+    __slots__ = ("id", "meta", "spec", "description", "status", "role", "certificate_expires_at_ns", "certificate_begins_at_ns", "troubles_began_ns")
+    class TroublesBeganNsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -299,6 +318,7 @@ class Node(_message.Message):
     ROLE_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_EXPIRES_AT_NS_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_BEGINS_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    TROUBLES_BEGAN_NS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: _specs_pb2.NodeSpec
@@ -307,7 +327,8 @@ class Node(_message.Message):
     role: _types_pb2.NodeRole
     certificate_expires_at_ns: int
     certificate_begins_at_ns: int
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.NodeSpec, _Mapping]] = ..., description: _Optional[_Union[NodeDescription, _Mapping]] = ..., status: _Optional[_Union[NodeStatus, _Mapping]] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., certificate_expires_at_ns: _Optional[int] = ..., certificate_begins_at_ns: _Optional[int] = ...) -> None: ...
+    troubles_began_ns: _containers.ScalarMap[str, int]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.NodeSpec, _Mapping]] = ..., description: _Optional[_Union[NodeDescription, _Mapping]] = ..., status: _Optional[_Union[NodeStatus, _Mapping]] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., certificate_expires_at_ns: _Optional[int] = ..., certificate_begins_at_ns: _Optional[int] = ..., troubles_began_ns: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class VirtualIp(_message.Message):
     __slots__ = ("network_id", "address")

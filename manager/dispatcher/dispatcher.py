@@ -393,7 +393,7 @@ class Dispatcher:
     ) -> None:
         for item in part:
             if isinstance(item, WriteNode):
-                write_node(draft, item)
+                write_node(draft, item, now_ns)
             elif isinstance(item, WriteClones):
                 write_clones(draft, item)
             else:

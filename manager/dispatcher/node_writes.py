@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.feature_level import cluster_level, without_newer_fields
 from covey.model.assignments import TaskReport
+from covey.model.node_troubles import with_beginnings
 from covey.model.objects import Cluster, Node, NodeStatus, Task, TaskStatus
 from covey.model.reasons import with_reason
 from covey.model.states import NodeState
@@ -20,8 +21,8 @@ LOCATIONS_PER_COMMIT_MAX = 250  # of volumes; a log entry has room for far more,
 _REASON_CHARS_MAX = 64
 
 
-def write_node(draft: Draft, write: WriteNode) -> None:
-    """Write a node's state. A node that was removed meanwhile stays removed."""
+def write_node(draft: Draft, write: WriteNode, now_ns: int = 0) -> None:
+    """Write a node's state, and `now_ns` for its new troubles. A node that was removed meanwhile stays removed."""
     node = draft.get(Node, write.node_id)
     if node is None:
         return
@@ -41,7 +42,7 @@ def write_node(draft: Draft, write: WriteNode) -> None:
     description = node.description if write.description is None else write.description
     level = cluster_level(draft.all(Cluster))
     status, description = without_newer_fields(status, level), without_newer_fields(description, level)
-    draft.put(replace(node, status=status, description=description))
+    draft.put(with_beginnings(node, replace(node, status=status, description=description), now_ns))
 
 
 def write_clones(draft: Draft, write: WriteClones) -> None:

@@ -28,6 +28,11 @@ def test_requests_and_errors_are_counted_by_route(dev: DevCluster, page: "Page")
         cells = page.locator(f'[id="r-{host}.localhost"] td')
         for column, count in enumerate(counts, 4):
             expect(cells.nth(column)).to_have_text(count)
+    expect(page.locator('[id="r-wrong.localhost"]')).to_contain_text("Failing", timeout=60_000)
+    for path in ("", "services/web", "routes"):
+        page.goto(path)
+        expect(page.locator("main")).to_contain_text("nothing answers on port 81 of the tasks of web")
+    assert "Route wrong.localhost fails" in dev.covey("cluster", "status")
     secure = page.locator('[id="r-secure.localhost"]')
     expect(secure).to_contain_text("cluster's root")
     expect(secure).to_contain_text("1/1")

@@ -5,6 +5,7 @@
 from collections import Counter
 from typing import NamedTuple
 
+from covey import limits
 from covey.client.route_certificates import RouteCertificates
 from covey.client.route_traffic import read_route_traffic
 from covey.client.routes import RouteDetail, route_details, withheld_route_texts
@@ -13,9 +14,11 @@ from covey.model.names import node_name
 from covey.model.objects import Service
 from covey.model.routes import route_settings, unserved_texts
 from covey.model.states import EndpointState
+from covey.problems.routes import failing, failing_key
 
 from ...read_model import StateTables
 from ..page import Html, Visit
+from .problems import facts_of
 from .states import Standing, detail_of, tasks_of
 from .traffic_meter import RouteLoad, TrafficMeter
 
@@ -42,14 +45,25 @@ async def http_routes(visit: Visit) -> Html:
     certificates = await RouteCertificates(visit.client().channel).statuses() if routed else {}
     if routed and meter.is_due(visit.now_ns):
         meter.add(await read_route_traffic(visit.client().channel, nodes), visit.now_ns)
+    problems = {each.key: each for each in failing(facts_of(tables, visit.now_ns))}
     rows = [
-        ShownRoute(each, _standing(each, load := meter.load(each.host + each.path), visit.now_ns), load)
+        ShownRoute(
+            each,
+            _standing(
+                each,
+                load := meter.load(key := each.host + each.path),
+                visit.now_ns,
+                failing_key(key) in problems,
+            ),
+            load,
+        )
         for each in route_details(services, settings, healthy, certificates)
         if visit.wants(each.url, each.service)
     ]
     return Html(
         "http_routes.html",
         paged=visit.paged(rows),
+        problems=list(problems.values())[: limits.dashboard_overview_services],
         unserved=[*unserved_texts(nodes), *withheld_route_texts(nodes, services)] if routed else [],
         silent=[node_name(each.node) for each in meter.readings.values() if each.error],
     )
@@ -69,12 +83,14 @@ def _healthy(tables: StateTables, services: list[Service]) -> Counter[str]:
     )
 
 
-def _standing(route: RouteDetail, load: RouteLoad, now_ns: int) -> Standing:
+def _standing(route: RouteDetail, load: RouteLoad, now_ns: int, fails: bool) -> Standing:
     certificate = route.certificate
     if not (route.healthy or route.redirect_host):
         return Standing("bad" if route.desired else "idle", "No tasks")
     if certificate is not None and certificate.expires_at_ns <= now_ns:
         return Standing("bad", "Expired")
+    if fails:
+        return Standing("bad", "Failing")
     if load.is_failing:
         return Standing("warn", "Errors")
     if certificate is not None and certificate.problem is not None:

@@ -9,14 +9,17 @@ from covey.errors import NotFound
 from covey.model.history import goes_back_to
 from covey.model.names import node_name
 from covey.model.objects import Node, Revision, Task
+from covey.model.problem import ClusterProblem
 from covey.model.schedules import last_run
 from covey.model.stacks import stack_of
 from covey.model.states import NodeState, TaskState
+from covey.problems.routes import failing
 from covey.wording import tasks as wording
 
 from ...read_model import StateTables
 from ..page import Visit
 from .node_loads import shown_task
+from .problems import facts_of
 from .states import Standing, by_name, current_failures, shown_service, task_tone, tasks_of
 
 
@@ -54,6 +57,10 @@ class ServiceView:
     current: Sequence[Task]
     failures: Sequence[Task]
     past: Sequence[Task]
+
+    def route_problems(self, now_ns: int) -> list[ClusterProblem]:
+        """Return the problems of its routes that fail. The manager's explanation does not have them."""
+        return [each for each in failing(facts_of(self.tables, now_ns)) if each.service == self.name]
 
     @property
     def name(self) -> str:

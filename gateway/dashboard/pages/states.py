@@ -17,6 +17,7 @@ from covey.model.service_counts import count_tasks
 from covey.model.states import Availability, HealthState, NodeRole, NodeState, RunState, TaskState
 from covey.problems.facts import ProblemFacts
 from covey.problems.failures import FAILED_STATES
+from covey.problems.routes import failing
 from covey.problems.services import ServiceCheck
 from covey.wording.tasks import wanted_completions
 from covey.wording.text import enum_text
@@ -88,14 +89,19 @@ def current_failures(tables: StateTables, detail: ServiceDetail, now_ns: int) ->
 
 def shown_service(tables: StateTables, service: Service, now_ns: int) -> ShownService:
     """Sum up a service."""
-    return _shown(tables, facts_of(tables, now_ns), service)
+    facts = facts_of(tables, now_ns)
+    return _shown(tables, facts, service, {each.service for each in failing(facts)})
 
 
-def _shown(tables: StateTables, facts: ProblemFacts, service: Service) -> ShownService:
+def _shown(
+    tables: StateTables, facts: ProblemFacts, service: Service, with_failing_routes: Container[str]
+) -> ShownService:
     detail, check = detail_of(tables, service), ServiceCheck(facts, service)
     if (problem := check.of_tasks()) is not None:
         word = problem.title.removeprefix(f"{service.name}: ").capitalize()
         standing = Standing("warn" if problem.kind in _LESSER_KINDS else "bad", word)
+    elif service.name in with_failing_routes:
+        standing = Standing("bad", "Route fails")
     else:
         standing = _by_settings(detail) or _by_tasks(detail, tasks_of(tables, service.id))
     return ShownService(detail, standing, next(iter(check.failures), None))
@@ -105,7 +111,8 @@ def shown_services(tables: StateTables, now_ns: int) -> list[ShownService]:
     """Sum up all services but one-off tasks, ordered by name."""
     services = (s for s in tables.service.values() if tables.revision[s.revision_id].spec.one_off is None)
     facts = facts_of(tables, now_ns)
-    return [_shown(tables, facts, each) for each in sorted(services, key=lambda s: by_name(s.name))]
+    routed = {each.service for each in failing(facts)}
+    return [_shown(tables, facts, each, routed) for each in sorted(services, key=lambda s: by_name(s.name))]
 
 
 def _by_settings(detail: ServiceDetail) -> Standing | None:

@@ -6,13 +6,13 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable, Mapping
 
+from covey import limits
 from covey.client.views import Reachability
 from covey.errors import CoveyError, Unavailable
 from covey.feature_level import FEATURE_LEVEL
 from covey.identity import NodeIdentity
 from covey.model.objects import AuditSummary, Cluster, Node
 from covey.model.problem import ClusterProblem
-from covey.problems import bounds
 from covey.problems.facts import ProblemFacts
 from covey.problems.listing import advice_texts
 from covey.problems.manager_facts import ClusterFacts, ManagerInfo
@@ -98,8 +98,8 @@ class StatusServer:
             store=facts.store,
             advice=advice_texts(stored),
             warnings=[each.text for each in lost_log(stored)],
-            problems=[to_message(each, pb.ClusterProblem) for each in problems[: bounds.problems_listed_max]],
-            more_problems=len(problems[bounds.problems_listed_max :]),
+            problems=[to_message(each, pb.ClusterProblem) for each in problems[: limits.problems_listed_max]],
+            more_problems=len(problems[limits.problems_listed_max :]),
             notes=(
                 *notes_on(cluster),
                 *notes_on_ingress(cluster, self._store.all(Node)),

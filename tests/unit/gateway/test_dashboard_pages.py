@@ -102,6 +102,23 @@ def test_waiting_is_a_problem_only_with_a_reason() -> None:
     assert standing([task(S.COMPLETE)]) == "warn Ended"
 
 
+def test_a_global_service_does_not_miss_its_task_on_a_node_that_is_down() -> None:
+    spec = replace(WEB, mode=specs.ServiceMode(ServiceModeKind.GLOBAL))
+    for silence in (SilenceState.KEPT, SilenceState.REPLACEABLE):
+        silent = task(S.RUNNING, node_id="down", silence=silence)
+        assert standing([task(S.RUNNING), silent], spec) == "ok Running"
+        assert standing([silent], spec) == "warn Pending"
+
+
+def test_a_route_that_fails_shows_on_its_service_and_on_the_first_page() -> None:
+    spec = replace(WEB, endpoint=specs.EndpointSpec(routes=(specs.HttpRoute(host="a.test", target_port=81),)))
+    tables = tables_with([task(S.RUNNING)], spec)
+    described = o.NodeDescription(route_faults=(o.RouteFault("a.test", 81, "refused"),))
+    tables.node["n"] = replace(tables.node["n"], description=described)
+    assert shown_service(tables, tables.service["s"], NOW).standing == ("bad", "Route fails")
+    assert "nothing answers on port 81" in html(overview.overview, tables)
+
+
 def _lost() -> ClusterClient:
     raise Unavailable("no manager answers")
 

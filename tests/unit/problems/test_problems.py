@@ -6,26 +6,16 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from covey import limits
 from covey.cli.show.problems import problem_lines
 from covey.model.conditions import DISK_FULL, EFFECT_EXCLUDE, PATH_BLOCKED
 from covey.model.objects import JobRun, NodeCondition, ScheduleState
 from covey.model.problem import ClusterProblem, ProblemKind
 from covey.model.specs import Schedule
 from covey.model.states import Availability, NodeState, RunState, TaskState
-from covey.problems import bounds
-from covey.problems.facts import ProblemFacts
-from covey.problems.listing import find_problems
-from manager.api.status.current_problems import StoreView
 from tests.support.data_cluster import DataCluster
+from tests.support.problems import problems_of, summary
 from tests.support.scenario import FRESH, spec_with
-
-
-def problems(cluster: DataCluster) -> list[ClusterProblem]:
-    return find_problems(ProblemFacts(StoreView(cluster.tables), cluster.now_ns()))
-
-
-def summary(cluster: DataCluster) -> list[str]:
-    return [f"{each.key} {each.kind} {each.severity} {each.caused_by}".strip() for each in problems(cluster)]
 
 
 def create(cluster: DataCluster, name: str, words: str = "") -> str:
@@ -36,7 +26,7 @@ def moments(cluster: DataCluster, seconds: float) -> Iterator[list[ClusterProble
     """Run the cluster, and yield the list after each step."""
     for _ in range(int(seconds * 10)):
         cluster.run(0.1)
-        yield problems(cluster)
+        yield problems_of(cluster)
 
 
 def test_healthy_changes_are_never_a_problem() -> None:
@@ -55,7 +45,7 @@ def test_healthy_changes_are_never_a_problem() -> None:
         lambda: cluster.remove(web),
     ):
         change()
-        assert not problems(cluster)
+        assert not problems_of(cluster)
         assert not any(moments(cluster, 10))
 
 
@@ -73,13 +63,13 @@ def test_a_lost_node_is_one_problem_with_consequences() -> None:
         "service:db service-awaits-data critical node-down:c",
         "service:load-db service-pending critical node-down:c",
     ]
-    lines = list(problem_lines(problems(cluster), 0, cluster.now_ns()))
+    lines = list(problem_lines(problems_of(cluster), 0, cluster.now_ns()))
     assert lines[1].startswith("- Node c is down (critical, for 3")
     assert lines[3].startswith("  - db: waits for data")
     assert "covey service start --empty db" in lines[4]
     cluster.set_node("c", NodeState.READY)
     cluster.run(5)
-    assert not problems(cluster)
+    assert not problems_of(cluster)
 
 
 def test_a_drained_node_that_is_down_is_advice_unless_a_service_needs_it() -> None:
@@ -102,7 +92,7 @@ def test_a_crash_loop_keeps_its_key_and_quotes_no_error() -> None:
     web = create(cluster, "web", "restart-delay=1s")
     cluster.run(1)
     cluster.report(cluster.running(web)[0], TaskState.FAILED, "output: hunter2")
-    (first,) = problems(cluster)
+    (first,) = problems_of(cluster)
     assert first.detail == "output: hunter2"
     assert "hunter2" not in first.title + first.text
     cluster.fails = lambda task: TaskState.FAILED if task.status.state is TaskState.RUNNING else None
@@ -111,20 +101,20 @@ def test_a_crash_loop_keeps_its_key_and_quotes_no_error() -> None:
     }
     cluster.fails = lambda task: None
     cluster.run(80, 1_000)
-    assert not problems(cluster)
+    assert not problems_of(cluster)
 
 
 def test_failures_after_longer_runs_are_a_problem_once_they_repeat() -> None:
     cluster = DataCluster()
     web = create(cluster, "web", "restart-delay=1s")
-    for _ in range(bounds.problem_restarts):
+    for _ in range(limits.problem_restarts):
         cluster.run(30, 500)
-        assert not problems(cluster)
+        assert not problems_of(cluster)
         cluster.report(cluster.running(web)[0], TaskState.FAILED)
     cluster.run(30, 500)
     assert summary(cluster) == ["service:web service-restarting warning"]
-    cluster.run(bounds.problem_restarts_window_s, 60_000)
-    assert not problems(cluster)
+    cluster.run(limits.problem_restarts_window_s, 60_000)
+    assert not problems_of(cluster)
 
 
 def test_an_automatic_rollback_is_told_until_the_next_update() -> None:
@@ -138,7 +128,7 @@ def test_an_automatic_rollback_is_told_until_the_next_update() -> None:
     assert summary(cluster) == ["rolled-back:web rolled-back warning"]
     cluster.change(web, "image=good")
     cluster.run(30, 500)
-    assert not problems(cluster)
+    assert not problems_of(cluster)
 
 
 def test_a_failed_run_counts_until_a_later_one_has_completed() -> None:
@@ -150,7 +140,7 @@ def test_a_failed_run_counts_until_a_later_one_has_completed() -> None:
         runs = (JobRun(1, ended_at_ns=5, state=RunState.FAILED), JobRun(2, ended_at_ns=9, state=second))
         after = replace(cluster.service(job), schedule=ScheduleState(runs=runs))
         cluster.write(lambda draft, after=after: draft.put(after))
-        assert [each.began_at_ns for each in problems(cluster)] == expected
+        assert [each.began_at_ns for each in problems_of(cluster)] == expected
 
 
 def test_the_worst_comes_first_and_a_path_is_broken_once() -> None:
