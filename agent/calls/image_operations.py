@@ -26,7 +26,7 @@ from covey.model.names import listed
 from covey.model.specs import RegistryAuth
 from covey.v1.images_pb2 import BlobList, DiskUsage, Image, ImageList, PullProgress
 from covey.v1.node_calls_pb2 import NodeCallResponse
-from covey.v1.volumes_pb2 import Removed
+from covey.v1.volumes_pb2 import Removed, Volume
 from covey.wire.codec import from_message
 
 from .node_parts import NodeParts
@@ -227,12 +227,16 @@ async def measure(node: NodeParts) -> DiskUsage:
     containers = await node.runtime.list()
     volumes = [each.name for each in await node.runtime.volumes.list()]
     volume_sizes = await node.runtime.volumes.sizes(volumes)
-    in_use = {*await volume_users(node), *kept_volumes(node, volumes)}
+    users = await volume_users(node)
+    in_use = {*users, *kept_volumes(node, volumes)}
     folders = [node.runtime.log_path(each.id).parent for each in containers]
     logs = await asyncio.to_thread(lambda: [log for folder in folders for log in folder.glob("log*")])
     sizes = await _sizes([*(folder / "upper" for folder in folders), *logs])
     disk = await asyncio.to_thread(disk_space, node.collector.directory)
     blobs = await asyncio.to_thread(node.blobs.list) if node.blobs else ()
+    by_folder = Counter[Path]()
+    for path, size in sizes.items():
+        by_folder[path.parent] += size
     return DiskUsage(
         images=len(contents.images),
         images_in_use=len(used),
@@ -248,6 +252,10 @@ async def measure(node: NodeParts) -> DiskUsage:
         log_bytes=sum(sizes.get(each, 0) for each in logs),
         free_bytes=disk.free,
         disk_bytes=disk.total,
+        task_bytes={each.id: by_folder[folder] for each, folder in zip(containers, folders, strict=True)},
+        measured_volumes=[
+            Volume(name=name, bytes=size, users=users.get(name, ())) for name, size in volume_sizes.items()
+        ],
     )
 
 

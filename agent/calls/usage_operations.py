@@ -1,4 +1,4 @@
-"""Tells what the containers of this node use."""
+"""Tells what the containers of this node use, and the whole host."""
 
 # shell: reads the figures again and again while a call lasts
 
@@ -9,18 +9,21 @@ from collections.abc import AsyncGenerator, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
+from agent.images.image_collector import disk_space
 from agent.metrics.agent_metrics import usage_reader
 from agent.runtime.runtime import HOST_NETNS
 from agent.tasks.lifecycle import ContainerPhase
 from covey import limits
 from covey.model.names import place_name
 from covey.v1.node_calls_pb2 import NodeCallResponse
-from covey.v1.usage_pb2 import ContainerUsage, UsageSamples
+from covey.v1.usage_pb2 import ContainerUsage, HostUsage, UsageSamples
 
 from .node_parts import NodeParts
 from .received_call import Operations, ReceivedCall
 
 _PROC_STAT = Path("/proc/stat")
+_PROC_MEMINFO = Path("/proc/meminfo")
+_IDLE_STATES = slice(3, 5)  # idle, and waiting for I/O
 _TICK_NS = 1_000_000_000 // os.sysconf("SC_CLK_TCK")
 _STATES = 8  # columns of /proc/stat before those of guests, which are part of others (proc(5))
 
@@ -39,9 +42,11 @@ class UsageOperations:
         """Send what running containers use, once or again and again."""
         asked = call.request.read_usage
         wanted = {*asked.task_ids, *([call.task_id] if call.task_id else [])}
+        images = self._node.collector.directory  # each may be a file system of its own
+        disks = (images, images.parent / "containers", images.parent / "volumes") if asked.host else ()
         while True:
-            known = list(self._running(wanted, details=asked.details))
-            yield NodeCallResponse(usage=await asyncio.to_thread(_read, known))
+            known = [] if asked.no_containers else list(self._running(wanted, details=asked.details))
+            yield NodeCallResponse(usage=await asyncio.to_thread(_read, known, disks))
             if not asked.period_ms:
                 return
             await asyncio.sleep(max(asked.period_ms, limits.usage_period_ms_min) / 1000)
@@ -68,14 +73,27 @@ class UsageOperations:
             yield partial(_usage, about, record.pid, own_network=record.netns != HOST_NETNS, details=details)
 
 
-def _read(known: "Sequence[partial[ContainerUsage]]") -> UsageSamples:
+def _read(known: "Sequence[partial[ContainerUsage]]", disks: Sequence[Path]) -> UsageSamples:
+    """Read the figures of containers and, if there are directories to measure, those of the host."""
+    ticks = [int(each) for each in _PROC_STAT.read_text().split(maxsplit=_STATES + 1)[1 : _STATES + 1]]
     return UsageSamples(
         at_ns=time.time_ns(),
         containers=[read() for read in known],
         cpus=os.cpu_count() or 1,
         memory_bytes=os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"),
-        node_cpu_ns=sum(map(int, _PROC_STAT.read_text().split(maxsplit=_STATES + 1)[1 : _STATES + 1]))
-        * _TICK_NS,
+        node_cpu_ns=sum(ticks) * _TICK_NS,
+        host=_host_usage(ticks, disks) if disks else None,
+    )
+
+
+def _host_usage(ticks: Sequence[int], disks: Sequence[Path]) -> HostUsage:
+    kib = {words[0]: int(words[1]) for words in map(str.split, _PROC_MEMINFO.read_text().splitlines())}
+    fullest = max(map(disk_space, disks), key=lambda each: each.used_percent)
+    return HostUsage(
+        busy_cpu_ns=(sum(ticks) - sum(ticks[_IDLE_STATES])) * _TICK_NS,
+        memory_used_bytes=(kib["MemTotal:"] - kib["MemAvailable:"]) * 1024,
+        disk_bytes=fullest.total,
+        disk_free_bytes=fullest.free,
     )
 
 

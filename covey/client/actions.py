@@ -84,6 +84,13 @@ async def plan_promotion(cluster: ClusterClient, detail: ServiceDetail, *, force
     return from_message(answer, Plan)
 
 
+async def plan_stop_or_start(cluster: ClusterClient, detail: ServiceDetail, *, stopped: bool) -> Plan:
+    """Return what `ClusterClient.stop_service` or `start_service` would do. It needs managers of feature level 4."""
+    request = pb.PlanServiceRequest(service_id=detail.service.id, stopped=stopped)
+    answer = await retry_unavailable(lambda: cluster.channel.call(ControlService.plan_service, request))
+    return from_message(answer, Plan)
+
+
 async def plan_node_update(cluster: ClusterClient, node: Node, spec: NodeSpec) -> NodePlan:
     """Return what `ClusterClient.update_node` would do to tasks."""
     update = pb.UpdateNodeRequest(

@@ -47,6 +47,17 @@ def goes_back_to(current: Revision, revisions: Iterable[Revision]) -> Revision |
             return since
 
 
+def rollback_target(service: Service, revisions: Iterable[Revision]) -> Revision | None:
+    """Find the revision that a rollback of a service restores: while an update is held, the one that serves."""
+    kept = {revision.id: revision for revision in revisions}
+    if service.trial is not None:
+        return kept.get(service.trial.stable_revision_id)
+    if service.hold is not None and service.hold.serving_revision_id in kept:
+        return kept[service.hold.serving_revision_id]
+    current = kept.get(service.revision_id)
+    return current and goes_back_to(current, kept.values())
+
+
 def only_runs_again(before: ServiceSpec, after: ServiceSpec) -> bool:
     """Tell whether an update does nothing but run a job, as `covey service restart` does."""
     return after.mode.kind.job and _unforced(before) == _unforced(after)

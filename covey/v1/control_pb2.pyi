@@ -769,7 +769,7 @@ class StartServiceEmptyResponse(_message.Message):
     def __init__(self, tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ...) -> None: ...
 
 class PlanServiceRequest(_message.Message):
-    __slots__ = ("service_id", "version", "spec", "resolve_image", "force", "roll_back", "revision", "promote", "scale", "feature_level")
+    __slots__ = ("service_id", "version", "spec", "resolve_image", "force", "roll_back", "revision", "promote", "scale", "feature_level", "stopped")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -780,6 +780,7 @@ class PlanServiceRequest(_message.Message):
     PROMOTE_FIELD_NUMBER: _ClassVar[int]
     SCALE_FIELD_NUMBER: _ClassVar[int]
     FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
+    STOPPED_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     version: int
     spec: _specs_pb2.ServiceSpec
@@ -790,7 +791,8 @@ class PlanServiceRequest(_message.Message):
     promote: bool
     scale: bool
     feature_level: int
-    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., force: _Optional[bool] = ..., roll_back: _Optional[bool] = ..., revision: _Optional[int] = ..., promote: _Optional[bool] = ..., scale: _Optional[bool] = ..., feature_level: _Optional[int] = ...) -> None: ...
+    stopped: bool
+    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., force: _Optional[bool] = ..., roll_back: _Optional[bool] = ..., revision: _Optional[int] = ..., promote: _Optional[bool] = ..., scale: _Optional[bool] = ..., feature_level: _Optional[int] = ..., stopped: _Optional[bool] = ...) -> None: ...
 
 class PlanStep(_message.Message):
     __slots__ = ("action", "task_id", "slot", "node_id", "node_name", "revision", "reason", "replaces")

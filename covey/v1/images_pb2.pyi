@@ -1,4 +1,5 @@
 from covey.v1 import specs_pb2 as _specs_pb2
+from covey.v1 import volumes_pb2 as _volumes_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
@@ -147,7 +148,14 @@ class ReadDiskUsage(_message.Message):
     def __init__(self) -> None: ...
 
 class DiskUsage(_message.Message):
-    __slots__ = ("images", "images_in_use", "image_bytes", "image_reclaimable_bytes", "containers", "containers_running", "container_bytes", "volumes", "volumes_in_use", "volume_bytes", "volume_reclaimable_bytes", "log_bytes", "free_bytes", "disk_bytes")
+    __slots__ = ("images", "images_in_use", "image_bytes", "image_reclaimable_bytes", "containers", "containers_running", "container_bytes", "volumes", "volumes_in_use", "volume_bytes", "volume_reclaimable_bytes", "log_bytes", "free_bytes", "disk_bytes", "task_bytes", "measured_volumes")
+    class TaskBytesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
     IMAGES_FIELD_NUMBER: _ClassVar[int]
     IMAGES_IN_USE_FIELD_NUMBER: _ClassVar[int]
     IMAGE_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -162,6 +170,8 @@ class DiskUsage(_message.Message):
     LOG_BYTES_FIELD_NUMBER: _ClassVar[int]
     FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
     DISK_BYTES_FIELD_NUMBER: _ClassVar[int]
+    TASK_BYTES_FIELD_NUMBER: _ClassVar[int]
+    MEASURED_VOLUMES_FIELD_NUMBER: _ClassVar[int]
     images: int
     images_in_use: int
     image_bytes: int
@@ -176,4 +186,6 @@ class DiskUsage(_message.Message):
     log_bytes: int
     free_bytes: int
     disk_bytes: int
-    def __init__(self, images: _Optional[int] = ..., images_in_use: _Optional[int] = ..., image_bytes: _Optional[int] = ..., image_reclaimable_bytes: _Optional[int] = ..., containers: _Optional[int] = ..., containers_running: _Optional[int] = ..., container_bytes: _Optional[int] = ..., volumes: _Optional[int] = ..., volumes_in_use: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., volume_reclaimable_bytes: _Optional[int] = ..., log_bytes: _Optional[int] = ..., free_bytes: _Optional[int] = ..., disk_bytes: _Optional[int] = ...) -> None: ...
+    task_bytes: _containers.ScalarMap[str, int]
+    measured_volumes: _containers.RepeatedCompositeFieldContainer[_volumes_pb2.Volume]
+    def __init__(self, images: _Optional[int] = ..., images_in_use: _Optional[int] = ..., image_bytes: _Optional[int] = ..., image_reclaimable_bytes: _Optional[int] = ..., containers: _Optional[int] = ..., containers_running: _Optional[int] = ..., container_bytes: _Optional[int] = ..., volumes: _Optional[int] = ..., volumes_in_use: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., volume_reclaimable_bytes: _Optional[int] = ..., log_bytes: _Optional[int] = ..., free_bytes: _Optional[int] = ..., disk_bytes: _Optional[int] = ..., task_bytes: _Optional[_Mapping[str, int]] = ..., measured_volumes: _Optional[_Iterable[_Union[_volumes_pb2.Volume, _Mapping]]] = ...) -> None: ...

@@ -7,28 +7,46 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class ReadUsage(_message.Message):
-    __slots__ = ("task_ids", "period_ms", "details")
+    __slots__ = ("task_ids", "period_ms", "details", "host", "no_containers")
     TASK_IDS_FIELD_NUMBER: _ClassVar[int]
     PERIOD_MS_FIELD_NUMBER: _ClassVar[int]
     DETAILS_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    NO_CONTAINERS_FIELD_NUMBER: _ClassVar[int]
     task_ids: _containers.RepeatedScalarFieldContainer[str]
     period_ms: int
     details: bool
-    def __init__(self, task_ids: _Optional[_Iterable[str]] = ..., period_ms: _Optional[int] = ..., details: _Optional[bool] = ...) -> None: ...
+    host: bool
+    no_containers: bool
+    def __init__(self, task_ids: _Optional[_Iterable[str]] = ..., period_ms: _Optional[int] = ..., details: _Optional[bool] = ..., host: _Optional[bool] = ..., no_containers: _Optional[bool] = ...) -> None: ...
 
 class UsageSamples(_message.Message):
-    __slots__ = ("at_ns", "containers", "cpus", "memory_bytes", "node_cpu_ns")
+    __slots__ = ("at_ns", "containers", "cpus", "memory_bytes", "node_cpu_ns", "host")
     AT_NS_FIELD_NUMBER: _ClassVar[int]
     CONTAINERS_FIELD_NUMBER: _ClassVar[int]
     CPUS_FIELD_NUMBER: _ClassVar[int]
     MEMORY_BYTES_FIELD_NUMBER: _ClassVar[int]
     NODE_CPU_NS_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
     at_ns: int
     containers: _containers.RepeatedCompositeFieldContainer[ContainerUsage]
     cpus: int
     memory_bytes: int
     node_cpu_ns: int
-    def __init__(self, at_ns: _Optional[int] = ..., containers: _Optional[_Iterable[_Union[ContainerUsage, _Mapping]]] = ..., cpus: _Optional[int] = ..., memory_bytes: _Optional[int] = ..., node_cpu_ns: _Optional[int] = ...) -> None: ...
+    host: HostUsage
+    def __init__(self, at_ns: _Optional[int] = ..., containers: _Optional[_Iterable[_Union[ContainerUsage, _Mapping]]] = ..., cpus: _Optional[int] = ..., memory_bytes: _Optional[int] = ..., node_cpu_ns: _Optional[int] = ..., host: _Optional[_Union[HostUsage, _Mapping]] = ...) -> None: ...
+
+class HostUsage(_message.Message):
+    __slots__ = ("busy_cpu_ns", "memory_used_bytes", "disk_bytes", "disk_free_bytes")
+    BUSY_CPU_NS_FIELD_NUMBER: _ClassVar[int]
+    MEMORY_USED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    DISK_BYTES_FIELD_NUMBER: _ClassVar[int]
+    DISK_FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    busy_cpu_ns: int
+    memory_used_bytes: int
+    disk_bytes: int
+    disk_free_bytes: int
+    def __init__(self, busy_cpu_ns: _Optional[int] = ..., memory_used_bytes: _Optional[int] = ..., disk_bytes: _Optional[int] = ..., disk_free_bytes: _Optional[int] = ...) -> None: ...
 
 class ContainerUsage(_message.Message):
     __slots__ = ("task_id", "service_name", "slot", "cpu_ns", "cpu_user_ns", "cpu_system_ns", "memory_bytes", "memory_cache_bytes", "memory_limit_bytes", "pids", "pids_limit", "received_bytes", "sent_bytes", "read_bytes", "written_bytes", "name", "throttled_ns")

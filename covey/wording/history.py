@@ -6,13 +6,13 @@ from dataclasses import dataclass
 from covey.client.views import ServiceDetail
 from covey.model.autoscaling import scaling_text
 from covey.model.difference import FieldChange, changes
-from covey.model.history import goes_back_to
+from covey.model.history import rollback_target
 from covey.model.objects import Revision
 
 from .plan import changes_text
 from .text import ago, date, table
 
-_FORCE = "force"  # a counter that only makes two revisions different
+FORCE = "force"  # a counter that only makes two revisions different
 _AUTOSCALER = "autoscaler"
 _HEADERS = ("REVISION", "WHEN", "WHO", "WHAT")
 
@@ -35,9 +35,7 @@ def entries(
     ordered = sorted(revisions, key=lambda revision: revision.number)
     by_number = {revision.number: revision for revision in ordered}
     current = next((r for r in ordered if r.id == detail.service.revision_id), None)
-    back = goes_back_to(current, ordered) if current is not None else None
-    if detail.service.trial is not None:
-        back = next((r for r in ordered if r.id == detail.service.trial.stable_revision_id), None)
+    back = rollback_target(detail.service, ordered)
     found = []
     for revision in reversed(ordered):
         before = by_number.get(revision.number - 1)
@@ -79,7 +77,7 @@ def changes_of(entry: HistoryEntry) -> tuple[list[str], list[FieldChange]]:
         return [f"created: {revision.spec.task.container.image}"], []
     if entry.previous_unknown:
         return [*lines, "(the revision before this one is no longer kept)"], []
-    visible = [change for change in entry.changed if change.path != _FORCE]
+    visible = [change for change in entry.changed if change.path != FORCE]
     if len(visible) < len(entry.changed) and not revision.restores:
         what = "a run was asked for" if revision.spec.schedule else "all tasks replaced"
         lines.append(f"{what} (restart, or update --force)")

@@ -17,11 +17,11 @@ from covey.io.waiting import Poll, within
 from covey.model.names import node_name
 from covey.model.objects import ClusterVersion
 from covey.parse import amounts
+from covey.wording.events import FILTERS, ClusterEvent, EventReader, matches
 
 from ..app import print_warnings, run
 from ..options import Filters, OutputFormat, ParsedType, example
 from ..show.docker_fields import event_fields
-from ..show.events import FILTERS, ClusterEvent, EventReader, matches
 
 
 def _filter(text: str) -> tuple[str, str]:

@@ -7,9 +7,8 @@ from covey.client.views import ServiceDetail
 from covey.gotemplate import Fields
 from covey.model.objects import Network, Node, StoredFile
 from covey.wording import networks, tasks, text
+from covey.wording.events import ClusterEvent
 from covey.wording.text import enum_text
-
-from .events import ClusterEvent
 
 
 def _label_header(key: str) -> str:

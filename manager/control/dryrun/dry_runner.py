@@ -7,6 +7,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from random import Random
 
+from msgspec.structs import replace
+
 from covey.model.objects import Revision, Service
 from covey.model.specs import ServiceSpec
 from covey.v1.control_pb2 import PlanStep
@@ -88,6 +90,8 @@ def _result(
     revision = tables.get(Revision, service.revision_id)
     assert revision is not None, "the current revision of a service is there"
     steps, harms = report.steps(service), report.harms(service)
+    # In a dry run, the run of a job begins and completes. Notes would tell that as a fact.
+    without_runs = replace(service, schedule=service.schedule and replace(service.schedule, runs=()))
     return DryRunResult(
         before.spec if before is not None else None,
         revision.spec,
@@ -99,7 +103,7 @@ def _result(
             *lingering_advice(tables, revision.spec),
         ],
         lingering_text(tables, revision.spec),
-        service_notes(tables, service, revision),
+        service_notes(tables, without_runs, revision),
         harms,
     )
 

@@ -211,6 +211,12 @@ class ServiceServer:
             changes.promote_service(draft, service_id, time.time_ns(), force=request.force, version=version)
             return service_id
 
+        def stop_or_start(draft: Draft, _rng: Random) -> str:
+            (changes.stop_service if request.stopped else changes.start_service)(draft, service_id)
+            return service_id
+
+        if request.HasField("stopped"):
+            return stop_or_start, []
         if request.roll_back or request.promote:
             return roll_back if request.roll_back else promote, []
         spec, warnings = await self._specs.checked(

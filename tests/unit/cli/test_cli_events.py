@@ -3,10 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.show.events import ClusterEvent, EventReader, matches
 from covey.client.views import ObjectChange, StateChange, StoredObject
 from covey.model.objects import Node, NodeDescription, NodeStatus, Service, Task, TaskStatus
 from covey.model.states import NodeState, TaskState
+from covey.wording.events import ClusterEvent, EventReader, matches
 
 WEB = Service("s", name="web", last_revision_number=1)
 TASK = Task("t", service_id="s", slot=2, node_id="n")

@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from covey import docker_json, limits
 from covey.cli.show.convergence import NOTE_AFTER_S, DataAwaitedError, DataWaitWatch
-from covey.cli.show.events import EventReader
 from covey.cli.show.service_convergence import ConvergeGoal, assess_service, unconfirmed_stops
 from covey.client.views import Explanation, ObjectChange, Progress, ServiceDetail, StateChange, StoredObject
 from covey.model.objects import KINDS, Service, Task
@@ -16,6 +15,7 @@ from covey.model.specs import Dependency, ServiceSpec
 from covey.model.states import Availability, NodeState
 from covey.wire.codec import from_message
 from covey.wording import tasks as show
+from covey.wording.events import EventReader
 from covey.wording.why import why_text
 from manager.control.diagnostics.explainer import explain
 from manager.control.dryrun.dry_runner import dry_run
