@@ -147,6 +147,7 @@ def _visible_to_others(item: object) -> object:
         networking.tunnel_keys,
         networking.without_ipv6,
         is_probed(item),
+        description.feature_level,  # for its own assignments
     )
     return description.data_address, supports, description.hostname, description.platform, item.spec.labels
 
