@@ -186,8 +186,9 @@ def image_text(each: ShownImage) -> str:
 
 
 def usage_entry(name: str, usage: DiskUsage) -> dict[str, Any]:
-    """Return a node's use of its disk for JSON."""
-    return {"node": name, **{each.name: getattr(usage, each.name) for each in usage.DESCRIPTOR.fields}}
+    """Return a node's use of its disk for JSON: the sums, without single tasks and volumes."""
+    sums = (each.name for each in usage.DESCRIPTOR.fields if each.message_type is None)
+    return {"node": name, **{each: getattr(usage, each) for each in sums}}
 
 
 def usage_fields(name: str, usage: DiskUsage) -> list[Fields]:
