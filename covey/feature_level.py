@@ -23,6 +23,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey.model.objects import (
+    BackupSeries,
     ClientCertificate,
     Cluster,
     ClusterImage,
@@ -53,6 +54,7 @@ KINDS_SINCE: dict[type[Struct], int] = {
     ClusterImage: 3,
     RouteAuthority: 3,
     RouteCertificate: 3,
+    BackupSeries: 4,
 }
 """The levels of the kinds of objects that the first release did not have."""
 
@@ -95,6 +97,7 @@ PROJECT_DATA = Feature(4, "anonymous volumes and folders that stay with the serv
 PROBLEMS = Feature(4, "the list of problems")
 VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volumes")
 RESTORED_VOLUMES = _feature(Cluster, "unheard_nodes", "the comparison of volumes with a restored backup")
+BACKUPS = Feature(KINDS_SINCE[BackupSeries], "scheduled backups")
 CLUSTER_IMAGES = Feature(KINDS_SINCE[ClusterImage], "images that the cluster keeps")
 ROUTE_CERTIFICATES = Feature(KINDS_SINCE[RouteCertificate], "certificates for routes")
 STAND_INS = _feature(RouteCertificate, "stand_in", f"the label {CERTIFICATE_LABEL}={UNTIL_ACME}")

@@ -17,6 +17,7 @@ The packages are layers, and each imports only those below it (`pyproject.toml` 
     ca | group | metrics          certificates of nodes; the group of managers; metrics and traces
     leader | dispatcher           what only the leader does: it plans, and serves the agents
     autoscaler, orchestrator, scheduler, allocator       the planners
+    backups                       what is saved when; where a backup is restored (beside the orchestrator)
     volumes | images              which node has the data of a slot; which nodes hold the cluster's images
     certificates                  which certificate serves the host of a route; orders at an ACME CA
     timeline                      records when each task reached each step

@@ -35,6 +35,7 @@ from covey.wire.tls import LoadIdentity
 from manager.allocator.allocator import Allocator
 from manager.api.audit.cluster_audit_server import ClusterAuditServer
 from manager.api.backup.backup_server import BackupServer
+from manager.api.backup.series_server import SeriesServer
 from manager.api.feed.feed_server import FeedServer
 from manager.api.forwarding import Forwarding, LeaderConnection
 from manager.api.images.declared_volumes import DeclaredVolumes
@@ -158,6 +159,9 @@ class _Manager:
         self._node_calls = NodeCallServer(
             store, config.node_id, self._own_address, self._send_to_node, self._forwarding, self._rng
         )
+        self._backups = SeriesServer(
+            store, self._node_calls.call_for_manager, self._features.require, self._rng
+        )
         self._cluster_images = ImageServer(
             store, self._node_calls, self._features.require, config.node_id, self._rng
         )
@@ -200,7 +204,7 @@ class _Manager:
         bindings = keeping_log_room(bindings, self._store, self._backend.group)
         bindings += [*status.bindings(), *BackupServer(self._store).bindings()]
         bindings += [*self._audit.bindings(), *self._files.bindings(), *self._feed.bindings()]
-        bindings += [*self._logins.bindings(), *self._rotation.bindings()]
+        bindings += [*self._logins.bindings(), *self._rotation.bindings(), *self._backups.bindings()]
         bindings += CertificateServer(self._store, self._features.require, self._config.node_id).bindings()
         bindings += autoscaling_bindings(
             lambda id: self._planner.autoscaler.explain(id) if self._planner else ()
@@ -303,6 +307,7 @@ class _Manager:
                 parts.create_task(rotate_keys(self._store), name="key rotation")
                 parts.create_task(self._rotation.run(), name="root rotation")
                 parts.create_task(self._cluster_images.run_copies(), name="copies of images")
+                parts.create_task(self._backups.make_backups(), name="backups")
                 issuing = IssuingLoop(self._store, dispatcher.has_all_applied_ingress)
                 parts.create_task(issuing.run(), name="certificates of routes")
                 parts.create_task(self._audit.run_periodically(), name="audits")

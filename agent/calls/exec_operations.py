@@ -43,7 +43,7 @@ class ExecOperations:
     async def exec(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Run a command. It ends with the call, unless it is detached."""
         wanted, runtime = call.request.exec, self._node.runtime
-        command = self._command(self._task_id(call), wanted)
+        command = command_in(self._node, self._task_id(call), wanted)
         try:
             if wanted.detached:
                 started = await runtime.detach_command(call.task_id, command)
@@ -59,25 +59,6 @@ class ExecOperations:
             yield response  # once nothing of the command is left
         except CommandNotStarted as error:
             yield NodeCallResponse(exited=Exited(code=error.code, reason=str(error)))
-
-    def _command(self, task_id: str, wanted: Exec) -> Command:
-        size = wanted.terminal
-        return Command(
-            args=tuple(wanted.argv),
-            env=tuple(wanted.env),
-            user=wanted.user,
-            groups=self._groups(task_id),
-            cwd=wanted.workdir,
-            terminal=(size.rows, size.columns) if wanted.HasField("terminal") else None,
-            interactive=wanted.interactive,
-            keeps_background=wanted.keeps_background,
-        )
-
-    def _groups(self, task_id: str) -> tuple[str, ...]:
-        """The groups that the service gives to every user of the container."""
-        revision_id = self._node.tasks.records[task_id].task.revision_id
-        revision = self._node.tasks.assignments.revisions.get(revision_id)
-        return revision.spec.task.container.groups if revision is not None else ()
 
     async def attach(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Follow what a container writes from now on."""
@@ -131,11 +112,34 @@ class ExecOperations:
         yield NodeCallResponse(processes=await list_processes(options, pids))
 
     def _task_id(self, call: ReceivedCall) -> str:
-        if call.task_id not in self._node.tasks.records:
-            raise NotFound(
-                f"there is no task {call.task_id!r} on this node; `covey service ps` shows where tasks run"
-            )
-        return call.task_id
+        return known_task_id(self._node, call)
+
+
+def known_task_id(node: NodeParts, call: ReceivedCall) -> str:
+    """Return the task of a call. Raises `NotFound` unless this node has it."""
+    if call.task_id not in node.tasks.records:
+        raise NotFound(
+            f"there is no task {call.task_id!r} on this node; `covey service ps` shows where tasks run"
+        )
+    return call.task_id
+
+
+def command_in(node: NodeParts, task_id: str, wanted: Exec) -> Command:
+    """Describe a command for a task. It has the groups that the service gives to every user of the container."""
+    size, revision = (
+        wanted.terminal,
+        node.tasks.assignments.revisions.get(node.tasks.records[task_id].task.revision_id),
+    )
+    return Command(
+        args=tuple(wanted.argv),
+        env=tuple(wanted.env),
+        user=wanted.user,
+        groups=revision.spec.task.container.groups if revision is not None else (),
+        cwd=wanted.workdir,
+        terminal=(size.rows, size.columns) if wanted.HasField("terminal") else None,
+        interactive=wanted.interactive,
+        keeps_background=wanted.keeps_background,
+    )
 
 
 def _exited(ended: ExecResult) -> Exited:

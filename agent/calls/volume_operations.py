@@ -15,6 +15,7 @@ from covey.model.volumes import ANONYMOUS_LABEL, options_fault
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import Removed, RemoveVolumes, Volume, VolumeDigest, VolumeList, VolumeUser
 
+from .backup_operations import BackupOperations
 from .node_parts import NodeParts
 from .received_call import Operations, ReceivedCall
 from .volume_users import Users, kept_volumes, volume_users
@@ -31,8 +32,8 @@ class VolumeOperations:
         self._moves = dict[str, tuple[str, int]]()
 
     def operations(self) -> Operations:
-        """List the operations."""
-        return {
+        """List the operations, with those of scheduled backups, which give way to these."""
+        own: Operations = {
             "list_volumes": self.list,
             "create_volume": self.create,
             "remove_volumes": self.remove,
@@ -40,6 +41,7 @@ class VolumeOperations:
             "restore_volume": self.restore,
             "digest_volume": self.digest,
         }
+        return BackupOperations(self._node).operations(own)
 
     async def list(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Describe all volumes, or the one with the name in the request."""

@@ -45,6 +45,9 @@ _COMMANDS = {
     "secret": LazyCommand("secrets_and_configs", "Manage secrets, which services see as files."),
     "config": LazyCommand("secrets_and_configs", "Manage configs, which services see as files."),
     "volume": LazyCommand("volume.group", "Manage volumes."),
+    "backup": LazyCommand(
+        "backup", "Manage the scheduled backups of volumes and databases. Services get them by --backup."
+    ),
     "stack": LazyCommand("stack.group", "Manage stacks, which are made from stack files (Compose)."),
     "inspect": LazyCommand("inspect_anything", "Show the details of objects of any kind as JSON."),
     "run": LazyCommand("container.run", "Run a command once, in a new container on some node."),

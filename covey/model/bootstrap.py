@@ -16,6 +16,7 @@ from msgspec import Struct
 from covey.errors import Corrupt
 from covey.io import files, host_key
 from covey.model.objects import (
+    BackupSeries,
     Cluster,
     ClusterImage,
     Endpoint,
@@ -66,6 +67,7 @@ class ClusterContent(Part, frozen=True):
     images: tuple[ClusterImage, ...] = ()
     route_authorities: tuple[RouteAuthority, ...] = ()
     route_certificates: tuple[RouteCertificate, ...] = ()
+    backup_series: tuple[BackupSeries, ...] = ()
 
     def objects(self) -> Iterator[Object]:
         """Give all objects, the cluster last."""
@@ -81,6 +83,7 @@ class ClusterContent(Part, frozen=True):
         yield from self.images
         yield from self.route_authorities
         yield from self.route_certificates
+        yield from self.backup_series
         yield self.cluster
 
 
@@ -113,6 +116,7 @@ def content_of(cluster: Cluster, objects: Sequence[Object]) -> ClusterContent:
         images=of(ClusterImage),
         route_authorities=of(RouteAuthority),
         route_certificates=of(RouteCertificate),
+        backup_series=of(BackupSeries),
     )
 
 

@@ -42,7 +42,7 @@ def next_instant_ns(schedule: Schedule, after_ns: int) -> int:
     if schedule.cron.startswith("@") and schedule.cron not in _NICKNAMES:
         raise InvalidArgument(f"schedule: {schedule.cron!r} is not known; {_REMEDY}")
     after_s = after_ns // _SECOND_NS
-    start = datetime.fromtimestamp(after_s, _zone(schedule.zone))
+    start = datetime.fromtimestamp(after_s, zone_of(schedule.zone))
     try:
         for instant in CronSim(_NICKNAMES.get(schedule.cron, schedule.cron).replace("?", "*"), start):
             if instant.timestamp() > after_s:
@@ -77,13 +77,14 @@ def _zones_by_lower_case() -> dict[str, str]:
 def local_text(schedule: Schedule, at_ns: int) -> str:
     """Format a time in the zone of a schedule, or in UTC if this host does not know that."""
     try:
-        zone = _zone(schedule.zone)
+        zone = zone_of(schedule.zone)
     except InvalidArgument:
-        zone = _zone("")
+        zone = zone_of("")
     return f"{datetime.fromtimestamp(at_ns // _SECOND_NS, zone):%Y-%m-%d %H:%M:%S %Z}"
 
 
-def _zone(name: str) -> tzinfo:
+def zone_of(name: str) -> tzinfo:
+    """Return a time zone. Raises `InvalidArgument` if this host does not know it."""
     if name in ("", "UTC"):
         return UTC
     try:

@@ -913,6 +913,7 @@ Object = (
     | ClusterImage
     | RouteAuthority
     | RouteCertificate
+    | BackupSeries
 )
 
 KINDS: tuple[type[Object], ...] = (
@@ -929,4 +930,5 @@ KINDS: tuple[type[Object], ...] = (
     ClusterImage,
     RouteAuthority,
     RouteCertificate,
+    BackupSeries,
 )

@@ -1,13 +1,49 @@
-"""Scheduled jobs as people read them, and which run is the current one. Pure.
+"""When a schedule is due, for jobs and backups; scheduled jobs as people read them, and their current run. Pure.
 
 An update of such a job starts nothing. The leader begins a *run* when an instant of the schedule has come, or somebody
 has asked for one (`manager.orchestrator.schedules`). A run keeps its revision once a node has got a task of it, and
 its tasks have its number.
 """
 
-from .objects import JobRun, Service
+from msgspec.structs import replace
+
+from covey.errors import InvalidArgument
+
+from .cron import next_instant_ns
+from .objects import JobRun, ScheduleState, Service
 from .specs import Schedule
 from .states import Overlap, RunState
+
+CLOCK_WAS_WRONG_NS = 86_400 * 10**9  # a last run this far in the future was timed by a wrong clock
+
+
+def following(state: ScheduleState, schedule: Schedule, now_ns: int, *, stopped: bool) -> ScheduleState:
+    """Compute the next due time again if the schedule has changed. There is none while it is suspended or `stopped`."""
+    if state.last_ns > now_ns + CLOCK_WAS_WRONG_NS:
+        state = replace(state, last_ns=0, times="")
+    times = "" if schedule.suspended or stopped else f"{schedule.cron} {schedule.zone}"
+    if not times:
+        return replace(state, times="", next_ns=0, error="")
+    if times != state.times or state.error:
+        return _with_next(replace(state, times=times), schedule, max(now_ns, state.last_ns))
+    return state
+
+
+def due_ns(state: ScheduleState, now_ns: int) -> int:
+    """Return the instant that has come and has not begun a run; 0 if there is none."""
+    return state.next_ns if state.next_ns <= now_ns else 0
+
+
+def past_due(state: ScheduleState, schedule: Schedule, now_ns: int) -> ScheduleState:
+    """Advance to the first instant after now, so that all that were missed count as one."""
+    return _with_next(replace(state, last_ns=now_ns), schedule, now_ns)
+
+
+def _with_next(state: ScheduleState, schedule: Schedule, after_ns: int) -> ScheduleState:
+    try:
+        return replace(state, next_ns=next_instant_ns(schedule, after_ns), error="")
+    except InvalidArgument as error:  # this manager lacks the time zone; the one that validated it had it
+        return replace(state, next_ns=0, error=str(error))
 
 
 def last_run(service: Service) -> JobRun | None:

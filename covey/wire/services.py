@@ -6,6 +6,7 @@ Those of `Control` are many, and have a file of their own.
 from typing import Any
 
 from covey.v1 import (
+    backups_pb2,
     bootstrap_pb2,
     ca_pb2,
     cluster_images_pb2,
@@ -186,6 +187,28 @@ class RouteCertificatesService:
     )
 
 
+class BackupsService:
+    """Scheduled backups. Viewers only see what the store knows: all else works with the destination's keys."""
+
+    name = "covey.v1.Backups"
+    list_backup_series = ServerStream(
+        backups_pb2.ListBackupSeriesRequest,
+        backups_pb2.ListBackupSeriesResponse,
+        READERS,
+        ServedBy.UP_TO_DATE,
+    )
+    set_backup_destination = ServerStream(
+        backups_pb2.SetBackupDestinationRequest, backups_pb2.BackupProgress, OPERATORS
+    )
+    change_backup_password = ServerStream(
+        backups_pb2.ChangeBackupPasswordRequest, backups_pb2.BackupProgress, OPERATORS
+    )
+    list_backups = ServerStream(backups_pb2.ListBackupsRequest, backups_pb2.ListBackupsResponse, OPERATORS)
+    run_backups = Unary(backups_pb2.RunBackupsRequest, backups_pb2.RunBackupsResponse, OPERATORS)
+    restore_backups = ServerStream(backups_pb2.RestoreBackupsRequest, backups_pb2.BackupProgress, OPERATORS)
+    remove_backups = ServerStream(backups_pb2.RemoveBackupsRequest, backups_pb2.BackupProgress, OPERATORS)
+
+
 class NodeCaService:
     """Renews the certificates of nodes."""
 
@@ -251,6 +274,7 @@ SERVICES = (
     NodeCallBrokerService,
     ClusterImagesService,
     RouteCertificatesService,
+    BackupsService,
     NodeCaService,
     StoreKeepingService,
     RaftService,

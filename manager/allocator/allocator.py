@@ -60,6 +60,7 @@ class Allocator:
         # Nodes for which the ingress network had no address left.
         self._nodes_without_address: set[str] = set()
         self._dirty_tasks: dict[str, None] = {}  # in the order in which they came
+        self._withholding: set[str] = set()  # services whose `unloaded` has changed
         self._leaving: dict[str, None] = {}  # tasks that are to stop: they must get no new connections
         self._blocked: dict[str, None] = {}
         self._retry_blocked = False  # something changed that may help the blocked
@@ -68,7 +69,7 @@ class Allocator:
     @property
     def busy(self) -> bool:
         """Tell whether there is something to look at now."""
-        dirty = self._dirty_networks or self._dirty_services or self._dirty_nodes
+        dirty = self._dirty_networks or self._dirty_services or self._dirty_nodes or self._withholding
         tasks = self._leaving or self._dirty_tasks or self._retries or (self._retry_blocked and self._blocked)
         return bool(dirty or tasks)
 
@@ -125,6 +126,8 @@ class Allocator:
         self._addresses.observe_service(id, service)
         self._ports.observe(id, service)
         if isinstance(before, Service):
+            if service is not None and service.unloaded != before.unloaded:
+                self._withholding.add(id)
             if _may_help_blocked(before, service):
                 self._retry_blocked = True
             if service is not None and differ_in_addresses(before, service):
@@ -277,6 +280,9 @@ class Allocator:
         return tuple(vips), lack
 
     def _plan_tasks(self, draft: Draft, now_ns: int, objects_max: int) -> None:
+        for id in sorted(self._withholding):
+            self._dirty_tasks |= dict.fromkeys(task.id for task in draft.find(Task, BY_SERVICE, id))
+        self._withholding.clear()
         dirty = list(islice(self._dirty_tasks, objects_max))
         todo = list(dict.fromkeys((*self._leaving, *dirty)))
         self._leaving.clear()

@@ -8,12 +8,12 @@ from covey.ids import new_id
 from covey.model import predefined
 from covey.model.addressing import addresses_of
 from covey.model.network_options import LAN_DRIVERS
-from covey.model.objects import Endpoint, Network, Task
+from covey.model.objects import Endpoint, Network, Service, Task
 from covey.model.routes import uses_ingress
 from covey.model.specs import ServiceSpec
 from covey.model.states import EndpointState, HealthState, TaskState
 from manager.store.draft import Draft
-from manager.store.view import BY_TASK
+from manager.store.view import BY_TASK, View
 
 from .addresses import AddressPools
 from .pool import numbered_subnets
@@ -43,11 +43,21 @@ def update_endpoints(draft: Draft, addresses: AddressPools, task_id: str) -> boo
             draft.delete(Endpoint, endpoint.id)
             addresses.observe_endpoint(endpoint.id, None)
         return True
-    state = endpoint_state(task)
+    state = wanted_state(draft, task)
     for endpoint in endpoints:
         if endpoint.state is not state:
             draft.put(replace(endpoint, state=state))
     return False
+
+
+def wanted_state(view: View, task: Task) -> EndpointState:
+    """Return the `endpoint_state`, unless a dump has yet to be loaded into the task's slot."""
+    state = endpoint_state(task)
+    if state is EndpointState.ACTIVE or task.status.health is HealthState.STARTING:  # then it may get some
+        service = view.get(Service, task.service_id)
+        if service is not None and (str(task.slot) in service.unloaded or task.node_id in service.unloaded):
+            return EndpointState.DRAINING
+    return state
 
 
 def endpoint_state(task: Task) -> EndpointState:

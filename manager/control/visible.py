@@ -5,6 +5,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from covey.model.objects import (
+    BackupSeries,
     Cluster,
     ClusterImage,
     Endpoint,
@@ -28,7 +29,7 @@ from covey.wire.codec import message_fields
 from manager.control.services.details import without_credentials
 from manager.store.transaction import Change
 
-HIDDEN_KINDS = (FileContent, VolumeLocation, ClusterImage, RouteAuthority, RouteCertificate)
+HIDDEN_KINDS = (FileContent, VolumeLocation, ClusterImage, RouteAuthority, RouteCertificate, BackupSeries)
 """What the feed leaves out: the data of secrets and configs, keys, and kinds that released readers cannot skip."""
 
 
@@ -66,7 +67,14 @@ def _visible_fields(item: Object) -> dict[str, Any]:
             return {"endpoint": message_fields(item)}
         case StoredFile():
             return {"file": message_fields(item)}
-        case FileContent() | VolumeLocation() | ClusterImage() | RouteAuthority() | RouteCertificate():
+        case (
+            FileContent()
+            | VolumeLocation()
+            | ClusterImage()
+            | RouteAuthority()
+            | RouteCertificate()
+            | BackupSeries()
+        ):
             raise AssertionError("the hidden kinds are left out")
 
 

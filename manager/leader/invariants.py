@@ -37,7 +37,7 @@ from covey.model.states import (
     TaskState,
     UpdateOrder,
 )
-from manager.allocator.endpoints import endpoint_state, network_ids
+from manager.allocator.endpoints import network_ids, wanted_state
 from manager.certificates.authority import find_account
 from manager.orchestrator.eviction import over_capacity
 from manager.orchestrator.slots import SlotKey, is_live, slot_key
@@ -194,7 +194,7 @@ def _endpoints(view: View) -> Iterator[str]:
             yield f"endpoint {endpoint.id} is left of task {endpoint.task_id}"
         elif endpoint.node_id != task.node_id:
             yield f"endpoint {endpoint.id} is on node {endpoint.node_id!r}, its task on {task.node_id!r}"
-        elif endpoint.state is not endpoint_state(task):
+        elif endpoint.state is not wanted_state(view, task):
             state = f"{task.status.state.name} ({task.status.health.name}), desired {task.desired_state.name}"
             yield f"endpoint {endpoint.id} is {endpoint.state.name}, its task {state}"
     for task in view.all(Task):

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model import predefined
-from covey.model.objects import FileContent, Network, Revision, StoredFile, content_id
+from covey.model.objects import Cluster, FileContent, Network, Revision, StoredFile, content_id
 from covey.model.secret_variables import check_values, variables_of
 from covey.model.specs import ContainerSpec, FileReference, ServiceSpec, files_of
 from manager.store.draft import Draft
@@ -69,6 +69,10 @@ def touch_files(draft: Draft, spec: ServiceSpec, present: Collection[FileReferen
     Those in `present` need no touch: a removal already sees that they are in use.
     """
     for reference in files_of(spec):
+        if _is_destination(draft, reference):
+            raise FailedPrecondition(
+                f"secret: {reference.name!r} has the password of all backups, which no node may get; use another one"
+            )
         file = draft.get(StoredFile, reference.file)
         if file is not None and all(
             (each.file, each.version) != (reference.file, reference.version) for each in present
@@ -76,11 +80,17 @@ def touch_files(draft: Draft, spec: ServiceSpec, present: Collection[FileReferen
             draft.touch(file)
 
 
+def _is_destination(view: View, reference: FileReference) -> bool:
+    return any(cluster.backups.secret_id == reference.file for cluster in view.all(Cluster))
+
+
 def require_used(draft: Draft, spec: ServiceSpec) -> bool:
     """Tell whether the secrets, configs and networks of an older revision exist; the commit requires it too."""
     for reference in files_of(spec):
         file = draft.get(StoredFile, reference.file)
         if file is None or all(version.number != reference.version for version in file.versions):
+            return False
+        if _is_destination(draft, reference):
             return False
         draft.require(file)
     for id in (each.target for each in spec.task.networks if each.target not in predefined.NAMES):

@@ -12,20 +12,16 @@ it has one (`time_limits`).
 from msgspec.structs import replace
 
 from covey import limits
-from covey.errors import InvalidArgument
-from covey.model.cron import next_instant_ns
 from covey.model.jobs import time_limit_text
 from covey.model.objects import JobRun, ScheduleState
 from covey.model.reasons import RunReason
-from covey.model.schedules import running_run
+from covey.model.schedules import due_ns, following, past_due, running_run
 from covey.model.specs import Schedule
 from covey.model.states import Overlap, RunState, TaskState
 
 from . import jobs, stalled_runs
 from .service_context import ServiceContext
 from .time_limits import CLOCK_CHECK_MS, is_over
-
-CLOCK_WAS_WRONG_NS = 86_400 * 10**9  # a last run this far in the future was timed by a wrong clock
 
 _MS = 1_000_000
 
@@ -70,14 +66,8 @@ def _fail_run(ctx: ServiceContext, run: JobRun, reason: RunReason, error: str) -
     _end_run(ctx, replace(run, reason=reason, error=error), RunState.FAILED)
 
 
-def _due_ns(ctx: ServiceContext) -> int:
-    """Return the instant that has come and has not begun a run; 0 if there is none."""
-    next_ns = _state(ctx).next_ns
-    return next_ns if next_ns <= ctx.plan.now_ns else 0
-
-
 def _is_next_wanted(ctx: ServiceContext) -> bool:
-    return bool(_due_ns(ctx) or _state(ctx).requested_by)
+    return bool(due_ns(_state(ctx), ctx.plan.now_ns) or _state(ctx).requested_by)
 
 
 def _cut_run_short(ctx: ServiceContext, run: JobRun, schedule: Schedule) -> None:
@@ -127,44 +117,28 @@ def _advance_run(ctx: ServiceContext) -> None:
 
 
 def _update_due_time(ctx: ServiceContext, schedule: Schedule) -> None:
-    """Compute the next due time again if the schedule has changed."""
-    state, now_ns = _state(ctx), ctx.plan.now_ns
-    if ctx.service.stopped:
-        state = replace(state, requested_by="")
-    if state.last_ns > now_ns + CLOCK_WAS_WRONG_NS:
-        state = replace(state, last_ns=0, times="")
-    times = "" if schedule.suspended or ctx.service.stopped else f"{schedule.cron} {schedule.zone}"
-    if not times:
-        state = replace(state, times="", next_ns=0, error="")
-    elif times != state.times or state.error:
-        state = _with_next(replace(state, times=times), schedule, max(now_ns, state.last_ns))
-    _set(ctx, state)
-
-
-def _with_next(state: ScheduleState, schedule: Schedule, after_ns: int) -> ScheduleState:
-    try:
-        return replace(state, next_ns=next_instant_ns(schedule, after_ns), error="")
-    except InvalidArgument as error:  # this manager lacks the time zone; the one that validated it had it
-        return replace(state, next_ns=0, error=str(error))
+    stopped = ctx.service.stopped
+    state = replace(_state(ctx), requested_by="") if stopped else _state(ctx)
+    _set(ctx, following(state, schedule, ctx.plan.now_ns, stopped=stopped))
 
 
 def _begin_due_run(ctx: ServiceContext, schedule: Schedule) -> bool:
     """Begin a run if one is due and may begin. Tells whether it has."""
-    state, now_ns, running, due_ns = _state(ctx), ctx.plan.now_ns, running_run(ctx.service), _due_ns(ctx)
+    state, now_ns, running = _state(ctx), ctx.plan.now_ns, running_run(ctx.service)
     if not _is_next_wanted(ctx):
         return False
     if running and (schedule.overlap is not Overlap.SKIP or ctx.tracker.stalled_since_ms is not None):
         return False  # it stays due
-    if due_ns:
-        _set(ctx, state := _with_next(replace(state, last_ns=now_ns), schedule, now_ns))
+    if instant_ns := due_ns(state, now_ns):
+        _set(ctx, state := past_due(state, schedule, now_ns))
     if running:  # a run that people ask for waits
-        _put_run(ctx, replace(running, skipped=running.skipped + bool(due_ns)))
+        _put_run(ctx, replace(running, skipped=running.skipped + bool(instant_ns)))
         return False
     runs = _state(ctx).runs
     number = 1 + max(
         [*(run.number for run in runs), *(t.run for slot in ctx.slots.values() for t in slot.tasks), 0]
     )
-    run = JobRun(number, ctx.service.revision_id, due_ns, state.requested_by, now_ns)
+    run = JobRun(number, ctx.service.revision_id, instant_ns, state.requested_by, now_ns)
     _set(ctx, replace(state, requested_by="", runs=(*runs, run)[-limits.job_runs_kept :]))
     ctx.revision = ctx.plan.revision(run.revision_id)
     return True

@@ -3,6 +3,7 @@
 from typing import Any, TypeVar
 
 from covey.model.objects import (
+    BackupSeries,
     Cluster,
     ClusterImage,
     Endpoint,
@@ -37,6 +38,7 @@ TAGS: dict[ObjectKind, int] = {
     ClusterImage: 11,
     RouteAuthority: 12,
     RouteCertificate: 13,
+    BackupSeries: 14,
 }
 KIND_OF_TAG: dict[int, ObjectKind] = {tag: kind for kind, tag in TAGS.items()}
 

@@ -126,7 +126,9 @@ def vacated(view: View, location: VolumeLocation, leaving: Iterable[VolumeClaim]
     gone = tuple(leaving)
     rest = tuple(each for each in location.claims if each not in gone)
     former = (*of_present_services(view, location.former_claims), *gone)
-    after = replace(location, claims=rest, superseded=not rest, former_claims=former)
+    # Should a task fall back to old data, its backups must not push out those of the newer.
+    lineage = location.lineage if rest else ""
+    after = replace(location, claims=rest, superseded=not rest, former_claims=former, lineage=lineage)
     return replace(after, unconfirmed=False, used=False) if is_gone(location) and not rest else after
 
 

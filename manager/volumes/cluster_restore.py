@@ -97,7 +97,7 @@ def mark_gone(draft: Draft, node: Node, filled: Collection[str]) -> Iterator[int
         is_owned = any(draft.find(Service, BY_NAME, each.service) for each in location.claims)
         had_data = location.from_backup and location.used and not location.unconfirmed
         if is_owned and had_data and location.name not in filled and not is_folder(location.name):
-            draft.put(replace(location, unconfirmed=True, reported=False))
+            draft.put(replace(location, unconfirmed=True, reported=False, lineage=""))
             yield 1
 
 

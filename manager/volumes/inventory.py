@@ -71,7 +71,7 @@ def _write_changes(
             draft.delete(VolumeLocation, location.id)
             yield 1 + _note_restore(draft, location.name, was_on=node.id, now_on="")
         elif location.reported:
-            draft.put(replace(location, reported=False, used=False))
+            draft.put(replace(location, reported=False, used=False, lineage=""))
             yield 1
     for name, volume in reported.items():
         if name not in known:

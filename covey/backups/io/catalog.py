@@ -16,7 +16,7 @@ from covey.model.backups import Backup, SeriesEntry
 from covey.model.objects import BackupSource
 from covey.model.specs import Retention
 
-from .restic import Restic, Snapshot
+from .restic import Restic, ResticSnapshot
 
 CATALOG = "catalog"
 WHOLE = "whole"
@@ -54,7 +54,7 @@ class Catalog:
             "To change it, or complete an interrupted change, use `covey backup password`"
         )
 
-    async def _entries(self) -> dict[str, Snapshot]:
+    async def _entries(self) -> dict[str, ResticSnapshot]:
         """Read the newest entry of each series."""
         try:
             snapshots = await self._restic.snapshots()
@@ -97,7 +97,7 @@ class Catalog:
         except Unauthenticated:
             await owner.add_key(own.password)
 
-    async def _append(self, series: SeriesEntry, key: str, before: Snapshot | None, *tags: str) -> None:
+    async def _append(self, series: SeriesEntry, key: str, before: ResticSnapshot | None, *tags: str) -> None:
         async def data() -> AsyncIterator[bytes]:
             yield key.encode()
 
@@ -126,7 +126,9 @@ class Catalog:
         finally:
             await cancel_and_wait(*listings)
 
-    async def commit(self, name: str, snapshot_id: str, size_bytes: int) -> tuple[Backup, list[Snapshot]]:
+    async def commit(
+        self, name: str, snapshot_id: str, size_bytes: int
+    ) -> tuple[Backup, list[ResticSnapshot]]:
         """Mark a snapshot as whole, now that its producer has succeeded. Returns it, and all snapshots of the series."""
         restic, mark = Restic(await self.repository(name)), f"saved-as={snapshot_id[:_ID_CHARS]}"
         await restic.add_tags(snapshot_id, (WHOLE, f"bytes={size_bytes}", mark))
@@ -140,7 +142,7 @@ class Catalog:
     async def retain(
         self,
         name: str,
-        snapshots: Collection[Snapshot],
+        snapshots: Collection[ResticSnapshot],
         keep: Retention,
         zone: tzinfo,
         newest_id: str,
@@ -185,7 +187,7 @@ class Catalog:
         await self._restic.change_password(password)
 
 
-def _whole(snapshots: Iterable[Snapshot]) -> list[Backup]:
+def _whole(snapshots: Iterable[ResticSnapshot]) -> list[Backup]:
     return [
         Backup(
             each.id[:_ID_CHARS],
@@ -210,7 +212,7 @@ def _tags(series: SeriesEntry) -> list[str]:
     return [f"{key}={value}" for key, value in facts.items() if value]
 
 
-def _entry(snapshot: Snapshot) -> SeriesEntry:
+def _entry(snapshot: ResticSnapshot) -> SeriesEntry:
     facts = snapshot.facts
     source = BackupSource(*(facts.get(key, "") for key in ("service", "place", "volume", "lineage")))
     return SeriesEntry(facts["series"], source, facts.get("node", ""))

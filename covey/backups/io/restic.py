@@ -31,7 +31,7 @@ _FULL = re.compile(r"no space left|quota|insufficient storage|storage ?full|mini
 _MISSING = re.compile(r"no such file or directory|does not exist", re.IGNORECASE)
 
 
-class Snapshot(Struct, frozen=True):
+class ResticSnapshot(Struct, frozen=True):
     """A snapshot, as `restic snapshots --json` has it."""
 
     id: str
@@ -75,10 +75,12 @@ class Restic:
         """Create the repository. It must not exist."""
         await self._run("init")
 
-    async def snapshots(self) -> list[Snapshot]:
+    async def snapshots(self) -> list[ResticSnapshot]:
         """List all snapshots, the oldest first. It takes no lock, so it writes nothing and disturbs nobody."""
         text = await self._run("snapshots", "--json", "--no-lock")
-        return sorted(msgspec.json.decode(text, type=list[Snapshot] | None) or (), key=lambda each: each.time)
+        return sorted(
+            msgspec.json.decode(text, type=list[ResticSnapshot] | None) or (), key=lambda each: each.time
+        )
 
     async def save(self, name: str, data: AsyncIterator[bytes], at_ns: int, tags: Iterable[str] = ()) -> str:
         """Write a snapshot with one file, and return the beginning of its id. If `data` raises, restic is interrupted."""

@@ -7,6 +7,7 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
+from covey.backups.destination import Repository
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound
 from covey.ids import new_id
 from covey.model.canaries import revision_ids_in_force
@@ -25,6 +26,7 @@ from covey.model.objects import (
 from covey.model.specs import FileReference, ServiceSpec, StoredFileSpec, files_of
 from covey.model.states import FileKind
 from covey.validation.errors import check_labels, invalid
+from manager.backups.destination import is_destination, set_destination
 from manager.certificates.own_certificates import (
     check_certificate_label,
     check_own_certificate,
@@ -92,10 +94,12 @@ def update_file(
     revoke: bool = False,
     author: str = "",
     together: Container[str] = (),
+    checked: Repository | None = None,
 ) -> tuple[StoredFile, list[str]]:
     """Change the labels, and with new `data` add a version. Returns the names of the services that are updated to it.
 
     With `revoke`, the data of all versions before the newest one is deleted, even if older revisions need it.
+    New data for the destination of backups must have been `checked`.
     The services named in `together` get new specs next, which are checked then.
     """
     file = _get_unchanged(draft, file_id, version)
@@ -115,6 +119,7 @@ def update_file(
         draft.put(file)
     else:
         file = _add_version(draft, file, newest + 1, data, now_ns)
+        _follow_destination(draft, file, checked)
     if is_new or roll or revoke:
         _check_as_variable(draft, file, together)
     services = list(roll_services(draft, file, rng, author, revoke=revoke)) if roll else []
@@ -140,9 +145,34 @@ def _check_as_variable(view: View, file: StoredFile, without: Container[str]) ->
                 raise InvalidArgument(f"service {service.name}: {error}") from None
 
 
+def _follow_destination(draft: Draft, file: StoredFile, checked: Repository | None) -> None:
+    if not is_destination(draft, file.id):
+        return
+    if checked is None:
+        raise FailedPrecondition(
+            f"secret {file.spec.name} names the destination of backups, so new data for it has to be checked; use "
+            f"`covey secret update {file.spec.name} FILE`"
+        )
+    set_destination(draft, file, checked)
+
+
+def check_unused(view: View, secret: StoredFile) -> None:
+    """Check that no service has a secret that is to name the destination of backups."""
+    if users := sorted(set(_users(view, secret))):
+        raise FailedPrecondition(
+            f"secret {secret.spec.name} is used by {listed(users)}, but no node may get the password of all backups; "
+            "create a secret only for the destination"
+        )
+
+
 def remove_file(draft: Draft, file_id: str) -> StoredFile:
     """Remove a secret or config. Refused while a service or a task uses it; old revisions do not count."""
     file = _get_file(draft, file_id)
+    if is_destination(draft, file.id):
+        raise FailedPrecondition(
+            f"secret {file.spec.name} names the destination of backups; name another one first, or none: "
+            "covey backup destination --rm"
+        )
     check_login_removal(draft, file.spec)
     if users := sorted(set(_users(draft, file))):
         noun = file.spec.kind.name.lower()

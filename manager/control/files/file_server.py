@@ -7,6 +7,8 @@ import time
 from collections.abc import AsyncIterator
 from random import Random
 
+from covey.backups.destination import Repository
+from covey.backups.io.catalog import Catalog
 from covey.errors import NotFound, Refused
 from covey.feature_level import FILES, needed_by_managers
 from covey.model.objects import FileContent, StoredFile, content_id
@@ -17,6 +19,7 @@ from covey.v1 import dispatcher_pb2, objects_pb2
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService, DispatcherService
+from manager.backups.destination import destination_in, is_destination, secret_data
 from manager.control.paging import split_pages
 from manager.control.services.details import author_of
 from manager.control.services.spec_checker import RequireFeature
@@ -90,6 +93,7 @@ class FileServer:
         self._require_feature(*needed_by_managers(spec))
         data = request.data if request.HasField("data") else None
         check_file(spec, data)
+        checked = await self._check_destination(request.file_id, data, create=not request.plan)
 
         def change(draft: Draft) -> tuple[StoredFile, list[str]]:
             if (present := draft.get(StoredFile, request.file_id)) is not None:
@@ -104,6 +108,7 @@ class FileServer:
                 time.time_ns(),
                 roll=not request.no_roll,
                 revoke=request.revoke,
+                checked=checked,
                 author=author_of(draft, caller, self._node_id),
             )
             draft.touch(file)  # also an update without changes raises the version, as with Docker
@@ -114,6 +119,22 @@ class FileServer:
         else:
             file, services = await self._store.update(change)
         return pb.UpdateFileResponse(newest=file.versions[-1].number, services=services)
+
+    async def _check_destination(
+        self, file_id: str, data: bytes | None, *, create: bool
+    ) -> Repository | None:
+        """Try new data for the secret that names the destination of backups. Returns None for anything else."""
+        secret = self._store.get(StoredFile, file_id)
+        if (
+            secret is None
+            or data is None
+            or not is_destination(self._store, file_id)
+            or data == secret_data(self._store, secret)
+        ):
+            return None
+        destination = destination_in(secret, data)
+        await Catalog(destination).open(create=create)
+        return destination
 
     async def _remove_file(self, request: pb.RemoveFileRequest, caller: Caller) -> pb.RemoveFileResponse:
         await self._store.update(lambda draft: remove_file(draft, request.file_id))

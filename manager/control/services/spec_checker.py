@@ -20,6 +20,7 @@ from covey.parse.labelled_options import misspelled_labels
 from covey.v1 import specs_pb2
 from covey.validation import validate
 from covey.wire.codec import from_message
+from manager.backups.destination import settings_of
 from manager.control.files.references import variable_warnings
 from manager.images.catalog import image_meant_by, image_with_digest, image_with_name
 from manager.store.revisions import current_revision
@@ -92,6 +93,10 @@ class SpecChecker:
         known_doubts = [] if before is None else validate.doubts_about(before)
         warnings += [": ".join(each) for each in validate.doubts_about(spec) if each not in known_doubts]
         own = before if spec.one_off is None else None  # a one-off task is only like that service
+        if spec.backup is not None and not settings_of(self._store).secret_id:
+            warnings.append(
+                "backup: nothing is saved until the cluster has a destination: covey backup destination SECRET"
+            )
         new_labels = (label for label in spec.labels if before is None or label not in before.labels)
         warnings += [
             f"label {label} has no effect; did you mean {meant}?"

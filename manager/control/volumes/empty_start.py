@@ -36,7 +36,10 @@ def start_empty(draft: Draft, service_id: str, slot: int | None = None) -> list[
     if service.stopped:
         done = {task.slot for task in changed}
         changed += _release_stopped(draft, service, [task for task in tasks if task.slot not in done])
-    if not changed:
+    unloaded = tuple(each for each in service.unloaded if slot is not None and each != str(slot))
+    if unloaded != service.unloaded:  # the load of a dump has failed, and these go on with what they have
+        draft.put(replace(service, unloaded=unloaded))
+    elif not changed:
         raise FailedPrecondition(_nothing_waits(service, slot, has_tasks=bool(tasks)))
     for task in changed:
         draft.put(task)

@@ -91,6 +91,7 @@ def _switch(draft: Draft, move: PlannedMove, target: VolumeLocation) -> None:
             restored_on="",
             move=None,
             moved_by=move.id,
+            lineage=source.lineage,
         )
     )
     for other in draft.find(VolumeLocation, BY_VOLUME, target.name):

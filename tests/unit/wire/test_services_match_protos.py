@@ -14,6 +14,7 @@ KINDS = {
     (True, True): Bidirectional,
 }
 FILES = (
+    "backups",
     "control",
     "dispatcher",
     "logs",

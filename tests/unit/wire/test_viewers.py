@@ -45,6 +45,7 @@ def test_the_methods_of_viewers() -> None:
         *("ListNodes", "GetNode", "ListVolumeLocations", "CallNode", "ListClusterImages", "ReadImageBlob"),
         *("ListServices", "GetService", "ExplainService", "ExplainScaling", "ListRevisions", "WatchService"),
         *("ListRouteCertificates", "GetRouteRoot"),
+        "ListBackupSeries",
         *("ListTasks", "ReadLogs", "ListNetworks", "GetNetwork", "InspectNetwork", "ListFiles", "GetFile"),
     }
 

@@ -1,0 +1,203 @@
+"""Writes volumes and dumps to restic, and reads them back. The keys come with each call, and end with it."""
+
+# shell: runs restic, and commands in containers
+
+import asyncio
+import tarfile
+from collections import Counter
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import aclosing, asynccontextmanager
+
+from agent.runtime.runtime import CommandSession
+from covey import limits
+from covey.backups.destination import Repository
+from covey.backups.io.restic import Restic
+from covey.errors import FailedPrecondition, Unavailable
+from covey.io.waiting import cancel_and_wait
+from covey.model.backups import DUMP_FILE, VOLUME_FILE, command_argv
+from covey.v1.backups_pb2 import LoadBackup, SaveBackup, SavedBackup
+from covey.v1.exec_pb2 import Exec
+from covey.v1.node_calls_pb2 import NodeCallResponse
+from covey.v1.volumes_pb2 import VolumeList
+from covey.wire.codec import from_message
+
+from .exec_operations import command_in, known_task_id
+from .node_parts import NodeParts
+from .received_call import Operation, Operations, ReceivedCall
+from .volume_users import volume_users
+
+_PEOPLES_CALLS = ("back_up_volume", "restore_volume", "digest_volume", "remove_volumes")
+
+
+class BackupOperations:
+    """What calls can do with the backups of this node's volumes and tasks."""
+
+    def __init__(self, node: NodeParts) -> None:
+        self._node = node
+        self._volumes = node.runtime.volumes
+        self._saving = dict[str, asyncio.Task[SavedBackup]]()  # by volume
+        self._wanted = Counter[str]()  # the volumes that other calls work on
+
+    def operations(self, of_volumes: Operations) -> Operations:
+        """List the operations, and those `of_volumes`, to which backups give way."""
+        first = {name: self._taking_over(name, of_volumes[name]) for name in _PEOPLES_CALLS}
+        return {**of_volumes, **first, "save_backup": self.save, "load_backup": self.load}
+
+    def _taking_over(self, kind: str, operation: Operation) -> Operation:
+        async def run(call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+            request = getattr(call.request, kind)
+            names = request.names if kind == "remove_volumes" else [request.name]
+            async with self._taken_over(*names), aclosing(operation(call)) as responses:
+                async for response in responses:
+                    yield response
+
+        return run
+
+    @asynccontextmanager
+    async def _taken_over(self, *names: str) -> AsyncIterator[None]:
+        """End the scheduled backups of these volumes, and let none begin."""
+        self._wanted += Counter(names)
+        try:
+            if running := [task for name, task in self._saving.items() if name in names]:
+                for task in running:
+                    task.cancel()
+                await asyncio.wait(running)
+            yield
+        finally:
+            self._wanted -= Counter(names)
+
+    async def save(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Write a snapshot, and name it if it has all that its producer had to give."""
+        request = call.request.save_backup
+        if request.command:
+            yield NodeCallResponse(
+                saved_backup=await _save(request, DUMP_FILE, self._dump(call, request.command))
+            )
+            return
+        name = request.volume
+        gave_way = Unavailable(
+            f"another command needs volume {name}; the backup has given way, and is tried again"
+        )
+        if self._wanted[name] or name in self._saving:
+            raise gave_way
+        saving = self._saving[name] = asyncio.create_task(
+            _save(request, VOLUME_FILE, self._volumes.back_up(name))
+        )
+        saving.add_done_callback(lambda _: self._saving.pop(name))
+        try:
+            await asyncio.wait([saving])
+        finally:
+            await cancel_and_wait(saving)
+        if saving.cancelled():
+            raise gave_way
+        yield NodeCallResponse(saved_backup=saving.result())
+
+    async def _dump(self, call: ReceivedCall, command: str) -> AsyncGenerator[bytes, None]:
+        """Yield what a command prints, and then raise an error unless that is a dump."""
+        errors, is_empty = bytearray(), True
+        wanted = command_in(self._node, known_task_id(self._node, call), Exec(argv=command_argv(command)))
+        async with self._node.runtime.open_command(call.task_id, wanted) as session:
+            async with aclosing(_output(session, errors)) as pieces:
+                async for piece in pieces:
+                    is_empty = is_empty and not piece
+                    yield piece
+            code = (await session.wait()).code
+        check = "try it with `covey exec`, and mend --backup-command"
+        if code != 0:
+            raise FailedPrecondition(f"the backup command ended with code {code}; {check}{_said(errors)}")
+        if is_empty:
+            raise FailedPrecondition(
+                f"the backup command printed nothing, but must write the dump to standard output; {check}{_said(errors)}"
+            )
+
+    async def load(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Replace the files of a volume, or pass a dump to a command."""
+        request = call.request.load_backup
+        warnings = await (self._load_dump(call, request) if request.command else self._load_volume(request))
+        yield NodeCallResponse(volumes=VolumeList(warnings=warnings))
+
+    async def _load_volume(self, request: LoadBackup) -> list[str]:
+        name = request.volume
+        async with self._taken_over(name):
+            uses = self._volumes.uses(name)
+            if users := [each for each in (await volume_users(self._node)).get(name, ()) if not each.ended]:
+                raise FailedPrecondition(
+                    f"volume {name} is in use by {users[0].task_name}; stop its service first (`covey service stop`)"
+                )
+            report = await self._volumes.report()
+            filled = (each.name for each in report.volumes if each.used or each.shared)
+            if not request.overwrite and name in (*filled, *report.unreadable):
+                raise FailedPrecondition(f"volume {name} has data; --force replaces that")
+            archive = _read(request, VOLUME_FILE) if request.snapshot_id else _empty_archive()
+            async with aclosing(archive):
+                return list(await self._volumes.restore(name, archive, uses))
+
+    async def _load_dump(self, call: ReceivedCall, request: LoadBackup) -> list[str]:
+        errors, argv = bytearray(), command_argv(request.command)
+        wanted = command_in(self._node, known_task_id(self._node, call), Exec(argv=argv, interactive=True))
+        async with self._node.runtime.open_command(call.task_id, wanted) as session:
+
+            async def listen() -> int:
+                async for _ in _output(session, errors):
+                    pass
+                return (await session.wait()).code
+
+            listening = asyncio.create_task(listen())
+            try:
+                async with aclosing(_read(request, DUMP_FILE)) as pieces:
+                    async for (
+                        piece
+                    ) in pieces:  # if this raises, the command is killed with its input still open
+                        if listening.done():
+                            raise FailedPrecondition(
+                                f"the command ended early, with code {listening.result()}{_said(errors)}"
+                            )
+                        await session.write(piece)
+                session.end_input()
+                code = await listening
+            finally:
+                await cancel_and_wait(listening)
+        if code != 0:
+            raise FailedPrecondition(f"the command ended with code {code}{_said(errors)}")
+        return [f"the command has succeeded{_said(errors)}"] if errors.strip() else []
+
+
+async def _save(request: SaveBackup, name: str, data: AsyncGenerator[bytes, None]) -> SavedBackup:
+    saved = SavedBackup()
+
+    async def counted() -> AsyncIterator[bytes]:
+        async for piece in data:
+            saved.size_bytes += len(piece)
+            yield piece
+
+    async with aclosing(data):
+        saved.snapshot_id = await Restic(from_message(request.repository, Repository)).save(
+            name, counted(), request.at_ns
+        )
+    return saved
+
+
+def _read(request: LoadBackup, name: str) -> AsyncGenerator[bytes, None]:
+    return Restic(from_message(request.repository, Repository)).read(request.snapshot_id, name)
+
+
+async def _empty_archive() -> AsyncGenerator[bytes, None]:
+    """Yield the archive of a volume as it is when it has just been created."""
+    top = tarfile.TarInfo(".")
+    top.type, top.mode = tarfile.DIRTYPE, 0o755
+    yield top.tobuf() + bytes(2 * tarfile.BLOCKSIZE)
+
+
+async def _output(session: CommandSession, errors: bytearray) -> AsyncGenerator[bytes, None]:
+    """Yield the standard output of a command, and keep the end of its standard error."""
+    async for data, is_error in session.output():
+        if is_error:
+            errors[:] = (errors + data)[-limits.backup_reason_chars_max :]
+        else:
+            yield data
+
+
+def _said(errors: bytearray) -> str:
+    """Quote a command. That stands on a line of its own, which is left out of notifications: it may hold data."""
+    text = " ".join(errors.decode(errors="replace").split())
+    return f"\nit said: {text}" if text else ""

@@ -1,0 +1,218 @@
+"""`covey backup`: the destination of scheduled backups, and the series there."""
+
+import time
+from collections.abc import Callable, Sequence
+from contextlib import aclosing
+from typing import BinaryIO
+
+import click
+from click import echo
+
+from covey.cli.app import print_error, print_notes, print_warnings, run
+from covey.cli.docker_compat import DockerCompatGroup
+from covey.cli.options import example
+from covey.cli.show.jsonable import json_array
+from covey.client.backups import BackupClient, BackupSteps
+from covey.client.cluster import connect
+from covey.client.host import Host
+from covey.errors import FailedPrecondition, Interrupted, InvalidArgument, NotFound
+from covey.io.waiting import Poll
+from covey.model.backups import SeriesEntry, slot_name, source_text
+from covey.model.objects import BackupSeries
+from covey.model.quantity import counted
+from covey.wording.backups import backups_table, series_table
+
+RUN_POLL_S = 0.25
+RUN_TURN_S = 7 * 3_600.0  # without any change of the series; longer than another attempt takes by default
+_PASSWORD_BYTES_MAX = 1_024
+
+
+@click.group(cls=DockerCompatGroup)
+def backup() -> None:
+    """Manage the scheduled backups of volumes and databases. Services get them by --backup."""
+
+
+def _follow(host: Host, call: Callable[[BackupClient], BackupSteps]) -> None:
+    """Print what the leader says while it works."""
+
+    async def work() -> None:
+        async with connect(host) as cluster, aclosing(call(BackupClient(cluster.channel))) as steps:
+            try:
+                async for step in steps:
+                    print_notes(filter(None, [step.note]))
+                    print_warnings(filter(None, [step.warning]))
+                    if step.result:
+                        echo(step.result)
+            except Interrupted as error:
+                raise Interrupted(f"the command may not be complete ({error}); run it again") from error
+
+    run(work)
+
+
+@backup.command(epilog=example("covey secret create backups restic.env", "covey backup destination backups"))
+@click.argument("secret", required=False)
+@click.option(
+    "--rm", "remove", is_flag=True, help="Have no destination any more. The backups there are kept."
+)
+@click.pass_obj
+def destination(host: Host, secret: str | None, remove: bool) -> None:
+    """Name the secret that says where backups go, or show where they go.
+
+    The secret has lines with RESTIC_REPOSITORY, RESTIC_PASSWORD and the keys of the storage: S3, SFTP or a REST server.
+    The leader checks that it can write there. Keep a copy of the secret outside the cluster.
+    """
+    if secret is not None and (remove or not secret):
+        raise click.UsageError("give either the name of a secret or --rm")
+    if secret or remove:
+        _follow(host, lambda client: client.set_destination(secret or ""))
+        return
+
+    async def work() -> str:
+        async with connect(host) as cluster:
+            return (await cluster.cluster()).backups.address
+
+    if not (address := run(work)):
+        raise NotFound(
+            "the cluster has no destination for backups; name one with `covey backup destination SECRET`"
+        )
+    echo(address)
+
+
+@backup.command(
+    epilog=example("openssl rand -base64 24 > new-password", "covey backup password new-password")
+)
+@click.argument("file", type=click.File("rb"))
+@click.pass_obj
+def password(host: Host, file: BinaryIO) -> None:
+    """Change the password of all backups to that in FILE, or - for standard input.
+
+    It is changed in every series, and only then in the destination's secret. If the command fails, run it again with the
+    same password.
+    """
+    try:
+        data = file.read(_PASSWORD_BYTES_MAX + 1)
+        new = data.decode("utf-8-sig").rstrip("\r\n")
+    except UnicodeDecodeError:
+        raise InvalidArgument(
+            "the new password is no text; make one with `openssl rand -base64 24`"
+        ) from None
+    if len(data) > _PASSWORD_BYTES_MAX:
+        raise InvalidArgument(
+            f"the file has more than {_PASSWORD_BYTES_MAX} bytes; give one with only the password"
+        )
+    _follow(host, lambda client: client.change_password(new))
+
+
+@backup.command("ls", epilog=example("covey backup ls", "covey backup ls shop_db"))
+@click.argument("names", nargs=-1, metavar="[SERVICE|SERIES]...")
+@click.option(
+    "--format", "form", type=click.Choice(["table", "json"]), default="table", help="The form of the output."
+)
+@click.pass_obj
+def list_(host: Host, names: tuple[str, ...], form: str) -> None:
+    """List the series at the destination or, with names, their backups.
+
+    A series has the backups of one copy of a volume, or the dumps of one task. Only whole backups are listed.
+    """
+
+    async def work() -> tuple[list[SeriesEntry], list[BackupSeries]]:
+        async with connect(host) as cluster:
+            client = BackupClient(cluster.channel)
+            return await client.listed(names), await client.series()
+
+    listed, written = run(work)
+    if form == "json":
+        echo(json_array(listed))
+        return
+    echo(backups_table(listed, time.time_ns()) if names else series_table(listed, written, time.time_ns()))
+    shown = {each.name for each in listed}
+    print_warnings(
+        f"{each.id}: {each.error}" for each in written if each.error and (each.id in shown or not names)
+    )
+
+
+@backup.command("run", epilog=example("covey backup run shop_db"))
+@click.argument("services", nargs=-1, required=True, metavar="SERVICE...")
+@click.option("-d", "--detach", is_flag=True, help="Do not wait for the backups.")
+@click.pass_obj
+def run_(host: Host, services: tuple[str, ...], detach: bool) -> None:
+    """Make the backups of services now, and wait for them.
+
+    It also saves the volumes of a service that is stopped. The backups go on if this command is interrupted.
+    """
+
+    async def work() -> None:
+        async with connect(host) as cluster:
+            client = BackupClient(cluster.channel)
+            asked = [each for service in dict.fromkeys(services) for each in await client.run(service)]
+            if detach:
+                echo("\n".join(each.id for each in asked))
+            elif failed := await _wait_for_attempts(client, asked):
+                raise FailedPrecondition(f"{failed} of {counted(len(asked), 'backup')} failed")
+
+    run(work)
+
+
+async def _wait_for_attempts(client: BackupClient, asked: Sequence[BackupSeries]) -> int:
+    """Print the result of each series as it comes. Returns how many have failed."""
+    waiting, failed, poll = {each.id: each for each in asked}, 0, Poll(RUN_POLL_S, RUN_TURN_S)
+    while waiting:
+        present = {each.id: each for each in await client.series()}
+        for before in list(waiting.values()):
+            now = present.get(before.id)
+            if now is not None and now.finished < before.wanted:
+                if now.ends_by_ns:  # its own time limit bounds that
+                    poll.restart()
+                continue
+            del waiting[before.id]
+            if now is None or now.failures:
+                failed += 1
+                gone = f"{slot_name(before.source)} has left that data, or has no backups any more"
+                print_error(f"{source_text(before.source)}: {gone if now is None else now.error}")
+            else:
+                echo(f"{now.id}:{now.good_id}")
+                print_warnings(filter(None, [now.error]))
+        if waiting and not await poll.again():
+            raise FailedPrecondition(
+                "the backups have not got their turn; `covey backup ls` shows those that run"
+            )
+    return failed
+
+
+@backup.command(
+    epilog=example(
+        "covey backup restore shop_files --node w2",
+        "covey backup restore shop_db --command 'psql -q -U postgres'",
+        "covey backup restore --force shop_files.1.shop_uploads.3fa81c09d2:5e0c77ab",
+    )
+)
+@click.argument("names", nargs=-1, required=True, metavar="SERVICE[.SLOT]|SERIES[:BACKUP]...")
+@click.option(
+    "--node",
+    default="",
+    metavar="NODE",
+    help="The node. [default: the task's or, if it waits for that, one that can take it]",
+)
+@click.option(
+    "--command",
+    default="",
+    metavar="COMMAND",
+    help="For a dump: what reads it from standard input, in the task.",
+)
+@click.option("-f", "--force", is_flag=True, help="Replace data that is there. Its service must be stopped.")
+@click.pass_obj
+def restore(host: Host, names: tuple[str, ...], node: str, command: str, force: bool) -> None:
+    """Restore the volumes of one task, or load its dump. Without :BACKUP, the newest backup is taken.
+
+    A task that waits for its node goes to the restored volumes. For a dump, it starts on empty ones, and gets
+    no clients until the command has succeeded. If a name may mean several series, they are listed, and nothing is done.
+    """
+    _follow(host, lambda client: client.restore(names, node=node, force=force, command=command.strip()))
+
+
+@backup.command("rm", epilog=example("covey backup rm shop_files.1.shop_uploads.3fa81c09d2:5e0c77ab"))
+@click.argument("names", nargs=-1, required=True, metavar="SERIES[:BACKUP]...")
+@click.pass_obj
+def remove(host: Host, names: tuple[str, ...]) -> None:
+    """Remove single backups, or all of a series, for good."""
+    _follow(host, lambda client: client.remove(names))

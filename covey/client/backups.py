@@ -1,0 +1,69 @@
+"""Scheduled backups: the destination, and the series of volumes and dumps."""
+
+from collections.abc import AsyncGenerator, Sequence
+
+from covey.errors import Unsupported
+from covey.model.backups import SeriesEntry
+from covey.model.objects import BackupSeries
+from covey.v1 import backups_pb2 as pb
+from covey.wire.channel import Channel
+from covey.wire.codec import from_message
+from covey.wire.services import BackupsService as Calls
+
+from .retry import NOT_DONE, retry_unavailable
+
+BackupSteps = AsyncGenerator[pb.BackupProgress, None]
+"""What the leader says while it works. The work ends when this is closed."""
+
+
+class BackupClient:
+    """Typed calls about backups. The channel is to a manager (`ClusterClient.channel`)."""
+
+    def __init__(self, channel: Channel) -> None:
+        self._channel = channel
+
+    async def series(self) -> list[BackupSeries]:
+        """Return the series that are being written, with their last results. Managers of older releases have none."""
+
+        async def read() -> list[BackupSeries]:
+            try:
+                pages = self._channel.stream(Calls.list_backup_series, pb.ListBackupSeriesRequest())
+                return [from_message(each, BackupSeries) async for page in pages for each in page.series]
+            except Unsupported:
+                return []
+
+        return await retry_unavailable(read)
+
+    async def listed(self, names: Sequence[str] = ()) -> list[SeriesEntry]:
+        """Ask the destination for all series, or for those of these services, with their whole backups."""
+        answers = self._channel.stream(Calls.list_backups, pb.ListBackupsRequest(names=names))
+        return [from_message(each.series, SeriesEntry) async for each in answers]
+
+    async def run(self, service: str) -> list[BackupSeries]:
+        """Ask for backups of a service. A series has made its attempt once `finished` has reached this `wanted`."""
+        request = pb.RunBackupsRequest(service=service)
+        answer = await retry_unavailable(lambda: self._channel.call(Calls.run_backups, request), NOT_DONE)
+        return [from_message(each, BackupSeries) for each in answer.series]
+
+    def set_destination(self, secret: str) -> BackupSteps:
+        """Check and use the destination that a secret names; without one, have none."""
+        return self._channel.stream(
+            Calls.set_backup_destination, pb.SetBackupDestinationRequest(secret=secret)
+        )
+
+    def change_password(self, password: str) -> BackupSteps:
+        """Change the owner's password in all series, and then in the secret."""
+        return self._channel.stream(
+            Calls.change_backup_password, pb.ChangeBackupPasswordRequest(password=password)
+        )
+
+    def restore(
+        self, names: Sequence[str], *, node: str = "", force: bool = False, command: str = ""
+    ) -> BackupSteps:
+        """Restore the volumes of one slot, or load its dump by `command`."""
+        request = pb.RestoreBackupsRequest(names=names, node=node, force=force, command=command)
+        return self._channel.stream(Calls.restore_backups, request)
+
+    def remove(self, names: Sequence[str]) -> BackupSteps:
+        """Remove series, or single backups (`SERIES:BACKUP`)."""
+        return self._channel.stream(Calls.remove_backups, pb.RemoveBackupsRequest(names=names))

@@ -1,0 +1,64 @@
+"""Formats series of backups, and how they stand. Pure."""
+
+from collections.abc import Iterable, Sequence
+from datetime import UTC, datetime
+
+from covey.model.backups import SeriesEntry, is_overdue
+from covey.model.objects import BackupSeries
+from covey.model.quantity import age, data_size
+
+from .text import ago, first_line, table
+
+
+def series_table(listed: Sequence[SeriesEntry], written: Iterable[BackupSeries], now_ns: int) -> str:
+    """List the series at the destination, and those that are to begin."""
+    active, entries = {each.id: each for each in written}, {each.name: each for each in listed}
+    rows = list[tuple[str, ...]]()
+    for name in sorted({*active, *entries}):
+        backups = entries[name].backups if name in entries else ()
+        last = (
+            (ago(backups[-1].at_ns, now_ns), data_size(backups[-1].size_bytes)) if backups else ("never", "")
+        )
+        rows.append((name, str(len(backups)), *last, status_text(active.get(name), now_ns)))
+    return table(("SERIES", "BACKUPS", "LAST", "SIZE", "STATUS"), rows)
+
+
+def backups_table(listed: Sequence[SeriesEntry], now_ns: int) -> str:
+    """List each backup by the name that `restore` and `rm` take, the newest of a series first."""
+    rows = (
+        (
+            f"{series.name}:{each.id}",
+            f"{datetime.fromtimestamp(each.at_ns // 10**9, UTC):%Y-%m-%d %H:%M:%S} UTC",
+            ago(each.at_ns, now_ns),
+            data_size(each.size_bytes),
+        )
+        for series in listed
+        for each in reversed(series.backups)
+    )
+    return table(("BACKUP", "TIME", "CREATED", "SIZE"), rows)
+
+
+def status_text(series: BackupSeries | None, now_ns: int) -> str:
+    """Say in a few words what becomes of a series. None: nothing feeds it any more."""
+    if series is None:
+        return "ended"
+    if series.ends_by_ns:
+        return "running"
+    if series.error:
+        return f"failed: {first_line(series.error)}"
+    if series.owed_ns or 0 < series.schedule.next_ns <= now_ns:
+        return "due"
+    return (
+        f"next in {age((series.schedule.next_ns - now_ns) / 1e9).lower()}"
+        if series.schedule.next_ns
+        else "stopped"
+    )
+
+
+def last_backup_text(series: Iterable[BackupSeries], now_ns: int) -> str:
+    """Give the age of the newest good backup in the series of one copy; empty if it has none."""
+    if (best := max(series, key=lambda each: each.good_at_ns, default=None)) is None:
+        return ""
+    notes = ["dump"] * (not best.source.volume) + ["overdue"] * is_overdue(best, now_ns)
+    text = ago(best.good_at_ns, now_ns) if best.good_at_ns else "never"
+    return f"{text} ({', '.join(notes)})" if notes else text

@@ -1,0 +1,66 @@
+"""A manager's access to the destination of backups, and whose turn it is with each series."""
+
+# shell: runs restic, and waits for turns
+
+import asyncio
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager
+
+from msgspec.structs import replace
+
+from covey.backups.io.catalog import Catalog
+from covey.errors import FailedPrecondition
+from covey.model.backups import SeriesEntry
+from manager.backups.destination import destination_in, destination_secret, secret_data
+from manager.backups.selection import series_meant
+from manager.backups.sources import Feed
+from manager.store.store import Store
+
+
+class DestinationAccess:
+    """Who needs the owner's password to write, or changes it, holds `as_owner`."""
+
+    def __init__(self, store: Store) -> None:
+        self._store = store
+        self._catalog: Catalog | None = None
+        self._held = set[str]()  # the series that people's commands work on
+        self.attempts = dict[str, tuple[Feed, asyncio.Task[None]]]()
+        self.as_owner = asyncio.Lock()
+
+    def catalog(self) -> Catalog:
+        """Return the destination that the secret names now. Raises `FailedPrecondition` if there is none."""
+        secret = destination_secret(self._store)
+        destination = destination_in(secret, secret_data(self._store, secret))
+        if self._catalog is None or self._catalog.destination != destination:
+            self._catalog = Catalog(destination)
+        return self._catalog
+
+    async def listed(self, names: Iterable[str]) -> list[SeriesEntry]:
+        """Read the series that these names mean, or all, with their backups."""
+        catalog, wanted = self.catalog(), list(names)
+        found = await catalog.series()
+        found = series_meant(found, wanted) if wanted else found
+        backups = await catalog.backups(each.name for each in found)
+        return [replace(each, backups=tuple(backups[each.name])) for each in found]
+
+    def busy(self) -> dict[str, Feed | None]:
+        """Return the series for which no attempt may begin, with the feeds of those that have one."""
+        return dict.fromkeys(self._held) | {name: feed for name, (feed, _) in self.attempts.items()}
+
+    @asynccontextmanager
+    async def holding(self, names: Iterable[str]) -> AsyncIterator[None]:
+        """Have some series alone. Attempts give way, and are made again later."""
+        wanted = set(names)
+        if taken := sorted(wanted & self._held):
+            raise FailedPrecondition(
+                f"another command works on series {taken[0]}; try again when that is done"
+            )
+        self._held |= wanted
+        try:
+            if running := [task for name, (_, task) in self.attempts.items() if name in wanted]:
+                for task in running:
+                    task.cancel()
+                await asyncio.wait(running)
+            yield
+        finally:
+            self._held -= wanted

@@ -1,0 +1,205 @@
+"""Serves `covey.v1.Backups`: the destination, and the series of volumes and dumps."""
+
+# shell: serves the requests about scheduled backups
+
+import asyncio
+import logging
+import time
+from collections.abc import AsyncIterator
+from contextlib import aclosing
+from functools import partial
+from random import Random
+
+from covey import limits
+from covey.backups.destination import Repository, with_password
+from covey.backups.io.catalog import Catalog
+from covey.errors import FailedPrecondition, InvalidArgument
+from covey.feature_level import BACKUPS
+from covey.model.objects import BackupSeries, StoredFile
+from covey.model.quantity import counted
+from covey.model.states import FileKind
+from covey.v1 import backups_pb2 as pb
+from covey.v1 import objects_pb2
+from covey.wire.codec import to_message
+from covey.wire.method import Binding, Caller, bind
+from covey.wire.services import BackupsService
+from manager.backups.destination import (
+    clear_destination,
+    destination_in,
+    destination_secret,
+    secret_data,
+    set_destination,
+)
+from manager.backups.planner import record_removal, request_backups
+from manager.backups.restore_plan import plan_restore
+from manager.backups.selection import choose_backups, choose_removals
+from manager.control.files.changes import check_unused, update_file
+from manager.control.paging import split_pages
+from manager.control.services.spec_checker import RequireFeature
+from manager.store.draft import Draft
+from manager.store.lookup import find_file, find_service
+from manager.store.store import Store
+
+from .backup_loop import BackupLoop, CallNode
+from .destination_access import DestinationAccess
+from .restorer import Restorer
+
+log = logging.getLogger(__name__)
+
+
+class SeriesServer:
+    """All but the list of the store's series is served by the leader."""
+
+    def __init__(
+        self, store: Store, call_node: CallNode, require_feature: RequireFeature, rng: Random
+    ) -> None:
+        self._store = store
+        self._call_node = call_node
+        self._require_feature = require_feature
+        self._rng = rng
+        self._access = DestinationAccess(store)
+        self._due = asyncio.Event()
+
+    def bindings(self) -> list[Binding]:
+        """List the methods this serves."""
+        return [
+            bind(BackupsService.list_backup_series, self._list_series),
+            bind(BackupsService.set_backup_destination, self._set_destination),
+            bind(BackupsService.change_backup_password, self._change_password),
+            bind(BackupsService.list_backups, self._list),
+            bind(BackupsService.run_backups, self._run),
+            bind(BackupsService.restore_backups, self._restore),
+            bind(BackupsService.remove_backups, self._remove),
+        ]
+
+    async def make_backups(self) -> None:
+        """Make the backups that are due, until cancelled. For the leader."""
+        await BackupLoop(self._store, self._access, self._call_node, self._rng, self._due).run()
+
+    async def _list_series(
+        self, request: pb.ListBackupSeriesRequest, caller: Caller
+    ) -> AsyncIterator[pb.ListBackupSeriesResponse]:
+        for page in split_pages(
+            [to_message(each, objects_pb2.BackupSeries) for each in self._store.all(BackupSeries)]
+        ):
+            yield pb.ListBackupSeriesResponse(series=page)
+
+    async def _set_destination(
+        self, request: pb.SetBackupDestinationRequest, caller: Caller
+    ) -> AsyncIterator[pb.BackupProgress]:
+        self._require_feature(*BACKUPS)
+        if not request.secret:
+            await self._store.update(clear_destination)
+            log.info("%s removed the destination of backups", caller)
+            yield pb.BackupProgress(note="the cluster has no destination now; the backups there are kept")
+            return
+        secret = find_file(self._store, FileKind.SECRET, request.secret)
+        check_unused(self._store, secret)
+        destination = destination_in(secret, secret_data(self._store, secret))
+
+        def change(draft: Draft) -> None:
+            check_unused(draft, secret)
+            set_destination(draft, secret, destination)
+
+        async with self._access.as_owner:
+            existed = await Catalog(destination).open(create=True)
+            await self._store.update(change)
+        log.info("%s made %s the destination of backups", caller, destination.shown)
+        yield pb.BackupProgress(result=destination.shown)
+        if existed:
+            yield pb.BackupProgress(note="it has been used before; `covey backup ls` lists what is there")
+        yield pb.BackupProgress(
+            note="keep a copy of the secret outside the cluster: no backup can be read without it"
+        )
+        if warning := _weak_password(destination.password):
+            yield pb.BackupProgress(warning=warning)
+
+    async def _change_password(
+        self, request: pb.ChangeBackupPasswordRequest, caller: Caller
+    ) -> AsyncIterator[pb.BackupProgress]:
+        async with self._access.as_owner:
+            secret = destination_secret(self._store)
+            data = with_password(secret_data(self._store, secret), request.password)
+            old, new = self._access.catalog(), Catalog(destination_in(secret, data))
+            try:
+                await old.open(create=False)
+            except FailedPrecondition:  # an earlier run may have come as far as the secret
+                await new.open(create=False)
+                old = new
+            names = [each.name for each in await old.series(removed=True)]
+            for number, name in enumerate(names, 1):
+                yield pb.BackupProgress(note=f"series {number} of {len(names)}: {name}")
+                async with self._access.holding([name]):
+                    await old.set_password_of(name, request.password)
+            if old.destination != new.destination:
+                await old.set_password(request.password)
+            await self._store.update(partial(self._store_password, secret, data, new.destination))
+        log.info("%s changed the password of backups", caller)
+        done = f"the catalog, {counted(len(names), 'series', 'series')} and secret {secret.spec.name}"
+        yield pb.BackupProgress(result=f"{done} have the new password; change your copy of the secret, too")
+        if warning := _weak_password(request.password):
+            yield pb.BackupProgress(warning=warning)
+
+    def _store_password(self, secret: StoredFile, data: bytes, destination: Repository, draft: Draft) -> None:
+        version, now_ns = secret.meta.version, time.time_ns()
+        update_file(
+            draft, secret.id, version, secret.spec, data, self._rng, now_ns, revoke=True, checked=destination
+        )
+
+    async def _list(
+        self, request: pb.ListBackupsRequest, caller: Caller
+    ) -> AsyncIterator[pb.ListBackupsResponse]:
+        for series in await self._access.listed(request.names):
+            yield pb.ListBackupsResponse(series=to_message(series, pb.SeriesEntry))
+
+    async def _run(self, request: pb.RunBackupsRequest, caller: Caller) -> pb.RunBackupsResponse:
+        asked = await self._store.update(
+            lambda draft: request_backups(
+                draft, find_service(draft, request.service), self._rng, time.time_ns()
+            )
+        )
+        self._due.set()
+        log.info("%s asked for backups of %s", caller, request.service)
+        return pb.RunBackupsResponse(series=[to_message(each, objects_pb2.BackupSeries) for each in asked])
+
+    async def _restore(
+        self, request: pb.RestoreBackupsRequest, caller: Caller
+    ) -> AsyncIterator[pb.BackupProgress]:
+        chosen = choose_backups(await self._access.listed(request.names), request.names)
+        plan = plan_restore(self._store, chosen, request.node, request.command, force=request.force)
+        log.info("%s restores %s on node %s", caller, ", ".join(request.names), plan.node.id)
+        async with self._access.holding(each.series.name for each in chosen):
+            restorer = Restorer(
+                self._store, self._access.catalog(), self._call_node, plan, force=request.force
+            )
+            steps = (
+                restorer.restore_volumes()
+                if plan.dump is None
+                else restorer.load_dump(plan.dump, request.command)
+            )
+            async with aclosing(steps):
+                async for step in steps:
+                    yield step
+
+    async def _remove(
+        self, request: pb.RemoveBackupsRequest, caller: Caller
+    ) -> AsyncIterator[pb.BackupProgress]:
+        if not request.names:
+            raise InvalidArgument("name the series or the backups to remove")
+        for series, ids in choose_removals(await self._access.listed(request.names), request.names):
+            left = [each for each in series.backups if ids and each.id not in ids]
+            async with self._access.as_owner, self._access.holding([series.name]):
+                await self._access.catalog().remove(series, ids)
+                await self._store.update(partial(record_removal, name=series.name, left=left))
+            for removed in [f"{series.name}:{id}" for id in ids] or [series.name]:
+                log.info("%s removed the backups %s", caller, removed)
+                yield pb.BackupProgress(result=removed)
+
+
+def _weak_password(password: str) -> str:
+    if len(password) >= limits.backup_password_chars_advised:
+        return ""
+    return (
+        "the password is short, and a node that makes backups could try to guess it; set a random one: "
+        "`openssl rand -base64 24 > FILE`, then `covey backup password FILE`"
+    )

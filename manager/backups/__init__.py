@@ -1,0 +1,14 @@
+"""Decides what is saved when, and what a restore has to do. `manager.api.backup` has the nodes and restic do it.
+
+* `destination`: the secret that names the destination, and what may not be done with it.
+* `sources`: the copies of volumes and the tasks that a service's backups are of.
+* `planner`: keeps a `BackupSeries` for each of them, begins attempts, and records how they end.
+* `selection`: which backups people mean by their names.
+* `restore_plan`: where they go, and what the store notes before and after.
+
+What always holds:
+
+* Only a copy that a slot claims now is saved. So a superseded one never is, nor one that a dump is being loaded into.
+* A series has one attempt at a time. A due time stays owed until one succeeds.
+* The stable revision decides: canaries are not saved, and a candidate's settings count once it is promoted.
+"""

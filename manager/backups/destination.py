@@ -1,0 +1,70 @@
+"""The secret that names the destination of backups. It holds the owner's password, so no task may have it."""
+
+from msgspec.structs import replace
+
+from covey.backups.destination import Repository, read_destination
+from covey.errors import Conflict, FailedPrecondition, InvalidArgument
+from covey.model.names import listed
+from covey.model.objects import BackupSettings, Cluster, FileContent, StoredFile, content_id
+from manager.store.draft import Draft
+from manager.store.view import View
+
+from .sources import services_with_backups
+
+
+def settings_of(view: View) -> BackupSettings:
+    """Return the cluster's settings of backups."""
+    return next((cluster.backups for cluster in view.all(Cluster)), BackupSettings())
+
+
+def is_destination(view: View, file_id: str) -> bool:
+    """Tell whether a secret names the destination."""
+    return settings_of(view).secret_id == file_id
+
+
+def destination_secret(view: View) -> StoredFile:
+    """Return the secret that names the destination. Raises `FailedPrecondition` if there is none."""
+    if (secret := view.get(StoredFile, settings_of(view).secret_id)) is None:
+        raise FailedPrecondition(
+            "the cluster has no destination for backups; name one with `covey backup destination SECRET`"
+        )
+    return secret
+
+
+def secret_data(view: View, secret: StoredFile) -> bytes:
+    """Return the newest data of a secret."""
+    content = view.get(FileContent, content_id(secret.id, secret.versions[-1].number))
+    assert content is not None, "the data of the newest version is always kept"
+    return content.data
+
+
+def destination_in(secret: StoredFile, data: bytes) -> Repository:
+    """Read data that a secret has or is to get."""
+    try:
+        return read_destination(data)
+    except InvalidArgument as error:
+        raise InvalidArgument(
+            f"secret {secret.spec.name} names no destination for backups: {error}"
+        ) from None
+
+
+def set_destination(draft: Draft, secret: StoredFile, checked: Repository) -> None:
+    """Use the destination that a secret names. It was `checked`, and must not have changed since."""
+    present = draft.get(StoredFile, secret.id)
+    if present is None or destination_in(present, secret_data(draft, present)) != checked:
+        raise Conflict(f"secret {secret.spec.name} was changed in the meantime; repeat the command")
+    draft.touch(present)  # so that a service that begins to use it conflicts
+    cluster = next(iter(draft.all(Cluster)))
+    draft.put(replace(cluster, backups=replace(cluster.backups, secret_id=secret.id, address=checked.shown)))
+
+
+def clear_destination(draft: Draft) -> None:
+    """Leave the cluster without a destination. The backups stay there."""
+    destination_secret(draft)
+    if names := sorted(service.name for service, _ in services_with_backups(draft)):
+        raise FailedPrecondition(
+            f"the destination is in use by {listed(names)}; end their backups first: covey service update --backup none "
+            "SERVICE"
+        )
+    cluster = next(iter(draft.all(Cluster)))
+    draft.put(replace(cluster, backups=replace(cluster.backups, secret_id="", address="")))

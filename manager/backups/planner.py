@@ -1,0 +1,193 @@
+"""Keeps a `BackupSeries` for all that is to be saved, begins attempts when they are due, and records how they end."""
+
+from collections import Counter
+from collections.abc import Collection, Mapping
+from random import Random
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from covey import limits
+from covey.errors import FailedPrecondition
+from covey.feature_level import BACKUPS
+from covey.ids import new_id
+from covey.model.backups import Backup, attempt_limit_ns, series_name, slot_name
+from covey.model.names import node_name
+from covey.model.objects import BackupSeries, Cluster, Node, Service
+from covey.model.schedules import due_ns, following, past_due
+from covey.model.specs import BackupPolicy, ServiceSpec
+from covey.model.states import NodeState
+from covey.statemachine.backoff import doubled
+from manager.store.draft import Draft
+from manager.store.revisions import stable_revision
+from manager.store.view import View
+
+from .destination import destination_secret
+from .sources import Feed, feeds_of, has_data, is_ready, services_with_backups, slots_of
+
+_LINEAGE_CHARS = 12
+
+
+class BackupAttempt(NamedTuple):
+    """An attempt that has begun. With an `obstacle`, it has failed already."""
+
+    series: BackupSeries
+    feed: Feed
+    policy: BackupPolicy
+    obstacle: str
+
+
+class BackupPlanner:
+    """The planner of one leader. A new one tries what has failed at once."""
+
+    def __init__(self, rng: Random) -> None:
+        self._rng = rng
+        self._retry_at_ms = dict[str, int]()
+
+    def plan(
+        self, draft: Draft, busy: Mapping[str, Feed | None], now_ms: int, now_ns: int
+    ) -> list[BackupAttempt]:
+        """Bring the series up to date, and begin attempts. The series in `busy` have one, or are restored or changed."""
+        cluster = next(iter(draft.all(Cluster)), None)
+        if cluster is None or cluster.feature_level < BACKUPS.level:
+            return []
+        feeds = dict[str, Feed]()
+        for service, spec in services_with_backups(draft):
+            feeds |= _keep_series(draft, cluster, service, spec, self._rng, now_ns)
+        for series in list(draft.all(BackupSeries)):
+            if series.id not in feeds:
+                draft.delete(BackupSeries, series.id)
+            elif (
+                series.ends_by_ns and series.id not in busy
+            ):  # it was cancelled, or begun by an earlier leader
+                error = "it was interrupted by another command or an election, and is tried again"
+                draft.put(replace(series, ends_by_ns=0, failures=series.failures + 1, error=error))
+        self._retry_at_ms = {
+            name: at for name, at in self._retry_at_ms.items() if name in feeds and at > now_ms
+        }
+        return self._begin_due(draft, feeds, busy, now_ns) if cluster.backups.secret_id else []
+
+    def _begin_due(
+        self, draft: Draft, feeds: Mapping[str, Feed], busy: Mapping[str, Feed | None], now_ns: int
+    ) -> list[BackupAttempt]:
+        running, begun = [each for each in busy.values() if each is not None], list[BackupAttempt]()
+        due = (each for each in draft.all(BackupSeries) if each.id not in busy and self._is_due(each))
+        for series in sorted(
+            due, key=lambda each: (each.wanted <= each.finished, each.failures, each.owed_ns)
+        ):
+            feed = feeds[series.id]
+            if not _has_turn(feed, running):
+                continue
+            assert feed.spec.backup is not None, "it has backups"
+            ends_by_ns = now_ns + attempt_limit_ns(feed.spec.backup)
+            draft.put(
+                series := replace(series, attempts=series.attempts + 1, ends_by_ns=min(ends_by_ns, 2**63 - 1))
+            )
+            begun.append(BackupAttempt(series, feed, feed.spec.backup, _obstacle(draft, feed)))
+            running.append(feed)
+        return begun
+
+    def _is_due(self, series: BackupSeries) -> bool:
+        return series.wanted > series.finished or (
+            bool(series.owed_ns) and series.id not in self._retry_at_ms
+        )
+
+    def note_failure(self, attempt: BackupAttempt, now_ms: int) -> None:
+        """Pause before a series is tried again."""
+        pause_ms = doubled(limits.backup_retry_first_ms, limits.backup_retry_most_ms, attempt.series.failures)
+        self._retry_at_ms[attempt.series.id] = now_ms + pause_ms
+
+
+def _keep_series(
+    draft: Draft, cluster: Cluster, service: Service, spec: ServiceSpec, rng: Random, now_ns: int
+) -> dict[str, Feed]:
+    """Create and update the series of a service, and return their feeds by name."""
+    assert spec.backup is not None, "it has backups"
+    slots = (each for each in slots_of(draft, service, spec) if each.place not in service.unloaded)
+    for copy in {copy.id: copy for slot in slots for copy in slot.copies}.values():
+        if has_data(copy) and not copy.lineage:
+            draft.put(replace(copy, lineage=new_id(rng)[:_LINEAGE_CHARS]))
+    feeds = {series_name(cluster.id, each.source): each for each in feeds_of(draft, service, spec)}
+    for name, feed in feeds.items():
+        before = draft.get(BackupSeries, name)
+        series = replace(before or BackupSeries(name, source=feed.source), node_id=feed.node_id)
+        if series.address not in ("", cluster.backups.address):  # the good backups are at another destination
+            series = replace(series, address="", good_id="", good_at_ns=0)
+        times = following(series.schedule, spec.backup.schedule, now_ns, stopped=service.stopped)
+        owed_ns = 0 if service.stopped and spec.backup_command else series.owed_ns  # no task could make it
+        if due := due_ns(times, now_ns):
+            times, owed_ns = past_due(times, spec.backup.schedule, now_ns), owed_ns or due
+        if (series := replace(series, schedule=times, owed_ns=owed_ns)) != before:
+            draft.put(series)
+    return feeds
+
+
+def _has_turn(feed: Feed, running: Collection[Feed]) -> bool:
+    """Tell whether there is room for another attempt. Services may share a volume, which is read by one at a time."""
+    on_node = Counter(each.source.volume for each in running if each.node_id == feed.node_id)
+    is_read = bool(feed.source.volume and on_node[feed.source.volume])
+    return len(running) < limits.backups_at_once and on_node.total() < limits.backups_per_node and not is_read
+
+
+def _obstacle(view: View, feed: Feed) -> str:
+    node, task, service = view.get(Node, feed.node_id), feed.slot.task, feed.source.service
+    if node is None or node.status.state is NodeState.DOWN:
+        name = feed.node_id if node is None else node_name(node)
+        return f"node {name} is down; start it, or go on from the last backup: covey backup restore {service}"
+    if node.description.feature_level < BACKUPS.level:
+        return f"node {node_name(node)} runs an older release, which makes no backups; upgrade it"
+    if moving := next((each for each in feed.slot.copies if each.move), None):
+        return f"volume {moving.name} is being moved; the backup is tried again"
+    if not feed.source.volume and (task is None or not is_ready(task) or task.node_id != node.id):
+        return f"{slot_name(feed.source)} has no running task to dump; `covey service why {service}` says why"
+    return ""
+
+
+def record_success(draft: Draft, attempt: BackupAttempt, address: str, made: Backup) -> None:
+    """Record a whole backup. Due times that have passed meanwhile are skipped, as those of jobs are."""
+    if (series := draft.get(BackupSeries, attempt.series.id)) is not None:
+        draft.put(
+            replace(series, address=address, owed_ns=0, failures=0, good_id=made.id, good_at_ns=made.at_ns)
+        )
+
+
+def record_end(
+    draft: Draft, attempt: BackupAttempt, error: str, *, failed: bool, is_unready: bool = False
+) -> None:
+    """Record the end of an attempt. If the repository `is_unready`, the next one makes it anew."""
+    if (series := draft.get(BackupSeries, attempt.series.id)) is not None:
+        ended = replace(series, finished=attempt.series.attempts, ends_by_ns=0, error=error)
+        draft.put(
+            replace(ended, failures=series.failures + failed, address="" if is_unready else series.address)
+        )
+
+
+def record_removal(draft: Draft, name: str, left: Collection[Backup]) -> None:
+    """Record which backups are `left` of a series. With none, it may have left the catalog."""
+    if (series := draft.get(BackupSeries, name)) is not None:
+        newest = max(left, key=lambda each: each.at_ns, default=Backup())
+        draft.put(
+            replace(
+                series, address=series.address if left else "", good_id=newest.id, good_at_ns=newest.at_ns
+            )
+        )
+
+
+def request_backups(draft: Draft, service: Service, rng: Random, now_ns: int) -> list[BackupSeries]:
+    """Ask for an attempt of each series of a service, which begins after now. It also works while that is stopped."""
+    destination_secret(draft)
+    spec, cluster = stable_revision(draft, service).spec, next(iter(draft.all(Cluster)))
+    if spec.backup is None:
+        raise FailedPrecondition(
+            f"service {service.name} has no backups; add them: covey service update --backup '@daily keep-daily=7' "
+            f"{service.name}"
+        )
+    names = _keep_series(draft, cluster, service, spec, rng, now_ns)
+    found = filter(None, [draft.get(BackupSeries, name) for name in names])
+    if not (asked := [replace(each, wanted=each.attempts + 1) for each in found]):
+        raise FailedPrecondition(
+            f"service {service.name} has no data to save yet; `covey service why {service.name}` says what it waits for"
+        )
+    for series in asked:
+        draft.put(series)
+    return asked
