@@ -205,6 +205,17 @@ class ClientAddress:
     cidr: str
 
 
+@in_digests("InSubnets(subnets={}, of_client={})")
+class InSubnets:
+    """Match packets whose source is in one of `subnets`, or with `of_client`, as `ClientAddress` does.
+
+    The subnets are of one family, with spaces between them. They make one set, so many cost little more than one.
+    """
+
+    subnets: str
+    of_client: bool = False
+
+
 @in_digests("ServerJump(map={})")
 class ServerJump:
     """Jump to the chain that the named map has for the address that answers on the connection, if any."""
@@ -362,7 +373,7 @@ ConntrackStatement = (
     | SetDestMacFromMark
     | Notrack
 )
-ConnectionMatch = IsOriginal | IsReply | IsMidstream | ClientAddress | ServerJump
+ConnectionMatch = IsOriginal | IsReply | IsMidstream | ClientAddress | InSubnets | ServerJump
 VerdictStatement = VmapJump | Jump | Balance | Masquerade | Reject | TcpReset | Drop | Accept
 Statement = (
     PacketMatch | SenderStatement | ConntrackStatement | ConnectionMatch | FrameStatement | VerdictStatement

@@ -2,7 +2,7 @@
 
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TypeVar
@@ -28,7 +28,7 @@ TARGET, BARE = 5201, 5202
 PORT = PortConfig(target_port=TARGET, published_port=PUBLISHED)
 ASKED = PortConfig(target_port=80, published_port=PUBLISHED + 1)
 ENCRYPTED_BYTES = SENT_BYTES // 16
-CLOSED_ROUNDS = 2 if QUICK else 40
+CLOSED_ROUNDS, CLOSED_BYTES = 2 if QUICK else 80, SENT_BYTES // 8
 AnyBed = TypeVar("AnyBed", bound=Bed)
 
 
@@ -94,31 +94,28 @@ def test_paths(table: Benchmark) -> None:
 def test_closed_ingress(table: Benchmark) -> None:
     listed = (*(f"198.51.100.{number}/32" for number in range(0, 18, 2)), f"{OUTSIDE}/32")
     table.workload = (
-        f"The routing mesh as above, on a closed ingress network, to a service whose allow list has {len(listed)} "
-        f"subnets, the client's last. Each of {CLOSED_ROUNDS} rounds also measures it open and without a list, first or "
-        "second in turn."
+        "The routing mesh as above, twice: open and without an allow list, and closed with a list of "
+        f"{len(listed)} subnets. They take turns, {CLOSED_ROUNDS} times each. A stream has {CLOSED_BYTES >> 20} MiB."
     )
-    with built(Bed) as bed:
-        first, second = bed.hosts
-        bed.attach(second, "t2", EndpointState.ACTIVE)
-        bed.ports = (PORT,)
-        path = NetworkPath(bed.outside, first.address, PUBLISHED)
-
-        def measure(*, closed: bool) -> tuple[float, float]:
-            bed.closed = closed
-            bed.limit(*(listed if closed else ()))
-            return throughput(path), round_trips(path)
-
-        with sink(second.task_path("t2"), TARGET):
-            for row, firewall in (("bridged frames filtered", 1), ("bridged frames not filtered", 0)):
-                for host in bed.hosts:
-                    run_in(host.path, "sysctl", "-qw", f"net.bridge.bridge-nf-call-iptables={firewall}")
-                for turn in range(CLOSED_ROUNDS):
-                    found = {closed: measure(closed=closed) for closed in (turn % 2 == 0, turn % 2 == 1)}
-                    (rate, trips), (open_rate, open_trips) = found[True], found[False]
-                    table.add(row, "One TCP stream", "Gbit/s", rate)
-                    table.add(row, "... of an open network's", "%", 100 * rate / open_rate)
-                    table.add(row, "Round trips, of an open network's", "%", 100 * trips / open_trips)
+    with built(Bed) as open_bed, built(Bed) as closed_bed, ExitStack() as sinks:
+        paths = {}
+        for bed in (open_bed, closed_bed):
+            first, second = bed.hosts
+            bed.attach(second, "t2", EndpointState.ACTIVE)
+            bed.ports, bed.closed = (PORT,), bed is closed_bed
+            bed.limit(*(listed if bed.closed else ()))
+            sinks.enter_context(sink(second.task_path("t2"), TARGET))
+            paths[bed.closed] = NetworkPath(bed.outside, first.address, PUBLISHED, sent_bytes=CLOSED_BYTES)
+        for row, firewall in (("closed, bridged frames filtered", 1), ("the same, not filtered", 0)):
+            for host in (*open_bed.hosts, *closed_bed.hosts):
+                run_in(host.path, "sysctl", "-qw", f"net.bridge.bridge-nf-call-iptables={firewall}")
+            for turn in range(CLOSED_ROUNDS):
+                order = turn % 2 == 0, turn % 2 == 1
+                rates = {closed: throughput(paths[closed]) for closed in order}
+                trips = {closed: round_trips(paths[closed]) for closed in order}
+                table.add(row, "One TCP stream", "Gbit/s", rates[True])
+                table.add(row, "... of the open one's", "%", 100 * rates[True] / rates[False])
+                table.add(row, "Round trips, of the open one's", "%", 100 * trips[True] / trips[False])
 
 
 def test_encrypted(table: Benchmark) -> None:

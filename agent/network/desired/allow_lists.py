@@ -22,6 +22,7 @@ from ..firewall import (
     Family,
     Hook,
     Iifname,
+    InSubnets,
     IsDnatted,
     IsOriginal,
     KeyKind,
@@ -61,6 +62,11 @@ def host_mode_limits(facts: NetworkFacts, tasks: Mapping[str, Sandbox], family: 
     return _limits(tuple(chains.values()), elements, family, (ServerJump(_LIMITED),))
 
 
+def subnets_in(family: Family, subnets: tuple[str, ...]) -> str:
+    """Those of the subnets that are of one family, as `InSubnets` takes them."""
+    return " ".join(each for each in subnets if family_of(each) is family)
+
+
 def _admit(allow_from: tuple[str, ...], family: Family) -> tuple[NftRule, ...]:
     """The rules of one list. If it has no subnet of the family, nobody is admitted in that."""
     if not allow_from:
@@ -68,7 +74,11 @@ def _admit(allow_from: tuple[str, ...], family: Family) -> tuple[NftRule, ...]:
     bridges = names.GATEWAY_BRIDGE, names.INGRESS_BRIDGE
     return (
         *((IsOriginal(), Iifname(each), Drop()) for each in bridges),
-        *((ClientAddress(each), Accept()) for each in allow_from if family_of(each) is family),
+        *(
+            [(InSubnets(listed, of_client=True), Accept())]
+            if (listed := subnets_in(family, allow_from))
+            else []
+        ),
         (Drop(),),
     )
 

@@ -29,6 +29,7 @@ from ..firewall import (
     Drop,
     Family,
     Hook,
+    InSubnets,
     Jump,
     KeyKind,
     NftRule,
@@ -51,6 +52,7 @@ from ..frame_statements import (
     SourceMacIsNot,
     SourceMacNotInSet,
 )
+from .allow_lists import subnets_in
 from .closed_ingress import is_closed, own_mac
 from .facts import NetworkFacts, ingress_attachment, usable_addresses
 from .forwarding_rules import host_cidr
@@ -143,7 +145,11 @@ def _limited_tasks(facts: NetworkFacts, network: Network, index: TableIndex) -> 
 
 @lru_cache(maxsize=1_024)
 def _to_task(task: str, admitted: tuple[str, ...]) -> Chain:
-    rules: list[NftRule] = [(_IP[family_of(each)], SourceAddress(each), Accept()) for each in admitted]
+    rules: list[NftRule] = [
+        (_IP[each], InSubnets(listed), Accept())
+        for each in FAMILIES
+        if (listed := subnets_in(each, admitted))
+    ]
     rules += [
         (_IP[Family.IPV4], IsIcmp(4), Accept()),
         (_IPV6, IsIcmp(6), Accept()),

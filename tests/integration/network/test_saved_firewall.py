@@ -51,7 +51,7 @@ def test_all_tables_load_from_their_listing_and_copies_are_replaced(scratch: Pat
     try:
         bed.build()
         bed.populate()
-        bed.limit("192.0.2.0/24", "fd00:c0de::/64")
+        bed.limit("192.0.2.0/24", "224.0.0.0/3", "2001:db8::7/128", "fd00:c0de::/64")
         run_in(first.path, "nft", THEIRS)
         with NetlinkChannel(NETLINK_NETFILTER, first.path) as channel:
             guard = Guard(prefix="fd11::/64", devices=("covey_t0",), vnis=(5003,), vxlan_port=4789)

@@ -317,6 +317,20 @@ def test_only_listed_clients_and_loopback_reach_limited_ports(bed: Bed) -> None:
     assert all(ask_tcp(second.path, *each) for each in ports)
 
 
+def test_a_list_ends_exactly_where_it_says(bed: Bed) -> None:
+    first, _ = bed.hosts
+    ports = [(first.address, PUBLISHED), (first.ipv6, HOST_PORT)]
+    many = [f"198.51.{number}.0/25" for number in range(240)]
+    around = "192.0.2.192/29", "192.0.2.201/32", "192.0.2.202/31", "fd00:c0de::1ff/128", "fd00:c0de::201/128"
+    for subnets in (("0.0.0.0/0", "::/0"), ("128.0.0.0/1", "8000::/1"), (*around, *LISTED, *many)):
+        bed.limit(*subnets)
+        assert all(ask_tcp(bed.outside, *each, 2) for each in ports), subnets
+    for subnets in ((*around, *many), ("0.0.0.0/1", "224.0.0.0/3", "::/1", "ff00::/8")):
+        bed.limit(*subnets)
+        assert not admitted(bed.outside, ports), subnets
+    assert first.ask("audit") == ""
+
+
 def test_a_narrower_list_cuts_open_connections(bed: Bed) -> None:
     first, _ = bed.hosts
     with ExitStack() as stack:

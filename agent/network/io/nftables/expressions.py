@@ -33,6 +33,7 @@ from ...firewall import (
     Family,
     HasSocket,
     Iifname,
+    InSubnets,
     IsDnatted,
     IsMidstream,
     IsOriginal,
@@ -136,11 +137,11 @@ def expression(name: str, *data: bytes) -> bytes:
 
 
 def encode(statement: Statement, map_id: int, family: Family = Family.IPV4) -> bytes:
-    """The expressions of one statement. `map_id` is the number of a `Balance`'s map in the transaction."""
+    """The expressions of one statement. `map_id` is the number of the rule's own map or set in the transaction."""
     if isinstance(statement, FrameStatement):
         return _of_frame(statement)
     if isinstance(statement, ConnectionMatch):
-        return _match_connection(statement, family)
+        return _match_connection(statement, map_id, family)
     if isinstance(statement, ConntrackStatement):
         return _of_connection(statement, family)
     match statement:
@@ -294,9 +295,8 @@ def _of_connection(statement: ConntrackStatement, family: Family) -> bytes:
             return expression("notrack")
 
 
-def _match_connection(statement: ConnectionMatch, family: Family) -> bytes:
+def _match_connection(statement: ConnectionMatch, set_id: int, family: Family) -> bytes:
     """Statements that ask who has connected to whom."""
-    source = _LAYOUT[family].tracked_source
     match statement:
         case IsOriginal():
             return _tracked(_CT_DIRECTION) + _compare(bytes((_ORIGINAL,)))
@@ -307,10 +307,19 @@ def _match_connection(statement: ConnectionMatch, family: Family) -> bytes:
             flags = _payload(_TRANSPORT_HEADER, _TCP_FLAGS_OFFSET, 1, REGISTER)
             return is_new + _l4proto("tcp") + flags + _mask(bytes((_SYN,))) + _compare(b"\0")
         case ClientAddress(cidr):
-            return _tracked(source, original=True) + _within(cidr)
+            return _client(family) + _within(cidr)
+        case InSubnets(subnets, of_client):
+            key = (_client if of_client else _sender)(family_of(subnets))
+            return key + expression("lookup", text(1, "__set%d"), u32_big(2, REGISTER), u32_big(4, set_id))
         case ServerJump(name):
-            answers = expression("ct", u32_big(1, REGISTER), u32_big(2, source), u8(3, _REPLY))
+            answers = expression(
+                "ct", u32_big(1, REGISTER), u32_big(2, _LAYOUT[family].tracked_source), u8(3, _REPLY)
+            )
             return answers + _verdict_of(name)
+
+
+def _client(family: Family) -> bytes:
+    return _tracked(_LAYOUT[family].tracked_source, original=True)
 
 
 def _of_frame(statement: FrameStatement) -> bytes:

@@ -3,6 +3,7 @@
 import struct
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
+from ipaddress import ip_network
 from itertools import count
 
 from covey import limits
@@ -14,11 +15,13 @@ from ...firewall import (
     DnatTarget,
     Drop,
     Family,
+    InSubnets,
     KeyKind,
     NftRule,
     NftTable,
     VerdictMap,
     VmapJump,
+    family_of,
 )
 from ...ops import EditTable, RemoveTable, ReplaceTable
 from ..netlink import (
@@ -60,8 +63,9 @@ from .messages import (
     message,
 )
 
-SET_ANONYMOUS, SET_CONSTANT, SET_MAP, SET_TIMEOUT, SET_EVAL = 1, 2, 8, 0x10, 0x20
+SET_ANONYMOUS, SET_CONSTANT, SET_INTERVAL, SET_MAP, SET_TIMEOUT, SET_EVAL = 1, 2, 4, 8, 0x10, 0x20
 JUMP = -3
+_ENDS_INTERVAL = 1
 
 _DATA_VERDICT = 0xFFFFFF00
 _TYPE_ADDRESS = {Family.IPV4: 7, Family.IPV6: 8}  # only for `nft list`: the kernel does not use these numbers
@@ -229,6 +233,8 @@ def _rules(table: NftTable, chain: Chain, numbers: Iterator[int]) -> Iterator[Ne
         for statement in rule:
             if isinstance(statement, Balance):
                 yield from _targets(table, statement, number)
+            elif isinstance(statement, InSubnets):
+                yield from _intervals(table, statement.subnets, number)
         yield create(
             NEWRULE,
             text(1, table.name)
@@ -259,6 +265,35 @@ def _bytecode(table: NftTable, rule: NftRule, number: int) -> bytes:
         else:
             code += encode(statement, number, table.family)
     return code
+
+
+def _intervals(table: NftTable, subnets: str, number: int) -> Iterator[NetlinkMessage]:
+    """The anonymous set of some subnets: for each interval, its first address and the one after its last."""
+    family = family_of(subnets)
+    size, bounds = _ADDRESS_BYTES[family], list[int]()
+    for first, length in sorted(
+        (int(each[0]), each.num_addresses) for each in map(ip_network, subnets.split())
+    ):
+        if bounds and first <= bounds[-1]:  # the kernel refuses intervals that overlap
+            bounds[-1] = max(bounds[-1], first + length)
+        else:
+            bounds += first, first + length
+    head = text(1, table.name) + text(2, "__set%d")
+    flags = u32_big(3, SET_ANONYMOUS | SET_CONSTANT | SET_INTERVAL)
+    keys = u32_big(4, _TYPE_ADDRESS[family]) + u32_big(5, size)
+    yield create(NEWSET, head + flags + keys + u32_big(10, number), family=table.family)
+    packed = [
+        nested(
+            1,
+            nested(1, attribute(1, bound.to_bytes(size, "big"))),
+            u32_big(3, _ENDS_INTERVAL if place % 2 else 0),
+        )
+        for place, bound in enumerate(bounds)
+        if bound < 1 << 8 * size  # an interval that has the highest address has no end
+    ]
+    for start in range(0, len(packed), _ELEMENTS_PER_MESSAGE):
+        some = nested(3, *packed[start : start + _ELEMENTS_PER_MESSAGE])
+        yield create(NEWSETELEM, head + u32_big(4, number) + some, family=table.family)
 
 
 def _targets(table: NftTable, balance: Balance, number: int) -> Iterator[NetlinkMessage]:
