@@ -29,6 +29,7 @@ from covey.model.objects import (
     ClusterImage,
     FileContent,
     Node,
+    NotificationReceiver,
     Revision,
     RouteAuthority,
     RouteCertificate,
@@ -54,6 +55,7 @@ KINDS_SINCE: dict[type[Struct], int] = {
     ClusterImage: 3,
     RouteAuthority: 3,
     RouteCertificate: 3,
+    NotificationReceiver: 4,
     BackupSeries: 4,
 }
 """The levels of the kinds of objects that the first release did not have."""

@@ -23,6 +23,7 @@ from covey.model.objects import (
     FileContent,
     Network,
     Node,
+    NotificationReceiver,
     Object,
     Part,
     Revision,
@@ -68,6 +69,7 @@ class ClusterContent(Part, frozen=True):
     route_authorities: tuple[RouteAuthority, ...] = ()
     route_certificates: tuple[RouteCertificate, ...] = ()
     backup_series: tuple[BackupSeries, ...] = ()
+    receivers: tuple[NotificationReceiver, ...] = ()
 
     def objects(self) -> Iterator[Object]:
         """Give all objects, the cluster last."""
@@ -84,6 +86,7 @@ class ClusterContent(Part, frozen=True):
         yield from self.route_authorities
         yield from self.route_certificates
         yield from self.backup_series
+        yield from self.receivers
         yield self.cluster
 
 
@@ -116,6 +119,7 @@ def content_of(cluster: Cluster, objects: Sequence[Object]) -> ClusterContent:
         images=of(ClusterImage),
         route_authorities=of(RouteAuthority),
         route_certificates=of(RouteCertificate),
+        receivers=of(NotificationReceiver),
         backup_series=of(BackupSeries),
     )
 

@@ -179,6 +179,10 @@ class Cluster(Part, frozen=True):
     rebalance: Annotated[RebalanceRun, Option(since=3)] = RebalanceRun()
     unheard_nodes: Annotated[tuple[str, ...], Option(since=4)] = ()
     """The ids of the nodes that have not reported their volumes since the cluster was restored."""
+    is_paused: Annotated[bool, Option(since=4)] = False
+    """Whether it was restored, and nobody has resumed it yet (`covey.model.pause`)."""
+    managers_without_apprise: Annotated[tuple[str, ...], Option(since=4)] = ()
+    """The ids of the managers that could send no notifications if they led. Empty while notifications are off."""
     backups: Annotated[BackupSettings, Option(since=4)] = BackupSettings()
 
 
@@ -899,6 +903,34 @@ class BackupSeries(Part, frozen=True):
     good_at_ns: int = 0
 
 
+class SentProblem(Part, frozen=True):
+    """A problem that a receiver was last told of at `sent_at_ns`: that it lasts, or that it `has_ended`.
+
+    `returns` is how often it has come back soon after its end.
+    """
+
+    key: str = ""
+    title: str = ""
+    is_critical: bool = False
+    sent_at_ns: int = 0
+    has_ended: bool = False
+    returns: int = 0
+
+
+class NotificationReceiver(Part, frozen=True):
+    """What was sent to one URL of the secret of notifications. The id is a digest of the URL, which is a credential.
+
+    `error` says why deliveries fail since `failing_since_ns`. Neither it nor `name` quotes the URL.
+    """
+
+    id: str = ""
+    meta: Meta = Meta()
+    name: str = ""
+    sent: tuple[SentProblem, ...] = ()
+    error: str = ""
+    failing_since_ns: int = 0
+
+
 Object = (
     Cluster
     | Node
@@ -914,6 +946,7 @@ Object = (
     | RouteAuthority
     | RouteCertificate
     | BackupSeries
+    | NotificationReceiver
 )
 
 KINDS: tuple[type[Object], ...] = (
@@ -931,4 +964,5 @@ KINDS: tuple[type[Object], ...] = (
     RouteAuthority,
     RouteCertificate,
     BackupSeries,
+    NotificationReceiver,
 )

@@ -13,6 +13,7 @@ from covey.model.objects import (
     JoinSecrets,
     Network,
     Node,
+    NotificationReceiver,
     Object,
     Revision,
     RouteAuthority,
@@ -29,7 +30,15 @@ from covey.wire.codec import message_fields
 from manager.control.services.details import without_credentials
 from manager.store.transaction import Change
 
-HIDDEN_KINDS = (FileContent, VolumeLocation, ClusterImage, RouteAuthority, RouteCertificate, BackupSeries)
+HIDDEN_KINDS = (
+    FileContent,
+    NotificationReceiver,
+    VolumeLocation,
+    ClusterImage,
+    RouteAuthority,
+    RouteCertificate,
+    BackupSeries,
+)
 """What the feed leaves out: the data of secrets and configs, keys, and kinds that released readers cannot skip."""
 
 
@@ -69,6 +78,7 @@ def _visible_fields(item: Object) -> dict[str, Any]:
             return {"file": message_fields(item)}
         case (
             FileContent()
+            | NotificationReceiver()
             | VolumeLocation()
             | ClusterImage()
             | RouteAuthority()

@@ -10,6 +10,7 @@ from covey.model.objects import (
     FileContent,
     Network,
     Node,
+    NotificationReceiver,
     Object,
     Revision,
     RouteAuthority,
@@ -39,6 +40,7 @@ TAGS: dict[ObjectKind, int] = {
     RouteAuthority: 12,
     RouteCertificate: 13,
     BackupSeries: 14,
+    NotificationReceiver: 15,
 }
 KIND_OF_TAG: dict[int, ObjectKind] = {tag: kind for kind, tag in TAGS.items()}
 

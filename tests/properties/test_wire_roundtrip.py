@@ -8,7 +8,7 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from covey.model.objects import KINDS, Object, RouteAuthority, RouteCertificate
+from covey.model.objects import KINDS, NotificationReceiver, Object, RouteAuthority, RouteCertificate
 from covey.v1 import objects_pb2
 from covey.wire.codec import from_message, to_message
 
@@ -37,14 +37,14 @@ def values(annotation: Any) -> st.SearchStrategy[Any]:
 
 
 objects = st.one_of([values(kind) for kind in KINDS])
-WITH_PRIVATE_KEYS = (RouteAuthority, RouteCertificate)
+WITH_CREDENTIALS = (RouteAuthority, RouteCertificate, NotificationReceiver)
 
 
-def test_only_objects_with_keys_of_routes_have_no_message() -> None:
-    assert tuple(kind for kind in KINDS if not hasattr(objects_pb2, kind.__name__)) == WITH_PRIVATE_KEYS
+def test_only_objects_with_keys_or_digests_of_credentials_have_no_message() -> None:
+    assert tuple(kind for kind in KINDS if not hasattr(objects_pb2, kind.__name__)) == WITH_CREDENTIALS
 
 
-@given(st.one_of([values(kind) for kind in KINDS if kind not in WITH_PRIVATE_KEYS]))
+@given(st.one_of([values(kind) for kind in KINDS if kind not in WITH_CREDENTIALS]))
 def test_every_object_survives_the_conversion_to_messages(value: Object) -> None:
     message = to_message(value, getattr(objects_pb2, type(value).__name__))
     again = type(message).FromString(message.SerializeToString())

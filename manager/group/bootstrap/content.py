@@ -50,7 +50,8 @@ def restored_content(
 ) -> ClusterContent:
     """Give the content of a cluster restored on the host that is its node `node_id`, new or known from the backup.
 
-    Objects keep the time they were created at. They lose their versions, which are indexes of the old log.
+    Objects keep the time they were created at. They lose their versions, which are indexes of the old log. The cluster
+    is paused (`covey.model.pause`).
     """
     kept = [item for item in objects if not isinstance(item, Cluster)]
     level = cluster.feature_level
@@ -68,6 +69,7 @@ def restored_content(
     others = [item for item in kept if not isinstance(item, Node)]
     renewed = replace(cluster, epoch=next_epoch(cluster.epoch, now_ns))
     renewed, marked = with_doubts(renewed, [*nodes, *others], next(n for n in nodes if n.id == node_id))
+    renewed = storable(replace(renewed, is_paused=True), renewed.feature_level)
     return content_of(_without_version(renewed), [_without_version(item) for item in marked])
 
 

@@ -9,8 +9,16 @@ from covey.model.states import RestartCondition, TaskState
 from covey.v1 import assignments_pb2, objects_pb2, specs_pb2, tables_pb2
 from covey.wire.codec import fields_of, from_message, to_message
 
-# They have private keys. Without a message, no response can contain them by mistake.
-NEVER_SENT = ("AcmeAccount", "AcmeOrder", "KeyedCertificate", "RouteAuthority", "RouteCertificate")
+# They have private keys, or digests of credentials. Without a message, no response can contain them by mistake.
+NEVER_SENT = (
+    "NotificationReceiver",
+    "SentProblem",
+    "AcmeAccount",
+    "AcmeOrder",
+    "KeyedCertificate",
+    "RouteAuthority",
+    "RouteCertificate",
+)
 
 PAIRS = [
     (struct, getattr(protos, name))
