@@ -179,11 +179,11 @@ class Cluster(Part, frozen=True):
     rebalance: Annotated[RebalanceRun, Option(since=3)] = RebalanceRun()
     unheard_nodes: Annotated[tuple[str, ...], Option(since=4)] = ()
     """The ids of the nodes that have not reported their volumes since the cluster was restored."""
+    backups: Annotated[BackupSettings, Option(since=4)] = BackupSettings()
     is_paused: Annotated[bool, Option(since=4)] = False
     """Whether it was restored, and nobody has resumed it yet (`covey.model.pause`)."""
     managers_without_apprise: Annotated[tuple[str, ...], Option(since=4)] = ()
     """The ids of the managers that could send no notifications if they led. Empty while notifications are off."""
-    backups: Annotated[BackupSettings, Option(since=4)] = BackupSettings()
 
 
 class TunnelKey(Part, frozen=True):
