@@ -194,6 +194,41 @@ class ManagerSession:
                 return ()
             case TableInForce(network_id, version):
                 return self._table_in_force(network_id, version)
+            case VolumesListed(volumes):
+                changed, self.volumes = volumes != self.volumes, volumes
+                return self._send_volumes() if changed else ()
+            case UsageSampled(samples):
+                self.samples = samples
+                return ()
+            case AuditFinished(answer):
+                return (SendToManager(self.number, answer),) if self.phase is SessionPhase.OPEN else ()
+            case MembershipApplied(ok):
+                return self._membership_applied(ok)
+            case StreamOpened(number) | StreamClosed(number) | MessageReceived(number) if (
+                number != self.number
+            ):
+                return ()
+            case StreamOpened():
+                return self._register()
+            case StreamClosed(_, reason):
+                return self._fail(reason) if self.phase is not SessionPhase.DISCONNECTED else ()
+            case MessageReceived(_, message):
+                return self._handle_message(message) if self.phase is not SessionPhase.DISCONNECTED else ()
+            case _:
+                return self._describe(event)
+
+    def _describe(
+        self,
+        event: DescriptionChanged
+        | ResourcesChanged
+        | RemarksChanged
+        | ConditionsChanged
+        | RouteFaultsChanged
+        | KeysChanged
+        | SelfAudited,
+    ) -> Sequence[Effect]:
+        """Handle an event that changes the node's description."""
+        match event:
             case DescriptionChanged(description):
                 return self._update_description(description)
             case ResourcesChanged(resources):
@@ -207,28 +242,8 @@ class ManagerSession:
             case KeysChanged(keys):
                 networking = replace(self.description.networking, tunnel_keys=keys)
                 return self._update_description(replace(self.description, networking=networking))
-            case VolumesListed(volumes):
-                changed, self.volumes = volumes != self.volumes, volumes
-                return self._send_volumes() if changed else ()
-            case UsageSampled(samples):
-                self.samples = samples
-                return ()
-            case AuditFinished(answer):
-                return (SendToManager(self.number, answer),) if self.phase is SessionPhase.OPEN else ()
             case SelfAudited(summary):
                 return self._update_description(replace(self.description, audit=summary))
-            case MembershipApplied(ok):
-                return self._membership_applied(ok)
-            case StreamOpened(number) | StreamClosed(number) | MessageReceived(number) if (
-                number != self.number
-            ):
-                return ()
-            case StreamOpened():
-                return self._register()
-            case StreamClosed(_, reason):
-                return self._fail(reason) if self.phase is not SessionPhase.DISCONNECTED else ()
-            case MessageReceived(_, message):
-                return self._handle_message(message) if self.phase is not SessionPhase.DISCONNECTED else ()
 
     # --- connecting and disconnecting ------------------------------------------------------------------
 

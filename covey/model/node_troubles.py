@@ -26,5 +26,8 @@ def with_beginnings(before: Node, after: Node, now_ns: int) -> Node:
 
 
 def _troubles(node: Node) -> set[str]:
-    names = {trouble_name(each) for each in (*node.description.conditions, *node.description.route_faults)}
+    names = {
+        *map(trouble_name, node.description.conditions),
+        *map(trouble_name, node.description.route_faults),
+    }
     return names | {DOWN} if node.status.state is NodeState.DOWN else names

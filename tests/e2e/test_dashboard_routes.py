@@ -29,6 +29,9 @@ def test_requests_and_errors_are_counted_by_route(dev: DevCluster, page: "Page")
         for column, count in enumerate(counts, 4):
             expect(cells.nth(column)).to_have_text(count)
     expect(page.locator('[id="r-wrong.localhost"]')).to_contain_text("Failing", timeout=60_000)
+    page.goto("services/web/scale?replicas=0")
+    expect(page.locator(".notice.bad")).to_have_text("web would have no running task")
+    expect(page.locator("#confirm")).to_have_class("danger")
     for path in ("", "services/web", "routes"):
         page.goto(path)
         expect(page.locator("main")).to_contain_text("nothing answers on port 81 of the tasks of web")

@@ -22,7 +22,7 @@ from covey.model.states import NodeState, RunState, ServiceModeKind, SilenceStat
 from covey.v1.control_pb2 import ExplainServiceResponse
 from gateway.dashboard.live_cluster import LiveCluster
 from gateway.dashboard.page import PageHandler, Visit, url
-from gateway.dashboard.pages import cluster_map, networks, nodes, overview, schedules, services
+from gateway.dashboard.pages import cluster_map, networks, nodes, overview, schedules, service, services
 from gateway.dashboard.pages.states import shown_service
 from gateway.dashboard.rendering import render
 from gateway.dashboard.usage_recorder import UsageRecorder
@@ -117,6 +117,7 @@ def test_a_route_that_fails_shows_on_its_service_and_on_the_first_page() -> None
     tables.node["n"] = replace(tables.node["n"], description=described)
     assert shown_service(tables, tables.service["s"], NOW).standing == ("bad", "Route fails")
     assert "nothing answers on port 81" in html(overview.overview, tables)
+    assert "nothing answers on port 81" in html(service.service, tables, {"name": "web"})
 
 
 def _lost() -> ClusterClient:
