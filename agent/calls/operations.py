@@ -6,6 +6,7 @@ import asyncio
 import os
 import time
 from collections.abc import AsyncGenerator
+from contextlib import aclosing
 
 from agent.proxy.proxy import Proxy
 from agent.runtime.oci.io.bind_sources import BindSources
@@ -36,12 +37,18 @@ class RouteOperations:
 
     def operations(self) -> Operations:
         """List the operations."""
-        return {"read_route_traffic": self.read}
+        return {"read_route_traffic": self.read, "read_route_log": self.read_log}
 
     async def read(self, _: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Send the figures of all routes."""
         routes = await asyncio.to_thread(self._proxy.read_traffic)
         yield NodeCallResponse(route_traffic=RouteTrafficList(at_ns=time.time_ns(), routes=routes))
+
+    async def read_log(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Send the requests that the proxy has served."""
+        async with aclosing(self._proxy.read_log(call.request.read_route_log)) as logs:
+            async for each in logs:
+                yield NodeCallResponse(route_log=each)
 
 
 class PathOperations:

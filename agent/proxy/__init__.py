@@ -5,9 +5,12 @@
 * `client_address`: its rules that find the client behind load balancers.
 * `route_options`: the rules for the options of routes, which find a route's values in those maps.
 * `access`: its rules for allow lists and logins.
+* `delivery`: what keeps a request from reaching two tasks, and ends it when task or client are gone.
+* `request_log`: the line for each request, the causes of errors, and which of them the node logs.
 * `state`: what a running HAProxy has, read from its answers.
 * `plan`: the commands that lead from the one to the other.
 * `node_proxy`: repeats that whenever something changes, and starts and stops HAProxy (`io/`).
+* `request_reader`: follows those lines, for that log and for `covey route logs`.
 * `traffic`: requests, errors and times by route.
 
 Rules:

@@ -107,6 +107,7 @@ ALLOW_RULES = f"""\
     acl from_node src {_LOOPBACK}
     acl for_node var(txn.client) -m ip {_LOOPBACK}
     http-request set-var(txn.is_local) bool(1) if has_allow_list from_node for_node
+    http-request set-log-level err if has_allow_list !is_allowed !{{ var(txn.is_local) -m found }}
     http-request return status 403 {_TEXT} string "your address may not connect\\n" \
 if has_allow_list !is_allowed !{{ var(txn.is_local) -m found }}
 """
@@ -122,6 +123,7 @@ LOGIN_RULES = f"""\
     acl is_basic req.fhdr(authorization) -m reg -i '^basic +[^ ]+$'
     http-request set-var(txn.credentials) req.fhdr(authorization),word(2,' ') if has_login is_basic
     acl is_user var(txn.login),concat(:,txn.credentials),sha2(256),hex,map_str({LOGINS}) -m found
+    http-request set-log-level err if has_login !is_user
     http-request return status 401 {_TEXT} hdr www-authenticate {_ASK} string "a password is needed\\n" \
 if has_login !is_user
     # The password is not the task's, which might log it, or take it for a login of its own.

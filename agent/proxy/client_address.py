@@ -7,11 +7,14 @@ before it there was written by the client.
 
 TRUSTED = "trusted.map"
 """The subnets of trusted load balancers."""
+PROXIED = "proxied.map"
+"""The subnets whose connections begin with the PROXY protocol. Its address then counts as the connection's."""
 
 _HOPS = range(1, 11)  # HAProxy counts no further from the end of a header
 _LIST = "x-forwarded-for"
 
 _TRUST = f"""\
+    tcp-request connection expect-proxy layer4 if {{ src,map_ip({PROXIED}) -m found }}
     http-request set-var(txn.trusted) src,map_ip({TRUSTED})
     acl trusted var(txn.trusted) -m found
     # Many frameworks read _ as -.

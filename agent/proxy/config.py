@@ -9,14 +9,18 @@ from covey import limits
 from covey.model.specs import RouteSettings
 
 from .access import ALLOW_RULES, ALLOWED, LOGIN_RULES, LOGINS
-from .client_address import CLIENT_RULES, TRUSTED
+from .client_address import CLIENT_RULES, PROXIED, TRUSTED
+from .delivery import BACKEND_DELIVERY, DELIVERY_DEFAULTS, DELIVERY_GLOBAL, DELIVERY_RULES, SCRIPT
+from .request_log import LOG_RULES, RINGS
 from .route_options import APPLY_OPTIONS, BACKEND_OPTIONS, READ_OPTIONS, STICKY
 
 CONFIG_FILE = "haproxy.cfg"
 EMPTY_ROOT = "empty"
 SOCKET = "proxy.sock"  # beside the directory, because the path of a socket must be short
 USER = "haproxy"  # made by Debian's package
-BUFFER_BYTES = 32_768  # holds all headers of a request, and a whole command with its certificate
+BUFFER_BYTES = limits.proxy_headers_bytes + 1_024  # it also holds a whole command with its certificate
+# How much of an upload may be under way by HTTP/2. If the task does not read, the client's other requests wait for it.
+WINDOW_BYTES = 4 << 20
 
 BACKENDS = tuple(f"r{number}" for number in range(limits.routes_max))
 """HAProxy cannot add backends while it runs, so it starts with one for every route that a cluster may have."""
@@ -28,7 +32,11 @@ CHALLENGES = "challenges.map"
 DIGESTS = "digests.map"
 """From the name of a certificate to a digest of what was loaded. Only the agent reads it."""
 CERTIFICATES = "certificates.list"
-EMPTY_FILES = (ROUTES, CHALLENGES, TRUSTED, DIGESTS, STICKY, ALLOWED, LOGINS, CERTIFICATES)
+READY = "ready.map"
+"""It has the key `FILLED` once the process has got all routes and certificates."""
+HEALTH_PATH = "/covey-health"
+MAPS = (ROUTES, CHALLENGES, TRUSTED, PROXIED, DIGESTS, STICKY, ALLOWED, LOGINS, READY)
+EMPTY_FILES = (*MAPS, CERTIFICATES)
 
 _GLOBAL = f"""\
     user {USER}
@@ -40,13 +48,15 @@ _GLOBAL = f"""\
     fd-hard-limit {2 * limits.proxy_connections_max + 100}
     hard-stop-after {limits.proxy_stop_s}s
     tune.bufsize {BUFFER_BYTES}
+    tune.http.maxhdr {limits.proxy_headers_max}
+    tune.h2.initial-window-size {WINDOW_BYTES}
     # Its own HTTP client is not used, and would load all CA certificates of the host.
     httpclient.ssl.verify none
     # The keys of session tickets would never be rotated.
     ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets
     ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
-
-defaults
+{DELIVERY_GLOBAL}
+{RINGS}defaults
     mode http
     balance roundrobin
     timeout connect 2s
@@ -56,20 +66,17 @@ defaults
     timeout server {limits.proxy_silence_s}s
     timeout tunnel {limits.proxy_websocket_silence_s}s
     timeout client-fin 30s
-    # Only a request that no task has got is sent again, and then to another task.
-    retries 3
-    option redispatch 1
+{DELIVERY_DEFAULTS}\
     # An idle client must not get an answer 408 that it takes for that of its next request.
     option http-ignore-probes
 """
 
 _TEXT = "content-type text/plain hdr x-content-type-options nosniff"
-_NO_ROUTE = f'status 404 {_TEXT} string "no route for this host and path\\n"'
 
 _LOOK_UP = f"""\
     # HAProxy accepts a host such as a.test/api, which would find the route of another path.
-    http-request return {_NO_ROUTE} unless {{ req.fhdr(host) -m reg '^[A-Za-z0-9][A-Za-z0-9.-]*(:[0-9]*)?$' }}
-    http-request set-var(txn.host) req.fhdr(host),field(1,:),rtrim(.),lower
+    acl is_host req.fhdr(host) -m reg '^[A-Za-z0-9][A-Za-z0-9.-]*(:[0-9]*)?$'
+    http-request set-var(txn.host) req.fhdr(host),field(1,:),rtrim(.),lower if is_host
     http-request set-var(txn.path) path
     # RFC 8555, 8.3. Only a well-formed token is sent back.
     acl challenge path_reg '^/\\.well-known/acme-challenge/[A-Za-z0-9_-]{{22,128}}$'
@@ -79,10 +86,17 @@ if challenge METH_GET orders
     http-request set-var(txn.route) var(txn.host),concat(,txn.path,/),map_beg({ROUTES})
     acl routed var(txn.route) -m found
     http-request set-var(txn.route) var(txn.host),regsub('^[^.]*',*),concat(,txn.path,/),map_beg({ROUTES}) if !routed
+    # Only where no route is, so it hides no path of an application.
+    acl health path {HEALTH_PATH}
+    acl ready str({FILLED}),map_str({READY}) -m found
+    http-request set-log-level silent if !routed health
+    http-request return status 200 {_TEXT} string "ready\\n" if !routed health ready
+    http-request return status 503 {_TEXT} string "the proxy is starting\\n" if !routed health
+    http-request set-log-level err if !routed
     http-request return status 503 {_TEXT} string "the proxy is starting\\n" \
 if !routed !{{ str({FILLED}),map_beg({ROUTES}) -m found }}
+    http-request return status 404 {_TEXT} string "no route for this host and path\\n" if !routed
     acl plain var(txn.route),field(2,:) -m str http
-    http-request return {_NO_ROUTE} if !routed || plain {{ ssl_fc }}
     acl secure ssl_fc
     acl secure req.fhdr(x-forwarded-proto) -i https
     # Never true: a map exists only if a rule names it.
@@ -99,6 +113,7 @@ def configuration(settings: RouteSettings, *, ipv6: bool) -> tuple[str, str]:
         _GLOBAL,
         "\nfrontend routes\n",
         *(f"    bind {each}\n" for each in binds),
+        LOG_RULES,
         CLIENT_RULES,
         _LOOK_UP,
         READ_OPTIONS,
@@ -106,11 +121,12 @@ def configuration(settings: RouteSettings, *, ipv6: bool) -> tuple[str, str]:
         *_redirects(settings),
         LOGIN_RULES,
         APPLY_OPTIONS,
+        DELIVERY_RULES,
         "    use_backend %[var(txn.route),field(1,:)]\n\n",
-        *(f"backend {name}\n{BACKEND_OPTIONS}" for name in BACKENDS),
+        *(f"backend {name}\n{BACKEND_DELIVERY}{BACKEND_OPTIONS}" for name in BACKENDS),
     ]
     text = "".join(parts)
-    digest = sha256(text.encode()).hexdigest()[:16]
+    digest = sha256((text + SCRIPT).encode()).hexdigest()[:16]
     return f"# Written by Covey's agent.\nglobal\n    description {digest}\n{text}", digest
 
 

@@ -1,7 +1,7 @@
 """What the proxy should serve, computed from the table of the ingress network. Pure."""
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from ipaddress import ip_address
 from typing import NamedTuple
 
@@ -70,8 +70,40 @@ def served_routes(table: NetworkTable) -> ServedRoutes | None:
     return ServedRoutes(table.network_id, services[0].route_settings or RouteSettings(), routes)
 
 
+class ReachableTasks(NamedTuple):
+    """The tasks that can still answer: their names by `endpoint_of`, and their addresses."""
+
+    names: Mapping[str, str]
+    addresses: frozenset[str]
+
+    def ended(self, servers: Iterable[str]) -> set[str]:
+        """Return the `ADDRESS:PORT` of the servers whose tasks have ended, or whose nodes are down.
+
+        An address that another task has got is left out. That task resets the old connections when they are probed.
+        """
+        found = (name.rpartition("/")[2].split("_") for name in servers)
+        return {
+            f"{words[1]}:{words[2]}" for words in found if len(words) == 3 and words[1] not in self.addresses
+        }
+
+
+def reachable_tasks(table: NetworkTable) -> ReachableTasks:
+    """Return those of a table, also the ones that drain, or whose service has lost its routes."""
+    rows = [row for row in table.endpoints if not row.node_down]
+    names = {_endpoint(row): row.task_name for row in rows}
+    return ReachableTasks(names, frozenset(address for row in rows for address in row.addresses))
+
+
+def endpoint_of(server: str) -> str:
+    """Return the part of a server's name that stands for its endpoint."""
+    return server.partition("_")[0]
+
+
+def _endpoint(row: EndpointRow) -> str:
+    return "".join(filter(str.isalnum, row.endpoint_id))
+
+
 def _server(row: EndpointRow, port: int) -> tuple[str, str]:
     """The name and the address of a server. A task that gets the address of an earlier one is another server."""
     address = min(map(ip_address, row.addresses), key=lambda each: each.version)
-    endpoint = "".join(filter(str.isalnum, row.endpoint_id))
-    return f"{endpoint}_{address}_{port}", f"{address}:{port}"
+    return f"{_endpoint(row)}_{address}_{port}", f"{address}:{port}"

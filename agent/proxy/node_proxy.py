@@ -3,31 +3,42 @@
 # shell: starts HAProxy, waits for changes and for its end, and talks to it in threads
 
 import asyncio
+import errno
 import logging
 import os
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from agent.audit_result import AuditResult
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
-from covey.io.waiting import within
+from covey.io.waiting import cancel_and_wait, within
 from covey.model import conditions
 from covey.model.assignments import ProxyCertificates
 from covey.model.audit import Finding
 from covey.model.objects import NodeCondition
 from covey.model.tables import NetworkTable
 from covey.statemachine.backoff import Backoff
-from covey.v1.route_traffic_pb2 import RouteTraffic
+from covey.v1.route_traffic_pb2 import ReadRouteLog, RouteLog, RouteTraffic
 
 from .access import LOGINS
 from .config import ROUTES, configuration
-from .desired import ServedRoutes, served_routes
+from .desired import ServedRoutes, reachable_tasks, served_routes
 from .io.haproxy_process import HaproxyProcess, ProxyFault, failed
 from .io.runtime_api import RuntimeApi
-from .plan import ProxyChange, choose_backends, pem_digest, plan_certificates, plan_logins, plan_routes
+from .io.task_connections import abort_connections
+from .plan import (
+    ProxyChange,
+    choose_backends,
+    pem_digest,
+    plan_certificates,
+    plan_logins,
+    plan_ready,
+    plan_routes,
+)
+from .request_reader import RequestReader
 from .state import ProxyState, ServerPhase, route_entries
 from .traffic import route_traffic
 
@@ -53,6 +64,9 @@ class NodeProxy:
         self._api = RuntimeApi(self._process.socket)
         self._enabled, self._ipv6 = enabled, ipv6
         self._served: ServedRoutes | None = None
+        self._live = reachable_tasks(NetworkTable())
+        self._log = RequestReader(self._process.socket, lambda: self._live.names)
+        self._can_abort, self._awaits_keys = True, False
         self._certificates: ProxyCertificates | None = None
         self._has_table = False  # until then, what the previous agent left stays as it is
         self._wanted = self._applied = 0  # changes of the routes: made, and in force
@@ -62,6 +76,7 @@ class NodeProxy:
         self._pidfd: int | None = None
         self._running = ""  # the digest of the configuration of that process
         self._started_s = -PROXY_START_PERIOD_S
+        self._runs = asyncio.Event()
         self._changed = asyncio.Event()
         self._passing = asyncio.Lock()
         self._passed = asyncio.Condition()
@@ -71,6 +86,8 @@ class NodeProxy:
         served = served_routes(table) if table is not None and self._enabled else None
         if served is None and self._served is not None and self._served.network_id != network_id:
             return
+        if table is not None and served is not None:
+            self._live = reachable_tasks(table)  # servers that drain are looked at again soon in any case
         if served != self._served or not self._has_table:
             self._served, self._has_table = served, True
             self._wanted += 1
@@ -124,6 +141,10 @@ class NodeProxy:
         backends = self._api.read_backends([each.backend for each in entries.values()])
         return list(route_traffic(served, entries, backends))
 
+    def read_log(self, asked: ReadRouteLog) -> AsyncGenerator[RouteLog, None]:
+        """See `Proxy`."""
+        return self._log.read(asked)
+
     async def audit(self, *, repair: bool = False) -> AuditResult:
         """See `Proxy`. An HAProxy that cannot run is a condition of the node, and no finding."""
         if repair and self._has_table:
@@ -139,6 +160,13 @@ class NodeProxy:
 
     async def run(self, is_connected: Callable[[], bool]) -> None:
         """See `Proxy`."""
+        tasks = asyncio.create_task(self._keep()), asyncio.create_task(self._log.log_errors(self._runs))
+        try:
+            await asyncio.gather(*tasks)
+        finally:
+            await cancel_and_wait(*tasks)
+
+    async def _keep(self) -> None:
         backoff_s = Backoff(PROXY_PAUSE_S_MIN, PROXY_RETRY_PAUSE_S_MAX)
         try:
             while True:
@@ -185,12 +213,22 @@ class NodeProxy:
         self._draining = frozenset(
             name for name, each in state.servers.items() if each.phase is ServerPhase.DRAIN
         )
+        await self._abort_requests()
         if has_more:
             self._changed.set()
         if self._draining:
             return PROXY_DRAIN_PAUSE_S_MAX
         has_leftovers = any(each.phase is ServerPhase.MAINT for each in state.servers.values())
         return PROXY_RETRY_PAUSE_S_MAX if has_leftovers else None
+
+    async def _abort_requests(self) -> None:
+        """End the requests at tasks that cannot answer any more."""
+        if self._can_abort and (ended := self._live.ended(self._draining)):
+            try:
+                await asyncio.to_thread(abort_connections, ended)
+            except OSError as error:
+                self._can_abort = error.errno != errno.EOPNOTSUPP
+                log.warning("requests at tasks that are gone cannot be aborted, and will time out: %s", error)
 
     async def _ensure_running(self, served: ServedRoutes, *, has_keys: bool) -> None:
         """Take over the HAProxy that runs, or start one. One with another configuration stays until there are keys."""
@@ -202,6 +240,9 @@ class NodeProxy:
         if self._running == digest:
             return
         if self._running and served.https_hosts and not has_keys and await self._can_enforce(served):
+            if not self._awaits_keys:
+                log.info("HAProxy is kept with its old configuration until a manager has sent the keys")
+            self._awaits_keys = True
             return
         if self._running:
             log.info("replacing HAProxy: its ports or its configuration have changed")
@@ -225,6 +266,7 @@ class NodeProxy:
         if self._pidfd is None:
             raise Unavailable("HAProxy has ended")
         self._running = info.get("description", "unknown")
+        self._runs.set()
         asyncio.get_running_loop().add_reader(self._pidfd, self._process_ended)
 
     def _process_ended(self) -> None:
@@ -237,6 +279,7 @@ class NodeProxy:
             asyncio.get_running_loop().remove_reader(self._pidfd)
             os.close(self._pidfd)
         self._pidfd, self._running = None, ""
+        self._runs.clear()
 
     def _plan(
         self, served: ServedRoutes, certificates: ProxyCertificates | None
@@ -252,7 +295,7 @@ class NodeProxy:
         changes += [
             each for each in plan_certificates(served, certificates, state) if each.host not in self._refused
         ]
-        return state, changes
+        return state, changes + plan_ready(served, certificates, state)
 
     def _apply(self, served: ServedRoutes, certificates: ProxyCertificates | None) -> tuple[ProxyState, bool]:
         """Make the changes, also if some fail. Returns what HAProxy has then, and whether more are to be made."""

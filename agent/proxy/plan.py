@@ -1,8 +1,7 @@
 """The commands that turn what HAProxy has into what it should have. Pure.
 
 The order loses no request: servers are added, then the map of routes is replaced in one step, then servers are drained.
-A later plan, which finds them without requests, closes their idle connections. Closing those at once would not do: a
-request under way returns its connection to the pool afterwards.
+A later plan, which finds them without requests, deletes them.
 """
 
 import re
@@ -14,15 +13,15 @@ from zlib import crc32
 from msgspec import Struct
 
 from covey.model.assignments import ProxyCertificates
+from covey.model.routes import proxy_protocol_subnets
 
 from .access import ALLOWED, LOGINS, allowed_entries, login_entries, owner_of
-from .client_address import TRUSTED
-from .config import BACKENDS, CERTIFICATES, CHALLENGES, DIGESTS, FILLED, ROUTES
+from .client_address import PROXIED, TRUSTED
+from .config import BACKENDS, CERTIFICATES, CHALLENGES, DIGESTS, FILLED, READY, ROUTES
 from .desired import ServedRoutes
 from .route_options import STICKY, options_field, sticky_entries
 from .state import ProxyState, RequestCounts, RouteEntry, ServerPhase, certificate_name
 
-_POOL = "pool-max-conn -1 pool-purge-delay 5s"  # without these, an added server keeps no connections
 _THUMBPRINT = re.compile(r"[A-Za-z0-9_-]+")
 
 
@@ -113,6 +112,7 @@ def plan_routes(
             STICKY, sticky_entries(sticky), state
         ),  # first, so that no answer of a new server lacks its cookie
         *_add_servers(servers, state),
+        *_replace_map(PROXIED, dict.fromkeys(proxy_protocol_subnets(served.settings), "1"), state),
         *_replace_map(TRUSTED, dict.fromkeys(served.settings.trusted_proxies, "1"), state),
         *_replace_map(ALLOWED, {**loaded, **allowed}, state),  # a list is there as long as a route names it
         *_replace_map(ROUTES, {FILLED: "1", **routes}, state),
@@ -132,6 +132,14 @@ def plan_logins(
     return list(_replace_map(LOGINS, login_entries(routes, sent, state.maps.get(LOGINS, {})), state))
 
 
+def plan_ready(
+    served: ServedRoutes, certificates: ProxyCertificates | None, state: ProxyState
+) -> list[ProxyChange]:
+    """Plan that health checks pass. This comes after all other changes."""
+    lacks_keys = certificates is None and served.https_hosts
+    return [] if lacks_keys else list(_replace_map(READY, {FILLED: "1"}, state))
+
+
 def _replace_map(name: str, entries: Mapping[str, str], state: ProxyState) -> Iterator[ProxyChange]:
     if entries != state.maps.get(name, {}):
         yield ProxyChange(name, "it has other entries than it should", (ReplaceMap(name, entries),))
@@ -145,7 +153,7 @@ def _add_servers(servers: Mapping[str, str], state: ProxyState) -> Iterator[Prox
     for name, address in servers.items():
         ready = _set_phase(name, ServerPhase.READY)
         if name not in state.servers:
-            add = ProxyCommand(f"add server {name} {address} {_POOL}", "New server registered")
+            add = ProxyCommand(f"add server {name} {address}", "New server registered")
             yield ProxyChange(f"server {name}", "it is missing", (add, ready))
         elif state.servers[name].phase is not ServerPhase.READY:
             yield ProxyChange(f"server {name}", "it gets no requests", (ready,))

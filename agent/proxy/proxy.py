@@ -1,13 +1,13 @@
 """What the rest of the agent needs of the proxy for routes."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
 from typing import Protocol
 
 from agent.audit_result import AuditResult
 from covey.model.assignments import ProxyCertificates
 from covey.model.objects import NodeCondition
 from covey.model.tables import NetworkTable
-from covey.v1.route_traffic_pb2 import RouteTraffic
+from covey.v1.route_traffic_pb2 import ReadRouteLog, RouteLog, RouteTraffic
 
 
 class Proxy(Protocol):
@@ -38,6 +38,10 @@ class Proxy(Protocol):
 
     def read_traffic(self) -> Sequence[RouteTraffic]:
         """The figures of each route. This blocks, so call it in a thread. Raises `Unavailable`."""
+        ...
+
+    def read_log(self, asked: ReadRouteLog) -> AsyncGenerator[RouteLog, None]:
+        """Yield the last requests, and with `follow` the next ones until cancelled. Raises `Unavailable`."""
         ...
 
     async def audit(self, *, repair: bool = False) -> AuditResult:

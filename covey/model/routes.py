@@ -34,6 +34,11 @@ def uses_ingress(endpoint: EndpointSpec) -> bool:
     return bool(endpoint.routes) or any(port.publish_mode is PublishMode.INGRESS for port in endpoint.ports)
 
 
+def proxy_protocol_subnets(settings: RouteSettings | None) -> tuple[str, ...]:
+    """Return the subnets whose connections begin with the PROXY protocol."""
+    return settings.proxy_protocol.subnets if settings and settings.proxy_protocol else ()
+
+
 def route_settings(clusters: Iterable[Cluster]) -> RouteSettings:
     """Return the settings of the cluster in a store, or the defaults."""
     return next((cluster.spec.routes for cluster in clusters), None) or RouteSettings()

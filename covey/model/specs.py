@@ -756,12 +756,20 @@ class DockerSettings(Spec, frozen=True):
     raft: dict[str, int] = {}
 
 
+class ProxyProtocol(Spec, frozen=True):
+    """The subnets of load balancers that begin each connection to a route with the PROXY protocol."""
+
+    subnets: Annotated[tuple[str, ...], Option(label="route-proxy-protocol")] = ()
+
+
 class RouteSettings(Spec, frozen=True):
     """The ports on which the nodes serve routes, and the subnets of load balancers whose forwarded headers count."""
 
     http_port: Annotated[int, Option(label="route-http-port", bounds=_PROXY_PORT)] = 80
     https_port: Annotated[int, Option(label="route-https-port", bounds=_PROXY_PORT)] = 443
     trusted_proxies: Annotated[tuple[str, ...], Option(label="route-trusted-proxies")] = ()
+    # An update without it keeps it, since older clients do not know it.
+    proxy_protocol: Annotated[ProxyProtocol | None, Option(since=4, label="route-proxy-protocol")] = None
 
 
 class ClusterSpec(Spec, frozen=True):

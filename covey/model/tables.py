@@ -37,6 +37,7 @@ class EndpointRow(Part, frozen=True):
     keeps_client_address: bool = False
     probed: bool = False
     closed: bool = False
+    node_down: bool = False
 
 
 class ServiceRow(Part, frozen=True):

@@ -35,3 +35,47 @@ class RouteTraffic(_message.Message):
     server_errors: int
     response_ms: int
     def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., service_name: _Optional[str] = ..., requests: _Optional[int] = ..., client_errors: _Optional[int] = ..., server_errors: _Optional[int] = ..., response_ms: _Optional[int] = ...) -> None: ...
+
+class ReadRouteLog(_message.Message):
+    __slots__ = ("tail", "follow", "host", "errors")
+    TAIL_FIELD_NUMBER: _ClassVar[int]
+    FOLLOW_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    ERRORS_FIELD_NUMBER: _ClassVar[int]
+    tail: int
+    follow: bool
+    host: str
+    errors: bool
+    def __init__(self, tail: _Optional[int] = ..., follow: _Optional[bool] = ..., host: _Optional[str] = ..., errors: _Optional[bool] = ...) -> None: ...
+
+class RouteLog(_message.Message):
+    __slots__ = ("requests", "skipped")
+    REQUESTS_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_FIELD_NUMBER: _ClassVar[int]
+    requests: _containers.RepeatedCompositeFieldContainer[RouteRequest]
+    skipped: int
+    def __init__(self, requests: _Optional[_Iterable[_Union[RouteRequest, _Mapping]]] = ..., skipped: _Optional[int] = ...) -> None: ...
+
+class RouteRequest(_message.Message):
+    __slots__ = ("at_ns", "client", "method", "host", "path", "status", "size", "duration_ms", "task", "cause")
+    AT_NS_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_FIELD_NUMBER: _ClassVar[int]
+    METHOD_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    STATUS_FIELD_NUMBER: _ClassVar[int]
+    SIZE_FIELD_NUMBER: _ClassVar[int]
+    DURATION_MS_FIELD_NUMBER: _ClassVar[int]
+    TASK_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    at_ns: int
+    client: str
+    method: str
+    host: str
+    path: str
+    status: int
+    size: int
+    duration_ms: int
+    task: str
+    cause: str
+    def __init__(self, at_ns: _Optional[int] = ..., client: _Optional[str] = ..., method: _Optional[str] = ..., host: _Optional[str] = ..., path: _Optional[str] = ..., status: _Optional[int] = ..., size: _Optional[int] = ..., duration_ms: _Optional[int] = ..., task: _Optional[str] = ..., cause: _Optional[str] = ...) -> None: ...

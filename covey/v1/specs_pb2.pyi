@@ -486,14 +486,22 @@ class HttpRoute(_message.Message):
     def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., target_port: _Optional[int] = ..., plain_http: _Optional[bool] = ..., sticky_cookie: _Optional[str] = ..., redirect_host: _Optional[str] = ..., hsts_ns: _Optional[int] = ..., strip_prefix: _Optional[bool] = ..., timeout_ns: _Optional[int] = ..., no_acme: _Optional[bool] = ...) -> None: ...
 
 class RouteSettings(_message.Message):
-    __slots__ = ("http_port", "https_port", "trusted_proxies")
+    __slots__ = ("http_port", "https_port", "trusted_proxies", "proxy_protocol")
     HTTP_PORT_FIELD_NUMBER: _ClassVar[int]
     HTTPS_PORT_FIELD_NUMBER: _ClassVar[int]
     TRUSTED_PROXIES_FIELD_NUMBER: _ClassVar[int]
+    PROXY_PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     http_port: int
     https_port: int
     trusted_proxies: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, http_port: _Optional[int] = ..., https_port: _Optional[int] = ..., trusted_proxies: _Optional[_Iterable[str]] = ...) -> None: ...
+    proxy_protocol: ProxyProtocol
+    def __init__(self, http_port: _Optional[int] = ..., https_port: _Optional[int] = ..., trusted_proxies: _Optional[_Iterable[str]] = ..., proxy_protocol: _Optional[_Union[ProxyProtocol, _Mapping]] = ...) -> None: ...
+
+class ProxyProtocol(_message.Message):
+    __slots__ = ("subnets",)
+    SUBNETS_FIELD_NUMBER: _ClassVar[int]
+    subnets: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, subnets: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Dependency(_message.Message):
     __slots__ = ("service", "condition")

@@ -27,7 +27,7 @@ from covey.v1 import specs_pb2 as covey_dot_v1_dot_specs__pb2
 from covey.v1 import types_pb2 as covey_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15\x63ovey/v1/tables.proto\x12\x08\x63ovey.v1\x1a\x16\x63ovey/v1/objects.proto\x1a\x14\x63ovey/v1/specs.proto\x1a\x14\x63ovey/v1/types.proto\"\x94\x02\n\x0b\x45ndpointRow\x12\x13\n\x0b\x65ndpoint_id\x18\x01 \x01(\t\x12\x0e\n\x06number\x18\x02 \x01(\x03\x12\x11\n\taddresses\x18\x03 \x03(\t\x12\x0f\n\x07node_id\x18\x04 \x01(\t\x12\x0c\n\x04vtep\x18\x05 \x01(\t\x12&\n\x05state\x18\x06 \x01(\x0e\x32\x17.covey.v1.EndpointState\x12\x0f\n\x07task_id\x18\x07 \x01(\t\x12\x11\n\ttask_name\x18\x08 \x01(\t\x12\x10\n\x08hostname\x18\t \x01(\t\x12\x12\n\nservice_id\x18\n \x01(\t\x12\x1c\n\x14keeps_client_address\x18\x0b \x01(\x08\x12\x0e\n\x06probed\x18\x0c \x01(\x08\x12\x0e\n\x06\x63losed\x18\r \x01(\x08\"\xc4\x02\n\nServiceRow\x12\x12\n\nservice_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0f\n\x07\x61liases\x18\x03 \x03(\t\x12$\n\x04mode\x18\x04 \x01(\x0e\x32\x16.covey.v1.EndpointMode\x12\x13\n\x0bvirtual_ips\x18\x05 \x03(\t\x12#\n\x05ports\x18\x06 \x03(\x0b\x32\x14.covey.v1.PortConfig\x12$\n\x08\x61\x66\x66inity\x18\x07 \x01(\x0e\x32\x12.covey.v1.Affinity\x12#\n\x06routes\x18\x08 \x03(\x0b\x32\x13.covey.v1.HttpRoute\x12/\n\x0eroute_settings\x18\t \x01(\x0b\x32\x17.covey.v1.RouteSettings\x12\x12\n\nallow_from\x18\n \x03(\t\x12\x13\n\x0broute_login\x18\x0b \x01(\t\"\x7f\n\x07PeerRow\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x14\n\x0c\x64\x61ta_address\x18\x02 \x01(\t\x12\x16\n\x0etunnel_address\x18\x03 \x01(\t\x12!\n\x04keys\x18\x04 \x03(\x0b\x32\x13.covey.v1.TunnelKey\x12\x12\n\ngeneration\x18\x05 \x01(\x03\"\xc1\x01\n\x0cNetworkTable\x12\x12\n\nnetwork_id\x18\x01 \x01(\t\x12)\n\x07version\x18\x02 \x01(\x0b\x32\x18.covey.v1.ClusterVersion\x12(\n\tendpoints\x18\x03 \x03(\x0b\x32\x15.covey.v1.EndpointRow\x12&\n\x08services\x18\x04 \x03(\x0b\x32\x14.covey.v1.ServiceRow\x12 \n\x05peers\x18\x05 \x03(\x0b\x32\x11.covey.v1.PeerRow\"\xc0\x02\n\x11NetworkTableDelta\x12\x12\n\nnetwork_id\x18\x01 \x01(\t\x12,\n\napplies_to\x18\x02 \x01(\x0b\x32\x18.covey.v1.ClusterVersion\x12)\n\x07version\x18\x03 \x01(\x0b\x32\x18.covey.v1.ClusterVersion\x12(\n\tendpoints\x18\x04 \x03(\x0b\x32\x15.covey.v1.EndpointRow\x12\x19\n\x11\x65ndpoints_removed\x18\x05 \x03(\t\x12&\n\x08services\x18\x06 \x03(\x0b\x32\x14.covey.v1.ServiceRow\x12\x18\n\x10services_removed\x18\x07 \x03(\t\x12 \n\x05peers\x18\x08 \x03(\x0b\x32\x11.covey.v1.PeerRow\x12\x15\n\rpeers_removed\x18\t \x03(\tb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15\x63ovey/v1/tables.proto\x12\x08\x63ovey.v1\x1a\x16\x63ovey/v1/objects.proto\x1a\x14\x63ovey/v1/specs.proto\x1a\x14\x63ovey/v1/types.proto\"\xa7\x02\n\x0b\x45ndpointRow\x12\x13\n\x0b\x65ndpoint_id\x18\x01 \x01(\t\x12\x0e\n\x06number\x18\x02 \x01(\x03\x12\x11\n\taddresses\x18\x03 \x03(\t\x12\x0f\n\x07node_id\x18\x04 \x01(\t\x12\x0c\n\x04vtep\x18\x05 \x01(\t\x12&\n\x05state\x18\x06 \x01(\x0e\x32\x17.covey.v1.EndpointState\x12\x0f\n\x07task_id\x18\x07 \x01(\t\x12\x11\n\ttask_name\x18\x08 \x01(\t\x12\x10\n\x08hostname\x18\t \x01(\t\x12\x12\n\nservice_id\x18\n \x01(\t\x12\x1c\n\x14keeps_client_address\x18\x0b \x01(\x08\x12\x0e\n\x06probed\x18\x0c \x01(\x08\x12\x11\n\tnode_down\x18\x0e \x01(\x08\x12\x0e\n\x06\x63losed\x18\r \x01(\x08\"\xc4\x02\n\nServiceRow\x12\x12\n\nservice_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0f\n\x07\x61liases\x18\x03 \x03(\t\x12$\n\x04mode\x18\x04 \x01(\x0e\x32\x16.covey.v1.EndpointMode\x12\x13\n\x0bvirtual_ips\x18\x05 \x03(\t\x12#\n\x05ports\x18\x06 \x03(\x0b\x32\x14.covey.v1.PortConfig\x12$\n\x08\x61\x66\x66inity\x18\x07 \x01(\x0e\x32\x12.covey.v1.Affinity\x12#\n\x06routes\x18\x08 \x03(\x0b\x32\x13.covey.v1.HttpRoute\x12/\n\x0eroute_settings\x18\t \x01(\x0b\x32\x17.covey.v1.RouteSettings\x12\x12\n\nallow_from\x18\n \x03(\t\x12\x13\n\x0broute_login\x18\x0b \x01(\t\"\x7f\n\x07PeerRow\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x14\n\x0c\x64\x61ta_address\x18\x02 \x01(\t\x12\x16\n\x0etunnel_address\x18\x03 \x01(\t\x12!\n\x04keys\x18\x04 \x03(\x0b\x32\x13.covey.v1.TunnelKey\x12\x12\n\ngeneration\x18\x05 \x01(\x03\"\xc1\x01\n\x0cNetworkTable\x12\x12\n\nnetwork_id\x18\x01 \x01(\t\x12)\n\x07version\x18\x02 \x01(\x0b\x32\x18.covey.v1.ClusterVersion\x12(\n\tendpoints\x18\x03 \x03(\x0b\x32\x15.covey.v1.EndpointRow\x12&\n\x08services\x18\x04 \x03(\x0b\x32\x14.covey.v1.ServiceRow\x12 \n\x05peers\x18\x05 \x03(\x0b\x32\x11.covey.v1.PeerRow\"\xc0\x02\n\x11NetworkTableDelta\x12\x12\n\nnetwork_id\x18\x01 \x01(\t\x12,\n\napplies_to\x18\x02 \x01(\x0b\x32\x18.covey.v1.ClusterVersion\x12)\n\x07version\x18\x03 \x01(\x0b\x32\x18.covey.v1.ClusterVersion\x12(\n\tendpoints\x18\x04 \x03(\x0b\x32\x15.covey.v1.EndpointRow\x12\x19\n\x11\x65ndpoints_removed\x18\x05 \x03(\t\x12&\n\x08services\x18\x06 \x03(\x0b\x32\x14.covey.v1.ServiceRow\x12\x18\n\x10services_removed\x18\x07 \x03(\t\x12 \n\x05peers\x18\x08 \x03(\x0b\x32\x11.covey.v1.PeerRow\x12\x15\n\rpeers_removed\x18\t \x03(\tb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -35,13 +35,13 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'covey.v1.tables_pb2', _glob
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_ENDPOINTROW']._serialized_start=104
-  _globals['_ENDPOINTROW']._serialized_end=380
-  _globals['_SERVICEROW']._serialized_start=383
-  _globals['_SERVICEROW']._serialized_end=707
-  _globals['_PEERROW']._serialized_start=709
-  _globals['_PEERROW']._serialized_end=836
-  _globals['_NETWORKTABLE']._serialized_start=839
-  _globals['_NETWORKTABLE']._serialized_end=1032
-  _globals['_NETWORKTABLEDELTA']._serialized_start=1035
-  _globals['_NETWORKTABLEDELTA']._serialized_end=1355
+  _globals['_ENDPOINTROW']._serialized_end=399
+  _globals['_SERVICEROW']._serialized_start=402
+  _globals['_SERVICEROW']._serialized_end=726
+  _globals['_PEERROW']._serialized_start=728
+  _globals['_PEERROW']._serialized_end=855
+  _globals['_NETWORKTABLE']._serialized_start=858
+  _globals['_NETWORKTABLE']._serialized_end=1051
+  _globals['_NETWORKTABLEDELTA']._serialized_start=1054
+  _globals['_NETWORKTABLEDELTA']._serialized_end=1374
 # @@protoc_insertion_point(module_scope)

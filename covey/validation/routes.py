@@ -8,7 +8,14 @@ from typing import Final
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.quantity import duration_text
-from covey.model.routes import OPTION_EXAMPLES, is_wildcard, redirect_loops, route_key, route_text
+from covey.model.routes import (
+    OPTION_EXAMPLES,
+    is_wildcard,
+    proxy_protocol_subnets,
+    redirect_loops,
+    route_key,
+    route_text,
+)
 from covey.model.specs import HttpRoute, RouteSettings, ServiceSpec
 
 from .errors import check_bounds, check_unique, invalid, is_address
@@ -144,15 +151,21 @@ def check_route_settings(settings: RouteSettings) -> None:
             )
     if settings.http_port == settings.https_port:
         raise invalid("route-https-port", settings.https_port, "is the port for HTTP, too; use two ports")
-    if (count := len(settings.trusted_proxies)) > limits.route_trusted_proxies_max:
+    _check_senders("route-trusted-proxies", settings.trusted_proxies)
+    _check_senders("route-proxy-protocol", proxy_protocol_subnets(settings))
+
+
+def _check_senders(field: str, subnets: tuple[str, ...]) -> None:
+    """Check the subnets of those who may say who the client is."""
+    if len(subnets) > limits.route_trusted_proxies_max:
         problem = f"subnets are more than the maximum of {limits.route_trusted_proxies_max}; use larger ones"
-        raise invalid("route-trusted-proxies", count, problem)
-    for text in settings.trusted_proxies:
+        raise invalid(field, len(subnets), problem)
+    for text in subnets:
         if not _is_subnet(text):
-            raise invalid("route-trusted-proxies", text, "is not a subnet; write one like 192.0.2.0/24")
+            raise invalid(field, text, "is not a subnet; write one like 192.0.2.0/24")
         if text.endswith("/0"):
             problem = "would let every client forge its address; name the subnets of your load balancers"
-            raise invalid("route-trusted-proxies", text, problem)
+            raise invalid(field, text, problem)
 
 
 def _is_subnet(text: str) -> bool:

@@ -20,6 +20,7 @@ VIEWER_NODE_CALLS = (
     "read_container_log",
     "read_usage",
     "read_route_traffic",
+    "read_route_log",
     "list_volumes",
     "list_images",
     "read_disk_usage",

@@ -3,11 +3,14 @@
 from msgspec.structs import replace
 
 from covey.errors import Conflict, FailedPrecondition, Unavailable
+from covey.feature_level import needed_by_agents
 from covey.identity.unlock_keys import new_unlock_key
+from covey.model.conditions import should_serve_routes
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, UnlockKeys
 from covey.model.refused_nodes import nodes_ahead
-from covey.model.specs import ClusterSpec
+from covey.model.routes import proxy_protocol_subnets
+from covey.model.specs import ClusterSpec, RouteSettings
 from covey.validation.errors import check_bounds, check_labels, invalid
 from covey.validation.routes import check_route_settings
 from manager.allocator.routes import check_proxy_ports
@@ -58,9 +61,7 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
     if autolock and not present.spec.autolock:
         keys = UnlockKeys(offered=new_unlock_key())
     spec = replace(spec, autolock=autolock or None, docker=spec.docker or present.spec.docker)
-    if spec.routes is not None and spec.routes != present.spec.routes:
-        check_proxy_ports(draft, spec.routes)
-    spec = replace(spec, routes=spec.routes or present.spec.routes)
+    spec = replace(spec, routes=_route_settings(draft, spec.routes, present.spec.routes))
     after_ns = present.spec.rebalance_after_ns if spec.rebalance_after_ns is None else spec.rebalance_after_ns
     spec = replace(spec, rebalance_after_ns=after_ns or None)
     denies = spec.new_node_routes_denied
@@ -69,6 +70,25 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
     changed = replace(present, spec=spec, unlock_keys=keys)
     draft.touch(changed)  # also an update without changes raises the version, as with Docker
     return changed
+
+
+def _route_settings(
+    draft: Draft, asked: RouteSettings | None, present: RouteSettings | None
+) -> RouteSettings | None:
+    """Return the settings to store. What an older client leaves out stays."""
+    if asked is None or asked == present:
+        return present
+    check_proxy_ports(draft, asked)
+    if asked.proxy_protocol is None:
+        return replace(asked, proxy_protocol=present.proxy_protocol if present else None)
+    if set(asked.proxy_protocol.subnets) - set(proxy_protocol_subnets(present)):
+        level, serving = needed_by_agents(asked).level, filter(should_serve_routes, draft.all(Node))
+        if older := [node_name(node) for node in serving if node.description.feature_level < level]:
+            raise FailedPrecondition(
+                f"these nodes would refuse connections with the PROXY protocol: {', '.join(sorted(older))}; "
+                "upgrade them first"
+            )
+    return asked if asked.proxy_protocol.subnets else replace(asked, proxy_protocol=None)
 
 
 def offer_unlock_key(draft: Draft) -> UnlockKeys:

@@ -11,7 +11,7 @@ from covey.model.access import access_revision_ids
 from covey.model.canaries import revision_ids_in_force, settings_revision_id
 from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Service, Task
 from covey.model.states import TaskState
-from manager.dispatcher.network_table import awaits_health, is_probed
+from manager.dispatcher.network_table import awaits_health, is_down, is_probed
 from manager.store.revisions import access_in_force
 from manager.store.transaction import Change, Commit
 from manager.store.view import BY_INGRESS, BY_NETWORK, BY_NODE, BY_ROUTED, BY_SERVICE, BY_TASK, View
@@ -147,6 +147,7 @@ def _visible_to_others(item: object) -> object:
         networking.tunnel_keys,
         networking.without_ipv6,
         is_probed(item),
+        is_down(item),
         description.feature_level,  # for its own assignments
     )
     return description.data_address, supports, description.hostname, description.platform, item.spec.labels

@@ -149,13 +149,19 @@ def _endpoint_row(view: View, endpoint: Endpoint, tunnels_of: str) -> EndpointRo
         service_id="" if preview else endpoint.service_id,
         keeps_client_address=node.description.networking.keeps_client_address,
         probed=is_probed(node),
+        node_down=is_down(node),
         closed=not endpoint.task_id and any(each.spec.closed_ingress for each in view.all(Cluster)),
     )
 
 
+def is_down(node: Node) -> bool:
+    """Tell whether proxies give up the requests that they have sent to a node's tasks."""
+    return node.status.state is NodeState.DOWN
+
+
 def is_probed(node: Node) -> bool:
     """Tell whether other nodes probe their paths to a node. Each of them would report one that is down."""
-    return node.description.networking.answers_probes and node.status.state is not NodeState.DOWN
+    return node.description.networking.answers_probes and not is_down(node)
 
 
 def _reached(endpoint: Endpoint, node: Node) -> tuple[str, ...]:

@@ -5,12 +5,15 @@ import select
 import signal
 import socket
 import subprocess
+import sys
+import time
 from collections import Counter
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import ExitStack, closing
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -84,6 +87,8 @@ def test_a_route_is_served_by_https_on_every_node(dev: DevCluster, tmp_path: Pat
         return [each.routes["shop.test"].requests for each in found]
 
     assert min(dev.call(requests)) >= 2
+    lines = dev.covey("route", "logs", "--no-follow", "--tail=1000", "shop.test").splitlines()
+    assert {line.split()[1] for line in lines if " GET shop.test/ 200 " in line} == set(dev.config.nodes)
     dev.covey("service", "rm", "web")
     dev.until("the proxies to end", lambda: not haproxies(dev))
 
@@ -186,6 +191,57 @@ def test_it_serves_through_restarts_and_without_managers(dev: DevCluster, tmp_pa
 
 
 @pytest.mark.campaign
+def test_requests_at_a_node_that_loses_power_end_and_are_logged(dev: DevCluster, tmp_path: Path) -> None:
+    image = ServiceUnderLoad(dev).image
+    dev.create("web", "--route", "shop.test=80", "--constraint", "node.hostname==w1", f"{image}:1")
+    client, output = clients_of(dev, tmp_path)[0], tmp_path / "followed"
+    (tmp_path / "body").write_bytes(bytes(10_000_000))
+    report = ("-o", "/dev/null", "-w", "%{http_code}", "-m", "60")
+    slow = client.curl(f"{SHOP}/slow?ms=200000", *report, "-d", "x")
+    # Its bytes are never acknowledged, so the kernel sends no probes: only the table ends it.
+    upload = client.curl(
+        f"{SHOP}/up", *report, "--http1.1", "--limit-rate", "50k", "-T", str(tmp_path / "body")
+    )
+    follow = [
+        sys.executable,
+        "-m",
+        "covey.cli",
+        "--host",
+        f"unix://{dev.paths.socket('m1')}",
+        "route",
+        "logs",
+    ]
+    with ExitStack() as stack:
+
+        def start(command: list[str], **streams: Any) -> subprocess.Popen[bytes]:
+            started = stack.enter_context(subprocess.Popen(command, **streams))
+            stack.callback(started.kill)
+            return started
+
+        start(follow, stdout=stack.enter_context(output.open("w")), stderr=subprocess.STDOUT)
+        curls = [start(each, stdout=subprocess.PIPE) for each in (slow, [*slow, "--http1.1"], upload)]
+        sockets = ("ss", "-Htn", "state", "established", "dport", "=", ":80")
+        dev.until(
+            "the requests", lambda: len(dev.exec("m1", *sockets).splitlines()) == 3 and output.read_text()
+        )
+        nodes.power_loss(dev.paths, "w1")
+        began = time.monotonic()
+        for each in curls:
+            status = each.communicate()[0].decode()
+            print(f"ended with {status} after {time.monotonic() - began:.1f} s")
+            assert each.returncode != 28, "curl has given up"
+            assert status == "502" or each is curls[2]
+        dev.until("the lines", lambda: output.read_text().count("POST shop.test/slow 502 ") == 2)
+        dev.until("the warning", lambda: "no requests from w1" in output.read_text())
+        dev.power_on()
+        back = replace(client, address=address_of("w1"))
+        dev.until("w1 to be followed", lambda: back.get(f"{SHOP}/back") and "/back" in output.read_text())
+    print(output.read_text())
+    assert "ms=" not in output.read_text()
+    assert "POST shop.test/slow 502 " in dev.paths.log("m1").read_text()
+
+
+@pytest.mark.campaign
 def test_canaries_get_their_share_and_previews_none(dev: DevCluster, tmp_path: Path) -> None:
     web = ServiceUnderLoad(dev, replicas=3)
     web.begin("--route", "shop.test=80", "--update-canary", "1")
@@ -225,6 +281,12 @@ def test_settings_reach_the_proxies_and_localhost(dev: DevCluster, tmp_path: Pat
         dev.until(
             "the balancer to be trusted", lambda: forwarded_for() == {f"192.0.2.1, {address_of(OUTSIDE)}"}
         )
+        assert "PROXY protocol: from " in update("--route-proxy-protocol", address_of(OUTSIDE))
+        proxied = clients[1].curl(SHOP, "--haproxy-protocol", "-f")
+        dev.until(
+            "the PROXY protocol", lambda: subprocess.run(proxied, capture_output=True, check=False).stdout
+        )
+        assert "PROXY protocol" not in update("--route-proxy-protocol", "none")
         update("--route-http-port", str(http), "--route-https-port", str(https))
         with forwarding(dev):
             forwards = dev.until("the forwarder", lambda: localhost_forwards(Host(dev.paths.socket("m1"))))
@@ -236,6 +298,7 @@ def test_settings_reach_the_proxies_and_localhost(dev: DevCluster, tmp_path: Pat
             until_served(dev, [local], SHOP)
     finally:
         update("--route-http-port", "80", "--route-https-port", "443", "--route-trusted-proxies", "")
+        update("--route-proxy-protocol", "none")
 
 
 @pytest.mark.usefixtures("quick_commands")

@@ -1,7 +1,12 @@
 """Routes in a cluster that is being upgraded from a release without them, or without their options."""
 
 import signal
-from contextlib import ExitStack
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from http.client import HTTPException
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -9,10 +14,12 @@ import pytest
 from covey.feature_level import ROUTES
 from devcluster import cluster, nodes
 from devcluster.paths import OUTSIDE, address_of
+from tests.e2e.test_route_proxies import SHOP, clients_of, haproxies
 from tests.e2e.test_upgrade import _restart
 from tests.support.managers import MANAGERS, several_managers
 from tests.support.released import V0_2, V0_3, Release
-from tests.support.route_clients import RouteClient
+from tests.support.route_clients import RouteClient, echoes
+from tests.support.service_under_load import ServiceUnderLoad
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(500)]
 
@@ -84,3 +91,59 @@ def test_options_wait_for_all_nodes_and_an_older_one_that_joins_later_gets_none_
         upgrade("w1")
         dev.until("the host", lambda: status("http://a.test/api") == 200)
         assert "older release" not in dev.covey("service", "why", "web")
+
+
+def longest_gap_s(client: RouteClient, is_over: Callable[[], bool]) -> float:
+    """The longest time between two answers of tasks, each on a new connection."""
+    answered, ends_s = [time.monotonic()], time.monotonic() + 120
+    while time.monotonic() < ends_s:
+        was_over = is_over()
+        with suppress(OSError, HTTPException):
+            if client.get(SHOP).status == 200:
+                answered.append(time.monotonic())
+                if was_over:
+                    return max(after - before for before, after in pairwise(answered))
+        time.sleep(0.01)
+    raise AssertionError("the new proxy does not answer")
+
+
+def test_a_proxy_is_replaced_once_and_only_when_routes_and_keys_are_at_hand(tmp_path: Path) -> None:
+    release = Release(tmp_path / "released", V0_3)
+    with ExitStack() as stack:
+        with release.for_new_nodes():
+            dev = stack.enter_context(several_managers("rp", managers=1))
+
+        def restart(node: str) -> None:
+            dev.kill(node, "node", signal.SIGTERM)
+            dev.until(f"the end of {node}'s coveyd", lambda: not nodes.coveyd_runs(dev.paths, node))
+            nodes.boot(dev.paths, node)
+
+        def replacements(node: str) -> int:
+            return dev.paths.log(node).read_text().count("replacing HAProxy")
+
+        def starts(node: str) -> int:
+            return dev.paths.log(node).read_text().count("started HAProxy")
+
+        dev.create("web", "--route", "shop.test=80", f"{ServiceUnderLoad(dev).image}:1")
+        (first, second), old = clients_of(dev, tmp_path), haproxies(dev)
+        pool = stack.enter_context(ThreadPoolExecutor())
+        gaps = [
+            pool.submit(longest_gap_s, first, lambda: starts("m1") == 2),
+            pool.submit(longest_gap_s, second, lambda: starts("w1") == 2),
+        ]
+        websocket = stack.enter_context(second.websocket(SHOP))
+
+        nodes.pause(dev.paths, "m1", "manager")
+        restart("w1")
+        dev.until("w1's new agent", lambda: "HAProxy is kept" in dev.paths.log("w1").read_text())
+        assert (haproxies(dev), second.get(SHOP).status) == (old, 200)
+        nodes.resume(dev.paths, "m1")
+        print(f"w1 answered nothing for {gaps[1].result():.2f} s")
+        assert echoes(websocket), "the old process finishes what is open"
+
+        restart("m1")
+        print(f"m1 answered nothing for {gaps[0].result():.2f} s")
+        restart("w1")
+        nodes.wait_for_answer(dev.paths, "w1")
+        dev.until("both nodes", lambda: " w1 " in dev.covey("route", "logs", "--no-follow", "--tail=9999"))
+        assert (replacements("m1"), replacements("w1")) == (1, 1)

@@ -31,7 +31,7 @@ from covey.model.specs import HttpRoute, RouteSettings
 from covey.model.states import EndpointState
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from devcluster import namespaces
-from tests.support import keepalive_server, leftovers
+from tests.support import failing_server, keepalive_server, leftovers
 from tests.support.pki import own_root
 from tests.support.route_clients import RouteClient
 from tests.support.waiting import TIMEOUT_S, wait_until
@@ -48,15 +48,28 @@ def route(key: str, *, plain_http: bool = False) -> HttpRoute:
 
 
 def table_of(
-    services: Mapping[str, tuple[Sequence[HttpRoute], Sequence[int]]], settings: RouteSettings = USUAL
+    services: Mapping[str, tuple[Sequence[HttpRoute], Sequence[int]]],
+    settings: RouteSettings = USUAL,
+    draining: Sequence[int] = (),
 ) -> NetworkTable:
     """A table with the routes of each service, and the numbers of its active tasks."""
     return NetworkTable(
         NETWORK,
         endpoints=tuple(
-            EndpointRow(f"e{task}", task, (f"127.0.1.{task}",), state=EndpointState.ACTIVE, service_id=name)
+            EndpointRow(
+                f"e{task}",
+                task,
+                (f"127.0.1.{task}",),
+                state=EndpointState.ACTIVE,
+                service_id=name,
+                task_name=f"{name}.{task}",
+            )
             for name, (_, tasks) in services.items()
             for task in tasks
+        )
+        + tuple(
+            EndpointRow(f"e{task}", task, (f"127.0.1.{task}",), state=EndpointState.DRAINING)
+            for task in draining
         ),
         services=tuple(
             ServiceRow(name, name, routes=tuple(routes), route_settings=settings)
@@ -138,6 +151,29 @@ class ProxyBed:
         for number in numbers:
             direct = RouteClient(self.namespace, f"127.0.1.{number}", self.client.root, port)
             wait_until(f"task {number}", lambda: direct.get("http://task"))  # noqa: B023
+
+    def start(self, command: Sequence[str]) -> subprocess.Popen[bytes]:
+        """Run a program in the namespace, to the end of the test."""
+        started = self._stack.enter_context(subprocess.Popen(namespaces.command(self.namespace, command)))
+        self._stack.callback(started.kill)
+        return started
+
+    def start_failing_tasks(self, *numbers: int) -> None:
+        """See `failing_server.py`, and `noted`."""
+        for number in numbers:
+            words = (f"127.0.1.{number}", str(PORT), str(self.run / "notes"))
+            self.tasks[number] = self.start([sys.executable, "-IS", failing_server.__file__, *words])
+        for number in numbers:
+            direct = RouteClient(self.namespace, f"127.0.1.{number}", self.client.root, PORT)
+            wait_until(f"task {number}", lambda: direct.get("http://task"))  # noqa: B023
+
+    def noted(self, line: str) -> int:
+        """How often those tasks have written this."""
+        return (self.run / "notes").read_text().splitlines().count(line)
+
+    @property
+    def version(self) -> tuple[int, ...]:
+        return tuple(map(int, self.api.read_info()["Version"].split(".")[:2]))
 
     def certificate(self, name: str) -> bytes:
         """A new certificate with its key, from the root that `client` trusts."""

@@ -36,3 +36,11 @@ def test_the_proxy_outlives_coveyd_and_ends_with_the_last_route(vm: Vm) -> None:
     finally:
         vm.run("covey service rm shop; rm -f /tmp/routes.pem")
     vm.until(f"! {OURS}")
+
+
+def test_what_routes_promise_holds_with_this_haproxy(vm: Vm) -> None:
+    """The proofs with a bare HAProxy, but for those that compare times: here the processor is the limit."""
+    assert vm.run("haproxy -v").startswith("HAProxy version 3.")
+    files = " ".join(f"tests/integration/proxy/test_{each}.py" for each in ("delivery", "load_balancers"))
+    said = vm.run(f".venv/bin/python -m pytest -q --timeout 900 {files}")
+    assert " passed" in said

@@ -22,6 +22,7 @@ from covey.model import conditions
 from covey.model.objects import NodeCondition
 
 from ..config import CONFIG_FILE, EMPTY_FILES, EMPTY_ROOT, SOCKET, USER
+from ..delivery import SCRIPT, SCRIPT_FILE
 
 PROGRAM = "haproxy"
 PROXY_START_S = 30.0
@@ -83,6 +84,7 @@ class HaproxyProcess:
         (self._directory / EMPTY_ROOT).mkdir(mode=0o555, exist_ok=True)
         for name in EMPTY_FILES:
             (self._directory / name).write_text("")
+        (self._directory / SCRIPT_FILE).write_text(SCRIPT)
         (self._directory / CONFIG_FILE).write_text(configuration)
 
     def open(self, pid: int) -> int | None:

@@ -7,11 +7,8 @@ from pathlib import Path
 
 from covey.errors import FailedPrecondition, Unavailable
 
-from ..access import ALLOWED, LOGINS
-from ..client_address import TRUSTED
-from ..config import BUFFER_BYTES, CERTIFICATES, CHALLENGES, DIGESTS, ROUTES
+from ..config import BUFFER_BYTES, CERTIFICATES, MAPS
 from ..plan import AbortTransaction, ProxyChange, ProxyCommand, ReplaceMap
-from ..route_options import STICKY
 from ..state import (
     ProxyState,
     RequestCounts,
@@ -68,15 +65,16 @@ class RuntimeApi:
         """Tell whether the configuration of the process has a map."""
         return f"({name})" in self.ask("show map")
 
+    def read_ring(self, name: str) -> list[str]:
+        """Return the lines that a ring of the log still has."""
+        return self.ask(f"show events {name}").split("\n")
+
     def read_state(self) -> ProxyState:
         """Return all that the agent changes."""
         servers = parse_servers(self.ask("show stat -1 4 -1"))
         closed = {name for name, each in servers.items() if each.phase is ServerPhase.MAINT}
         return ProxyState(
-            {
-                name: self.read_map(name)
-                for name in (ROUTES, CHALLENGES, TRUSTED, DIGESTS, STICKY, ALLOWED, LOGINS)
-            },
+            {name: self.read_map(name) for name in MAPS},
             servers,
             parse_referenced(self.ask("show sess")) & closed if closed else frozenset(),
             parse_names(self.ask("show ssl cert")),

@@ -93,7 +93,7 @@ def _asks_for_json(path: str, command: click.Command) -> Iterator[list[str]]:
     if has_formats or path.endswith(" inspect"):
         required = [ANY for each in command.params if isinstance(each, click.Argument) and each.required]
         words = [*path.split()[1:], *(["--format", "json"] if has_formats else []), *required]
-        yield words
+        yield [*words, "--no-follow"] if "--follow" in flags and flags["--follow"].secondary_opts else words
         if "--verbose" in flags:
             yield [*words, "--verbose"]
 

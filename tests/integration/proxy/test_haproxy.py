@@ -56,7 +56,7 @@ def test_requests_go_by_host_and_path_and_nowhere_else(bed: ProxyBed) -> None:
     assert replace(bed.client, address="::1").get("https://shop.test").task == "1"
     assert get("http://shop.test/a%20b?c=d")[::2] == (308, "https://shop.test/a%20b?c=d")
     assert get("https://none.test").status == 503
-    assert get("https://shop.test/old").status == 404
+    assert get("https://shop.test/old").task == "2", "the host has a certificate"
     for host in ("other.test", "shop.test/api", "shop.testx", "shop", "x,shop.test", "shop.test,x", "", "."):
         assert get("https://shop.test", {"Host": host}).status in (400, 404), host
     for host in ("other.test", "plain.test", "unrouted.shop.test", "127.0.0.1"):
@@ -92,7 +92,7 @@ def test_forwarded_headers_count_only_from_trusted_load_balancers(bed: ProxyBed)
 
     def forwarded(url: str, headers: dict[str, str]) -> dict[str, list[str]]:
         sent = bed.client.get(f"{url}/headers", headers).sent_headers
-        return {name: sent[name] for name in sent.keys() - {"host", "accept-encoding"}}
+        return {name: sent[name] for name in sent.keys() - {"host", "accept-encoding", "connection"}}
 
     true = {
         "x-forwarded-for": ["127.0.0.1"],
@@ -151,7 +151,7 @@ def test_a_task_can_be_killed_once_its_table_is_applied(bed: ProxyBed) -> None:
         for task in range(2, 12):
             bed.start_tasks(task)
             routes = [route("shop.test"), route(f"n{task}.test")]
-            bed.apply(table_of({"shop": (routes, [task]), **chat}))
+            bed.apply(table_of({"shop": (routes, [task]), **chat}, draining=[task - 1]))
             bed.tasks[task - 1].kill()
             bed.set_certificates({each.host: bed.certificate(each.host) for each in routes})
             wait_until("requests to the new task", lambda: posts.tasks[str(task)] > 20)  # noqa: B023
@@ -183,7 +183,7 @@ def test_a_draining_task_keeps_its_requests_and_then_has_no_idle_connection(bed:
     with closing(bed.client.connect("https://shop.test")) as kept:
         with bed.client.websocket("https://shop.test") as websocket:
             assert ask(kept).task == ask(kept).task == "1"
-            bed.apply(table_of({"shop": ([route("shop.test")], [2])}))
+            bed.apply(table_of({"shop": ([route("shop.test")], [2])}, draining=[1]))
             assert ask(kept).task == "2"
             assert echoes(websocket)
             assert connections()

@@ -32,7 +32,7 @@ def commands(servers: dict[str, ServerState], *referenced: str) -> list[str]:
 
 def test_a_server_is_drained_after_its_successor_is_ready() -> None:
     assert commands({OLD: READY}) == [
-        f"add server {NEW} 10.0.0.2:80 pool-max-conn",
+        f"add server {NEW} 10.0.0.2:80",
         f"set server {NEW} state ready",
         f"set server {OLD} state drain",
     ]

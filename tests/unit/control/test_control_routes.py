@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, ResourceExhausted
-from covey.model.objects import Cluster, ClusterVersion, Network, NodeNetworking, Service
+from covey.model.objects import Cluster, ClusterVersion, Network, Node, NodeNetworking, Service
 from covey.model.specs import (
     Canary,
     ClusterSpec,
@@ -16,6 +16,7 @@ from covey.model.specs import (
     EndpointSpec,
     NetworkAttachmentSpec,
     PortConfig,
+    ProxyProtocol,
     RouteSettings,
     ServiceMode,
     ServiceSpec,
@@ -200,6 +201,29 @@ def test_an_update_pauses_if_its_rollback_would_take_the_route_of_another(cluste
     status = cluster.service(web).update_status
     assert status.state.paused
     assert "no rollback: route shop.test is taken by service other" in status.message
+
+
+def test_the_proxy_protocol_waits_for_all_nodes_and_outlasts_an_older_client(cluster: PlannerCluster) -> None:
+    def stored() -> RouteSettings | None:
+        return next(iter(cluster.tables.all(Cluster))).spec.routes
+
+    asked, nodes = (
+        RouteSettings(proxy_protocol=ProxyProtocol(("192.0.2.0/24",))),
+        list(cluster.tables.all(Node)),
+    )
+    for node in nodes:
+        cluster.describe(node.id, feature_level=3)
+    with pytest.raises(FailedPrecondition, match="n1, n2; upgrade them"):
+        set_routes(cluster, asked)
+    for node in nodes:
+        cluster.describe(node.id, feature_level=4)
+    with pytest.raises(InvalidArgument, match="every client forge"):
+        set_routes(cluster, RouteSettings(proxy_protocol=ProxyProtocol(("0.0.0.0/0",))))
+    set_routes(cluster, asked)
+    set_routes(cluster, RouteSettings(81))
+    assert stored() == replace(asked, http_port=81)
+    set_routes(cluster, RouteSettings(proxy_protocol=ProxyProtocol()))
+    assert stored() == RouteSettings()
 
 
 def test_the_table_that_nodes_follow_has_each_change(cluster: PlannerCluster) -> None:

@@ -60,6 +60,7 @@ def test_the_calls_to_nodes_of_viewers() -> None:
     assert allowed == {
         *("list_containers", "watch_containers", "read_container_log", "read_usage"),
         *("list_volumes", "list_images", "read_disk_usage", "read_route_traffic", "end_of_input"),
+        "read_route_log",
     }
 
 

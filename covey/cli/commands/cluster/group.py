@@ -23,8 +23,8 @@ from covey.client.views import ClusterStatus, ManagerStatus, Reachability
 from covey.errors import FailedPrecondition
 from covey.model.objects import AuditSummary
 from covey.model.quantity import age, duration_ns, duration_text, wait_text
-from covey.model.routes import route_settings
-from covey.model.specs import ClusterSpec, DataWait, RouteSettings
+from covey.model.routes import proxy_protocol_subnets, route_settings
+from covey.model.specs import ClusterSpec, DataWait, ProxyProtocol, RouteSettings
 from covey.parse.data_wait import cluster_wait
 from covey.parse.routes import trusted_proxies
 from covey.wording import text
@@ -124,6 +124,12 @@ def status(host: Host, form: str | ListTemplate) -> int:
     help="Addresses or subnets of the load balancers in front of routes, with commas between them, or none. Their "
     "X-Forwarded-For and X-Forwarded-Proto are believed.",
 )
+@click.option(
+    "--route-proxy-protocol",
+    type=ParsedType("subnets", lambda text: ProxyProtocol(trusted_proxies(text))),
+    help="Addresses or subnets of TCP load balancers that begin each connection to a route with the PROXY protocol, "
+    "or none. Their connections without it are refused.",
+)
 @click.pass_obj
 def update(host: Host, /, **options: Any) -> None:
     """Change the settings of the cluster. Without options, show them."""
@@ -171,6 +177,10 @@ def _check_known(chosen: Mapping[str, Any], stored: ClusterSpec) -> None:
     for field, what in _NEWER_SETTINGS.items():
         if chosen.get(field) and not getattr(stored, field):
             raise FailedPrecondition(f"this manager's release has no {what}; upgrade all managers first")
+    if proxy_protocol_subnets(chosen.get("routes")) and not proxy_protocol_subnets(stored.routes):
+        raise FailedPrecondition(
+            "this manager's release has no --route-proxy-protocol; upgrade all managers first"
+        )
 
 
 @cluster.command("accept-loss", epilog=example("covey cluster accept-loss"))
@@ -208,6 +218,8 @@ def _print_settings(spec: ClusterSpec) -> None:
     echo(
         f"Routes: HTTP on port {routes.http_port}, HTTPS on port {routes.https_port}; trusted proxies: {trusted}"
     )
+    if senders := proxy_protocol_subnets(routes):
+        echo(f"PROXY protocol: from {', '.join(senders)}")
 
 
 def _data_wait_text(wait: DataWait | None) -> str:

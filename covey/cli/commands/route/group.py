@@ -21,6 +21,7 @@ from covey.model.routes import unserved_texts
 from covey.wording import text
 
 from .certificates import acme, ca, renew
+from .logs import logs
 
 _HEADERS = {
     "URL": "URL",
@@ -36,7 +37,7 @@ def route() -> None:
     """Show routes, and manage their certificates. Services get routes by --route."""
 
 
-for _command in (acme, ca, renew):
+for _command in (acme, ca, logs, renew):
     route.add_command(_command)
 
 
