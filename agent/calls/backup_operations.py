@@ -75,9 +75,7 @@ class BackupOperations:
             )
             return
         name = request.volume
-        gave_way = Unavailable(
-            f"another command needs volume {name}; the backup has given way, and is tried again"
-        )
+        gave_way = Unavailable(f"another command needs volume {name}, and the backup has given way")
         if self._wanted[name] or name in self._saving:
             raise gave_way
         saving = self._saving[name] = asyncio.create_task(

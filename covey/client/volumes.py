@@ -24,6 +24,7 @@ class NodeVolume(Struct, frozen=True):
     The last fields are what the managers know (`VolumeLocation`), which nodes do not say: the slots that return to this
     copy, that it is old, and the node to which it is being moved. If its node is `unreachable`, nothing else is known.
     An `unconfirmed` copy may be newer than the backup from which the cluster was restored.
+    `last_backup_at_ns` is of its last good scheduled backup or dump, or 0; only `covey volume ls` sets it.
     """
 
     name: str
@@ -43,6 +44,7 @@ class NodeVolume(Struct, frozen=True):
     moving_to: str = ""
     unreachable: bool = False
     unconfirmed: bool = False
+    last_backup_at_ns: int = 0
 
     @property
     def dangling(self) -> bool:

@@ -6,13 +6,15 @@ A *series* has the backups of one copy of a volume, or the dumps of one task. Th
 
 import hashlib
 import re
+from collections import defaultdict
+from collections.abc import Iterable
 
 from msgspec import Struct
 from msgspec.structs import asdict
 
 from covey import limits
 
-from .objects import BackupSeries, BackupSource
+from .objects import BackupSeries, BackupSource, VolumeLocation
 from .quantity import duration_text
 from .schedules import schedule_text
 from .specs import BackupPolicy
@@ -73,6 +75,18 @@ def attempt_limit_ns(policy: BackupPolicy) -> int:
 def command_argv(command: str) -> tuple[str, ...]:
     """Return the arguments that run a command. Plain words need no shell, which some images lack."""
     return tuple(command.split()) if _PLAIN_WORDS.fullmatch(command) else ("/bin/sh", "-c", command)
+
+
+def series_by_copy(
+    all_series: Iterable[BackupSeries], copies: Iterable[VolumeLocation]
+) -> dict[str, BackupSeries]:
+    """Find the series with the newest good backup of each copy, by its id. A dump counts for all volumes of its task."""
+    fed = defaultdict[tuple[str, str], list[BackupSeries]](list)
+    for series in all_series:
+        for lineage in filter(None, series.source.lineage.split("+")):
+            fed[series.node_id, lineage].append(series)
+    found = ((copy.id, fed.get((copy.node_id, copy.lineage))) for copy in copies)
+    return {id: max(some, key=lambda each: each.good_at_ns) for id, some in found if some}
 
 
 def overdue_at_ns(series: BackupSeries) -> int:

@@ -55,10 +55,10 @@ def status_text(series: BackupSeries | None, now_ns: int) -> str:
     )
 
 
-def last_backup_text(series: Iterable[BackupSeries], now_ns: int) -> str:
-    """Give the age of the newest good backup in the series of one copy; empty if it has none."""
-    if (best := max(series, key=lambda each: each.good_at_ns, default=None)) is None:
+def last_backup_text(series: BackupSeries | None, now_ns: int) -> str:
+    """Give the age of the last good backup of a copy; empty if it has no series."""
+    if series is None:
         return ""
-    notes = ["dump"] * (not best.source.volume) + ["overdue"] * is_overdue(best, now_ns)
-    text = ago(best.good_at_ns, now_ns) if best.good_at_ns else "never"
+    notes = ["dump"] * (not series.source.volume) + ["overdue"] * is_overdue(series, now_ns)
+    text = ago(series.good_at_ns, now_ns) if series.good_at_ns else "never"
     return f"{text} ({', '.join(notes)})" if notes else text

@@ -5,10 +5,11 @@ from typing import Any
 
 from covey.client.volumes import NodeVolume
 from covey.gotemplate import Fields
-from covey.model.objects import VolumeLocation
+from covey.model.objects import BackupSeries, VolumeLocation, location_id
 from covey.model.quantity import data_size
 
 from . import text
+from .backups import last_backup_text
 from .volume_copies import claimants
 
 HEADERS = ("NODE", "VOLUME NAME", "DRIVER", "CREATED", "USED BY")
@@ -26,13 +27,26 @@ TEMPLATE_HEADERS: Mapping[str, Any] = {
 }
 
 
-def table(items: Sequence[NodeVolume], now_ns: int, *, sizes: bool, whole: bool) -> str:
-    """Return the list."""
+def table(
+    items: Sequence[NodeVolume],
+    now_ns: int,
+    *,
+    sizes: bool,
+    whole: bool,
+    backups: Mapping[str, BackupSeries] | None = None,
+) -> str:
+    """Return the list. `backups` are the series of copies, by their ids."""
     headers: Sequence[str] = HEADERS
     rows = [_row(each, now_ns, whole) for each in items]
     if sizes:
         headers = (*headers[:-1], "SIZE", headers[-1])
         rows = [(*row[:-1], size(each), row[-1]) for row, each in zip(rows, items, strict=True)]
+    ages = [
+        last_backup_text((backups or {}).get(location_id(each.node_id, each.name)), now_ns) for each in items
+    ]
+    if any(ages):
+        headers = (*headers, "LAST BACKUP")
+        rows = [(*row, each) for row, each in zip(rows, ages, strict=True)]
     if any(map(status, items)):
         headers = (*headers, "STATUS")
         rows = [(*row, status(each)) for row, each in zip(rows, items, strict=True)]

@@ -165,6 +165,14 @@ groups:
           summary: "The certificate of {{ $labels.host }} has less than three days left, and is not being renewed"
           runbook: docs/how-to/answer-alerts.md#coveyroutecertificateexpiring
 
+      - alert: CoveyBackupOverdue
+        expr: max by (service, series) (covey_backup_overdue_timestamp_seconds) < time()
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A backup of {{ $labels.service }} is overdue: {{ $labels.series }}"
+          runbook: docs/how-to/answer-alerts.md#coveybackupoverdue
+
       - alert: CoveyDiskNearlyFull
         expr: >-
           (covey_node_disk_free_bytes / covey_node_disk_size_bytes < 0.1)

@@ -7,12 +7,14 @@ from typing import Any, cast
 
 from covey import limits
 from covey.metrics.family import MetricFamily, gauge
+from covey.model.backups import overdue_at_ns
 from covey.model.canaries import canary_count, stable_revision
 from covey.model.conditions import in_effect
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import node_name
 from covey.model.objects import (
     KINDS,
+    BackupSeries,
     Cluster,
     Network,
     Node,
@@ -70,6 +72,7 @@ def cluster_families(objects: ObjectsByKind, node_id: str) -> Iterator[MetricFam
     yield _findings(nodes)
     yield _conditions(nodes)
     yield from _certificate_families([each for each in _all(objects, RouteCertificate) if not each.unused])
+    yield from _backup_families(_all(objects, BackupSeries))
     yield from _service_families(objects, tasks)
 
 
@@ -115,6 +118,22 @@ def _certificate_families(certificates: Sequence[RouteCertificate]) -> Iterator[
             if (problem := each.problem) is not None
         },
         ("host", "kind", "cause", "remedy"),
+    )
+
+
+def _backup_families(all_series: Iterable[BackupSeries]) -> Iterator[MetricFamily]:
+    labelled = {(each.source.service, each.id): each for each in all_series}
+    yield gauge(
+        "covey_backup_last_success_timestamp_seconds",
+        "When the last good backup of a series was begun; 0 if it has none yet.",
+        {labels: each.good_at_ns / 1e9 for labels, each in labelled.items()},
+        ("service", "series"),
+    )
+    yield gauge(
+        "covey_backup_overdue_timestamp_seconds",
+        "From when a series is overdue unless a backup succeeds. A stopped service has none, unless it owes one.",
+        {labels: at_ns / 1e9 for labels, each in labelled.items() if (at_ns := overdue_at_ns(each))},
+        ("service", "series"),
     )
 
 

@@ -47,6 +47,7 @@ SECTIONS = {
         "firewall a second time on the task's node. Covey does not change this setting in the host's own namespace.",
     ),
     "test_image_speed.py": ("Images without a registry", ""),
+    "test_backup_speed.py": ("Scheduled backups", ""),
     "test_dns_speed.py": ("DNS", ""),
     "test_forming.py": ("Forming a cluster", ""),
     "test_command_speed.py": ("The `covey` command", ""),

@@ -1,6 +1,7 @@
 """Scheduled backups with the real restic, to a directory that all nodes see."""
 
 import os
+import re
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -10,6 +11,7 @@ import pytest
 from covey.client.backups import BackupClient
 from covey.model.objects import BackupSeries
 from tests.support.backups import PASSWORD, plain_restic, restic_frozen
+from tests.support.dashboard import run_dashboard
 from tests.support.dev_cluster import DevCluster
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600), pytest.mark.usefixtures("quick_commands")]
@@ -60,6 +62,8 @@ def test_a_series_follows_a_move_and_a_restore_but_not_an_empty_start(
     (files(dev, first) / "rows").write_text("good")
     name = dev.covey("backup", "run", "app").partition(":")[0]
     assert "ago" in next(line for line in dev.covey("volume", "ls").splitlines() if "saved" in line)
+    with run_dashboard(dev.paths.socket("m1")) as dashboard:
+        assert re.search(r"(?s)Last backup.*saved.* ago", str(dashboard.request("volumes")))
     dev.covey("volume", "move", "saved", "--to", other)
     for _ in range(2):
         good = dev.covey("backup", "run", "app").strip()
@@ -68,7 +72,7 @@ def test_a_series_follows_a_move_and_a_restore_but_not_an_empty_start(
     assert "stop it first" in dev.refused("backup", "restore", "--force", "app")
     dev.covey("service", "stop", "app")
     assert "--force replaces that" in dev.refused("backup", "restore", "app")
-    dev.until("its removal", lambda: dev.covey("volume", "rm", "--force", "saved") is not None)
+    dev.covey("volume", "rm", "--force", "--node", "w1", "--node", "w2", "saved")
     dev.until_none("locations", lambda: dev.call(lambda client: client.list_volume_locations("saved")))
     dev.covey("service", "start", "app")
     empty = dev.covey("backup", "run", "app").partition(":")[0]

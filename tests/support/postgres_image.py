@@ -16,7 +16,7 @@ from devcluster.paths import REGISTRY, ClusterPaths
 SECOND_SERVER = "second-server"  # a server that finds the data directory locked leaves this file there
 _DATA = "/var/lib/postgresql/data"
 _USER = 999
-_PROGRAMS = ("postgres", "initdb", "psql", "pg_isready")
+_PROGRAMS = ("postgres", "initdb", "psql", "pg_isready", "pg_dump", "pg_dumpall")
 _NOT_NEEDED = ("man", "contrib", "extension")
 _ENTRY_POINT = f"""#!/bin/sh
 set -eu

@@ -9,6 +9,7 @@ import os
 import re
 import shlex
 import signal
+import socket
 import subprocess
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import ExitStack, aclosing, asynccontextmanager, suppress
@@ -21,7 +22,7 @@ from covey import limits
 from covey.backups.destination import Repository, sftp_server
 from covey.errors import Conflict, CoveyError, NotFound, Unauthenticated, Unavailable
 from covey.io.piped_process import PipedProcess
-from covey.io.process import require_program
+from covey.io.process import find_program, require_program
 from covey.io.syscalls import memfd_create
 
 HOST = "covey"  # of all snapshots, so that plain `restic forget` sees one group, wherever the volume has been
@@ -170,7 +171,7 @@ class Restic:
                 options += ["--new-password-file", _in_memory(new_password, files)]
             # It must not outlive us, with the keys and a lock. And tasks and Raft need the processor more.
             wrapper = [require_program("setpriv", "util-linux"), "--pdeathsig", "INT", "nice"]
-            command = [*wrapper, require_program("restic", "restic"), *argv, *options]
+            command = [*wrapper, _find_restic(), *argv, *options]
             restic = PipedProcess(
                 command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=_env(repository)
             )
@@ -202,7 +203,9 @@ class Restic:
     def _error(self, said: str) -> CoveyError:
         where = self._repository.shown
         if "wrong password or no key found" in said:
-            return Unauthenticated(f"the password does not open {where}")
+            return Unauthenticated(
+                f"the password does not open {where}; `covey backup password` sets that of all series"
+            )
         if "repository is already locked" in said:
             holder = re.search(r"by PID \d+ on (\S+)", said)
             return (_LockedExclusively if "locked exclusively" in said else Conflict)(
@@ -210,7 +213,7 @@ class Restic:
                 "ends within 30 minutes, or by `restic unlock --remove-all`"
             )
         if "unable to open config file" in said and _MISSING.search(said):
-            return NotFound(f"there is no repository at {where}")
+            return NotFound(f"there is no repository at {where}; check that all hosts reach the same storage")
         return self._unavailable(said)
 
     def _unavailable(self, said: str) -> Unavailable:
@@ -222,6 +225,14 @@ class Restic:
         return Unavailable(
             f"restic cannot use {where} ({reason}); check the server, and the address and keys in the secret"
         )
+
+
+def _find_restic() -> str:
+    if (path := find_program("restic")) is None:  # it may be a node that lacks it, or the leader
+        raise Unavailable(
+            f"restic is not installed on host {socket.gethostname()}; install the package restic there"
+        )
+    return path
 
 
 def _reason(said: str) -> str:

@@ -4,11 +4,14 @@
 
 from typing import NamedTuple
 
+from covey.client.backups import BackupClient
 from covey.errors import FailedPrecondition
 from covey.feature_level import VOLUME_LOCATIONS
+from covey.model.backups import series_by_copy
 from covey.model.names import node_name
 from covey.model.objects import Node, VolumeLocation
 from covey.model.states import NodeState
+from covey.wording.backups import last_backup_text
 from covey.wording.volume_copies import claimants
 
 from ..page import Html, Visit
@@ -34,7 +37,13 @@ async def volumes(visit: Visit) -> Html:
     copies = (_shown(visit, each) for each in locations)
     found = [c for c in copies if visit.wants(c.location.name, c.node, c.standing.word, *c.slots)]
     found.sort(key=lambda each: (by_name(each.location.name), each.location.superseded, by_name(each.node)))
-    return Html("volumes.html", paged=visit.paged(found))
+    series = (
+        await BackupClient(visit.client().channel).series() if any(each.lineage for each in locations) else []
+    )
+    backups = {
+        id: last_backup_text(each, visit.now_ns) for id, each in series_by_copy(series, locations).items()
+    }
+    return Html("volumes.html", paged=visit.paged(found), backups=backups)
 
 
 def _shown(visit: Visit, location: VolumeLocation) -> ShownCopy:

@@ -135,7 +135,7 @@ class BackupLoop:
                 saved = await self._save(catalog, attempt, node)
         except TimeoutError:
             raise Unavailable(
-                f"it exceeded its time limit of {duration_text(limit_ns)}; raise that with time-limit= in --backup"
+                f"it exceeded its time limit of {duration_text(limit_ns)}; check the storage, or raise time-limit="
             ) from None
         made, snapshots = await catalog.commit(series.id, saved.snapshot_id, saved.size_bytes)
         await self._record(

@@ -173,6 +173,16 @@ tests:
       - {expr: *firing, eval_time: 2m, exp_samples: [{labels: '{alertname="CoveyNodeCondition"}', value: 1}]}
       - {expr: *firing, eval_time: 20m}
 
+  - name: A backup is overdue after ten minutes, and made after twenty.
+    interval: 1m
+    input_series:
+      - {series: 'covey_manager_has_leader{instance="m1"}', values: 1x40}
+      - {series: 'covey_backup_overdue_timestamp_seconds{service="db", series="s", instance="m1"}', values: 600x20 86400x20}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 9m}
+      - {expr: *firing, eval_time: 14m, exp_samples: [{labels: '{alertname="CoveyBackupOverdue"}', value: 1}]}
+      - {expr: *firing, eval_time: 24m}
+
   - name: Orders fail for half an hour, for a certificate that ends soon. A short one that is renewed is no alert.
     interval: 1m
     input_series:

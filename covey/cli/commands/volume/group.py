@@ -7,6 +7,7 @@ from uuid import uuid4
 
 import click
 from click import echo
+from msgspec.structs import replace
 
 from covey import limits
 from covey.cli.app import SomeFailedError, print_error, print_notes, print_warnings, run
@@ -27,12 +28,15 @@ from covey.cli.options import (
 from covey.cli.show.jsonable import json_array
 from covey.cli.show.pretty import pretty
 from covey.cli.show.templates import ListTemplate
+from covey.client.backups import BackupClient
 from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.volumes import NodeAnswers, NodeVolume
 from covey.errors import FailedPrecondition, NotFound
 from covey.gotemplate import Template
+from covey.model.backups import series_by_copy
 from covey.model.names import listed, node_name
+from covey.model.objects import BackupSeries, location_id
 from covey.model.quantity import data_size
 from covey.model.volumes import ANONYMOUS_LABEL, options_fault
 from covey.parse.pairs import key_value
@@ -148,13 +152,25 @@ def ls(
     """List the volumes, and the tasks that use them.
 
     STATUS says which slots return to a copy, and that a copy is old or being moved. The table and JSON also have the
-    volumes that the managers remember of nodes that are down.
+    volumes that the managers remember of nodes that are down. LAST BACKUP is the age of the last good scheduled one.
     """
 
     async def work() -> None:
         async with choose_nodes(host, nodes) as chosen:
             found = await chosen.copies(sizes=sizes)
-        shown = [each for each in found.volumes if _wanted(each, filters)]
+            has_backups = any(each.lineage for each in found.locations or ())
+            series = await BackupClient(chosen.channel).series() if has_backups else []
+        backups = series_by_copy(series, found.locations or ())
+        shown = [
+            replace(
+                each,
+                last_backup_at_ns=backups.get(
+                    location_id(each.node_id, each.name), BackupSeries()
+                ).good_at_ns,
+            )
+            for each in found.volumes
+            if _wanted(each, filters)
+        ]
         if quiet or isinstance(form, ListTemplate):  # programs would take those of silent nodes for usable
             shown = [each for each in shown if not each.unreachable]
         if not shown:
@@ -166,7 +182,7 @@ def ls(
         elif form == "json":
             echo(json_array(list(shown)))
         else:
-            echo(show.table(shown, time.time_ns(), sizes=sizes, whole=no_trunc))
+            echo(show.table(shown, time.time_ns(), sizes=sizes, whole=no_trunc, backups=backups))
             print_warnings(found.doubts({each.name for each in shown}))
         _warn(found.answers)
 

@@ -1,0 +1,229 @@
+"""The real restic on a REST server. Each of its calls takes half a second or more, so these are campaign tests."""
+
+import asyncio
+import base64
+import json
+import os
+import shutil
+import subprocess
+import threading
+import time
+from collections.abc import AsyncIterator, Iterator
+from datetime import UTC
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from covey import limits
+from covey.backups.destination import Repository, read_destination
+from covey.backups.io.catalog import Catalog
+from covey.backups.io.restic import Restic
+from covey.errors import FailedPrecondition, Unauthenticated, Unavailable
+from covey.model.backups import Backup, SeriesEntry
+from covey.model.objects import BackupSource
+from covey.model.specs import Retention
+from tests.support.backups import PASSWORD, plain_restic
+from tests.support.waiting import until
+
+pytestmark = [pytest.mark.anyio, pytest.mark.programs, pytest.mark.campaign, pytest.mark.timeout(600)]
+ONE = SeriesEntry("db.1.data.1", BackupSource("db", "1", "data", "a"), "w1")
+TWO = SeriesEntry("web.1.dump.2", BackupSource("web", "1"), "w2")
+LOGIN = "the-password-of-the-server"
+
+
+class RestServer(ThreadingHTTPServer):
+    """Version 2 of restic's protocol. It cannot list repositories."""
+
+    root: Path
+    is_full = False
+
+    @property
+    def destination(self) -> Repository:
+        address = f"rest:http://user:{LOGIN}@127.0.0.1:{self.server_port}"
+        return read_destination(f"RESTIC_REPOSITORY={address}\nRESTIC_PASSWORD={PASSWORD}".encode())
+
+
+class Handler(BaseHTTPRequestHandler):
+    def log_message(self, format: str, *args: Any) -> None:
+        """Be silent."""
+
+    def answer(self) -> None:
+        assert isinstance(self.server, RestServer)
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        allowed = (
+            self.headers["Authorization"] == "Basic " + base64.b64encode(f"user:{LOGIN}".encode()).decode()
+        )
+        code, data = self.act(self.server, body) if allowed else (401, b"")
+        self.send_response(code)
+        self.send_header("Content-Type", "application/vnd.x.restic.rest.v2")
+        self.send_header("Content-Length", str(len(data)))
+        self.end_headers()
+        self.wfile.write(b"" if self.command == "HEAD" else data)
+
+    do_GET = do_HEAD = do_POST = do_DELETE = answer  # noqa: N815
+
+    def act(self, server: RestServer, body: bytes) -> tuple[int, bytes]:
+        name = self.path.partition("?")[0]
+        path = server.root / name.strip("/")
+        path = path.parent / path.name[:2] / path.name if path.parent.name == "data" else path
+        if self.command == "POST":
+            if server.is_full:
+                return 507, b""
+            if not name.endswith("/"):
+                path.parent.mkdir(parents=True, exist_ok=True)
+                path.write_bytes(body)
+            return 200, b""
+        if name.endswith("/"):
+            files = [
+                {"name": each.name, "size": each.stat().st_size} for each in path.rglob("*") if each.is_file()
+            ]
+            return 200, json.dumps(files).encode()
+        if not path.exists():
+            return 404, b""
+        if self.command == "DELETE":
+            path.unlink()
+            return 200, b""
+        first, _, last = self.headers.get("Range", "bytes=0-").removeprefix("bytes=").partition("-")
+        return 206 if "Range" in self.headers else 200, path.read_bytes()[
+            int(first) : int(last) + 1 if last else None
+        ]
+
+
+@pytest.fixture(scope="module")
+def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    root = tmp_path_factory.mktemp("destination")
+
+    async def prepare() -> None:
+        catalog = Catalog(Repository(str(root), PASSWORD))
+        assert not await catalog.open(create=True)
+        for series in (ONE, TWO):
+            await catalog.begin(series)
+
+    asyncio.run(prepare())
+    return root
+
+
+@pytest.fixture
+def server(prepared: Path, tmp_path: Path) -> Iterator[RestServer]:
+    with RestServer(("127.0.0.1", 0), Handler) as made:
+        made.root = Path(shutil.copytree(prepared, tmp_path / "root"))
+        threading.Thread(target=made.serve_forever, daemon=True).start()
+        yield made
+        made.shutdown()
+
+
+async def pieces(*data: bytes, fails: bool = False) -> AsyncIterator[bytes]:
+    for each in data:
+        yield each
+    if fails:
+        raise FailedPrecondition("the producer has failed")
+
+
+async def back_up(catalog: Catalog, data: bytes, keep: int = 0) -> Backup:
+    id = await Restic(await catalog.repository(ONE.name)).save("dump", pieces(data), time.time_ns())
+    made, snapshots = await catalog.commit(ONE.name, id, len(data))
+    await catalog.retain(ONE.name, snapshots, Retention(last=keep), UTC, made.id, prune=False)
+    return made
+
+
+async def test_only_whole_backups_are_listed_and_counted(server: RestServer) -> None:
+    catalog = Catalog(server.destination)
+    restic, good = Restic(await catalog.repository(ONE.name)), await back_up(catalog, b"good")
+    with pytest.raises(FailedPrecondition):
+        await restic.save("dump", pieces(bytes(4 << 20), fails=True), time.time_ns())
+    await restic.save(
+        "dump", pieces(b"half"), time.time_ns()
+    )  # as when an agent dies, and so closes the pipe
+    assert len(await restic.snapshots()) == 2
+    fresh = Catalog(server.destination)
+    assert (await fresh.series(), await fresh.backups([ONE.name])) == ([ONE, TWO], {ONE.name: [good]})
+    newer = await back_up(catalog, b"newer", keep=2)
+    assert [each.id[:8] for each in await restic.snapshots()] == [good.id, newer.id]
+    assert plain_restic(server.root / ONE.name, "dump", "--tag", "whole", "latest", "dump").stdout == b"newer"
+    await catalog.remove(ONE)
+    assert (await catalog.series(), await restic.snapshots()) == ([TWO], [])
+    await fresh.begin(ONE)
+    assert await fresh.series() == [ONE, TWO]
+
+
+async def test_the_key_of_a_series_opens_nothing_else(server: RestServer) -> None:
+    own = await Catalog(server.destination).repository(ONE.name)
+    assert own.password != PASSWORD
+    for name in ("catalog", TWO.name):
+        with pytest.raises(Unauthenticated):
+            await Restic(server.destination.below(name, own.password)).snapshots()
+
+
+@pytest.mark.root
+async def test_the_lock_of_a_node_that_was_lost_in_a_backup_blocks_nothing(server: RestServer) -> None:
+    locks, env = server.root / ONE.name / "locks", {"RESTIC_PASSWORD": PASSWORD, "PATH": "/usr/bin:/bin"}
+    script = 'hostname lost; exec restic --no-cache -r "$0" backup --stdin'
+    argv = ("unshare", "--uts", "sh", "-c", script, str(locks.parent))
+    lost = await asyncio.create_subprocess_exec(*argv, stdin=subprocess.PIPE, env=env)
+    try:
+        await until(lambda: [each for each in locks.iterdir() if "tmp" not in each.name])
+    finally:
+        lost.kill()
+        await lost.communicate()
+    catalog = Catalog(server.destination)
+    await back_up(catalog, b"one")
+    last = await back_up(catalog, b"two", keep=1)
+    assert await catalog.backups([ONE.name]) == {ONE.name: [last]}
+
+
+async def test_a_change_of_the_password_can_be_interrupted_and_repeated_with_another(
+    server: RestServer,
+) -> None:
+    catalog = Catalog(server.destination)
+    await catalog.set_password_of(ONE.name, "abandoned")
+    good = await back_up(catalog, b"meanwhile")
+    assert await catalog.backups([ONE.name]) == {ONE.name: [good]}
+    await catalog.set_password_of(ONE.name, "final")
+    await catalog.set_password("final")
+    opens = [
+        plain_restic(server.root / ONE.name, "snapshots", password=each).returncode == 0
+        for each in (PASSWORD, "abandoned", "final")
+    ]
+    assert opens == [False, False, True]
+    with pytest.raises(FailedPrecondition, match="covey backup password"):
+        await catalog.open(create=True)
+
+
+async def test_a_damaged_backup_is_not_read_as_whole(
+    server: RestServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "backup_stall_s", 10.0)
+    catalog = Catalog(server.destination)
+    made = await back_up(catalog, os.urandom(1 << 20))
+    pack = max(
+        (each for each in (server.root / ONE.name / "data").rglob("*") if each.is_file()),
+        key=lambda each: each.stat().st_size,
+    )
+    pack.write_bytes(bytes(100) + pack.read_bytes()[100:])
+    with pytest.raises(Unavailable, match="restic cannot use"):
+        _ = [each async for each in Restic(await catalog.repository(ONE.name)).read(made.id, "dump")]
+
+
+async def test_troubles_of_the_storage_have_a_remedy_and_no_credentials(
+    server: RestServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    good = server.destination.below(ONE.name)
+
+    async def refusal(repository: Repository) -> str:
+        with pytest.raises(Unavailable) as raised:
+            await Restic(repository, 8).keys()
+        print(raised.value)
+        assert LOGIN not in str(raised.value)
+        return str(raised.value)
+
+    assert "401" in await refusal(replace(good, address=good.address.replace("user:", "other:")))
+    server.is_full = True
+    assert "make room there" in await refusal(good)
+    server.shutdown()
+    server.server_close()
+    assert "check the server" in await refusal(good)
+    monkeypatch.setattr(shutil, "which", lambda name, path: None if name == "restic" else f"/usr/bin/{name}")
+    assert "install the package restic" in await refusal(good)
