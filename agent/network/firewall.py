@@ -205,15 +205,16 @@ class ClientAddress:
     cidr: str
 
 
-@in_digests("InSubnets(subnets={}, of_client={})")
+@in_digests("InSubnets(subnets={}, of_client={}, negated={})")
 class InSubnets:
-    """Match packets whose source is in one of `subnets`, or with `of_client`, as `ClientAddress` does.
+    """Match packets from one of `subnets` (or, negated, from none); with `of_client`, of connections from there.
 
     The subnets are of one family, with spaces between them. They make one set, so many cost little more than one.
     """
 
     subnets: str
     of_client: bool = False
+    negated: bool = False
 
 
 @in_digests("ServerJump(map={})")

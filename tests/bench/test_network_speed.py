@@ -101,10 +101,10 @@ def test_closed_ingress(table: Benchmark) -> None:
         paths = {}
         for bed in (open_bed, closed_bed):
             first, second = bed.hosts
-            bed.attach(second, "t2", EndpointState.ACTIVE)
+            bed.attach(second, "t3", EndpointState.ACTIVE)
             bed.ports, bed.closed = (PORT,), bed is closed_bed
             bed.limit(*(listed if bed.closed else ()))
-            sinks.enter_context(sink(second.task_path("t2"), TARGET))
+            sinks.enter_context(sink(second.task_path("t3"), TARGET))
             paths[bed.closed] = NetworkPath(bed.outside, first.address, PUBLISHED, sent_bytes=CLOSED_BYTES)
         for row, firewall in (("closed, bridged frames filtered", 1), ("the same, not filtered", 0)):
             for host in (*open_bed.hosts, *closed_bed.hosts):

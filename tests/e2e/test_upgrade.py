@@ -113,6 +113,7 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
         _promote_the_canary(dev)
     else:
         _follow_the_advice_on_data(dev)
+    _close_the_ingress_network(dev)
 
 
 def _upgrade(dev: SeveralManagers, release: Release, node: str) -> None:
@@ -304,6 +305,21 @@ def _follow_the_advice_on_data(dev: SeveralManagers) -> None:
     assert command in dev.covey("cluster", "status")
     dev.covey(*command.split()[1:])
     assert command not in dev.covey("cluster", "status")
+
+
+def _close_the_ingress_network(dev: SeveralManagers) -> None:
+    """It is open, and the status says how to close it."""
+    command = "covey cluster update --ingress closed"
+    dev.until(
+        "the advice to close it", lambda: f"to close it, run `{command}`" in dev.covey("cluster", "status")
+    )
+    assert not any("covey_bridges" in dev.exec(node, "nft", "list", "tables") for node in dev.config.nodes)
+    dev.covey(*command.split()[1:])
+    assert "ingress network" not in dev.covey("cluster", "status")
+    dev.until(
+        "all nodes to close it",
+        lambda: all("covey_bridges" in dev.exec(node, "nft", "list", "tables") for node in dev.config.nodes),
+    )
 
 
 def _stack(dev: SeveralManagers, password: str = "first-password") -> Path:

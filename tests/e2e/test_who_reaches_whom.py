@@ -113,9 +113,7 @@ def test_the_table_holds_after_a_rollout_and_a_reboot() -> None:
 
         def until_nodes_filter(*, closed: bool) -> None:
             def following() -> set[bool]:
-                return {
-                    "chain closed" in dev.exec(node, "nft", "list", "ruleset") for node in dev.config.nodes
-                }
+                return {"map public" in dev.exec(node, "nft", "list", "ruleset") for node in dev.config.nodes}
 
             dev.until("all nodes to follow the setting", lambda: following() == {closed})
 

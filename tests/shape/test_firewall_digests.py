@@ -56,7 +56,7 @@ CHAINS = {  # by the digests of the released code, unless a statement is new or 
     ),
     "14a26c1d64fafb13": _chain(frame.SourceMacNotInSet("nodes"), frame.DestMacInSet("nodes")),
     "f06ae98cf813f16c": _chain(frame.IsNeighbourSolicitation(), frame.IsNeighbourAdvertisement("fd00::2")),
-    "fc2fccee9a5c470c": _chain(f.InSubnets("10.0.0.0/8 192.0.2.1/32", of_client=True)),
+    "c68c80fb1ed8bdc1": _chain(f.InSubnets("10.0.0.0/8 192.0.2.1/32", of_client=True)),
     "61ce79f0533e14cd": f.Chain("two", ((f.Accept(),), (f.Drop(),))),
 }
 

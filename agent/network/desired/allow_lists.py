@@ -68,19 +68,15 @@ def subnets_in(family: Family, subnets: tuple[str, ...]) -> str:
 
 
 def _admit(allow_from: tuple[str, ...], family: Family) -> tuple[NftRule, ...]:
-    """The rules of one list. If it has no subnet of the family, nobody is admitted in that."""
+    """The rules of one list, which only drop. If it has no subnet of the family, nobody is admitted in that."""
     if not allow_from:
         return ()
-    bridges = names.GATEWAY_BRIDGE, names.INGRESS_BRIDGE
-    return (
-        *((IsOriginal(), Iifname(each), Drop()) for each in bridges),
-        *(
-            [(InSubnets(listed, of_client=True), Accept())]
-            if (listed := subnets_in(family, allow_from))
-            else []
-        ),
-        (Drop(),),
+    if not (listed := subnets_in(family, allow_from)):
+        return ((Drop(),),)
+    from_tasks = (
+        (IsOriginal(), Iifname(each), Drop()) for each in (names.GATEWAY_BRIDGE, names.INGRESS_BRIDGE)
     )
+    return (*from_tasks, (InSubnets(listed, of_client=True, negated=True), Drop()))
 
 
 def _limits(
@@ -89,11 +85,5 @@ def _limits(
     if not chains:
         return TablePart()
     sent = (ClientAddress(LOOPBACK[family]), Accept()), (IsDnatted(), ServerJump(_LIMITED))
-    return TablePart(
-        (
-            Chain("limits-forward", (forwarded,), BaseChain("filter", Hook.FORWARD, FILTER)),
-            Chain("limits-output", sent, BaseChain("filter", Hook.OUTPUT, FILTER)),
-            *chains,
-        ),
-        (VerdictMap(_LIMITED, KeyKind.ADDRESS, elements),),
-    )
+    output = Chain("limits", sent, BaseChain("filter", Hook.OUTPUT, FILTER))
+    return TablePart((forwarded,), (output, *chains), (VerdictMap(_LIMITED, KeyKind.ADDRESS, elements),))

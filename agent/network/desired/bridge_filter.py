@@ -43,6 +43,7 @@ from ..firewall import (
 from ..frame_statements import (
     ArpSender,
     DeliverLocally,
+    DestMac,
     DestMacInSet,
     EtherType,
     FrameKind,
@@ -77,7 +78,10 @@ def bridge_table(facts: NetworkFacts, network: Network, index: TableIndex) -> Nf
     if is_closed(index):
         ports = dict(_task_ports(facts))
         chains += _through_this_node(own_mac(index))
-        from_other_nodes.insert(0, (SourceMacNotInSet(_NODES), Jump(_FROM_THEIR_TASKS)))
+        from_other_nodes[:0] = (
+            (DestMac(own_mac(index)), Accept()),
+            (SourceMacNotInSet(_NODES), Jump(_FROM_THEIR_TASKS)),
+        )
     links = {names.INGRESS_VXLAN: _FROM_OTHER_NODES} | {port: chain.name for port, chain in ports.items()}
     return NftTable(
         names.BRIDGE_TABLE,

@@ -16,15 +16,11 @@ from covey.model.tables import ServiceRow
 
 from .. import names
 from ..firewall import (
-    FILTER,
     Accept,
-    BaseChain,
-    Chain,
     CtInvalid,
     DestPort,
     Drop,
     Family,
-    Hook,
     Iifname,
     IsDnatted,
     IsMidstream,
@@ -64,7 +60,7 @@ def routed_back(index: TableIndex) -> NftRule:
 
 
 def mesh_closure(facts: NetworkFacts, index: TableIndex, within: str) -> TablePart:
-    """What the mesh's table needs, in the family of the ingress network's subnet `within`."""
+    """What the mesh's table needs, in the family of the ingress network's subnet `within`. Its rules come last."""
     if not is_closed(index):
         return TablePart()
     bridge, family = names.INGRESS_BRIDGE, family_of(within)
@@ -86,23 +82,23 @@ def mesh_closure(facts: NetworkFacts, index: TableIndex, within: str) -> TablePa
         *reject_rules(),
     )
     return TablePart(
-        (Chain("closed", rules, BaseChain("filter", Hook.FORWARD, FILTER)), *public.chains.values()),
+        rules,
+        tuple(public.chains.values()),
         (VerdictMap(_PUBLIC, KeyKind.ADDRESS, public.elements),),
     )
 
 
-def gateway_closure(facts: NetworkFacts, ingress: Network | None, family: Family) -> tuple[Chain, ...]:
-    """What the gateway's table needs: only answers, and connections to published ports, are forwarded to tasks."""
+def gateway_closure(facts: NetworkFacts, ingress: Network | None, family: Family) -> tuple[NftRule, ...]:
+    """The gateway's last rules for forwarding: only answers, and connections to published ports, go to tasks."""
     if ingress is None or not is_closed(facts.table_index(ingress.id, names.INGRESS_VXLAN)):
         return ()
-    rules: tuple[NftRule, ...] = (
+    return (
         (Oifname(names.GATEWAY_BRIDGE, negated=True), Accept()),
         *_forged(facts, family, (each.cidr for each in ingress.subnets)),
         (IsReply(), Accept()),
         (IsDnatted(), Accept()),
         (Drop(),),
     )
-    return (Chain("closed", rules, BaseChain("filter", Hook.FORWARD, FILTER)),)
 
 
 def _forged(facts: NetworkFacts, family: Family, ingress_subnets: Iterable[str]) -> list[NftRule]:

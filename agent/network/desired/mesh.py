@@ -68,6 +68,7 @@ def mesh_table(facts: NetworkFacts, network_id: str, within: str) -> NftTable:
     index = facts.table_index(network_id, names.INGRESS_VXLAN)
     ports = facts.cache.port_chains[family] = _ports(facts, index, family)
     out = BaseChain("nat", Hook.POSTROUTING, SRCNAT)
+    limits, closure = mesh_limits(facts, index, family), mesh_closure(facts, index, within)
     chains = [
         loopback_guard(names.INGRESS_BRIDGE, family),
         *dnat_chains(family),
@@ -81,6 +82,8 @@ def mesh_table(facts: NetworkFacts, network_id: str, within: str) -> NftTable:
                     IsDnatted(negated=True),
                     Drop(),
                 ),
+                *limits.forwarded,
+                *closure.forwarded,
             ),
             BaseChain("filter", Hook.FORWARD, FILTER),
         ),
@@ -92,7 +95,7 @@ def mesh_table(facts: NetworkFacts, network_id: str, within: str) -> NftTable:
     if facts.host.keeps_client_address:
         chains.append(Chain(SNAT_CHAIN, ((Masquerade(),),)))
         maps.append(VerdictMap(_NEEDS_SNAT, KeyKind.ADDRESS, index.backends[family].needs_snat))
-    for part in (mesh_limits(facts, index, family), mesh_closure(facts, index, within)):
+    for part in (limits, closure):
         chains += part.chains
         maps += part.maps
     return NftTable(

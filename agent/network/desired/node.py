@@ -209,6 +209,8 @@ def _gateway_table(facts: NetworkFacts, tasks: Mapping[str, Sandbox], family: Fa
                 (
                     (Iifname(bridge), Oifname(bridge), IsDnatted(negated=True), Drop()),
                     (Iifname(bridge), DestPort("udp", facts.host.vxlan_port), Count(), Drop()),
+                    *limits.forwarded,
+                    *gateway_closure(facts, ingress_network(facts), family),
                 ),
                 BaseChain("filter", Hook.FORWARD, FILTER),
             ),
@@ -224,7 +226,6 @@ def _gateway_table(facts: NetworkFacts, tasks: Mapping[str, Sandbox], family: Fa
             *refuse_ipv6_loopback(facts, family),
             *chains.values(),
             *limits.chains,
-            *gateway_closure(facts, ingress_network(facts), family),
         ),
         (VerdictMap(PORTS, KeyKind.PORT, {key: chain.name for key, chain in chains.items()}), *limits.maps),
         family,

@@ -17,8 +17,12 @@ from .table_index import TableIndex
 
 @dataclass(frozen=True, slots=True)
 class TablePart:
-    """Chains and maps that a file adds to the table of another."""
+    """Chains and maps that a file adds to the table of another.
 
+    `forwarded` are rules for its one chain on the hook `forward`: each further one would slow down all packets.
+    """
+
+    forwarded: tuple[NftRule, ...] = ()
     chains: tuple[Chain, ...] = ()
     maps: tuple[VerdictMap, ...] = ()
 

@@ -308,9 +308,12 @@ def _match_connection(statement: ConnectionMatch, set_id: int, family: Family) -
             return is_new + _l4proto("tcp") + flags + _mask(bytes((_SYN,))) + _compare(b"\0")
         case ClientAddress(cidr):
             return _client(family) + _within(cidr)
-        case InSubnets(subnets, of_client):
+        case InSubnets(subnets, of_client, negated):
+            inverted = u32_big(5, _LOOKUP_INVERTED if negated else 0)
             key = (_client if of_client else _sender)(family_of(subnets))
-            return key + expression("lookup", text(1, "__set%d"), u32_big(2, REGISTER), u32_big(4, set_id))
+            return key + expression(
+                "lookup", text(1, "__set%d"), u32_big(2, REGISTER), u32_big(4, set_id), inverted
+            )
         case ServerJump(name):
             answers = expression(
                 "ct", u32_big(1, REGISTER), u32_big(2, _LAYOUT[family].tracked_source), u8(3, _REPLY)
