@@ -45,6 +45,7 @@ class ProblemKind(StrEnum):
     SERVICE_RESTARTING = "service-restarting"
     ROLLED_BACK = "rolled-back"
     RUN_FAILED = "run-failed"
+    PAUSED = "paused"
     ROOT_EXPIRING = "root-expiring"
     IMAGE_COPIES = "image-copies"
     AUDIT = "audit"

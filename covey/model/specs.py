@@ -92,6 +92,9 @@ def _up_to_root_certificate(least_s: int, least: str) -> Bounds:
 
 
 _CERTIFICATE_EXPIRY = _up_to_root_certificate(3600, "1h")
+_NOTIFY_AFTER = Bounds(
+    10 * 10**9, 3_600 * 10**9, "is out of range; use 10s to 1h", shown=lambda ns: f"{ns / 1e9:g}s"
+)
 _REBALANCE = Bounds(
     10**9,
     86_400 * 10**9,
@@ -789,6 +792,9 @@ class ClusterSpec(Spec, frozen=True):
     releases created have None, and are open. An update with None keeps it as it is.
 
     With `new_node_routes_denied`, hosts that join as workers get `NodeSpec.routes_denied`. An update with None keeps it.
+
+    `notify_secret` names the secret with the receivers of notifications; an update turns them off with "". A problem is
+    sent once it has lasted for `notify_after_ns`. An update with None keeps either.
     """
 
     address_pools: tuple[str, ...] = (limits.address_pool_default,)
@@ -816,3 +822,5 @@ class ClusterSpec(Spec, frozen=True):
     routes: Annotated[RouteSettings | None, Option(since=3, label="settings of routes")] = None
     closed_ingress: Annotated[bool | None, Option(since=4, label="--ingress")] = None
     new_node_routes_denied: Annotated[bool | None, Option(since=4, label="--new-node-routes")] = None
+    notify_secret: Annotated[str | None, Option(since=4, label="--notify")] = None
+    notify_after_ns: Annotated[int | None, Option(since=4, label="notify-after", bounds=_NOTIFY_AFTER)] = None

@@ -115,6 +115,16 @@ class AcceptLossResponse(_message.Message):
     nodes: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, nodes: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class ResumeClusterRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ResumeClusterResponse(_message.Message):
+    __slots__ = ("resumed",)
+    RESUMED_FIELD_NUMBER: _ClassVar[int]
+    resumed: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, resumed: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class RebalanceRequest(_message.Message):
     __slots__ = ("plan",)
     PLAN_FIELD_NUMBER: _ClassVar[int]
@@ -250,7 +260,7 @@ class GetClusterStatusRequest(_message.Message):
     def __init__(self, local: _Optional[bool] = ..., problems: _Optional[bool] = ...) -> None: ...
 
 class GetClusterStatusResponse(_message.Message):
-    __slots__ = ("managers", "answered_by", "has_quorum", "term", "applied_index", "leader_silent_ms", "epoch", "store", "advice", "audit", "feature_level", "notes", "warnings", "problems", "more_problems")
+    __slots__ = ("managers", "answered_by", "has_quorum", "term", "applied_index", "leader_silent_ms", "epoch", "store", "advice", "audit", "feature_level", "notes", "warnings", "problems", "more_problems", "lacks_apprise")
     MANAGERS_FIELD_NUMBER: _ClassVar[int]
     ANSWERED_BY_FIELD_NUMBER: _ClassVar[int]
     HAS_QUORUM_FIELD_NUMBER: _ClassVar[int]
@@ -266,6 +276,7 @@ class GetClusterStatusResponse(_message.Message):
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     PROBLEMS_FIELD_NUMBER: _ClassVar[int]
     MORE_PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    LACKS_APPRISE_FIELD_NUMBER: _ClassVar[int]
     managers: _containers.RepeatedCompositeFieldContainer[ManagerStatus]
     answered_by: str
     has_quorum: bool
@@ -281,7 +292,8 @@ class GetClusterStatusResponse(_message.Message):
     warnings: _containers.RepeatedScalarFieldContainer[str]
     problems: _containers.RepeatedCompositeFieldContainer[ClusterProblem]
     more_problems: int
-    def __init__(self, managers: _Optional[_Iterable[_Union[ManagerStatus, _Mapping]]] = ..., answered_by: _Optional[str] = ..., has_quorum: _Optional[bool] = ..., term: _Optional[int] = ..., applied_index: _Optional[int] = ..., leader_silent_ms: _Optional[int] = ..., epoch: _Optional[int] = ..., store: _Optional[str] = ..., advice: _Optional[_Iterable[str]] = ..., audit: _Optional[_Union[_objects_pb2.AuditSummary, _Mapping]] = ..., feature_level: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., problems: _Optional[_Iterable[_Union[ClusterProblem, _Mapping]]] = ..., more_problems: _Optional[int] = ...) -> None: ...
+    lacks_apprise: bool
+    def __init__(self, managers: _Optional[_Iterable[_Union[ManagerStatus, _Mapping]]] = ..., answered_by: _Optional[str] = ..., has_quorum: _Optional[bool] = ..., term: _Optional[int] = ..., applied_index: _Optional[int] = ..., leader_silent_ms: _Optional[int] = ..., epoch: _Optional[int] = ..., store: _Optional[str] = ..., advice: _Optional[_Iterable[str]] = ..., audit: _Optional[_Union[_objects_pb2.AuditSummary, _Mapping]] = ..., feature_level: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., problems: _Optional[_Iterable[_Union[ClusterProblem, _Mapping]]] = ..., more_problems: _Optional[int] = ..., lacks_apprise: _Optional[bool] = ...) -> None: ...
 
 class ClusterProblem(_message.Message):
     __slots__ = ("key", "kind", "severity", "title", "cause", "remedy", "detail", "began_at_ns", "caused_by", "service", "network", "node_id", "task_id")

@@ -12,6 +12,7 @@ class ControlService:
     get_cluster = Unary(pb.GetClusterRequest, pb.GetClusterResponse, READERS, ServedBy.UP_TO_DATE)
     update_cluster = Unary(pb.UpdateClusterRequest, pb.UpdateClusterResponse, OPERATORS)
     accept_loss = Unary(pb.AcceptLossRequest, pb.AcceptLossResponse, OPERATORS)
+    resume_cluster = Unary(pb.ResumeClusterRequest, pb.ResumeClusterResponse, OPERATORS)
     rebalance = Unary(pb.RebalanceRequest, pb.RebalanceResponse, OPERATORS)
     get_join_token = Unary(pb.GetJoinTokenRequest, pb.GetJoinTokenResponse, OPERATORS)
     rotate_root = Unary(pb.RotateRootRequest, pb.RotateRootResponse, OPERATORS)

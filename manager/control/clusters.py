@@ -8,6 +8,7 @@ from covey.identity.unlock_keys import new_unlock_key
 from covey.model.conditions import should_serve_routes
 from covey.model.names import node_name
 from covey.model.objects import Cluster, Node, UnlockKeys
+from covey.model.pause import paused_work
 from covey.model.refused_nodes import nodes_ahead
 from covey.model.routes import proxy_protocol_subnets
 from covey.model.specs import ClusterSpec, RouteSettings
@@ -36,6 +37,13 @@ def accept_loss(draft: Draft, now_ns: int) -> list[str]:
         )
     draft.put(replace(cluster, epoch=next_epoch(cluster.epoch, now_ns)))
     return sorted(node_name(node) for node in ahead)
+
+
+def resume(draft: Draft) -> list[str]:
+    """End the pause after a restore. Returns what it held back."""
+    cluster = get_cluster(draft)
+    draft.put(replace(cluster, is_paused=False))
+    return paused_work(cluster)
 
 
 def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:

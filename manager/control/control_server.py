@@ -86,6 +86,7 @@ class ControlServer:
             bind(ControlService.get_cluster, self._get_cluster),
             bind(ControlService.update_cluster, self._update_cluster),
             bind(ControlService.accept_loss, self._accept_loss),
+            bind(ControlService.resume_cluster, self._resume_cluster),
             bind(ControlService.rebalance, self._rebalance),
             bind(ControlService.get_join_token, self._get_join_token),
             bind(ControlService.list_nodes, self._list_nodes),
@@ -113,6 +114,11 @@ class ControlServer:
     async def _accept_loss(self, request: pb.AcceptLossRequest, caller: Caller) -> pb.AcceptLossResponse:
         names = await self._store.update(lambda draft: clusters.accept_loss(draft, time.time_ns()))
         return pb.AcceptLossResponse(nodes=names)
+
+    async def _resume_cluster(
+        self, request: pb.ResumeClusterRequest, caller: Caller
+    ) -> pb.ResumeClusterResponse:
+        return pb.ResumeClusterResponse(resumed=await self._store.update(clusters.resume))
 
     async def _rebalance(self, request: pb.RebalanceRequest, caller: Caller) -> pb.RebalanceResponse:
         self._require_feature(*REBALANCING)

@@ -22,11 +22,13 @@ from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.io import encrypted_file, files
 from covey.io.text_files import read_text
 from covey.model.names import listed
+from covey.model.pause import RESUME_COMMAND, pause_words
 from covey.model.quantity import size_text
 
 F = TypeVar("F", bound=Callable[..., Any])
 
 FILE = click.Path(dir_okay=False, path_type=Path)
+_PAUSED_LATER = (f"notifications, if you set them up, are paused until you run `{RESUME_COMMAND}`",)
 
 
 def _read_passphrase(path: str) -> str:
@@ -148,7 +150,10 @@ async def _say_what_next(host: Host, in_etcd: bool) -> None:
                 )
             for sentence in status.advice:
                 echo(f"- {sentence}")
-            if (await manager.cluster()).spec.autolock:
+            cluster = await manager.cluster()
+            if cluster.is_paused:
+                echo(f"- {'; '.join(pause_words(cluster) or _PAUSED_LATER)}")
+            if cluster.spec.autolock:
                 echo(
                     "- autolock is on, with the unlock key from the time of the backup; `covey unlock-key` shows it"
                 )

@@ -46,6 +46,7 @@ _NEWER_SETTINGS = {
 _LAZY = {
     "backup": LazyCommand("cluster.backup", "Back up the whole cluster to FILE."),
     "restore": LazyCommand("cluster.backup", "Restore a cluster from the backup FILE."),
+    "resume": LazyCommand("cluster.resume", "Resume what is paused after a restore of the cluster."),
     "set-store": LazyCommand(
         "cluster.store", "Change the endpoints and credentials of the etcd that has the cluster state."
     ),

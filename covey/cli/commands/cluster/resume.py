@@ -1,0 +1,32 @@
+"""`covey cluster resume`."""
+
+import click
+from click import echo
+
+from covey.cli.app import run
+from covey.cli.options import example
+from covey.client.cluster import connect
+from covey.client.host import Host
+from covey.client.retry import retry_unavailable
+from covey.v1 import control_pb2 as pb
+from covey.wire.services import ControlService
+
+
+@click.command(epilog=example("covey cluster resume"))
+@click.pass_obj
+def resume(host: Host) -> None:
+    """Resume what is paused after a restore of the cluster.
+
+    A restored cluster sends no notifications and calls no heartbeat URL, so that a drill disturbs nobody. Run this only
+    in the cluster that serves.
+    """
+
+    async def work() -> pb.ResumeClusterResponse:
+        async with connect(host) as manager:
+            request = pb.ResumeClusterRequest()
+            return await retry_unavailable(
+                lambda: manager.channel.call(ControlService.resume_cluster, request)
+            )
+
+    resumed = run(work).resumed
+    echo(f"Resumed: {', '.join(resumed)}." if resumed else "Nothing is paused.")
