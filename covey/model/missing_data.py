@@ -4,7 +4,7 @@ from covey import limits
 
 from .conditions import excluding
 from .jobs import extent
-from .objects import MissingData, Node, Task
+from .objects import AwaitedBackup, MissingData, Node, Task
 from .quantity import duration_text
 from .reasons import TaskReason
 from .released_texts import task_reason
@@ -89,6 +89,17 @@ def doubt_text(doubt: str, wait_ns: int) -> str:
         "" if wait_ns == FOREVER_NS else f", and starts with the backup's copy after {duration_text(wait_ns)}"
     )
     return f"waits for its data{limit}: {doubt}"
+
+
+def backup_wait_text(awaited: AwaitedBackup, *, is_dump: bool, to_node: str) -> str:
+    """Say that a task of a restored cluster waits for a backup. `to_node` is its own, in a global service."""
+    what = f"volume {awaited.volume}" if awaited.volume else "its last task"
+    restore = f"covey backup restore {awaited.service}.{awaited.place[:12]}"
+    restore += f" --node {to_node}" * bool(to_node) + " --command COMMAND" * is_dump
+    return (
+        f"waits for its data: the cluster was restored, and {what} was on node {awaited.node_name}; hint: restore the "
+        f"data ({restore}), or start empty (covey service start --empty {awaited.service})"
+    )
 
 
 def waiting_reason(wait_ns: int) -> TaskReason:

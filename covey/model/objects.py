@@ -161,6 +161,22 @@ class BackupSettings(Part, frozen=True):
     address: str = ""
 
 
+class AwaitedBackup(Part, frozen=True):
+    """Data that a restored cluster waits for: the `volume` of a slot, which was on a node when the backup was made.
+
+    `place` is as in `BackupSource`. `source` is the mount's, with its templates; both it and `volume` are empty for a
+    task that is dumped and has no local volume. Only global services keep entries whose data is `now_on` a node.
+    """
+
+    service: str = ""
+    place: str = ""
+    source: str = ""
+    volume: str = ""
+    node_id: str = ""
+    node_name: str = ""
+    now_on: str = ""
+
+
 class Cluster(Part, frozen=True):
     """The cluster itself. There is one such object, and its id is the id of the cluster."""
 
@@ -184,6 +200,7 @@ class Cluster(Part, frozen=True):
     """Whether it was restored, and nobody has resumed it yet (`covey.model.pause`)."""
     managers_without_apprise: Annotated[tuple[str, ...], Option(since=4)] = ()
     """The ids of the managers that could send no notifications if they led. Empty while notifications are off."""
+    awaited_backups: Annotated[tuple[AwaitedBackup, ...], Option(since=4)] = ()
 
 
 class TunnelKey(Part, frozen=True):

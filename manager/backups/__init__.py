@@ -5,10 +5,12 @@
 * `planner`: keeps a `BackupSeries` for each of them, begins attempts, and records how they end.
 * `selection`: which backups people mean by their names.
 * `restore_plan`: where they go, and what the store notes before and after.
+* `cluster_restore`: the data that a restored cluster waits for.
 
 What always holds:
 
 * Only a copy that a slot claims now is saved. So a superseded one never is, nor one that a dump is being loaded into.
+* While the cluster is paused, as after its restore, nothing is written to the destination or removed there.
 * A series has one attempt at a time. A due time stays owed until one succeeds.
 * The stable revision decides: canaries are not saved, and a candidate's settings count once it is promoted.
 """

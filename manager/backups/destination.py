@@ -31,6 +31,15 @@ def destination_secret(view: View) -> StoredFile:
     return secret
 
 
+def check_not_paused(view: View, what: str) -> None:
+    """Refuse to change anything at the destination while the cluster is paused: it may be a drill."""
+    if any(cluster.is_paused for cluster in view.all(Cluster)):
+        raise FailedPrecondition(
+            f"{what} is paused since the cluster was restored, as this may be a drill; if it is none, and the old "
+            "cluster is gone: covey cluster resume"
+        )
+
+
 def secret_data(view: View, secret: StoredFile) -> bytes:
     """Return the newest data of a secret."""
     content = view.get(FileContent, content_id(secret.id, secret.versions[-1].number))

@@ -13,16 +13,17 @@ from covey.feature_level import BACKUPS
 from covey.ids import new_id
 from covey.model.backups import Backup, attempt_limit_ns, series_name, slot_name
 from covey.model.names import node_name
-from covey.model.objects import BackupSeries, Cluster, Node, Service
+from covey.model.objects import BackupSeries, Cluster, Node, Service, VolumeLocation
 from covey.model.schedules import due_ns, following, past_due
 from covey.model.specs import BackupPolicy, ServiceSpec
 from covey.model.states import NodeState
+from covey.model.volume_doubts import rivals
 from covey.statemachine.backoff import doubled
 from manager.store.draft import Draft
 from manager.store.revisions import stable_revision
-from manager.store.view import View
+from manager.store.view import BY_VOLUME, View
 
-from .destination import destination_secret
+from .destination import check_not_paused, destination_secret
 from .sources import Feed, feeds_of, has_data, is_ready, services_with_backups, slots_of
 
 _LINEAGE_CHARS = 12
@@ -57,6 +58,8 @@ class BackupPlanner:
         for series in list(draft.all(BackupSeries)):
             if series.id not in feeds:
                 draft.delete(BackupSeries, series.id)
+            elif series.ends_by_ns and cluster.is_paused:  # it ran when the state was saved
+                draft.put(replace(series, ends_by_ns=0))
             elif (
                 series.ends_by_ns and series.id not in busy
             ):  # it was cancelled, or begun by an earlier leader
@@ -65,7 +68,8 @@ class BackupPlanner:
         self._retry_at_ms = {
             name: at for name, at in self._retry_at_ms.items() if name in feeds and at > now_ms
         }
-        return self._begin_due(draft, feeds, busy, now_ns) if cluster.backups.secret_id else []
+        may_begin = cluster.backups.secret_id and not cluster.is_paused
+        return self._begin_due(draft, feeds, busy, now_ns) if may_begin else []
 
     def _begin_due(
         self, draft: Draft, feeds: Mapping[str, Feed], busy: Mapping[str, Feed | None], now_ns: int
@@ -138,9 +142,19 @@ def _obstacle(view: View, feed: Feed) -> str:
         return f"node {node_name(node)} runs an older release, which makes no backups; upgrade it"
     if moving := next((each for each in feed.slot.copies if each.move), None):
         return f"volume {moving.name} is being moved; the backup is tried again"
+    if doubted := next((each for each in feed.slot.copies if _is_in_doubt(view, each)), None):
+        return f"volume {doubted.name} may be an old copy since the cluster was restored; see `covey cluster status`"
     if not feed.source.volume and (task is None or not is_ready(task) or task.node_id != node.id):
         return f"{slot_name(feed.source)} has no running task to dump; `covey service why {service}` says why"
     return ""
+
+
+def _is_in_doubt(view: View, copy: VolumeLocation) -> bool:
+    """Tell whether the slot may have gone on elsewhere after the state was saved. Old data must not push out newer."""
+    is_unconfirmed = copy.from_backup and any(cluster.unheard_nodes for cluster in view.all(Cluster))
+    return bool(copy.claims) and (
+        is_unconfirmed or bool(rivals([copy], view.find(VolumeLocation, BY_VOLUME, copy.name)))
+    )
 
 
 def record_success(draft: Draft, attempt: BackupAttempt, address: str, made: Backup) -> None:
@@ -176,6 +190,7 @@ def record_removal(draft: Draft, name: str, left: Collection[Backup]) -> None:
 def request_backups(draft: Draft, service: Service, rng: Random, now_ns: int) -> list[BackupSeries]:
     """Ask for an attempt of each series of a service, which begins after now. It also works while that is stopped."""
     destination_secret(draft)
+    check_not_paused(draft, "making backups")
     spec, cluster = stable_revision(draft, service).spec, next(iter(draft.all(Cluster)))
     if spec.backup is None:
         raise FailedPrecondition(

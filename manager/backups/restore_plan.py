@@ -14,7 +14,7 @@ from covey.feature_level import BACKUPS
 from covey.model.backups import slot_name
 from covey.model.missing_data import awaited_data
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, Service, Task, VolumeLocation, location_id
+from covey.model.objects import AwaitedBackup, Node, Service, Task, VolumeLocation, location_id
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import NodeState
 from manager.scheduler.feasibility import fits_once_stopped
@@ -23,6 +23,8 @@ from manager.store.draft import Draft
 from manager.store.lookup import find_node
 from manager.store.revisions import stable_revision
 from manager.store.view import BY_NAME, BY_VOLUME, View
+from manager.volumes.awaited_backups import awaited_backups, end_waits
+from manager.volumes.claims import claim_restored
 from manager.volumes.inventory import mounted_volumes
 
 from .selection import ChosenBackup
@@ -46,6 +48,8 @@ class RestorePlan(NamedTuple):
     place: str
     volumes: Sequence[RestoredVolume]
     dump: ChosenBackup | None
+    awaited: Sequence[AwaitedBackup] = ()
+    """What the slot has waited for since the cluster was restored."""
 
 
 def plan_restore(
@@ -66,11 +70,14 @@ def plan_restore(
         service = None  # another service has its name
     slots = {each.place: each for each in slots_of(view, service, spec)} if service else {}
     slot = slots.get(source.place, SlotCopies(source.place, None, ()))
-    node = find_node(view, node_text) if node_text else _choose_node(view, service, slot, chosen)
+    awaited = [
+        each for each in awaited_backups(view) if (each.service, each.place) == (source.service, source.place)
+    ]
+    node = find_node(view, node_text) if node_text else _choose_node(view, service, slot, chosen, awaited)
     place = source.place if source.place.isdecimal() else node.id
     mounts = mounts_on(spec, place, node) if service else {}
     if dump is None:
-        names = _names_on_node(view, spec, slot, mounts)
+        names = _names_on_node(view, spec, slot, mounts, awaited)
         volumes = [
             RestoredVolume(
                 name := names.get(each.series.source.volume, each.series.source.volume),
@@ -89,27 +96,41 @@ def plan_restore(
             RestoredVolume(n, None, each, mounts[n]) for n, each in zip(sorted(mounts), lineages, strict=True)
         ]
     _check_node(view, node, [each.name for each in volumes], source.service, force=force)
-    return RestorePlan(node, service.id if service else "", place, volumes, dump)
+    return RestorePlan(node, service.id if service else "", place, volumes, dump, awaited)
 
 
 def _names_on_node(
-    view: View, spec: ServiceSpec, slot: SlotCopies, mounts: Mapping[str, Mount]
+    view: View,
+    spec: ServiceSpec,
+    slot: SlotCopies,
+    mounts: Mapping[str, Mount],
+    awaited: Sequence[AwaitedBackup],
 ) -> dict[str, str]:
     """Map the names that volumes had to those on the new node. They differ if a template has the node in it."""
     new = {mount.target: name for name, mount in mounts.items()}
     ids = {slot.place, *(copy.node_id for copy in slot.copies)}
     before = (mounts_on(spec, slot.place, node) for node in filter(None, (view.get(Node, id) for id in ids)))
-    return {name: new[mount.target] for each in before for name, mount in each.items() if mount.target in new}
+    names = {
+        name: new[mount.target] for each in before for name, mount in each.items() if mount.target in new
+    }
+    return names | {
+        each.volume: name for each in awaited for name in mounts if mounts[name].source == each.source
+    }
 
 
 def _choose_node(
-    view: View, service: Service | None, slot: SlotCopies, chosen: Sequence[ChosenBackup]
+    view: View,
+    service: Service | None,
+    slot: SlotCopies,
+    chosen: Sequence[ChosenBackup],
+    awaited: Sequence[AwaitedBackup],
 ) -> Node:
     """Choose the node that the slot has, unless it waits for that; then one that fits its task and lacks such data."""
     ready = {node.id: node for node in view.all(Node) if node.status.state is NodeState.READY}
     task, waits = slot.task, slot.task is not None and awaited_data(slot.task) is not None
-    for id in (*(copy.node_id for copy in slot.copies), task.node_id if task else "", slot.place):
-        if id in ready and not waits:
+    had = (*(each.now_on for each in awaited), *(copy.node_id for copy in slot.copies))
+    for id in (*had, task.node_id if task else "", slot.place):
+        if id in ready and (awaited or not waits):  # it may have got its other volumes there
             return ready[id]
     group = (
         read_group(view, (service.id, task.revision_id))
@@ -203,15 +224,26 @@ def note_written(draft: Draft, plan: RestorePlan, volume: RestoredVolume, *, is_
     if draft.get(Node, plan.node.id) is not None:
         id = location_id(plan.node.id, volume.name)
         location = draft.get(VolumeLocation, id) or VolumeLocation(id, name=volume.name, node_id=plan.node.id)
-        draft.put(replace(location, used=True, lineage=volume.lineage if is_whole else ""))
+        draft.put(location := replace(location, used=True, lineage=volume.lineage if is_whole else ""))
+        met = [each for each in plan.awaited if volume.mount and each.source == volume.mount.source]
+        for each in end_waits(draft, met.__contains__, plan.node.id):
+            if each.place.isdecimal():
+                claim_restored(draft, each, location)
+            else:
+                draft.put(replace(location, unconfirmed=False))
 
 
 def set_unloaded(draft: Draft, plan: RestorePlan, unloaded: bool) -> bool:
-    """Keep clients from the slot of a dump, or let them come. Tells whether they were kept away before."""
+    """Keep clients from the slot of a dump, or let them come.
+
+    Tells whether they were kept away before. That includes a slot without volumes that has waited for the dump.
+    """
+    met = [each for each in plan.awaited if unloaded and not each.source]
+    has_waited = bool(end_waits(draft, met.__contains__, plan.node.id))
     service = _service(draft, plan)
     others = tuple(each for each in service.unloaded if each != plan.place)
     draft.put(replace(service, unloaded=(*others, plan.place) if unloaded else others))
-    return others != service.unloaded
+    return has_waited or others != service.unloaded
 
 
 def note_loaded(draft: Draft, plan: RestorePlan) -> None:

@@ -16,6 +16,7 @@ from manager.images.catalog import only_copies_on
 from manager.raft.entry import Member
 from manager.store.draft import Draft
 from manager.store.view import View
+from manager.volumes.awaited_backups import awaited_backups
 from manager.volumes.claims import forget_node, of_present_services
 
 
@@ -42,7 +43,8 @@ def update_node(
 def remove_node(draft: Draft, node_id: str, force: bool) -> list[VolumeLocation]:
     """Remove a node from the cluster. Its certificate is refused from then on.
 
-    Returns its volumes that have data, with the claims of the services that now go on without it.
+    Returns its volumes that have data, with the claims of the services that now go on without it. Those that wait
+    for their backups are left out.
     """
     node = _get_node(draft, node_id)
     name = node_name(node)
@@ -62,10 +64,11 @@ def remove_node(draft: Draft, node_id: str, force: bool) -> list[VolumeLocation]
         )
     forgotten = forget_node(draft, node_id, name)
     draft.delete(Node, node_id)
+    awaited = {each.volume for each in awaited_backups(draft) if each.node_id == node_id}
     return [
         replace(each, claims=tuple(of_present_services(draft, each.claims)))
         for each in sorted(forgotten, key=lambda each: each.name)
-        if (each.used or each.claims) and not each.shared
+        if (each.used or each.claims) and not each.shared and each.name not in awaited
     ]
 
 

@@ -7,6 +7,7 @@
 In both cases the task says so in `missing_data`. Once the slot has waited for as long as its service allows, or when a
 user asks for it, the task is *released*: it, or its replacement, may take another node if that of its data still cannot.
 The timer pauses in a mass silence. It restarts under a new leader, and after a condition of the node has ended.
+In a restored cluster, a slot that has backups waits without a timer (`manager.volumes.awaited_backups`).
 
 While a volume is moved, the tasks that have it are stopped. Their replacements wait for the move to end.
 """
@@ -21,10 +22,11 @@ from covey.model.missing_data import (
     waiting_text,
     waits_out_condition,
 )
-from covey.model.objects import MissingData, Node, Task
+from covey.model.objects import AwaitedBackup, MissingData, Node, Task
 from covey.model.reasons import with_error
 from covey.model.specs import FOREVER_NS
 from covey.model.states import Availability, DataState, NodeState, TaskState
+from manager.volumes.awaited_backups import awaited_by, describe_wait
 
 from .service_context import ServiceContext
 from .slots import Slot
@@ -78,6 +80,8 @@ def _keep_on_silent_node(ctx: ServiceContext, slot: Slot, task: Task) -> None:
         volumes = ctx.volumes[task.revision_id]
         if doubt := volumes.rivals_text(volumes.find(task)):
             text = doubt_text(doubt, wait_ns)
+        elif (awaited := _awaited_backup(ctx, task)) is not None:
+            text = describe_wait(ctx.plan.draft, awaited, task)[0]
         reason: str = waiting_reason(wait_ns)
     elif before is not None and left_data(task) is None:
         text = reason = ""
@@ -129,5 +133,11 @@ def released(task: Task) -> Task:
 
 
 def _wait_ns(ctx: ServiceContext, task: Task, missing: MissingData) -> int:
-    volumes = ctx.volumes[task.revision_id]
+    volumes = ctx.volumes.get(task.revision_id)
+    if volumes is None or _awaited_backup(ctx, task) is not None:
+        return FOREVER_NS
     return volumes.wait_ns(missing.node_id, volumes.find(task))
+
+
+def _awaited_backup(ctx: ServiceContext, task: Task) -> AwaitedBackup | None:
+    return awaited_by(ctx.plan.draft, ctx.service, ctx.plan.revision(task.revision_id).spec, task)

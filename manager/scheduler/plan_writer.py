@@ -12,6 +12,7 @@ from covey.model.states import TaskState
 from manager.store.draft import Draft
 from manager.store.view import BY_TASK
 from manager.timeline import can_store, planned_timeline
+from manager.volumes.awaited_backups import awaited_backups, awaited_by, describe_wait
 
 from .demand import Reservation
 from .node_set import NodeInfo, NodeSet
@@ -29,6 +30,7 @@ class PlanWriter:
     def __init__(self, draft: Draft, node_set: NodeSet, now_ns: int, objects_max: int) -> None:
         self._draft = draft
         self._has_timelines = can_store(draft)
+        self._awaits = bool(awaited_backups(draft))
         self._status = TaskStatus(TaskState.ASSIGNED, "assigned to a node", "", now_ns)
         self._node_set = node_set
         self._now_ns = now_ns
@@ -51,13 +53,23 @@ class PlanWriter:
                     new_timelines[created_at_ns] = planned_timeline(task, why, self._now_ns)
                 timeline = new_timelines[created_at_ns]
             status = with_reason(task, self._status)
-            self._draft.put(replace(task, node_id=node_id, status=status, generic=generic, timeline=timeline))
+            placed = replace(task, node_id=node_id, status=status, generic=generic, timeline=timeline)
+            has_waited = task.missing_data is not None and group.volumes is None  # for a backup
+            self._draft.put(replace(placed, missing_data=None) if has_waited else placed)
             if on_networks:
                 for endpoint in self._draft.find(Endpoint, BY_TASK, task.id):
                     self._draft.put(replace(endpoint, node_id=node_id))
             reservation = Reservation(node_id, service_id, task.slot, True, demand, generic)
             self._node_set.observe_reservation(task.id, reservation)
             self.left -= 1
+
+    def waits_for_backup(self, task: Task, group: TaskGroup) -> bool:
+        """Keep a task of a restored cluster pending if its data has yet to be restored."""
+        awaited = awaited_by(self._draft, group.service, group.revision.spec, task) if self._awaits else None
+        if awaited is not None and self.left > 0:
+            text, missing = describe_wait(self._draft, awaited, task)
+            self.explain(task, text, TaskReason.AWAITS_DATA_FOREVER, missing)
+        return awaited is not None
 
     def explain(
         self,

@@ -119,6 +119,7 @@ class Scheduler:
                 self._dirty.update(key for key in self._with_volumes if key[0] == after.id)
             elif kind is VolumeLocation or kind is Cluster:
                 self._dirty.update(self._with_volumes if kind is VolumeLocation else self._pending)
+                self._dirty_bound.update(self._bound if kind is Cluster else ())
 
     def _observe_task(self, task: Task, view: View) -> None:
         if task.status.state is not _PENDING:
@@ -247,7 +248,7 @@ class Scheduler:
                 self._dirty_bound.add(task_id)
                 continue
             info = self._nodes.nodes.get(task.node_id)
-            if info is None:
+            if info is None or writer.waits_for_backup(task, group):
                 continue
             if ruled_out := reject(group, (info,)):
                 writer.explain(task, explain_bound(ruled_out))
@@ -269,12 +270,14 @@ class Scheduler:
         group.failing_nodes = self._failures.failing_nodes(key[1], now_ms)
         group.last_failure_ms = self._failures.last_failure_ms(key[1])
         pending = (task for id in self._pending[key] if id not in blocked and (task := draft.get(Task, id)))
+        pending = (task for task in pending if not writer.waits_for_backup(task, group))
         if group.volumes is not None:
             self._plan_with_volumes(draft, writer, key, group, list(pending))
             return
         tasks = list(islice(pending, writer.left + 1))  # thousands may follow
-        if not tasks:
+        if not tasks or writer.left <= 0:
             self._tried[key] = self._nodes.version
+            self._dirty.update((key,) if writer.left <= 0 else ())
             return
         batch = tasks[: writer.left]
         replaced = self._nodes.nodes_of_slots(group.service.id, [task.slot for task in batch])
@@ -324,7 +327,7 @@ class Scheduler:
         if len(stale) > writer.left:
             self._dirty.add(key)
         for id in stale[: max(writer.left, 0)]:
-            if (task := draft.get(Task, id)) is not None:
+            if (task := draft.get(Task, id)) is not None and not writer.waits_for_backup(task, group):
                 writer.explain(task, text)
 
 

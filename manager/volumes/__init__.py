@@ -6,6 +6,7 @@ adds a *claim* when it gives a node to a task that writes to a volume there: the
 * `service_volumes`: which copies of its volumes a task has to follow.
 * `claims`: how claims are made, moved and dropped.
 * `cluster_restore`: what nodes have that a restored backup of the cluster does not know.
+* `awaited_backups`: the data that the services with backups wait for in a restored cluster.
 * `data_notes`: what users are told of a service whose tasks wait for their data, or went on without it.
 * `inventory`: what follows from an agent's report.
 * `moves`: the leases of moves, and how one is called off. The rest is in `manager.control.volumes`.

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from covey.model.constraint import parse_all
 from covey.model.objects import (
+    AwaitedBackup,
     MissingData,
     Node,
     Revision,
@@ -15,11 +16,12 @@ from covey.model.objects import (
     VolumeLocation,
     location_id,
 )
-from covey.model.states import DataState
+from covey.model.reasons import with_error
+from covey.model.states import DataState, SilenceState, TaskState
 from covey.model.volume_doubts import is_gone
 from covey.model.volumes import is_folder
 from manager.store.draft import Draft
-from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
+from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_VOLUME, View
 
 from .cluster_restore import note_heard, settle
 from .service_volumes import ServiceVolumes, SlotData
@@ -138,6 +140,46 @@ def taken_by(location: VolumeLocation, service: str) -> VolumeLocation:
     left_by = tuple(each for each in location.left_by if each != service)
     current = replace(location, superseded=False, leftover=False, borrowed=False)
     return replace(current, unconfirmed=is_gone(location), former_claims=former, left_by=left_by)
+
+
+def claim_restored(draft: Draft, awaited: AwaitedBackup, target: VolumeLocation) -> None:
+    """Send the slot that has waited for a backup to the copy that has the data now, and those that shared the old one."""
+    node, old = (
+        draft.get(Node, target.node_id),
+        draft.get(VolumeLocation, location_id(awaited.node_id, awaited.volume)),
+    )
+    assert node is not None, "it has the copy"
+    coming = [VolumeClaim(awaited.service, int(awaited.place))]
+    if old is not None and old.id != target.id:
+        coming += [each for each in old.claims if each.service != awaited.service]
+        leaving = [
+            each for each in old.claims if each.service != awaited.service or each.slot == coming[0].slot
+        ]
+        draft.put(vacated(draft, old, leaving))
+    for other in draft.find(VolumeLocation, BY_VOLUME, target.name):
+        if other.restored_on == node.id:  # it is no backup of the other slots
+            draft.put(replace(other, restored_on=""))
+    slots = {(each.service, each.slot) for each in coming}
+    stay = [each for each in target.claims if (each.service, each.slot) not in slots]
+    claims = (*stay, *(accepted_on(draft, each, node) for each in coming))
+    current = taken_by(target, awaited.service)
+    draft.put(replace(current, claims=claims, from_backup=False, unconfirmed=False, restored_on=""))
+    for name, slot in sorted(slots):
+        for service in draft.find(Service, BY_NAME, name):
+            for task in draft.find(Task, BY_SERVICE, service.id):
+                if task.slot == slot:
+                    draft.put(_sent_to(task, node))
+
+
+def _sent_to(task: Task, node: Node) -> Task:
+    """Return a task that waits no longer. One that is elsewhere stops, or it would claim the old copy again."""
+    if task.missing_data is not None:
+        task = replace(task, missing_data=None)
+        task = task if task.status.state.terminal else with_error(task, "")
+    is_elsewhere = task.node_id not in ("", node.id) and task.desired_state.wants_up
+    return (
+        replace(task, desired_state=TaskState.SHUTDOWN, silence=SilenceState.NONE) if is_elsewhere else task
+    )
 
 
 def drop(draft: Draft, volumes: ServiceVolumes, task: Task, location: VolumeLocation) -> None:

@@ -19,6 +19,7 @@ from covey.model.volumes import is_folder, local_mounts, volume_name
 from manager.store.draft import Draft
 from manager.store.view import BY_NODE, BY_VOLUME, View
 
+from .awaited_backups import note_returned
 from .cluster_restore import compare_report, mark_gone, note_heard
 
 
@@ -52,10 +53,10 @@ def _write_changes(
     """Write one volume after the other, and yield how many locations each has changed."""
     if next(iter(draft.all(Cluster))).epoch > 1:
         yield from compare_report(draft, node, reported, {name for name, _ in mounted_volumes(draft, node)})
+        filled = unreadable.union(name for name, each in reported.items() if each.used or each.shared)
+        note_returned(draft, node.id, filled)
         if not truncated:
-            yield from mark_gone(
-                draft, node, unreadable.union(n for n, v in reported.items() if v.used or v.shared)
-            )
+            yield from mark_gone(draft, node, filled)
     known = {each.name: each for each in draft.find(VolumeLocation, BY_NODE, node.id)}
     gone = [each for each in known.values() if each.name not in reported and each.name not in unreadable]
     expected = {name for name, _ in mounted_volumes(draft, node)} if gone else set[str]()

@@ -24,6 +24,7 @@ from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import BackupsService
 from manager.backups.destination import (
+    check_not_paused,
     clear_destination,
     destination_in,
     destination_secret,
@@ -117,6 +118,7 @@ class SeriesServer:
     async def _change_password(
         self, request: pb.ChangeBackupPasswordRequest, caller: Caller
     ) -> AsyncIterator[pb.BackupProgress]:
+        check_not_paused(self._store, "changing the password of backups")
         async with self._access.as_owner:
             secret = destination_secret(self._store)
             data = with_password(secret_data(self._store, secret), request.password)
@@ -186,6 +188,7 @@ class SeriesServer:
     ) -> AsyncIterator[pb.BackupProgress]:
         if not request.names:
             raise InvalidArgument("name the series or the backups to remove")
+        check_not_paused(self._store, "removing backups")
         for series, ids in choose_removals(await self._access.listed(request.names), request.names):
             left = [each for each in series.backups if ids and each.id not in ids]
             async with self._access.as_owner, self._access.holding([series.name]):

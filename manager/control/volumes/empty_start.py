@@ -16,6 +16,7 @@ from manager.scheduler.feasibility import fits_once_stopped
 from manager.scheduler.task_group import read_group
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE, View
+from manager.volumes.awaited_backups import awaited_by, end_waits
 
 
 def start_empty(draft: Draft, service_id: str, slot: int | None = None) -> list[Task]:
@@ -30,6 +31,9 @@ def start_empty(draft: Draft, service_id: str, slot: int | None = None) -> list[
         for task in draft.find(Task, BY_SERVICE, service.id)
         if slot in (None, task.slot) and task.desired_state < TaskState.REMOVE
     ]
+    given_up = end_waits(
+        draft, lambda each: each.service == service.name and (slot is None or each.place == str(slot))
+    )
     for task in tasks:
         _refuse_doubt(draft, service, task)
     changed = [released(task) for task in tasks if awaited_data(task)]
@@ -39,7 +43,7 @@ def start_empty(draft: Draft, service_id: str, slot: int | None = None) -> list[
     unloaded = tuple(each for each in service.unloaded if slot is not None and each != str(slot))
     if unloaded != service.unloaded:  # the load of a dump has failed, and these go on with what they have
         draft.put(replace(service, unloaded=unloaded))
-    elif not changed:
+    elif not changed and not given_up:
         raise FailedPrecondition(_nothing_waits(service, slot, has_tasks=bool(tasks)))
     for task in changed:
         draft.put(task)
@@ -52,6 +56,11 @@ def _refuse_doubt(view: View, service: Service, task: Task) -> None:
     group = read_group(view, (service.id, task.revision_id)) if awaited_data(task) else None
     if group is None or group.volumes is None:
         return
+    if (awaited := awaited_by(view, service, group.revision.spec, task)) is not None:
+        raise FailedPrecondition(
+            f"{service.name}.{task.slot} waits with service {awaited.service} for the backup of its volume; restore "
+            f"that, or start that service empty first: covey service start --empty {awaited.service}"
+        )
     data = group.volumes.find(task)
     doubt = group.volumes.rivals_text(data) or group.volumes.unheard_text(data)
     nodes = filter(None, (view.get(Node, id) for id in data.nodes))

@@ -19,14 +19,15 @@ from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, VolumeClaim, VolumeLocation, location_id
+from covey.model.objects import AwaitedBackup, Node, VolumeClaim, VolumeLocation, location_id
 from covey.model.states import TaskState
 from covey.model.volume_doubts import is_gone
 from manager.orchestrator.plan_context import PlanContext
 from manager.store.draft import Draft
 from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_SLOT, BY_VOLUME, View
-from manager.volumes.claims import accepted_on, taken_by, vacated
+from manager.volumes.awaited_backups import awaited_backups, end_waits
+from manager.volumes.claims import accepted_on, claim_restored, taken_by, vacated
 from manager.volumes.cluster_restore import settle
 
 from .move_plan import check_not_moving, check_stoppable, no_such_volume
@@ -66,6 +67,8 @@ def use_volume(
     lost = [id for id, each in left.items() if is_gone(each)]
     for copy in filter(None, [draft.get(VolumeLocation, id) for id in chosen]):
         left |= {each.id: each for each in settle(draft, copy.name, node.id, lost)}
+    for id in chosen:
+        _end_backup_waits(draft, id, from_node_id)
     for each in left.values():
         check_stoppable(draft, each)
     going = [slot for slot in bound_slots(draft) if _has_to_go(slot, before.get(slot.key), node)]
@@ -78,6 +81,24 @@ def use_volume(
         )
     services = dict.fromkeys(slot.group.service.id for slot in going if slot.live)
     return Switched(list(services), [draft.get(VolumeLocation, id) or each for id, each in left.items()])
+
+
+def _end_backup_waits(draft: Draft, target_id: str, from_node_id: str) -> None:
+    """End the waits of the slots that have the target now. One whose node was removed gets it, if no other could."""
+    target = draft.get(VolumeLocation, target_id)
+    assert target is not None, "it was checked"
+    waiting = [
+        each for each in awaited_backups(draft) if each.volume == target.name and each.place.isdecimal()
+    ]
+    slots = set(map(_slot, target.claims))
+    is_clear = not (slots or from_node_id) and len({each.node_id for each in waiting}) == 1
+
+    def has_it(each: AwaitedBackup) -> bool:
+        return each in waiting and (is_clear or (each.service, int(each.place)) in slots)
+
+    for each in end_waits(draft, has_it, target.node_id):
+        if is_clear:
+            claim_restored(draft, each, draft.get(VolumeLocation, target_id) or target)
 
 
 def _check_copy(view: View, target: VolumeLocation) -> None:

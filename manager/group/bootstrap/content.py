@@ -16,6 +16,7 @@ from covey.model.reasons import NodeReason
 from covey.model.recovery import FORMER_MANAGER
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeRole
+from manager.backups.cluster_restore import data_to_await
 from manager.store.draft import Draft
 from manager.store.entry import encode_object
 from manager.store.kinds import T
@@ -69,7 +70,8 @@ def restored_content(
     others = [item for item in kept if not isinstance(item, Node)]
     renewed = replace(cluster, epoch=next_epoch(cluster.epoch, now_ns))
     renewed, marked = with_doubts(renewed, [*nodes, *others], next(n for n in nodes if n.id == node_id))
-    renewed = storable(replace(renewed, is_paused=True), renewed.feature_level)
+    renewed = replace(renewed, is_paused=True, awaited_backups=data_to_await(cluster, kept))
+    renewed = storable(renewed, renewed.feature_level)
     return content_of(_without_version(renewed), [_without_version(item) for item in marked])
 
 
