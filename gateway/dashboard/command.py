@@ -16,8 +16,14 @@ from covey.client.host import Host
     help="Port on 127.0.0.1 to listen on. [default: a free one]",
 )
 @click.option("--read-only", is_flag=True, help="Offer no actions, and refuse them.")
+@click.option(
+    "--name",
+    default="",
+    help="What the menu and the browser's tab call the cluster. [default: the manager's name, and the start of the "
+    "cluster's id]",
+)
 @click.pass_obj
-def dashboard(host: Host, port: int, read_only: bool) -> None:
+def dashboard(host: Host, port: int, read_only: bool, name: str) -> None:
     """Show the cluster in a browser, until the command is interrupted.
 
     It listens on this machine's loopback only, and prints its URL. Whoever has the URL and can reach that port has your
@@ -33,4 +39,4 @@ def dashboard(host: Host, port: int, read_only: bool) -> None:
         )
         click.echo(url)
 
-    asyncio.run(serve(host, port, read_only=read_only, announce=announce))
+    asyncio.run(serve(host, port, read_only=read_only, name=name, announce=announce))

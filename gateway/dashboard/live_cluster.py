@@ -11,7 +11,7 @@ from covey.client.change_feed import Changes, follow_changes
 from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.views import ClusterStatus
-from covey.errors import CoveyError, Unavailable
+from covey.errors import CoveyError, PermissionDenied, Unauthenticated, Unavailable
 from covey.io.waiting import Broadcast, cancel_and_wait
 from covey.statemachine.backoff import Backoff
 from covey.wire.metadata import stale_reads
@@ -26,7 +26,9 @@ class LiveCluster:
     """Follows the manager of `host` while `run` runs.
 
     Unlike the gateway, it goes on showing what it knew when the manager is gone: `lost` then says why, and `heard_ns`
-    since when. There is one connection for everything, because each one through ssh may ask for a password.
+    since when. But if it is `refused`, as after a revocation, it forgets all.
+
+    There is one connection for everything, because each one through ssh may ask for a password.
     """
 
     def __init__(self, host: Host) -> None:
@@ -36,6 +38,7 @@ class LiveCluster:
         self._backoff_s = Backoff(_RETRY_FIRST_S, _RETRY_MAX_S)
         self.status = ClusterStatus()
         self.lost = ""
+        self.refused = False
         self.heard_ns = 0
         self.loaded = asyncio.Event()
         """Set once all objects have come."""
@@ -90,7 +93,7 @@ class LiveCluster:
                         raise Unavailable("the manager has ended its change feed")
                     model.apply(change)
                     if change.complete:
-                        self._model, self._client, self.lost = model, client, ""
+                        self._model, self._client, self.lost, self.refused = model, client, "", False
                         self._backoff_s.reset()
                         self.heard_ns = time.time_ns()
                         self.loaded.set()
@@ -111,5 +114,9 @@ class LiveCluster:
             self.changed.notify()
 
     def _lose(self, error: BaseException) -> None:
-        self._client, self.lost = None, str(error)
+        self._client = None
+        if isinstance(error, Unauthenticated | PermissionDenied):
+            self._model, self.status, self.refused, self.lost = ReadModel(), ClusterStatus(), True, str(error)
+        elif not self.refused:
+            self.lost = str(error)
         self.changed.notify()

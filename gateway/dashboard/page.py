@@ -1,5 +1,6 @@
 """What a page gets and returns. Pure."""
 
+import re
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Generic, NamedTuple, TypeVar
@@ -11,6 +12,7 @@ from covey.client.views import ClusterStatus
 from covey.errors import InvalidArgument
 
 from ..read_model import StateTables
+from .node_readings import NodeReadings
 from .usage_recorder import UsageRecorder
 
 Row = TypeVar("Row")
@@ -20,6 +22,11 @@ def url(*parts: object, **query: object) -> str:
     """Return the address of a page, relative to the dashboard's root. Empty values of the query are left out."""
     given = urlencode({name: value for name, value in query.items() if value not in ("", None)})
     return ("/".join(quote(str(part), safe="") for part in parts) or "./") + (f"?{given}" if given else "")
+
+
+def stack_url(name: str) -> str:
+    """Return the address of a stack. Its name is the value of a label, which may be no part of a path, such as `..`."""
+    return url("stacks", name) if re.fullmatch(r"\w[\w.-]*", name) else url("stacks", name=name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +47,7 @@ class Visit:
     match: Mapping[str, str]
     query: Mapping[str, str]
     form: Mapping[str, str]
+    readings: NodeReadings = field(default_factory=NodeReadings, kw_only=True)
     memory: dict[str, Any] = field(default_factory=dict[str, Any], kw_only=True)
     """What the page has put here when it was last made for this reader."""
 
@@ -60,6 +68,19 @@ class Visit:
         """Tell whether each word of the search field `q` is in one of these texts."""
         words = self.query.get("q", "").lower().split()
         return all(any(word in text.lower() for text in texts) for word in words)
+
+    def ordered(self, rows: Sequence[Row], **columns: Callable[[Row], Any]) -> Sequence[Row]:
+        """Sort by the column that `sort` in the query names, backwards after a `-`. Rows with None come last."""
+        asked = self.query.get("sort", "")
+        if not asked:
+            return rows
+        if (key := columns.get(asked.removeprefix("-"))) is None:
+            raise InvalidArgument(
+                f"sort: {asked!r} is no column of this page; use one of {', '.join(columns)}"
+            )
+        keyed = [(key(row), row) for row in rows]
+        known = sorted((e for e in keyed if e[0] is not None), key=lambda e: e[0], reverse=asked[0] == "-")
+        return [*(row for _, row in known), *(row for value, row in keyed if value is None)]
 
     def paged(self, rows: Sequence[Row], size: int = limits.dashboard_page_rows) -> "Paged[Row]":
         """Return the rows that `page` in the query asks for; the last ones, if there are fewer by now."""
@@ -111,10 +132,17 @@ class PageRoute(NamedTuple):
 
 
 class StreamRoute(NamedTuple):
-    """A path with server-sent events for a script. The handler yields their names and their data, which is sent as JSON.
+    """A WebSocket with events for a script. The handler yields their names and their data, which is sent as JSON.
 
     The last event is `end`, with the text of a `CoveyError` or an empty one.
     """
 
     path: str
     handler: Callable[[Visit], AsyncGenerator[tuple[str, object], None]]
+
+
+class FileRoute(NamedTuple):
+    """A path with a text to download. The handler returns the name of the file, and its parts."""
+
+    path: str
+    handler: Callable[[Visit], tuple[str, AsyncGenerator[str, None]]]

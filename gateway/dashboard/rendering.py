@@ -6,18 +6,15 @@ from pathlib import Path
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from covey.model.names import node_name
-from covey.model.quantity import age, cpus_text, memory_size, plural
+from covey.model.quantity import age, cpus_text, data_size, memory_size, plural
 from covey.wording import tasks, text
 
-from .page import url
+from .log_lines import visible
+from .page import stack_url, url
+from .pages.node_loads import has_logs
+from .pages.problems import useful_advice
 
-# Control characters but tab and newline, and those that turn the direction of the text around them.
-_INVISIBLE = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]")
-
-
-def visible(words: str) -> str:
-    """Write out the characters that would hide or reorder text: `\\x1b`, `\\u202e`."""
-    return _INVISIBLE.sub(lambda found: ascii(found[0])[1:-1], words)
+_UNBROKEN_CHARS = 13
 
 
 def _finalize(value: object) -> object:
@@ -44,21 +41,32 @@ def _code_spans(sentence: str) -> list[tuple[str, bool]]:
     return [(part, place % 2 == 1) for place, part in enumerate(parts)]
 
 
-_ENVIRONMENT.globals.update(url=url)
+def _name_parts(name: str) -> list[str]:
+    """Split a long name where a line may break: after `_`, `.` and `/`."""
+    return re.split(r"(?<=[_./])(?=\w)", name) if len(name) > _UNBROKEN_CHARS else [name]
+
+
+_ENVIRONMENT.globals.update(url=url, stack_url=stack_url)
 _ENVIRONMENT.filters.update(
     age=age,
     ago=text.ago,
     code_spans=_code_spans,
     counted=lambda number, noun: f"{number:,} {plural(number, noun)}",
     cpus=cpus_text,
+    data_size=data_size,
+    date=lambda ns: f"{(text.date(ns) or '')[:19].replace('T', ' ')} UTC",
     enum_text=text.enum_text,
     first_few=text.first_few,
     memory_size=memory_size,
     mode_word=tasks.mode_word,
+    name_parts=_name_parts,
     node_name=node_name,
     ports_and_routes=tasks.ports_and_routes,
     replicas=tasks.replicas,
     short=text.short,
+    has_logs=has_logs,
+    is_private=lambda path: path.startswith("env "),
+    useful_advice=useful_advice,
     without_digest=lambda image: image.partition("@")[0],
 )
 

@@ -1,14 +1,14 @@
 """Serves the pages, and keeps open ones up to date.
 
-A script asks for the address of its page again, as server-sent events. It gets the whole page whenever that has changed,
-and applies the difference. So a page needs no code of its own to be live.
+A script asks for the address of its page again, as a WebSocket. It gets the whole page whenever that has changed,
+and applies the difference. So a page needs no code of its own to be live. Server-sent events would each take one of
+the six connections that a browser opens to a server; WebSockets do not count.
 """
 
 # shell: serves browsers
 
 import asyncio
 import inspect
-import json
 import os
 import secrets
 import signal
@@ -17,6 +17,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import aclosing
 from functools import partial
 from pathlib import Path
+from urllib.parse import quote
 
 from aiohttp import web
 
@@ -24,17 +25,19 @@ from covey.client import certificate_files
 from covey.client.host import Host
 from covey.errors import CoveyError, InvalidArgument, NotFound, PermissionDenied, Refused, Unavailable
 from covey.identity.remote_certificates import read_operator
+from covey.io.waiting import cancel_and_wait
 from covey.model.states import ClientRole
 
 from . import access
 from .live_cluster import LiveCluster
-from .page import Html, PageRoute, SeeOther, StreamRoute, Visit
+from .node_readings import NodeReadings
+from .page import FileRoute, Html, PageRoute, SeeOther, StreamRoute, Visit
+from .pages.problems import cluster_name, troubles
 from .pages.routes import ROUTES
 from .rendering import render
 from .usage_recorder import UsageRecorder
 
 _ADDRESS = "127.0.0.1"
-_EVENTS = "text/event-stream"
 _MEMORY = web.RequestKey("memory", dict)
 _FORM_BYTES_MAX = 64 * 1024
 _SHUTDOWN_S = 0.1  # streams of events never end by themselves
@@ -46,14 +49,17 @@ _ERRORS: Mapping[type[CoveyError], tuple[int, str]] = {
     Unavailable: (503, "No answer"),
     CoveyError: (500, "Failed"),
 }
+_REVOKED = "Access was revoked, or has expired"
 
 _Send = Callable[[str, object], Awaitable[None]]
 
 
-async def serve(host: Host, port: int, *, read_only: bool, announce: Callable[[str], None]) -> None:
+async def serve(
+    host: Host, port: int, *, read_only: bool, name: str, announce: Callable[[str], None]
+) -> None:
     """Serve until SIGTERM, or until cancelled. The URL is announced once the cluster's state has come."""
     cluster = LiveCluster(host)
-    site = _Site(cluster, secrets.token_urlsafe(24), read_only or _is_viewer(host))
+    site = _Site(cluster, secrets.token_urlsafe(24), read_only or _is_viewer(host), name)
     runner = web.AppRunner(
         site.application(), access_log=None, handler_cancellation=True, shutdown_timeout=_SHUTDOWN_S
     )
@@ -73,13 +79,13 @@ async def serve(host: Host, port: int, *, read_only: bool, announce: Callable[[s
         announce(f"http://{_ADDRESS}:{runner.addresses[0][1]}/{site.token}/")
         await stopped.wait()
 
-    tasks = [asyncio.create_task(cluster.run()), asyncio.create_task(listen())]
+    tasks = [asyncio.create_task(each) for each in (cluster.run(), listen(), site.forget_when_refused())]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         done.pop().result()
     finally:
         await runner.cleanup()
-        await site.usage.stop()
+        await site.forget()
         for task in tasks:
             task.cancel()
         await asyncio.wait(tasks)
@@ -94,12 +100,25 @@ def _is_viewer(host: Host) -> bool:
 
 
 class _Site:
-    def __init__(self, cluster: LiveCluster, token: str, read_only: bool) -> None:
+    def __init__(self, cluster: LiveCluster, token: str, read_only: bool, name: str) -> None:
         self._cluster = cluster
+        self._name = name
         self._read_only = read_only
         self.token = token
-        self.usage = UsageRecorder(cluster)
+        self._usage = UsageRecorder(cluster)
+        self._readings = NodeReadings()
         self._root = f"/{token}/"
+
+    async def forget(self) -> None:
+        """End all calls to nodes, and drop what they have sent."""
+        await self._usage.stop()
+        await self._readings.stop()
+
+    async def forget_when_refused(self) -> None:
+        while True:
+            await self._cluster.changed.next.wait()
+            if self._cluster.refused:
+                await self.forget()
 
     def application(self) -> web.Application:
         async def guard(
@@ -122,6 +141,8 @@ class _Site:
         for route in ROUTES:
             if isinstance(route, StreamRoute):
                 app.router.add_route("GET", self._root + route.path, partial(self._stream, route))
+            elif isinstance(route, FileRoute):
+                app.router.add_route("GET", self._root + route.path, partial(self._download, route))
             else:
                 app.router.add_route(route.method, self._root + route.path, partial(self._page, route))
         without_slash = PageRoute("", lambda visit: SeeOther(""))
@@ -133,7 +154,8 @@ class _Site:
         cluster = self._cluster
         return Visit(
             *(cluster.tables, cluster.status, cluster.client, time.time_ns(), self._read_only),
-            usage=self.usage,
+            usage=self._usage,
+            readings=self._readings,
             path=[part for part in request.url.parts[2:] if part],
             match=request.match_info,
             query=request.query,
@@ -142,7 +164,7 @@ class _Site:
         )
 
     async def _page(self, route: PageRoute, request: web.Request) -> web.StreamResponse:
-        if request.method == "GET" and request.headers.get("Accept") == _EVENTS:
+        if request.method == "GET" and web.WebSocketResponse().can_prepare(request):
             return await _send_events(request, partial(self._keep_live, route, request))
         form = {name: value for name, value in (await request.post()).items() if isinstance(value, str)}
         status, answer = await self._answer(route, self._visit(request, form))
@@ -154,24 +176,32 @@ class _Site:
         """Return the HTTP status and the page."""
         status = 200
         try:
+            self._check_access()
             if visit.read_only and (route.acts or route.method != "GET"):
                 raise PermissionDenied(
                     "this dashboard only reads: it runs with --read-only, or with the certificate of a viewer"
                 )
             made = route.handler(visit)
             page = await made if inspect.isawaitable(made) else made
+            self._check_access()  # the page may have waited
         except CoveyError as error:
             status, title = next(found for kind, found in _ERRORS.items() if isinstance(error, kind))
-            page = Html("error.html", title=title, message=str(error))
+            page = Html("error.html", title=_REVOKED if self._cluster.refused else title, message=str(error))
         if isinstance(page, SeeOther):
             return status, page
         frame = {"visit": visit, "root": self._root, "live": route.method == "GET", **self._connection()}
-        return status, render(page.template, **frame, **page.values)
+        about = {"cluster_name": self._name or cluster_name(visit), "troubles": troubles(visit)}
+        return status, render(page.template, **frame, **about, **page.values)
+
+    def _check_access(self) -> None:
+        if self._cluster.refused:
+            raise PermissionDenied(self._cluster.lost)
 
     def _connection(self) -> dict[str, object]:
         cluster = self._cluster
         return {
             "lost": cluster.lost,
+            "refused": _REVOKED if cluster.refused else "",
             "lost_for_s": (time.time_ns() - cluster.heard_ns) / 1e9,
             "has_quorum": cluster.status.has_quorum,
         }
@@ -208,6 +238,7 @@ class _Site:
     async def _stream(self, route: StreamRoute, request: web.Request) -> web.StreamResponse:
         async def produce(send: _Send) -> None:
             try:
+                self._check_access()
                 async with aclosing(route.handler(self._visit(request, {}))) as events:
                     async for name, data in events:
                         await send(name, data)
@@ -218,6 +249,29 @@ class _Site:
 
         return await _send_events(request, produce)
 
+    async def _download(self, route: FileRoute, request: web.Request) -> web.StreamResponse:
+        response = web.StreamResponse(headers={"Content-Type": "text/plain; charset=utf-8"})
+        try:
+            self._check_access()
+            name, parts = route.handler(self._visit(request, {}))
+            response.headers["Content-Disposition"] = f"attachment; filename*=UTF-8''{quote(name, safe='')}"
+            async with aclosing(parts):
+                async for part in parts:
+                    await response.prepare(request)
+                    await response.write(part.encode())
+        except CoveyError as error:
+            if not response.prepared:
+                return await self._page(PageRoute("", partial(_fail, error)), request)
+            if request.transport is not None:
+                request.transport.close()  # so that the browser does not take the file for whole
+        except ConnectionError:
+            pass  # the download was cancelled
+        return response
+
+
+def _fail(error: CoveyError, _: Visit) -> Html:
+    raise error
+
 
 def _no_page(visit: Visit) -> Html:
     raise NotFound(f"there is no page /{'/'.join(visit.path)}")
@@ -226,14 +280,22 @@ def _no_page(visit: Visit) -> Html:
 async def _send_events(
     request: web.Request, produce: Callable[[_Send], Awaitable[None]]
 ) -> web.StreamResponse:
-    response = web.StreamResponse(headers={"Content-Type": _EVENTS})
+    """Send pairs of a name and data, until `produce` has ended or the browser has left the page."""
+    socket = web.WebSocketResponse(compress=False, timeout=_SHUTDOWN_S)
+    await socket.prepare(request)
 
-    async def send(name: str, data: object) -> None:
-        await response.write(f"event: {name}\ndata: {json.dumps(data)}\n\n".encode())
+    async def send_all() -> None:
+        try:
+            await produce(lambda name, data: socket.send_json([name, data]))
+        except* ConnectionError:
+            pass  # the browser has left the page
+        finally:
+            await socket.close()
 
+    sending = asyncio.create_task(send_all())
     try:
-        await response.prepare(request)
-        await produce(send)
-    except* ConnectionError:
-        pass  # the browser has left the page
-    return response
+        async for _ in socket:
+            pass  # browsers send nothing but the end
+    finally:
+        await cancel_and_wait(sending, reraise=True)
+    return socket

@@ -60,8 +60,9 @@ class UsageRecorder:
         return recording
 
     async def stop(self) -> None:
-        """End all recordings."""
+        """End all recordings, and forget them."""
         running = [work for _, work in self._recordings.values() if work.cancel()]
+        self._recordings.clear()
         if running:
             await asyncio.wait(running)
 

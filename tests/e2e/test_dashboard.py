@@ -1,9 +1,11 @@
 """The dashboard in a real browser."""
 
+import re
 from typing import TYPE_CHECKING
 
 import pytest
 
+from tests.support.dashboard import Dashboard
 from tests.support.dev_cluster import DevCluster
 
 if TYPE_CHECKING:
@@ -33,3 +35,14 @@ def test_a_walk_through_the_pages(dev: DevCluster, page: "Page") -> None:
         see(text)
     page.keyboard.type("gm")
     page.get_by_title("web.1: running").wait_for()
+
+
+def test_the_page_of_a_node_names_the_task_that_fills_it(dev: DevCluster, dashboard: Dashboard) -> None:
+    script = "head -c 3000000 /dev/zero >/data/a; head -c 2000000 /dev/zero >/b; echo done; exec sleep 999"
+    where = ("--constraint", "node.hostname==w1", "--mount", "src=ballast,dst=/data")
+    dev.create("filler", *where, dev.tools, "sh", "-c", script)
+    dev.until("its files", lambda: "| done" in dashboard.request("services/filler/logs/download")[1])
+    path = "nodes/" + dev.call(lambda client: client.get_node("w1")).id
+    row = r"(?s)filler\.1.*>\d+\.\d%<.*>[\d.]+[KM]iB<.*>5\.\d+MB<.*ballast.*>3(\.\d+)?MB<"
+    dev.until("its figures", lambda: re.search(row, dashboard.request(path)[1]))
+    assert len(re.findall(r"<strong>\s*\d+% <small>", dashboard.request(path)[1])) == 3

@@ -22,7 +22,18 @@ if TYPE_CHECKING:
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(600)]
 
-LISTS = ("", "map", "stacks", "services", "schedules", "nodes", "networks", "routes", "volumes")
+LISTS: tuple[str, ...] = (
+    "",
+    "map",
+    "stacks",
+    "services",
+    "schedules",
+    "nodes",
+    "networks",
+    "routes",
+    "volumes",
+)
+LISTS += ("images", "secrets", "events")
 MARKUP = "'><img src=x id=planted>"
 
 # It takes ssh's arguments, and keeps all that the manager sends.
@@ -188,7 +199,7 @@ def test_token_host_and_origin_are_checked(dev: DevCluster, dashboard: Dashboard
     root, drain = address.path, f"{address.path}nodes/{node_id(dev, 'w1')}/drain"
     assert [ask(root), ask(f"{root}static/dashboard.css"), ask(root[:-1])] == [200, 200, 303]
     assert {ask(path) for path in ("/", "/nodes", "/static/dashboard.css", f"{root[:-2]}/")} == {403}
-    assert ask("/", Accept="text/event-stream") == 403
+    assert ask("/", Upgrade="websocket", Connection="Upgrade") == 403
     assert ask(root, Host=f"rebound.example:{address.port}") == 403
     assert ask(root, Origin="http://127.0.0.1:1") == 403
     assert {ask(drain, "POST"), ask(drain, "POST", Origin="http://127.0.0.1:1")} == {403}
@@ -253,4 +264,8 @@ def test_over_tcp_it_has_the_rights_of_the_certificate(dev: DevCluster, tmp_path
                 assert "only reads" in curl(f"{node}/drain", "-d", "", "-H", f"Origin: {dashboard.origin}")
         finally:
             dev.covey("cluster", "client-certificate", "--revoke", role)
-        dev.until("the dashboard to say so", lambda: "was revoked" in curl(""))
+        dev.until("the dashboard to say so", lambda: "<h1>Access was revoked" in curl(""))
+        for path in (*LISTS, node, "services/web", "services/web/history", "services/web/logs/download"):
+            assert (text := curl(path)).endswith("403"), path
+            assert "No connection" not in text
+            assert dev.web not in text

@@ -92,6 +92,7 @@ def test_a_failure_is_one_click_from_its_log_and_is_history_once_mended(
     dev.covey(*create, dev.tools, "sh", "-c", script)
     page.goto("services/api")
     expect(page.locator("h1")).to_contain_text("Failing")
+    expect(page.locator("#why .last-line")).to_have_text("URL is not set")
     page.locator("#failure-logs").click()
     expect(page.locator("#log-lines .stderr span")).to_have_text("URL is not set")
     expect(page.locator("#why")).to_contain_text("3")
@@ -119,8 +120,7 @@ def test_scale_and_restart_are_refused_after_another_change(dev: DevCluster, pag
     page.keyboard.press("Enter")
     expect(page.get_by_role("alert")).to_contain_text("the maximum is")
     expect(page.locator("#confirm")).to_have_count(0)
-    page.get_by_label("Replicas").fill("3")
-    page.keyboard.press("Enter")
+    page.get_by_label("Replicas").fill("3")  # the plan follows without a key
     expect(page.locator("#plan .verb")).to_have_text(["create"] * 2)
 
     dev.scale("web", 2)
@@ -228,11 +228,33 @@ def test_logs_are_followed_and_searched_within_bounds(dev: DevCluster, page: "Pa
     paused_at = last.inner_text()
     page.get_by_role("button", name="Follow").click()
     expect(last).not_to_have_text(paused_at)
+    page.locator("#log-lines").evaluate("list => list.scrollTop -= 500")
+    expect(page.locator("#log-state")).to_contain_text("Paused")
+    page.locator("#log-lines").evaluate("list => list.scrollTop = list.scrollHeight")
+    expect(page.locator("#log-state")).to_contain_text("Following")
+    with page.expect_download() as download:
+        page.locator("#download").click()
+    saved = [line.partition(" | ")[2] for line in download.value.path().read_text().splitlines()]
+    assert (download.value.suggested_filename, saved[0], saved[9000]) == ("talker.log", "needle", "9000")
+    second = download.value.path().read_text().splitlines()[9001].split()[0]
+    page.goto(f"services/talker/logs?q=needle&until={second}")
+    expect(page.locator("#log-state")).to_contain_text("The log has ended: 1 matching line")
+    page.get_by_label("Since").fill(second)
+    page.keyboard.press("Enter")
+    expect(page.locator("#log-state")).to_contain_text("The log has ended: 0 matching lines")
     page.goto("services/talker/logs?q=needle")
     expect(lines(page)).to_have_text(["needle"])
     page.goto("services/talker/logs?stream=stderr")
     expect(lines(page).nth(3)).to_have_text("tick")
     expect(page.locator("#log-lines > div:not(.stderr)")).to_have_count(0)
+
+
+def test_many_windows_of_logs_do_not_block_each_other(dev: DevCluster, page: "Page") -> None:
+    dev.create("web", dev.tools, "sh", "-c", f"echo hello; {STAY}")
+    for window in [page.context.new_page() for _ in range(5)]:
+        window.goto("services/web/logs")
+        expect(lines(window)).to_have_text(["hello"])
+    assert {each.evaluate("document.hidden") for each in page.context.pages} == {False}
 
 
 def test_usage_and_logs_go_on_without_a_node(dev: DevCluster, page: "Page") -> None:
@@ -267,7 +289,7 @@ def test_a_viewer_reads_logs_and_usage_and_gets_no_action(dev: DevCluster, tmp_p
         assert "1 of 1 tasks of web run" in (first := get(""))
         assert "services/web/scale" not in first
         assert "start program" in get("/timeline")
-        dev.until("the line", lambda: '"text": "hello"' in get("/logs/lines"))
+        dev.until("the line", lambda: "| hello" in get("/logs/download"))
         dev.until("figures", lambda: "iB / " in get("/usage"))
         form = f"version={detail(dev, 'web').service.meta.version}&replicas=2"
         assert "only reads" in get("/scale", "-d", form, "-H", f"Origin: {reading.origin}")

@@ -7,6 +7,7 @@ Those of the docs have the font Inter (Debian's fonts-inter). Without it, the da
 """
 
 import os
+import re
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -20,7 +21,10 @@ from tests.support.managers import several_managers
 
 ROOT = Path(__file__).parents[2]
 IMAGES = ROOT / "docs/images"
-LISTS = ("", "map", "stacks", "services", "schedules", "nodes", "networks", "routes", "volumes")
+LISTS = (
+    *("", "map", "stacks", "services", "schedules", "nodes", "networks", "routes", "volumes?sizes=1"),
+    *("images", "secrets", "events"),
+)
 DESK, PHONE = {"width": 1280, "height": 720}, {"width": 390, "height": 800}
 
 
@@ -30,7 +34,13 @@ def fill(dev: DevCluster) -> None:
     dev.covey("stack", "deploy", "-c", str(ROOT / "deploy/stacks/shop.yml"), "shop", timeout_s=180)
     reserve = ("--reserve-cpu", "0.25", "--reserve-memory", "512M")
     dev.create("web", "--replicas", "10", "--publish", "8080:80", *reserve, f"{dev.web}:1")
-    dev.create("api", "--replicas", "4", "--network", "shop_default", *reserve, f"{dev.web}:1")
+    route = (
+        "--route",
+        "api.localhost/v1,sticky=true,strip-prefix=true,timeout=2m",
+        "--allow-from",
+        "10.0.0.0/8",
+    )
+    dev.create("api", "--replicas", "4", "--network", "shop_default", *route, *reserve, f"{dev.web}:1")
     dev.covey("service", "update", "--env-add", "POOL=8", "--update-parallelism", "0", "api")
     dev.covey(
         "service",
@@ -51,24 +61,32 @@ def fill(dev: DevCluster) -> None:
 
 
 def break_services(dev: DevCluster) -> None:
-    """One service fails, and one finds no node."""
+    """One service fails, one finds no node, and each run of a job fails."""
     fail = "echo starting; echo 'cannot reach smtp.internal:25' >&2; exit 1"
     dev.covey("service", "create", "-d", "--name", "mailer", dev.tools, "sh", "-c", fail)
-    dev.covey("service", "create", "-d", "--name", "train", "--constraint", "node.labels.gpu==yes", dev.tools)
+    dev.covey("service", "create", "-d", "--name", "train", "--device", "/dev/fuse", dev.tools)
+    job = ("--mode", "replicated-job", "--schedule", "*/20 * * * * *", "--restart-condition", "none")
+    dev.covey("service", "create", "-d", "--name", "nightly_sales_report", *job, dev.tools, "false")
 
 
 def all_paths(dev: DevCluster) -> Iterator[str]:
     yield from LISTS
     yield from ("map?service=web", "stacks/shop", "networks/shop_default", "no-such-page")
-    yield "nodes/" + dev.call(lambda client: client.get_node("w1")).id
+    yield from (node_path(dev, "w1"), node_path(dev, "w2"))
     yield from (
         f"services/web{view}" for view in ("", "/history", "/timeline", "/usage", "/logs", "/rollback")
     )
-    yield "services/mailer"
+    yield from ("services/api", "services/api/history", "services/shop_database/stop")
+
+
+def node_path(dev: DevCluster, name: str) -> str:
+    return "nodes/" + dev.call(lambda client: client.get_node(name)).id
 
 
 def take(page: Page, path: str, file: Path, *, whole: bool = True) -> None:
     page.goto(path)
+    if path.partition("?")[0].partition("/")[0] in ("", "map", "nodes"):  # processors need a second reading
+        expect(page.locator("main")).not_to_contain_text(re.compile(r"CPU\s*–\s*Memory\s*\d|Busiest CPU\s*–"))  # noqa: RUF001
     page.screenshot(path=file, full_page=whole, animations="disabled")
 
 
@@ -90,9 +108,10 @@ def main(folder: Path | None) -> None:
         page.goto("map?service=web")
         expect(page.locator("#rollout")).to_contain_text("r2 × 4")  # noqa: RUF001
         if folder:
-            take_all(page, list(all_paths(dev))[:-1], folder, "busy")
+            take_all(page, list(all_paths(dev)), folder, "busy")
         else:
             take(page, "services/web/timeline", IMAGES / "dashboard-timeline.png", whole=False)
+            take(page, node_path(dev, "w2") + "?sort=-memory", IMAGES / "dashboard-node.png", whole=False)
         break_services(dev)
         page.goto("")
         expect(page.locator("#problems")).to_contain_text("mailer: failing")
@@ -106,7 +125,10 @@ def main(folder: Path | None) -> None:
             page.set_viewport_size({**DESK, "height": 630})
             take(page, "map", IMAGES / "dashboard-map.png", whole=False)
             return
-        paths = list(all_paths(dev))
+        paths = [
+            *all_paths(dev),
+            *(f"services/{name}" for name in ("mailer", "train", "nightly_sales_report")),
+        ]
         take_all(page, paths, folder, "broken")
         page.emulate_media(color_scheme="dark")
         take_all(page, paths, folder, "dark")

@@ -1,4 +1,4 @@
-"""Scales, restarts, rolls back and promotes services, and drains and activates nodes.
+"""Scales, stops, starts, restarts, rolls back and promotes services, and drains and activates nodes.
 
 A GET shows the plan and the command, in a form with the version of the object for which the plan was made. The POST is
 for that version only: if the object has changed, nothing is done, and the new plan is shown.
@@ -7,7 +7,7 @@ for that version only: if the object has changed, nothing is done, and the new p
 # shell: asks a manager for plans, and for changes
 
 import shlex
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple
 
@@ -16,19 +16,22 @@ from msgspec.structs import replace
 from covey.client import actions
 from covey.client.cluster import ClusterClient
 from covey.client.views import Plan, ServiceDetail
-from covey.errors import Conflict, InvalidArgument, Refused
+from covey.errors import Conflict, FailedPrecondition, InvalidArgument, Refused
+from covey.feature_level import PROBLEMS
 from covey.model.difference import FieldChange
+from covey.model.history import rollback_target
 from covey.model.jobs import extent
 from covey.model.names import node_name
-from covey.model.objects import Node
+from covey.model.objects import Node, Revision
 from covey.model.specs import NodeSpec
-from covey.model.states import Availability
+from covey.model.states import Availability, ServiceModeKind
+from covey.wording.history import FORCE
 from covey.wording.plan import node_plan_harms, node_plan_lines, node_plan_warnings, task_lines
-from covey.wording.text import enum_text
+from covey.wording.text import ago, enum_text
 
 from ..page import Html, SeeOther, Visit, url
 
-SERVICE_PATH = "services/{name}/{action:scale|restart|rollback|promote}"
+SERVICE_PATH = "services/{name}/{action:scale|stop|start|restart|rollback|promote}"
 NODE_PATH = "nodes/{node}/{action:drain|activate}"
 
 
@@ -43,7 +46,9 @@ class OfferedAction(NamedTuple):
     act: Callable[[], Awaitable[object]]
 
 
-def _service_action(visit: Visit, client: ClusterClient, detail: ServiceDetail) -> OfferedAction:
+def _service_action(
+    visit: Visit, client: ClusterClient, detail: ServiceDetail, revisions: Sequence[Revision] = ()
+) -> OfferedAction:
     service, spec = detail.service, detail.stable.spec
     name, id, version = service.name, service.id, service.meta.version
     match visit.match["action"]:
@@ -58,11 +63,19 @@ def _service_action(visit: Visit, client: ClusterClient, detail: ServiceDetail) 
             )
         case "rollback":
             to = visit.number("to", 0)
-            button, flag = (f"Roll back to revision {to}", f"--to {to} ") if to else ("Roll back", "")
+            named = next((each for each in revisions if each.number == to), None)
+            target = _target_text(named if to else rollback_target(service, revisions), visit.now_ns)
+            flag = f"--to {to} " if to else ""
             return OfferedAction(
-                *(f"Roll back {name}", button, f"rollback {flag}{name}", {"to": to}),
+                *(f"Roll back {name}{target}", f"Roll back{target}", f"rollback {flag}{name}", {"to": to}),
                 partial(client.plan_rollback, id, version, to),
                 partial(client.roll_back_service, id, version, to),
+            )
+        case "stop" | "start" as verb:
+            return OfferedAction(
+                *(f"{verb.capitalize()} {name}", verb.capitalize(), f"{verb} {name}", {}),
+                partial(_plan_stop_or_start, visit, detail, stopped=verb == "stop"),
+                partial(client.stop_service if verb == "stop" else client.start_service, id),
             )
         case "promote":
             return OfferedAction(
@@ -81,16 +94,33 @@ def _service_action(visit: Visit, client: ClusterClient, detail: ServiceDetail) 
             )
 
 
+def _target_text(target: Revision | None, now_ns: int) -> str:
+    return f" to revision {target.number}, of {ago(target.meta.created_at_ns, now_ns)}" if target else ""
+
+
+async def _plan_stop_or_start(visit: Visit, detail: ServiceDetail, *, stopped: bool) -> Plan:
+    if visit.status.feature_level < PROBLEMS.level:  # the same release has brought these plans
+        command = f"covey service {visit.match['action']} {detail.service.name}"
+        raise FailedPrecondition(
+            f"this manager is of an earlier release, and cannot plan that; use `{command}`"
+        )
+    return await actions.plan_stop_or_start(visit.client(), detail, stopped=stopped)
+
+
 async def plan_for_service(visit: Visit) -> Html:
     """Show what an action would do to a service, or why it would be refused."""
     client = visit.client()
     detail = await client.get_service(visit.match["name"])
-    service, action = detail.service, _service_action(visit, client, detail)
+    is_rollback = visit.match["action"] == "rollback"
+    revisions = await client.revisions(detail.service.id) if is_rollback else []
+    service, action = detail.service, _service_action(visit, client, detail, revisions)
     plan, refusal, lines = Plan(), "", list[str]()
     if "replicas" in visit.query or "replicas" not in action.fields:  # else the number is asked for first
         try:
             plan = await action.plan()
             lines = list(task_lines(plan, service.name, detail.revision.spec.mode.kind))
+            if is_rollback and detail.stable.spec.mode.kind is ServiceModeKind.REPLICATED:
+                lines.append("A rollback keeps the number of replicas.")
         except Refused as error:
             refusal = str(error)
     return Html(
@@ -100,7 +130,7 @@ async def plan_for_service(visit: Visit) -> Html:
         command=f"covey service {action.words}",
         fields={**action.fields, "version": service.meta.version},
         subject=("services", service.name, service.name),
-        changes=plan.changes,
+        changes=[each for each in plan.changes if each.path != FORCE],
         lines=lines,
         warnings=plan.warnings,
         harms=plan.harms,

@@ -1,4 +1,6 @@
-"""The map: nodes with their tasks, on which one watches a rollout or a failover. Pure."""
+"""The map: nodes with their tasks, on which one watches a rollout or a failover."""
+
+# shell: asks the nodes that it shows how full they are
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
@@ -11,7 +13,7 @@ from covey.model.objects import Node, Task
 from covey.wording.nodes import manager_word
 
 from ..page import Html, Visit
-from .node_loads import NodeLoad, ShownTask, node_loads, shown_task
+from .node_loads import CountedRevisions, ShownTask, node_loads, shown_task
 from .states import (
     TONES,
     ShownService,
@@ -32,15 +34,18 @@ class MapBox(NamedTuple):
 
     node: Node | None
     standing: Standing
-    load: NodeLoad
     tasks: Sequence[ShownTask]
     more: int
 
 
-def cluster_map(visit: Visit) -> Html:
+async def cluster_map(visit: Visit) -> Html:
     """Show all tasks, or those of `service`. If there are more nodes than fit, those with trouble come first."""
     tables, chosen = visit.tables, visit.query.get("service", "")
-    services, loads = shown_services(tables, visit.now_ns), node_loads(tables)
+    services, loads, counted = (
+        shown_services(tables, visit.now_ns),
+        node_loads(tables),
+        CountedRevisions(tables),
+    )
     tasks = {id: load.tasks for id, load in loads.items()}
     for service in (each for each in services if each.failure is not None):
         for task in current_failures(tables, service.detail, visit.now_ns):
@@ -63,8 +68,8 @@ def cluster_map(visit: Visit) -> Html:
 
     def box(node: Node | None, standing: Standing) -> MapBox:
         id = node.id if node else ""
-        shown, more = _first_tasks(visit, tasks.get(id, ()))
-        return MapBox(node, standing, loads[id], shown, more)
+        shown, more = _first_tasks(visit, tasks.get(id, ()), counted)
+        return MapBox(node, standing, shown, more)
 
     paged = visit.paged(nodes, limits.dashboard_map_nodes)
     homeless = [box(None, Standing("warn", "Pending"))] if tasks.get("") else []
@@ -75,9 +80,11 @@ def cluster_map(visit: Visit) -> Html:
         cells=cells,
         chosen=chosen,
         service=next((each for each in services if each.detail.service.name == chosen), None),
-        filters=_filters(services, chosen),
-        revisions=_revisions(visit, (task for own in tasks.values() for task in own)) if chosen else [],
+        filters=_filters(visit, services, chosen),
+        services=len(services),
+        revisions=_revisions(counted, (task for own in tasks.values() for task in own)) if chosen else [],
         managers={each.node_id: manager_word(each) for each in visit.status.managers},
+        uses=await visit.readings.use(visit.client, paged.rows),  # last: the tables change meanwhile
     )
 
 
@@ -85,23 +92,27 @@ def _worst(node: Standing, tasks: Iterable[Task]) -> str:
     return min((node.tone, *(tone for tone in map(task_tone, tasks) if tone != "idle")), key=TONES.index)
 
 
-def _first_tasks(visit: Visit, tasks: Sequence[Task]) -> tuple[list[ShownTask], int]:
+def _first_tasks(
+    visit: Visit, tasks: Sequence[Task], counted: CountedRevisions
+) -> tuple[list[ShownTask], int]:
     """Choose the tasks that a box shows, those that do not just run first, and order them by name."""
     known = [task for task in tasks if task.revision_id in visit.tables.revision]
     first = sorted(known, key=lambda task: (task_tone(task) == "ok", task.id))[: limits.dashboard_map_tasks]
-    shown = [shown_task(visit.tables, task) for task in first]
+    shown = [shown_task(visit.tables, task, counted) for task in first]
     shown.sort(key=lambda each: (by_name(each.name), each.task.meta.created_at_ns))
     return shown, len(known) - len(first)
 
 
-def _filters(services: Sequence[ShownService], chosen: str) -> list[ShownService]:
-    """Choose the services that are offered as filters: the chosen one, and those in which something happens."""
-    ranked = sorted(services, key=lambda s: (s.detail.service.name != chosen, TONES.index(s.standing.tone)))
-    return sorted(ranked[:_FILTERS], key=lambda each: by_name(each.detail.service.name))
+def _filters(visit: Visit, services: Sequence[ShownService], chosen: str) -> list[ShownService]:
+    """Choose the services to offer: the chosen one, those in which something happens, and then those that run."""
+
+    def rank(each: ShownService) -> tuple[bool, int, bool]:
+        return each.detail.service.name != chosen, TONES.index(each.standing.tone), not each.detail.running
+
+    most = limits.dashboard_page_rows if visit.query.get("services") == "all" else _FILTERS
+    return sorted(sorted(services, key=rank)[:most], key=lambda each: by_name(each.detail.service.name))
 
 
-def _revisions(visit: Visit, tasks: Iterable[Task]) -> list[tuple[int, int]]:
+def _revisions(counted: CountedRevisions, tasks: Iterable[Task]) -> list[tuple[int, int]]:
     """Count the running tasks of each revision, by its number."""
-    known = visit.tables.revision
-    running = (task.revision_id for task in tasks if task_tone(task) == "ok")
-    return sorted(Counter(known[id].number for id in running if id in known).items())
+    return sorted(Counter(counted.of(task).number for task in tasks if task_tone(task) == "ok").items())

@@ -3,12 +3,14 @@
 # shell: asks the manager for certificates, and the nodes for their counters
 
 from collections import Counter
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from covey import limits
 from covey.client.route_certificates import RouteCertificates
 from covey.client.route_traffic import read_route_traffic
 from covey.client.routes import RouteDetail, route_details, withheld_route_texts
+from covey.model.access import access_in_force
 from covey.model.canaries import preview_name, settings_revision_id
 from covey.model.names import node_name
 from covey.model.objects import Service
@@ -19,7 +21,7 @@ from covey.problems.routes import failing, failing_key
 from ...read_model import StateTables
 from ..page import Html, Visit
 from .problems import facts_of
-from .states import Standing, detail_of, tasks_of
+from .states import TONES, Standing, detail_of, tasks_of
 from .traffic_meter import RouteLoad, TrafficMeter
 
 
@@ -62,10 +64,24 @@ async def http_routes(visit: Visit) -> Html:
     ]
     return Html(
         "http_routes.html",
-        paged=visit.paged(rows),
+        paged=visit.paged(_ordered(visit, rows)),
+        access={each.id: access_in_force(each, tables.revision.get) for each in routed},
         problems=list(problems.values())[: limits.dashboard_overview_services],
         unserved=[*unserved_texts(nodes), *withheld_route_texts(nodes, services)] if routed else [],
         silent=[node_name(each.node) for each in meter.readings.values() if each.error],
+    )
+
+
+def _ordered(visit: Visit, rows: Sequence[ShownRoute]) -> Sequence[ShownRoute]:
+    return visit.ordered(
+        rows,
+        name=lambda each: (each.route.host, each.route.path),
+        state=lambda each: TONES.index(each.standing.tone),
+        rate=lambda each: each.load.requests_per_s,
+        requests=lambda each: each.load.requests,
+        refused=lambda each: each.load.client_errors,
+        errors=lambda each: each.load.server_errors,
+        response=lambda each: each.load.response_ms,
     )
 
 

@@ -1,34 +1,44 @@
-"""The logs of a service or a task: the page, and the stream of lines that `static/logs.js` adds to it."""
+"""The logs of a service or a task: the page, the stream of lines that `static/logs.js` adds to it, and the download."""
 
 # shell: reads logs from a manager
 
 import asyncio
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Iterable
 from contextlib import aclosing
+
+from msgspec.structs import replace
 
 from covey import limits
 from covey.client.cluster import ClusterClient
-from covey.client.views import LogOptions
+from covey.client.views import LogLine, LogOptions
 from covey.errors import InvalidArgument, NotFound, Unavailable
 from covey.model.names import node_name
 from covey.model.states import TaskState
+from covey.parse.amounts import since_ns
 from covey.wording.text import date, short
 
-from ..log_lines import LineBuffer, ShownLine
+from ..log_lines import LineBuffer, ShownLine, visible
 from ..page import Html, Visit, url
-from ..rendering import visible
 from .service_view import ServiceView, visited_service
 
 _BATCH_S = 0.2
 _TAIL_MIN = 10
 _STREAMS = ("", "stdout", "stderr")
+_CHOICES = ("q", "stream", "run", "since", "until")
+_FILE_LINE_BYTES = 1024 * 1024
 
 
 def logs(visit: Visit) -> Html:
     """Show the frame for the lines. It stays when its task is removed, because somebody may be reading them."""
     _stream_of(visit)
-    source = url(*visit.path, "lines", **{name: visit.query.get(name) for name in ("q", "stream", "run")})
-    values = {"source": source, "lines_max": limits.dashboard_log_lines, "run": visit.number("run", 0)}
+    _time_range(visit)
+    chosen = {name: visit.query.get(name) for name in _CHOICES}
+    values = {
+        "source": url(*visit.path, "lines", **chosen),
+        "download": url(*visit.path, "download", **chosen),
+        "lines_max": limits.dashboard_log_lines,
+        "run": visit.number("run", 0),
+    }
     try:
         view = visited_service(visit)
     except NotFound as error:
@@ -40,18 +50,16 @@ def logs(visit: Visit) -> Html:
 
 async def lines(visit: Visit) -> AsyncGenerator[tuple[str, object], None]:
     """Yield `begin`, and then batches of `lines` and `warnings`. A slow browser misses lines, and delays nobody."""
-    view, task_id, run = visited_service(visit), visit.match.get("task", ""), visit.number("run", 0)
+    view, task_id = visited_service(visit), visit.match.get("task", "")
     client, options = visit.client(), _options(visit, view)
     buffer, warnings = LineBuffer(visit.query.get("q", "")), list[str]()
 
     async def read() -> None:
-        async with aclosing(
-            client.logs(options, "" if task_id else view.detail.service.id, task_id)
-        ) as records:
+        async with aclosing(_records(visit, view, options)) as records:
             async for record in records:
                 if isinstance(record, str):
                     warnings[:] = [*warnings[-limits.dashboard_log_lines :], visible(record)]
-                elif not run or ((task := view.tables.task.get(record.task_id)) and task.run == run):
+                else:
                     buffer.add(record)
 
     if _has_yet_to_run(view, task_id):
@@ -61,7 +69,8 @@ async def lines(visit: Visit) -> AsyncGenerator[tuple[str, object], None]:
         _check_connection(visit, client)
     reading = asyncio.create_task(read())
     try:
-        yield "begin", f"Goes back up to {options.tail:,} lines{'' if task_id else ' in each task'}."
+        reach = f"Goes back up to {options.tail:,} lines{'' if task_id else ' in each task'}."
+        yield "begin", reach if options.tail >= 0 else ""
         ended = False
         while not ended:
             ended = bool((await asyncio.wait([reading], timeout=_BATCH_S))[0])
@@ -77,6 +86,52 @@ async def lines(visit: Visit) -> AsyncGenerator[tuple[str, object], None]:
         await asyncio.wait([reading])
 
 
+def download(visit: Visit) -> tuple[str, AsyncGenerator[str, None]]:
+    """Return all lines that the page has chosen, however many, as a file."""
+    view = visited_service(visit)
+    row, buffer = view.visited_row(visit), LineBuffer(visit.query.get("q", ""), _FILE_LINE_BYTES)
+    options = replace(_options(visit, view), follow=False, tail=-1)
+
+    def text(found: Iterable[ShownLine]) -> str:
+        return "".join("{at} {task} {where} | {text}\n".format_map(_fields(view, line)) for line in found)
+
+    async def parts() -> AsyncGenerator[str, None]:
+        async with aclosing(_records(visit, view, options)) as records:
+            async for record in records:
+                if isinstance(record, str):
+                    yield f"Warning: {visible(record)}\n"
+                else:
+                    buffer.add(record)
+                    yield text(buffer.take_finished())
+        yield text(buffer.take(last=True))
+
+    return f"{row.name if row else view.name}.log", parts()
+
+
+async def _records(
+    visit: Visit, view: ServiceView, options: LogOptions
+) -> AsyncGenerator[LogLine | str, None]:
+    """Yield warnings, and the records of the chosen run and time."""
+    task_id, run, (_, until_ns) = visit.match.get("task", ""), visit.number("run", 0), _time_range(visit)
+    service_id = "" if task_id else view.detail.service.id
+    async with aclosing(visit.client().logs(options, service_id, task_id)) as records:
+        async for record in records:
+            if isinstance(record, str) or (
+                not 0 < until_ns < record.at_ns
+                and (not run or ((task := view.tables.task.get(record.task_id)) and task.run == run))
+            ):
+                yield record
+
+
+def _time_range(visit: Visit) -> tuple[int, int]:
+    """Return `since` and `until`, or 0 for each that is not given."""
+    texts = [visit.query.get(name, "").strip() for name in ("since", "until")]
+    begin_ns, end_ns = (since_ns(text, visit.now_ns) if text else 0 for text in texts)
+    if 0 < end_ns < begin_ns:
+        raise InvalidArgument(f"until: {texts[1]!r} is earlier than since, {texts[0]!r}; swap them")
+    return begin_ns, end_ns
+
+
 def _has_yet_to_run(view: ServiceView, task_id: str) -> bool:
     """Managers would answer that such a task has no log, and not wait for one."""
     task = view.tables.task.get(task_id)
@@ -89,12 +144,14 @@ def _check_connection(visit: Visit, client: ClusterClient) -> None:
 
 
 def _options(visit: Visit, view: ServiceView) -> LogOptions:
-    """Divide the lines that are read among the tasks. Where most are left out, more are read."""
+    """Divide the lines that are read among the tasks. Where most are left out, more are read; up to a time, all."""
     tasks = 1 if "task" in visit.match else len(view.current) + len(view.past)
     chooses = visit.query.get("q", "").strip() or visit.number("run", 0)
     wanted = limits.dashboard_log_search_lines if chooses else limits.dashboard_log_lines
     tail, stream = max(wanted // max(tasks, 1), _TAIL_MIN), _stream_of(visit)
-    return LogOptions(True, tail, no_stdout=stream == "stderr", no_stderr=stream == "stdout")
+    begin_ns, end_ns = _time_range(visit)
+    follow, tail = not 0 < end_ns <= visit.now_ns, -1 if end_ns else tail
+    return LogOptions(follow, tail, begin_ns, no_stdout=stream == "stderr", no_stderr=stream == "stdout")
 
 
 def _stream_of(visit: Visit) -> str:

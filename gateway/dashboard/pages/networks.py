@@ -16,7 +16,7 @@ from covey.wording.networks import follower_row, state_text
 
 from ...read_model import StateTables
 from ..page import Html, Visit
-from .states import Standing, by_name
+from .states import TONES, Standing, by_name
 
 _BACKENDS = 20  # of one service
 
@@ -82,11 +82,17 @@ def networks(visit: Visit) -> Html:
     """List the networks."""
     tables = visit.tables
     found = sorted(tables.network.values(), key=lambda each: by_name(each.spec.name))
-    paged = visit.paged(
-        [each for each in found if visit.wants(each.spec.name, *(s.cidr for s in each.subnets))]
+    wanted = [each for each in found if visit.wants(each.spec.name, *(s.cidr for s in each.subnets))]
+    ordered = visit.ordered(
+        _shown_networks(tables, wanted),
+        name=lambda each: by_name(each.network.spec.name),
+        state=lambda each: TONES.index(each.standing.tone),
+        tasks=lambda each: each.tasks,
+        nodes=lambda each: len(each.node_ids),
     )
+    paged = visit.paged(ordered)
     probes = _probes(tables, tables.node, _broken_paths(tables))
-    return Html("networks.html", paged=paged, rows=_shown_networks(tables, paged.rows), probes=probes)
+    return Html("networks.html", paged=paged, rows=paged.rows, probes=probes)
 
 
 async def network(visit: Visit) -> Html:

@@ -9,18 +9,19 @@ from heapq import nlargest
 
 from covey import limits
 from covey.client.views import Explanation
-from covey.model.objects import Revision
+from covey.model.objects import Node, Revision
 from covey.model.states import NodeState
 from covey.problems.services import service_key
 from covey.wording import history
 from covey.wording.nodes import manager_word
 from covey.wording.problems import with_consequences
 
+from ..node_use import NodeUse
 from ..page import Html, Visit
 from .explanations import explain
-from .node_loads import node_loads, total_load
+from .node_loads import has_logs, up_to_date
 from .problems import problems_of
-from .states import ShownService, detail_of, shown_services, task_tone, tasks_of
+from .states import detail_of, shown_services
 
 _CHANGES = 6
 _PATIENCE_S = 0.15  # for explanations
@@ -40,26 +41,33 @@ async def overview(visit: Visit) -> Html:
         "problems": shown,
         "more_problems": len(causes) - len(shown),
         "service_ids": ids,
-        "busy": [(each, _updated(visit, each)) for each in busy[:first]],
+        "busy": [(each, up_to_date(tables, each.detail.revision)) for each in busy[:first]],
         "more_busy": len(busy[first:]),
         "services": services,
         "service_tones": Counter(each.standing.tone for each in services),
         "ready": sum(node.status.state is NodeState.READY for node in tables.node.values()),
-        "load": total_load(tables, node_loads(tables)),
         "managers": [(each, manager_word(each)) for each in visit.status.managers],
         "changes": _last_changes(visit),
     }
-    return Html("overview.html", explanations=await _explanations(visit, list(ids.values())), **values)
-
-
-def _updated(visit: Visit, service: ShownService) -> int:
-    """Count the tasks that run as the current revision demands."""
-    tables, current = visit.tables, service.detail.revision
-    return sum(
-        task_tone(task) == "ok"
-        and tables.revision.get(task.revision_id, Revision()).restart_generation == current.restart_generation
-        for task in tasks_of(tables, current.service_id)
+    failed = (tables.task.get(problem.task_id) for problem, _ in causes[:first])
+    explanations, fullest, last_lines = await asyncio.gather(
+        _explanations(visit, list(ids.values())),
+        _fullest(visit),
+        visit.readings.last_lines(visit.client, [task.id for task in failed if task and has_logs(task)]),
     )
+    return Html("overview.html", explanations=explanations, fullest=fullest, last_lines=last_lines, **values)
+
+
+async def _fullest(visit: Visit) -> dict[str, tuple[Node, NodeUse]] | None:
+    """Find the node with the least room of each resource. None in a large cluster: this page is often left open."""
+    nodes = dict(visit.tables.node)
+    if len(nodes) > limits.dashboard_page_rows:
+        return None
+    uses, found = await visit.readings.use(visit.client, nodes.values()), dict[str, tuple[Node, NodeUse]]()
+    for resource in ("cpu", "memory", "disk"):
+        if known := [(share, id) for id, use in uses.items() if (share := use.percent(resource)) is not None]:
+            found[resource] = nodes[max(known)[1]], uses[max(known)[1]]
+    return found
 
 
 def _last_changes(visit: Visit) -> list[tuple[Revision, str]]:

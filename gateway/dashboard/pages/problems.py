@@ -1,9 +1,11 @@
 """The cluster's problems, as pages get them. Pure."""
 
+import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from covey.feature_level import PROBLEMS
+from covey.model.names import node_name
 from covey.model.objects import Cluster, ClusterImage, Network, Node, Revision, Service, Task
 from covey.model.problem import ClusterProblem, ProblemSeverity
 from covey.model.stored_objects import T
@@ -69,3 +71,30 @@ def problems_of(visit: Visit) -> Sequence[ClusterProblem]:
     ]
     facts = ProblemFacts(TablesView(visit.tables), visit.now_ns, audit=status.audit)
     return [*told, *find_problems(facts, [each for each in FINDERS if each not in ADVICE_FINDERS])]
+
+
+def troubles(visit: Visit) -> list[ClusterProblem]:
+    """Return the problems that the menu counts: no advice, and none that another one explains."""
+    if not visit.tables.cluster:
+        return []
+    return [each for each in problems_of(visit) if each.is_trouble and not each.caused_by]
+
+
+def cluster_name(visit: Visit) -> str:
+    """Clusters have no names. That of the manager may be the same in several, so the start of the id is added."""
+    manager = visit.tables.node.get(visit.status.answered_by)
+    return " ".join(
+        [*([node_name(manager)] if manager else []), *(f"({id[:4]})" for id in visit.tables.cluster)]
+    )
+
+
+def useful_advice(sentences: Iterable[str], service: str, said: str = "") -> list[str]:
+    """Leave out what the page has `said`, and what only names commands for which it has links."""
+    linked = re.compile(rf"covey service (why|logs|ps --no-trunc) {re.escape(service)}")
+    return [
+        each
+        for each in sentences
+        if each
+        and each.partition(": ")[2 if ": " in each else 0] not in said
+        and not ((commands := each.split("`")[1::2]) and all(map(linked.fullmatch, commands)))
+    ]

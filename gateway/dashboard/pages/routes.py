@@ -1,10 +1,12 @@
 """The paths of all pages."""
 
-from ..page import PageRoute, StreamRoute
+from ..page import FileRoute, PageRoute, StreamRoute
 from . import (
     actions,
     cluster_map,
+    events,
     http_routes,
+    images,
     logs,
     networks,
     nodes,
@@ -12,12 +14,13 @@ from . import (
     schedules,
     service,
     services,
+    stored_files,
     timeline,
     usage,
     volumes,
 )
 
-ROUTES: tuple[PageRoute | StreamRoute, ...] = (
+ROUTES: tuple[PageRoute | StreamRoute | FileRoute, ...] = (
     # the cluster
     PageRoute("", overview.overview),
     PageRoute("map", cluster_map.cluster_map),
@@ -31,6 +34,9 @@ ROUTES: tuple[PageRoute | StreamRoute, ...] = (
     PageRoute("networks", networks.networks),
     PageRoute("networks/{name}", networks.network, rest_s=1.0),
     PageRoute("volumes", volumes.volumes, rest_s=1.0),
+    PageRoute("images", images.images, rest_s=2.0),
+    PageRoute("secrets", stored_files.stored_files),
+    PageRoute("events", events.events, rest_s=1.0),
     # one service, one task, and actions
     PageRoute("services/{name}", service.service),
     PageRoute("services/{name}/history", service.service_history),
@@ -43,6 +49,7 @@ ROUTES: tuple[PageRoute | StreamRoute, ...] = (
             PageRoute(f"{subject}/usage", usage.usage, rest_s=1.0),
             PageRoute(f"{subject}/logs", logs.logs),
             StreamRoute(f"{subject}/logs/lines", logs.lines),
+            FileRoute(f"{subject}/logs/download", logs.download),
         )
     ),
     PageRoute(actions.SERVICE_PATH, actions.plan_for_service, rest_s=None, acts=True),

@@ -2,56 +2,94 @@
 
 # shell: asks a manager for explanations
 
+import asyncio
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
+from msgspec.structs import replace
+
+from covey import limits
 from covey.client.views import Explanation
+from covey.model.access import access_in_force
 from covey.model.autoscaling import scaling_text
+from covey.model.backups import policy_text
 from covey.model.difference import flat
-from covey.model.names import place_name
+from covey.model.names import node_name, place_name
 from covey.model.objects import Task
 from covey.model.specs import ServiceMode, ServiceSpec
 from covey.model.states import TaskState
-from covey.wording import history, runs, why
+from covey.wording import history, why
 from covey.wording.tasks import ports_and_routes, replicas
 
 from ..page import Html, Visit
 from .explanations import explain
+from .node_loads import has_logs, up_to_date
+from .schedules import shown_schedule
 from .service_view import ServiceView, visited_service, visited_task
-from .states import task_tone
+from .states import TONES, by_name, task_tone
 
 _PAST_ROWS = 20
 
 
 async def service(visit: Visit) -> Html:
     """Show the explanation of a service, its tasks and its settings."""
-    explanation = await explain(visit, visited_service(visit).detail.service.id)
+    explanation, last_lines = await asyncio.gather(
+        explain(visit, (view := visited_service(visit)).detail.service.id),
+        _last_lines(visit, view.failures[:1]),
+    )
     view = visited_service(visit)
-    spec = view.detail.revision.spec
-    paged = visit.paged(sorted(view.current, key=lambda task: task.status.state is TaskState.RUNNING))
-    in_order = paged.rows if paged.pages > 1 else view.current  # trouble comes first only if not all are seen
+    detail, paged = view.detail, visit.paged(_ordered(visit, view))
     return Html(
         "service/tasks.html",
         view=view,
         explanation=explanation,
         nodes=_node_lines(explanation, view.current),
         failures=view.shown(view.failures[:1]),
-        replicas=replicas(view.detail),
+        last_lines=last_lines,
+        replicas=replicas(detail),
         shares=list(_shares(view)),
+        up_to_date=up_to_date(visit.tables, detail.revision),
         paged=paged,
-        rows=view.shown(in_order),
+        rows=view.shown(paged.rows),
         past=view.shown(view.past[:_PAST_ROWS], past=True),
-        runs=runs.runs_rows(view.detail, spec.schedule) if spec.schedule else [],
-        kept_runs={str(task.run) for task in (*view.current, *view.past)},
-        ports=ports_and_routes(view.detail),
-        settings=_settings(spec, network_names(visit)),
+        schedule=shown_schedule(visit.tables, detail),
+        ports=ports_and_routes(detail),
+        access=access_in_force(detail.service, visit.tables.revision.get),
+        backup=detail.stable.spec.backup and policy_text(detail.stable.spec.backup),
+        destination=next((each.backups.address for each in visit.tables.cluster.values()), ""),
+        settings=_settings(detail.revision.spec, network_names(visit)),
     )
 
 
+def _ordered(visit: Visit, view: ServiceView) -> Sequence[Task]:
+    """Unless a column is chosen, trouble comes first if not all tasks are seen."""
+    tasks = view.current
+    if len(tasks) > limits.dashboard_page_rows:
+        tasks = sorted(tasks, key=lambda task: task.status.state is TaskState.RUNNING)
+    return visit.ordered(
+        tasks,
+        name=lambda task: by_name(view.task_name(task)),
+        state=lambda task: TONES.index(task_tone(task)),
+        since=lambda task: -task.status.at_ns,
+        revision=lambda task: view.counted.of(task).number,
+        node=lambda task: (node := visit.tables.node.get(task.node_id)) and by_name(node_name(node)),
+    )
+
+
+async def _last_lines(visit: Visit, tasks: Iterable[Task]) -> dict[str, str]:
+    return await visit.readings.last_lines(visit.client, [task.id for task in tasks if has_logs(task)])
+
+
 def _node_lines(explanation: Explanation | str, tasks: Iterable[Task]) -> list[str]:
-    """Say what rules out nodes, if one of these tasks finds none."""
+    """Say what rules out nodes, if one of these tasks finds none. Remedies that are advice already are left out."""
     waits = any(task.status.state is TaskState.PENDING and task.status.err for task in tasks)
-    return list(why.node_lines(explanation)) if waits and not isinstance(explanation, str) else []
+    if not waits or isinstance(explanation, str):
+        return []
+    said = " ".join((explanation.summary, *explanation.advice))
+    ruled_out = tuple(
+        replace(each, remedy="") if each.remedy in said else each for each in explanation.ruled_out
+    )
+    return list(why.node_lines(replace(explanation, ruled_out=ruled_out)))
 
 
 def _settings(spec: ServiceSpec, networks: Mapping[str, str]) -> dict[str, str]:
@@ -63,8 +101,7 @@ def _settings(spec: ServiceSpec, networks: Mapping[str, str]) -> dict[str, str]:
 def _shares(view: ServiceView) -> Iterator[tuple[int, int, float, float]]:
     """Yield the number of each revision with running tasks, their count, and the place and width of its bar."""
     running = (task for task in view.current if task_tone(task) == "ok")
-    numbers = {each.id: each.number for each in view.revisions}
-    counts = Counter(numbers.get(task.revision_id, 0) for task in running)
+    counts = Counter(view.counted.of(task).number for task in running)
     whole, left = max(counts.total(), view.detail.desired), 0.0
     for number, count in sorted(counts.items(), reverse=True):
         width = 100 * count / whole
@@ -75,6 +112,7 @@ def _shares(view: ServiceView) -> Iterator[tuple[int, int, float, float]]:
 async def task(visit: Visit) -> Html:
     """Show one task with its explanation."""
     explanation = await explain(visit, visited_task(visit).service_id, visit.match["task"])
+    last_lines = await _last_lines(visit, visited_service(visit).failures[:1])
     view, found = visited_service(visit), visited_task(visit)
     endpoints = visit.tables.endpoints_of.get(found.id, {}).values()
     names, kind = network_names(visit), view.detail.revision.spec.mode.kind
@@ -84,6 +122,7 @@ async def task(visit: Visit) -> Html:
         task=view.visited_row(visit),
         explanation=explanation,
         nodes=_node_lines(explanation, [found]),
+        last_lines=last_lines,
         failures=view.shown(
             [each for each in view.failures if place_name(kind, each) == place_name(kind, found)][:1]
         ),

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from covey.client.views import ServiceDetail
 from covey.errors import NotFound
-from covey.model.history import goes_back_to
+from covey.model.history import rollback_target
 from covey.model.names import node_name
 from covey.model.objects import Node, Revision, Task
 from covey.model.problem import ClusterProblem
@@ -18,13 +18,16 @@ from covey.wording import tasks as wording
 
 from ...read_model import StateTables
 from ..page import Visit
-from .node_loads import shown_task
+from .node_loads import CountedRevisions, has_logs, name_of_task
 from .problems import facts_of
 from .states import Standing, by_name, current_failures, shown_service, task_tone, tasks_of
 
 
 class TaskRow(NamedTuple):
-    """A task with what a row says of it. One that is `past` is history, and does not count any more."""
+    """A task with what a row says of it. One that is `past` is history, and does not count any more.
+
+    It has its own `revision`. The others have the one that they count as.
+    """
 
     task: Task
     name: str
@@ -38,8 +41,7 @@ class TaskRow(NamedTuple):
     @property
     def has_logs(self) -> bool:
         """Whether its program may have run."""
-        state = self.task.status.state
-        return bool(self.task.node_id) and state >= TaskState.STARTING and state is not TaskState.REJECTED
+        return has_logs(self.task)
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +59,7 @@ class ServiceView:
     current: Sequence[Task]
     failures: Sequence[Task]
     past: Sequence[Task]
+    counted: CountedRevisions
 
     def route_problems(self, now_ns: int) -> list[ClusterProblem]:
         """Return the problems of its routes that fail. The manager's explanation does not have them."""
@@ -73,13 +76,13 @@ class ServiceView:
         return stack_of(self.detail.revision.spec.labels)
 
     @property
-    def can_roll_back(self) -> bool:
-        """Whether there is a revision to go back to."""
-        return bool(self.detail.service.trial or goes_back_to(self.detail.revision, self.revisions))
+    def rollback_target(self) -> Revision | None:
+        """The revision that a rollback would restore, if any."""
+        return rollback_target(self.detail.service, self.revisions)
 
     def task_name(self, task: Task) -> str:
         """Name one of its tasks as all pages do."""
-        return shown_task(self.tables, task).name if task.revision_id in self.tables.revision else self.name
+        return name_of_task(self.tables, task) if task.revision_id in self.tables.revision else self.name
 
     def visited_row(self, visit: Visit) -> TaskRow | None:
         """Return the task that the address names; None on the pages of the whole service."""
@@ -95,9 +98,9 @@ class ServiceView:
                 task,
                 self.task_name(task),
                 node_name(node) if (node := self.tables.node.get(task.node_id)) else "",
-                self.tables.revision.get(task.revision_id, Revision()),
+                self.tables.revision.get(task.revision_id, Revision()) if past else self.counted.of(task),
                 "idle" if past else "ok" if task.status.state is TaskState.COMPLETE else task_tone(task),
-                _state_word(self.tables, task),
+                state_word(self.tables, task),
                 wording.task_reason(task),
                 past,
             )
@@ -141,7 +144,9 @@ def _view_of(tables: StateTables, service_id: str, now_ns: int) -> ServiceView:
         (current if counts else past).append(task)
     past.sort(key=lambda task: -task.status.at_ns)
     revisions = [each for each in tables.revision.values() if each.service_id == service_id]
-    return ServiceView(tables, detail, standing, revisions, current, failures, past)
+    return ServiceView(
+        tables, detail, standing, revisions, current, failures, past, CountedRevisions(tables, service_id)
+    )
 
 
 def _is_given_up(tables: StateTables, task: Task) -> bool:
@@ -152,8 +157,10 @@ def _is_given_up(tables: StateTables, task: Task) -> bool:
     return node is not None and node.status.state is NodeState.DOWN
 
 
-def _state_word(tables: StateTables, task: Task) -> str:
+def state_word(tables: StateTables, task: Task) -> str:
     """Rows have no column for the desired state, so a task that should end does not count as running."""
+    if task.status.state is TaskState.READY and task.desired_state < TaskState.RUNNING:
+        return "Waits to restart" if task.quick_ends else "Waits to start"
     if task.desired_state.wants_up or task.status.state.terminal:
         return wording.state_word(task)
     return "Given up (its node is down)" if _is_given_up(tables, task) else "Stopping"

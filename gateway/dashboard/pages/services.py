@@ -34,7 +34,22 @@ def services(visit: Visit) -> Html:
     found = [each for each in shown_services(visit.tables, visit.now_ns) if _is_wanted(visit, each)]
     tone = visit.query.get("tone", "")
     shown = [each for each in found if not tone or _group(each) == tone]
-    return Html("services.html", paged=visit.paged(shown), tone=tone, counts=Counter(map(_group, found)))
+    return Html(
+        "services.html",
+        paged=visit.paged(_ordered(visit, shown)),
+        tone=tone,
+        counts=Counter(map(_group, found)),
+    )
+
+
+def _ordered(visit: Visit, services: Sequence[ShownService]) -> Sequence[ShownService]:
+    return visit.ordered(
+        services,
+        name=lambda each: by_name(each.detail.service.name),
+        state=lambda each: TONES.index(each.standing.tone),
+        tasks=lambda each: each.detail.running,
+        changed=lambda each: each.detail.stable.meta.created_at_ns,
+    )
 
 
 def _group(service: ShownService) -> str:
@@ -56,14 +71,23 @@ def _stacks(visit: Visit) -> dict[str, ShownStack]:
 
 
 def stacks(visit: Visit) -> Html:
-    """List the stacks."""
+    """List the stacks, or show the one with the `name` in the query."""
+    if "name" in visit.query:
+        return stack(visit)
     found = [each for each in _stacks(visit).values() if visit.wants(each.name)]
-    return Html("stacks.html", paged=visit.paged(found))
+    ordered = visit.ordered(
+        found,
+        name=lambda each: by_name(each.name),
+        state=lambda each: TONES.index(each.standing.tone),
+        tasks=lambda each: sum(service.detail.running for service in each.services),
+        changed=lambda each: max(service.detail.revision.meta.created_at_ns for service in each.services),
+    )
+    return Html("stacks.html", paged=visit.paged(ordered))
 
 
 def stack(visit: Visit) -> Html:
     """Show what belongs to a stack. Of secrets and configs, the dashboard knows only names and versions."""
-    name, tables = visit.match["name"], visit.tables
+    name, tables = visit.match.get("name") or visit.query["name"], visit.tables
     found = _stacks(visit).get(name)
     if found is None:
         raise NotFound(f"there is no stack {name!r}")
@@ -72,7 +96,7 @@ def stack(visit: Visit) -> Html:
     return Html(
         "stack.html",
         stack=found,
-        paged=visit.paged(found.services),
+        paged=visit.paged(_ordered(visit, found.services)),
         networks=sorted(networks, key=lambda each: each.spec.name),
         files=sorted(files, key=lambda each: (each.spec.kind, each.spec.name)),
     )

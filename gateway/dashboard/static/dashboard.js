@@ -50,8 +50,27 @@ function update(old, fresh) {
   morph(old, fresh);
 }
 
-const parse = (event) => new DOMParser().parseFromString(JSON.parse(event.data), "text/html");
-let events = null;
+const parse = (html) => new DOMParser().parseFromString(html, "text/html");
+const RETRY_MS = 2000;
+
+// Pass the events at an address to the handlers with their names. Returns what ends that; otherwise `lost` is called.
+function listen(address, handlers, lost) {
+  const target = new URL(address, document.baseURI);
+  target.hash = "";
+  const socket = new WebSocket(target.href.replace(/^http/, "ws"));
+  socket.onmessage = (message) => {
+    const [name, data] = JSON.parse(message.data);
+    handlers[name](data);
+  };
+  socket.onclose = lost;
+  return () => {
+    socket.onmessage = socket.onclose = null;
+    socket.close();
+  };
+}
+
+let hangUp = null;
+let retry = 0;
 
 function showStopped() {
   const banner = document.createElement("div");
@@ -60,26 +79,60 @@ function showStopped() {
   document.getElementById("connection").replaceChildren(banner);
 }
 
-// Browsers open only six connections to one server, so a tab that nobody sees gives its own back.
+function showPage(html) {
+  const page = parse(html);
+  const scripts = (of) => [...of.scripts].map((each) => each.getAttribute("src"));
+  if (scripts(page).some((each) => !scripts(document).includes(each))) return location.reload(); // after an error
+  document.title = page.title;
+  for (const id of ["main", "troubles", "cluster-name"]) morph(document.getElementById(id), page.getElementById(id));
+}
+
+function showConnection(html) {
+  const isRefused = () => document.querySelector("[data-refused]") !== null;
+  const before = isRefused();
+  morph(document.getElementById("connection"), parse(html).body);
+  if (isRefused() !== before) location.reload(); // plans and lines of logs must go too
+}
+
+function stopFollowing() {
+  hangUp?.();
+  clearTimeout(retry);
+}
+
+// A tab that nobody sees costs the cluster nothing.
 function follow() {
-  events?.close();
+  stopFollowing();
   if (document.hidden || !document.body?.hasAttribute("data-live")) return;
-  events = new EventSource(location.href);
-  events.addEventListener("page", (event) => {
-    const page = parse(event);
-    const scripts = (of) => [...of.scripts].map((each) => each.getAttribute("src"));
-    if (scripts(page).some((each) => !scripts(document).includes(each))) return location.reload(); // after an error
-    document.title = page.title;
-    morph(document.getElementById("main"), page.getElementById("main"));
+  hangUp = listen(location.href, { page: showPage, connection: showConnection }, () => {
+    showStopped();
+    retry = setTimeout(follow, RETRY_MS);
   });
-  events.addEventListener("connection", (event) => morph(document.getElementById("connection"), parse(event).body));
-  events.addEventListener("error", showStopped);
 }
 
 document.addEventListener("visibilitychange", follow);
 addEventListener("pageshow", follow);
-addEventListener("pagehide", () => events?.close());
-addEventListener("beforeunload", () => events?.removeEventListener("error", showStopped));
+addEventListener("pagehide", stopFollowing);
+addEventListener("DOMContentLoaded", () => {
+  const menu = document.querySelector(".side nav"); // on a phone it is one row
+  const current = menu.querySelector("[aria-current]");
+  if (current) menu.scrollLeft = current.offsetLeft - (menu.clientWidth - current.clientWidth) / 2;
+});
+
+// The plan follows the number that is typed. Until it is there, the old one cannot be confirmed.
+let typing = 0;
+document.addEventListener("input", ({ target }) => {
+  if (target.id !== "replicas") return;
+  document.getElementById("confirm")?.setAttribute("disabled", "");
+  clearTimeout(typing);
+  if (!target.validity.valid) return;
+  const own = (typing = setTimeout(async () => {
+    const address = `${target.form.action}?replicas=${target.valueAsNumber}`;
+    const html = await fetch(address).then((response) => response.text(), showStopped);
+    if (own !== typing || !html || !target.validity.valid) return;
+    history.replaceState(null, "", address);
+    showPage(html);
+  }, 300));
+});
 
 document.addEventListener("click", async (event) => {
   const button = event.target.closest("button");

@@ -2,7 +2,6 @@
 "use strict";
 
 (() => {
-  const RETRY_MS = 2000;
   const WARNINGS = 20; // they stay in sight when their lines have gone
   const panel = document.getElementById("log");
   const list = document.getElementById("log-lines");
@@ -12,10 +11,12 @@
   const words = (new URLSearchParams(location.search).get("q") ?? "").split(/\s+/).filter(Boolean);
   const sought = words.length && new RegExp(`(${words.map((word) => word.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")).join("|")})`, "i");
 
-  let source = null;
+  let hangUp = null;
   let retry = 0;
   let waiting = []; // rows that came during a pause
   let paused = false;
+  let shownTop = 0; // how far the list was scrolled when lines were last added
+  let scrolledAway = false; // the pause ends when the reader scrolls to the end again
   let outdated = false; // a new stream sends the old lines again
   let ended = false;
   let dropped = false;
@@ -49,17 +50,30 @@
   function tell() {
     const count = list.querySelectorAll("time").length;
     const lines = `${dropped ? "the last " : ""}${count.toLocaleString("en")} ${sought ? "matching " : ""}line${count === 1 ? "" : "s"}`;
-    const doing = ended ? "The log has ended" : paused ? "Paused" : "Following";
+    const doing = ended && !waiting.length ? "The log has ended" : paused ? "Paused" : "Following";
     state.textContent = trouble || `${doing}: ${lines}. ${reach} Times are UTC.`;
     pause.hidden = ended && !paused;
     pause.textContent = paused ? "Follow" : "Pause";
   }
 
+  // Old lines are dropped while new ones come, so whoever scrolls up to read them pauses the log.
+  function noteScrolling() {
+    const atEnd = list.scrollHeight - list.scrollTop - list.clientHeight < 8;
+    if (!paused && !atEnd && list.scrollTop < shownTop) setPaused(true, true);
+    else if (scrolledAway && atEnd) setPaused(false);
+  }
+
+  function setPaused(wanted, byScrolling = false) {
+    [paused, scrolledAway, shownTop] = [wanted, byScrolling, 0];
+    add([]);
+    tell();
+  }
+
   function add(rows) {
+    if (rows.length) noteScrolling(); // its event may not have come yet
     waiting.push(...rows);
     dropped ||= waiting.splice(0, Math.max(0, waiting.length - most)).length > 0;
     if (paused) return;
-    const atEnd = list.scrollHeight - list.scrollTop - list.clientHeight < 40;
     if (outdated && waiting.length) {
       list.replaceChildren();
       outdated = false;
@@ -70,12 +84,13 @@
       surplus.forEach((each) => each.remove());
       dropped ||= kept === most && surplus.length > 0;
     }
-    if (atEnd) list.scrollTop = list.scrollHeight;
+    list.scrollTop = list.scrollHeight;
+    shownTop = list.scrollTop;
     tell();
   }
 
   function stop() {
-    source?.close();
+    hangUp?.();
     clearTimeout(retry);
   }
 
@@ -86,33 +101,29 @@
     tell();
   }
 
-  // As in dashboard.js, a tab that nobody sees gives its connection back.
+  // As in dashboard.js, a tab that nobody sees costs nothing.
   function follow() {
     stop();
     if (document.hidden || ended) return;
-    source = new EventSource(panel.dataset.source);
-    const on = (name, take) => source.addEventListener(name, (event) => take(JSON.parse(event.data)));
-    on("begin", (text) => {
-      [reach, trouble, waiting, outdated, dropped] = [text, "", [], true, false];
-      tell();
-    });
-    on("lines", (lines) => add(lines.map(row)));
-    on("warnings", (texts) => add(texts.map(warning)));
-    on("end", (error) => {
-      if (error) return fail(error);
-      stop();
-      ended = true;
-      tell();
-    });
-    source.addEventListener("error", () => fail("the dashboard does not answer"));
+    const handlers = {
+      begin(text) {
+        [reach, trouble, waiting, outdated, dropped] = [text, "", [], true, false];
+        tell();
+      },
+      lines: (lines) => add(lines.map(row)),
+      warnings: (texts) => add(texts.map(warning)),
+      end(error) {
+        if (error) return fail(error);
+        stop();
+        ended = true;
+        tell();
+      },
+    };
+    hangUp = listen(panel.dataset.source, handlers, () => fail("the dashboard does not answer"));
   }
 
-  pause.addEventListener("click", () => {
-    paused = !paused;
-    if (!paused) list.scrollTop = list.scrollHeight;
-    add([]);
-    tell();
-  });
+  pause.addEventListener("click", () => setPaused(!paused));
+  list.addEventListener("scroll", noteScrolling);
   state.textContent = "Connecting…";
   document.addEventListener("visibilitychange", follow);
   addEventListener("pageshow", follow);

@@ -133,10 +133,14 @@ def visit_of(tables: StateTables, match: dict[str, str] | None = None, **query: 
 
 
 def html(handler: PageHandler, tables: StateTables, match: dict[str, str] | None = None, **query: str) -> str:
-    visit = visit_of(tables, match, **query)
+    return html_of(handler, visit_of(tables, match, **query))
+
+
+def html_of(handler: PageHandler, visit: Visit) -> str:
     made = handler(visit)
     page = asyncio.run(made) if inspect.iscoroutine(made) else made
     frame = {"visit": visit, "root": "/t/", "live": True, "lost": "", "has_quorum": True}
+    frame |= {"refused": "", "cluster_name": "m1", "troubles": []}
     return render(page.template, **frame, **page.values)
 
 

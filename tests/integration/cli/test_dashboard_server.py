@@ -1,0 +1,82 @@
+"""`covey dashboard` with a manager's real API, and no browser."""
+
+import asyncio
+import re
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import aiohttp
+
+from covey.cli.app import run_command
+from covey.feature_level import FEATURE_LEVEL
+from tests.support.dashboard import Dashboard, run_dashboard
+from tests.support.fake_cluster import FakeCluster
+from tests.support.waiting import TIMEOUT_S, wait_until
+
+
+def confirm(dashboard: Dashboard, path: str) -> str:
+    """Press the button of a plan, and return the plan."""
+    _, plan = dashboard.request(path)
+    form = "&".join(map("=".join, re.findall(r'type="hidden" name="(\w+)" value="(\w+)"', plan)))
+    assert "Nothing was done" not in dashboard.request(path, form.encode(), {"Origin": dashboard.origin})[1]
+    return plan
+
+
+def until_shown(dashboard: Dashboard, path: str, text: str) -> str:
+    """Follow a page as its script does."""
+
+    async def follow() -> str:
+        async with (
+            asyncio.timeout(TIMEOUT_S),
+            aiohttp.ClientSession() as session,
+            session.ws_connect(dashboard.url + path, origin=dashboard.origin) as socket,
+        ):
+            while True:
+                name, page = await socket.receive_json()
+                if name == "page" and text in page:
+                    return str(page)
+
+    return asyncio.run(follow())
+
+
+def test_plans_name_what_they_do_and_events_tell_of_it() -> None:
+    with (
+        TemporaryDirectory() as folder,
+        FakeCluster(Path(folder)) as cluster,
+        run_dashboard(cluster.host, "--name", "staging") as dashboard,
+    ):
+        for words in (
+            ("create", "-d", "--name", "web", "-e", "A=1", "nginx"),
+            ("update", "-d", "--env-add", "A=2", "--update-monitor", "0s", "web"),
+            ("scale", "-d", "web=2"),
+            (
+                "create",
+                "-d",
+                "--name",
+                "job",
+                "--mode",
+                "replicated-job",
+                "--schedule",
+                "0 0 29 2 *",
+                "nginx",
+            ),
+        ):
+            assert run_command(["--host", cluster.host, "service", *words]) == 0
+        page = until_shown(dashboard, "services/web", "update completed")
+        assert "<title>web · staging · Covey</title>" in page
+        plan = dashboard.request("services/web/rollback")[1]
+        assert re.search(r'id="confirm">Roll back to revision 1, of [\w ]+ ago<', plan)
+        for name in ("web", "job"):
+            plan = dashboard.request(f"services/{name}/restart")[1]
+            assert ("create" in plan, "force" in plan, "is complete" in plan) == (True, False, False)
+
+        until_shown(dashboard, "services/web", "2 of 2 up to date")
+        assert "is of an earlier release" in dashboard.request("services/web/stop")[1]
+        cluster.status.feature_level = FEATURE_LEVEL
+        wait_until("the new status", lambda: 'id="confirm"' in dashboard.request("services/web/stop")[1])
+        plan = confirm(dashboard, "services/web/stop")
+        assert all(each in plan for each in ("web would have no running task", 'class="danger"'))
+        until_shown(dashboard, "services/web", "No tasks now")
+        assert confirm(dashboard, "services/web/start").count(">create<") == 2
+        until_shown(dashboard, "services/web", "2 of 2 up to date")
+        assert ">create<" in until_shown(dashboard, "events?type=service&q=job", 'href="services/job"')
