@@ -150,7 +150,7 @@ def test_requests_to_routes(table: Benchmark) -> None:
     table.workload = (
         f"Processor time of the proxy for one request to a route, with TLS 1.3 and a P-256 key. curl sends {requests:,} "
         f"small requests, {AT_ONCE} at a time, or a fiftieth of them on a new connection each. Both proxies have the "
-        "same two servers, on the loopback interface, and no access log."
+        "same two servers, on the loopback interface. Traefik has no access log."
     )
     ways = {
         "HTTP/1.1": (requests, "--http1.1"),

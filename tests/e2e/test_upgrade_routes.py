@@ -1,8 +1,8 @@
 """Routes in a cluster that is being upgraded from a release without them, or without their options."""
 
 import signal
+import threading
 import time
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from http.client import HTTPException
@@ -93,18 +93,14 @@ def test_options_wait_for_all_nodes_and_an_older_one_that_joins_later_gets_none_
         assert "older release" not in dev.covey("service", "why", "web")
 
 
-def longest_gap_s(client: RouteClient, is_over: Callable[[], bool]) -> float:
-    """The longest time between two answers of tasks, each on a new connection."""
-    answered, ends_s = [time.monotonic()], time.monotonic() + 120
-    while time.monotonic() < ends_s:
-        was_over = is_over()
+def longest_gap_s(client: RouteClient, over: threading.Event) -> float:
+    """The longest time without an answer of a task, asking on a new connection each time."""
+    answered = [time.monotonic()]
+    while not over.wait(0.01):
         with suppress(OSError, HTTPException):
             if client.get(SHOP).status == 200:
                 answered.append(time.monotonic())
-                if was_over:
-                    return max(after - before for before, after in pairwise(answered))
-        time.sleep(0.01)
-    raise AssertionError("the new proxy does not answer")
+    return max(after - before for before, after in pairwise([*answered, time.monotonic()]))
 
 
 def test_a_proxy_is_replaced_once_and_only_when_routes_and_keys_are_at_hand(tmp_path: Path) -> None:
@@ -121,16 +117,16 @@ def test_a_proxy_is_replaced_once_and_only_when_routes_and_keys_are_at_hand(tmp_
         def replacements(node: str) -> int:
             return dev.paths.log(node).read_text().count("replacing HAProxy")
 
-        def starts(node: str) -> int:
-            return dev.paths.log(node).read_text().count("started HAProxy")
+        def until_replaced(node: str, client: RouteClient) -> None:
+            dev.until("the new proxy", lambda: dev.paths.log(node).read_text().count("started HAProxy") == 2)
+            dev.until("its answer", lambda: client.get(SHOP).status == 200)
 
         dev.create("web", "--route", "shop.test=80", f"{ServiceUnderLoad(dev).image}:1")
         (first, second), old = clients_of(dev, tmp_path), haproxies(dev)
         pool = stack.enter_context(ThreadPoolExecutor())
-        gaps = [
-            pool.submit(longest_gap_s, first, lambda: starts("m1") == 2),
-            pool.submit(longest_gap_s, second, lambda: starts("w1") == 2),
-        ]
+        over = threading.Event()
+        stack.callback(over.set)
+        gaps = [pool.submit(longest_gap_s, each, over) for each in (first, second)]
         websocket = stack.enter_context(second.websocket(SHOP))
 
         nodes.pause(dev.paths, "m1", "manager")
@@ -138,11 +134,13 @@ def test_a_proxy_is_replaced_once_and_only_when_routes_and_keys_are_at_hand(tmp_
         dev.until("w1's new agent", lambda: "HAProxy is kept" in dev.paths.log("w1").read_text())
         assert (haproxies(dev), second.get(SHOP).status) == (old, 200)
         nodes.resume(dev.paths, "m1")
-        print(f"w1 answered nothing for {gaps[1].result():.2f} s")
+        until_replaced("w1", second)
         assert echoes(websocket), "the old process finishes what is open"
 
         restart("m1")
-        print(f"m1 answered nothing for {gaps[0].result():.2f} s")
+        until_replaced("m1", first)
+        over.set()
+        print("no answers for", " and ".join(f"{each.result():.2f} s" for each in gaps))
         restart("w1")
         nodes.wait_for_answer(dev.paths, "w1")
         dev.until("both nodes", lambda: " w1 " in dev.covey("route", "logs", "--no-follow", "--tail=9999"))

@@ -5,7 +5,6 @@ Arguments: its port and the target's, on 127.0.0.1, the delay in milliseconds, a
 
 import asyncio
 import sys
-import time
 from contextlib import suppress
 
 CHUNK_BYTES = 65_536
@@ -13,13 +12,14 @@ CHUNK_BYTES = 65_536
 
 async def carry(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     line = asyncio.Queue[tuple[float, bytes]]()
+    now = asyncio.get_running_loop().time
     room, freed = int(sys.argv[4]), asyncio.Event()
 
     async def read() -> None:
         nonlocal room
         with suppress(ConnectionError):
             while data := await reader.read(CHUNK_BYTES):
-                line.put_nowait((time.monotonic() + int(sys.argv[3]) / 1000, data))
+                line.put_nowait((now() + int(sys.argv[3]) / 1000, data))
                 room -= len(data)
                 while room <= 0:
                     freed.clear()
@@ -29,7 +29,7 @@ async def carry(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
     reading = asyncio.create_task(read())
     with suppress(ConnectionError):
         while (item := await line.get())[1]:
-            await asyncio.sleep(item[0] - time.monotonic())
+            await asyncio.sleep(item[0] - now())
             writer.write(item[1])
             await writer.drain()
             room += len(item[1])
