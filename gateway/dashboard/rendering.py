@@ -6,7 +6,7 @@ from pathlib import Path
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from covey.model.names import node_name
-from covey.model.quantity import age, cpus_text, data_size, memory_size, plural
+from covey.model.quantity import age, cpus_text, data_size, memory_size, memory_text, plural
 from covey.wording import tasks, text
 
 from .log_lines import visible
@@ -58,6 +58,7 @@ _ENVIRONMENT.filters.update(
     enum_text=text.enum_text,
     first_few=text.first_few,
     memory_size=memory_size,
+    memory_text=memory_text,
     mode_word=tasks.mode_word,
     name_parts=_name_parts,
     node_name=node_name,

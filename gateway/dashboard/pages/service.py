@@ -5,17 +5,20 @@
 import asyncio
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 
 from msgspec.structs import replace
 
 from covey import limits
+from covey.client.backups import BackupClient
 from covey.client.views import Explanation
+from covey.errors import CoveyError
 from covey.model.access import access_in_force
 from covey.model.autoscaling import scaling_text
-from covey.model.backups import policy_text
+from covey.model.backups import is_overdue, policy_text, source_text
 from covey.model.difference import flat
 from covey.model.names import node_name, place_name
-from covey.model.objects import Task
+from covey.model.objects import BackupSeries, Task
 from covey.model.specs import ServiceMode, ServiceSpec
 from covey.model.states import TaskState
 from covey.wording import history, why
@@ -29,13 +32,15 @@ from .service_view import ServiceView, visited_service, visited_task
 from .states import TONES, by_name, task_tone
 
 _PAST_ROWS = 20
+_SERIES_AGE_NS = 5_000_000_000
 
 
 async def service(visit: Visit) -> Html:
     """Show the explanation of a service, its tasks and its settings."""
-    explanation, last_lines = await asyncio.gather(
+    explanation, last_lines, series = await asyncio.gather(
         explain(visit, (view := visited_service(visit)).detail.service.id),
         _last_lines(visit, view.failures[:1]),
+        _backup_series(visit, view),
     )
     view = visited_service(visit)
     detail, paged = view.detail, visit.paged(_ordered(visit, view))
@@ -56,6 +61,7 @@ async def service(visit: Visit) -> Html:
         ports=ports_and_routes(detail),
         access=access_in_force(detail.service, visit.tables.revision.get),
         backup=detail.stable.spec.backup and policy_text(detail.stable.spec.backup),
+        series=[(each, source_text(each.source), is_overdue(each, visit.now_ns)) for each in series],
         destination=next((each.backups.address for each in visit.tables.cluster.values()), ""),
         settings=_settings(detail.revision.spec, network_names(visit)),
     )
@@ -78,6 +84,20 @@ def _ordered(visit: Visit, view: ServiceView) -> Sequence[Task]:
 
 async def _last_lines(visit: Visit, tasks: Iterable[Task]) -> dict[str, str]:
     return await visit.readings.last_lines(visit.client, [task.id for task in tasks if has_logs(task)])
+
+
+async def _backup_series(visit: Visit, view: ServiceView) -> Sequence[BackupSeries]:
+    """Return the last results of its backups, failures first. The change feed has none, so they are kept a while."""
+    series: Sequence[BackupSeries]
+    at_ns, series = visit.memory.get("series", (0, ()))
+    if view.detail.stable.spec.backup is not None and visit.now_ns - at_ns > _SERIES_AGE_NS:
+        with suppress(CoveyError, TimeoutError):  # the explanation says that the manager does not answer
+            async with asyncio.timeout(limits.dashboard_explain_s):
+                found = await BackupClient(visit.client().channel).series()
+            own = (each for each in found if each.source.service == view.name)
+            series = sorted(own, key=lambda each: (not each.error, by_name(each.id)))[:_PAST_ROWS]
+            visit.memory["series"] = visit.now_ns, series
+    return series
 
 
 def _node_lines(explanation: Explanation | str, tasks: Iterable[Task]) -> list[str]:

@@ -15,26 +15,38 @@ from covey.wording.backups import last_backup_text
 from covey.wording.volume_copies import claimants
 
 from ..page import Html, Visit
-from .states import Standing, by_name
+from .states import TONES, Standing, by_name
 
 
 class ShownCopy(NamedTuple):
-    """A volume on one node. `slots` return to it."""
+    """A volume on one node. `slots` return to it. Its size is None until its node has been measured."""
 
     location: VolumeLocation
     node: str
     standing: Standing
     slots: tuple[str, ...]
+    size_bytes: int | None
 
 
 async def volumes(visit: Visit) -> Html:
-    """List what the managers know, which includes nodes that are down. No node is asked."""
+    """List what the managers know, which includes nodes that are down. Nodes are asked only for `sizes`."""
     if any(each.feature_level < VOLUME_LOCATIONS.level for each in visit.tables.cluster.values()):
         raise FailedPrecondition(
             "the managers know where volumes are once all of them run this release; `covey volume ls` asks the nodes"
         )
     locations = await visit.client().list_volume_locations(node_id=visit.query.get("node", ""))
-    copies = (_shown(visit, each) for each in locations)
+    if visit.query.get("sizes") and not visit.memory.get("measured"):
+        visit.memory["measured"], ids = True, {each.node_id for each in locations}
+        nodes = [node for node in visit.tables.node.values() if node.id in ids]
+        await visit.readings.measure_disks(visit.client, nodes, visit.now_ns)
+    disks = visit.readings.disks
+    sizes = {
+        (id, each.name): each.bytes
+        for id, disk in disks.items()
+        for each in (disk.usage.measured_volumes if disk.usage else ())
+        if each.bytes >= 0
+    }
+    copies = (_shown(visit, each, sizes.get((each.node_id, each.name))) for each in locations)
     found = [c for c in copies if visit.wants(c.location.name, c.node, c.standing.word, *c.slots)]
     found.sort(key=lambda each: (by_name(each.location.name), each.location.superseded, by_name(each.node)))
     series = (
@@ -43,10 +55,17 @@ async def volumes(visit: Visit) -> Html:
     backups = {
         id: last_backup_text(each, visit.now_ns) for id, each in series_by_copy(series, locations).items()
     }
-    return Html("volumes.html", paged=visit.paged(found), backups=backups)
+    ordered = visit.ordered(
+        found,
+        name=lambda each: by_name(each.location.name),
+        node=lambda each: by_name(each.node),
+        state=lambda each: TONES.index(each.standing.tone),
+        size=lambda each: each.size_bytes,
+    )
+    return Html("volumes.html", paged=visit.paged(ordered), disks=disks, backups=backups)
 
 
-def _shown(visit: Visit, location: VolumeLocation) -> ShownCopy:
+def _shown(visit: Visit, location: VolumeLocation, size_bytes: int | None) -> ShownCopy:
     node = visit.tables.node.get(location.node_id, Node(location.node_id))
     if location.unconfirmed:
         standing = Standing(
@@ -63,4 +82,4 @@ def _shown(visit: Visit, location: VolumeLocation) -> ShownCopy:
         standing = Standing("busy", f"Moving to {node_name(target)}")
     else:
         standing = Standing("ok", "Has the data") if location.used else Standing("idle", "Empty")
-    return ShownCopy(location, node_name(node), standing, claimants(location))
+    return ShownCopy(location, node_name(node), standing, claimants(location), size_bytes)

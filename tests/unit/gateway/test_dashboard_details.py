@@ -140,6 +140,10 @@ def test_a_service_shows_its_limits_secrets_and_backups() -> None:
     section = html(service.service, tables, OF_WEB).partition('id="access"')[2].partition("</section>")[0]
     for text in ("10.1.0.0/16", ">staff<", "the variable", "API_KEY", "@daily", "No destination"):
         assert text in section
+    series = o.BackupSeries(source=o.BackupSource("web", "1", "rows"), error="the disk is full")
+    visit = dataclasses.replace(visit_of(tables, OF_WEB), memory={"series": (NOW, [series])})
+    page = html_of(service.service, visit)
+    assert all(each in page for each in ("volume rows of web.1: not saved yet", "the disk is full"))
     for id, name in (("f", "key"), ("g", "staff"), ("h", "unused")):
         tables.file[id] = o.StoredFile(id, spec=specs.StoredFileSpec(FileKind.SECRET, name))
     assert html(stored_files.stored_files, tables).count('href="services/web"') == 2
