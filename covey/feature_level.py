@@ -89,7 +89,6 @@ DOCKER_WORDING = _feature(Revision, "docker_wording", "how Docker's clients wrot
 ONE_OFFS = _feature(Service, "unstarted", "one-off tasks")
 REBALANCING = _feature(Cluster, "rebalance", "rebalancing")
 ROUTES = _feature(EndpointSpec, "routes", "routes")
-ACCESS_LIMITS = _feature(EndpointSpec, "allow_from", "allow lists and logins")
 CLOSED_INGRESS = _feature(ClusterSpec, "closed_ingress", "a closed ingress network")
 COMPOSE = Feature(3, "covey compose")
 EMPTY_ENTRYPOINT = Feature(4, "an empty entrypoint")  # earlier agents take the empty word for a program

@@ -12,10 +12,9 @@ from covey.errors import FailedPrecondition, Unavailable
 from covey.feature_level import ROUTES
 from covey.model.conditions import should_serve_routes
 from covey.model.objects import Cluster, Node
-from covey.model.routes import route_key, route_settings, route_url, unserved_texts
-from covey.model.specs import EndpointSpec, RouteSettings, ServiceSpec
+from covey.model.routes import route_settings, route_url, unserved_texts
+from covey.model.specs import RouteSettings, ServiceSpec
 from covey.model.states import Protocol
-from covey.older_nodes import withheld
 
 from .app import print_warnings, run
 
@@ -43,12 +42,6 @@ def print_routes(host: Host, specs: Iterable[ServiceSpec], *, err: bool = False)
         raise FailedPrecondition(
             f"this manager's release has no routes, so {routes[0][0]} got none; upgrade all managers first"
         )
-    for name, route in routes:
-        if withheld(EndpointSpec(routes=(route,)), cluster.feature_level):
-            raise FailedPrecondition(
-                f"this manager's release has no options of routes, so {name} serves {route_key(route)} without "
-                "them; upgrade all nodes, and repeat the command"
-            )
     settings = _on_this_machine(host, route_settings([cluster]))
     for name, route in routes:
         echo(f"{name} answers at {route_url(route, settings)}", err=err)

@@ -30,10 +30,10 @@ from covey.wire.metadata import Metadata, operator_metadata, stale_reads, user_m
 from covey.wire.method import RequestT, ResponseT, ServerStream, Unary
 from covey.wire.services import ControlService
 
-from .access_limits import require_known_limits
 from .host import Host
 from .log_stream import log_responses
 from .manager_connection import open_manager
+from .older_managers import require_known_options
 from .pages import joined
 from .retry import NOT_DONE, change_once, retry_unavailable  # noqa: F401  programs import NOT_DONE from here
 from .views import (
@@ -74,7 +74,7 @@ class ClusterClient:
         return await retry_unavailable(lambda: self._channel.call(method, request))
 
     async def _change(self, method: Unary[RequestT, ResponseT], request: RequestT) -> ResponseT:
-        await require_known_limits(self._channel, request)
+        await require_known_options(self._channel, request)
         return await change_once(lambda: self._channel.call(method, request))
 
     async def _pages(self, method: ServerStream[RequestT, ResponseT], request: RequestT) -> list[ResponseT]:

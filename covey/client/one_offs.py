@@ -41,9 +41,9 @@ from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.codec import to_message
 from covey.wire.services import ControlService
 
-from .access_limits import require_known_limits
 from .cluster import ClusterClient
 from .node_calls import NodeCall, call_node
+from .older_managers import require_known_options
 from .retry import change_once, retry_unavailable
 from .views import Progress, ServiceDetail
 
@@ -130,7 +130,7 @@ class OneOffs:
             leased=held,
             like_service_id=like_service_id,
         )
-        await require_known_limits(self._channel, request)
+        await require_known_options(self._channel, request)
         answer = await change_once(lambda: self._channel.call(ControlService.create_one_off, request))
         return NewOneOff(answer.service_id, answer.task_id, tuple(answer.warnings))
 

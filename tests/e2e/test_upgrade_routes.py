@@ -69,7 +69,10 @@ def test_options_wait_for_all_nodes_and_an_older_one_that_joins_later_gets_none_
         plain = ("--route=http://a.test", "--route=http://b.test", "--constraint=node.hostname==m1")
         dev.create("web", *plain, f"{dev.web}:1")
         add = ("service", "update", "--detach", "--route-add=http://a.test/api,strip-prefix=true", "web")
-        assert "has no options of routes" in dev.refused(*add)
+        assert "once all managers run this release; upgrade m1" in dev.refused(*add)
+        assert "backup can be used once" in dev.refused(
+            "service", "update", "--backup=0 3 * * * keep-daily=7", "web"
+        )
         upgrade("m1")
         dev.until("the refusal", lambda: "upgrade or remove w1 first" in dev.refused(*add))
 

@@ -4,7 +4,7 @@
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
 from google.protobuf.message import Message
@@ -12,27 +12,12 @@ from msgspec.structs import replace
 
 from covey.errors import CoveyError, FailedPrecondition
 from covey.feature_level import (
-    CLIENT_CERTIFICATES,
-    CLUSTER_IMAGES,
     FEATURE_LEVEL,
-    FILES,
-    REGISTRY_LOGINS,
-    ROOT_ROTATION,
-    ROUTE_CERTIFICATES,
-    STACKS,
-    VIEWERS,
-    VOLUME_LOCATIONS,
-    Feature,
     cluster_level,
-    needed_by_managers,
-    newest,
 )
 from covey.model.objects import Cluster
-from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, ServiceSpec, StoredFileSpec
 from covey.problems.manager_facts import ManagerInfo
-from covey.v1 import cluster_images_pb2, route_certificates_pb2
-from covey.v1 import control_pb2 as pb
-from covey.wire.codec import from_message
+from covey.wire.request_features import needed_by_request
 from manager.ca.admission import get_cluster
 from manager.store.draft import Draft
 from manager.store.store import Store
@@ -40,25 +25,6 @@ from manager.store.store import Store
 from .status_server import AskStatus
 
 FEATURE_LEVEL_CHECK_S = 2.0  # how often the leader asks older managers whether they have been upgraded
-
-_FEATURES_OF_REQUESTS: Mapping[type[Message], Feature] = {
-    pb.CreateFileRequest: FILES,
-    pb.UpdateFileRequest: FILES,
-    pb.IssueClientCertificateRequest: CLIENT_CERTIFICATES,
-    pb.IssueViewerCertificateRequest: VIEWERS,
-    pb.LogInToRegistryRequest: REGISTRY_LOGINS,
-    pb.RotateRootRequest: ROOT_ROTATION,
-    pb.DeployStackRequest: STACKS,
-    pb.StartServiceEmptyRequest: VOLUME_LOCATIONS,
-    cluster_images_pb2.BeginImageLoadRequest: CLUSTER_IMAGES,
-    cluster_images_pb2.TagImageRequest: CLUSTER_IMAGES,
-    cluster_images_pb2.UntagImageRequest: CLUSTER_IMAGES,
-    route_certificates_pb2.CreateRouteRootRequest: ROUTE_CERTIFICATES,
-    route_certificates_pb2.EnableAcmeRequest: ROUTE_CERTIFICATES,
-    route_certificates_pb2.DisableAcmeRequest: ROUTE_CERTIFICATES,
-    route_certificates_pb2.RenewRouteCertificateRequest: ROUTE_CERTIFICATES,
-}
-_SPECS = {kind.__name__: kind for kind in (ClusterSpec, NetworkSpec, NodeSpec, ServiceSpec, StoredFileSpec)}
 
 log = logging.getLogger(__name__)
 
@@ -92,7 +58,7 @@ class FeatureLevels:
         """
         if (level := cluster_level(self._store.all(Cluster))) >= FEATURE_LEVEL:
             return
-        needed = newest(_features_in(request))
+        needed = needed_by_request(request)
         if needed.level > level:
             await self._find_lowest()
             self.require(*needed)
@@ -121,19 +87,6 @@ class FeatureLevels:
             except CoveyError as error:
                 log.debug("cannot ask %s for its feature level: %s", manager, error)
         return 1, f"{manager.hostname or manager.node_id} (does not answer)"
-
-
-def _features_in(message: Message) -> Iterator[Feature]:
-    """Yield what a request needs itself, and what each spec in it needs."""
-    if type(message) in _FEATURES_OF_REQUESTS:
-        yield _FEATURES_OF_REQUESTS[type(message)]
-    if (kind := _SPECS.get(message.DESCRIPTOR.name)) is not None:
-        yield needed_by_managers(from_message(message, kind))
-        return
-    for field, value in message.ListFields():
-        for part in value if field.is_repeated and field.message_type else (value,):
-            if isinstance(part, Message):
-                yield from _features_in(part)
 
 
 def _raise_level(draft: Draft, *, level: int) -> None:

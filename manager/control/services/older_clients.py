@@ -1,47 +1,72 @@
-"""Keeps the limits and the secret variables of a service when an older client changes it. Pure.
+"""Keeps what an older client does not know of a service when it changes it. Pure.
 
 Such a client reads a spec, drops the fields that it does not know, and sends the rest back. Even a scale would admit
-everybody, and make files of variables.
+everybody, end the backups, and make files of variables. Clients say their level from level 4 on.
 """
 
+from collections.abc import Callable, Sequence
+from typing import Any, TypeVar
+
+from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.feature_level import ACCESS_LIMITS
-from covey.model.access import access_of
 from covey.model.objects import Service
-from covey.model.secret_variables import follow_secret_label, variables_of
-from covey.model.specs import FileReference, ServiceSpec
-from covey.parse.labelled_options import ALLOW_FROM, ROUTE_LOGIN
+from covey.model.secret_variables import follow_secret_label
+from covey.model.specs import FileReference, HttpRoute, ServiceSpec
+from covey.option import DeclaredField, Option, fields_of
+from covey.parse.labelled_options import ALLOW_FROM, BACKUP, BACKUP_COMMAND, ROUTE_LOGIN, TIME_LIMIT
 from manager.store.revisions import current_revision
 from manager.store.view import BY_NAME, View
+
+S = TypeVar("S", bound=Struct)
+
+_FIRST_TOLD_LEVEL = 4
+_NEW_LABELLED = (ALLOW_FROM, ROUTE_LOGIN, BACKUP, BACKUP_COMMAND, TIME_LIMIT)
+_IS_SAME_ENTRY: dict[type, Callable[[Any, Any], bool]] = {
+    HttpRoute: lambda sent, had: (sent.host, sent.path) == (had.host, had.path),
+    FileReference: lambda sent, had: sent.file in (had.file, had.name) and sent.target == had.target,
+}
+"""For the lists whose entries have new fields: whether an entry that was sent is one that the service has."""
 
 
 def with_unknown_fields(view: View, sent: ServiceSpec, client_level: int) -> ServiceSpec:
     """Return a spec with what its client cannot have sent: as changed labels say, or else as the service has it."""
-    if client_level >= ACCESS_LIMITS.level:
+    if client_level >= _FIRST_TOLD_LEVEL:
         return sent
     services = view.find(Service, BY_NAME, sent.name)
     present = next((current_revision(view, each).spec for each in services), ServiceSpec())
-    for option, asked, kept in zip(
-        (ALLOW_FROM, ROUTE_LOGIN), access_of(sent), access_of(present), strict=True
-    ):
-        is_new = option.label in sent.labels and sent.labels[option.label] != present.labels.get(option.label)
-        sent = option.put(sent, asked or (option.labelled(sent.labels) if is_new else kept))
-    return follow_secret_label(_with_variables(sent, present), present.labels)
+    spec = _restored(sent, present, fields_of(ServiceSpec, _is_unknown))
+    for option in _NEW_LABELLED:
+        if option.label in sent.labels and sent.labels[option.label] != present.labels.get(option.label):
+            spec = option.put(spec, option.labelled(sent.labels))
+    return follow_secret_label(spec, present.labels)
 
 
-def _with_variables(sent: ServiceSpec, present: ServiceSpec) -> ServiceSpec:
-    """Give secrets their variables back. Entries with the same secret and target are matched in their order."""
-    container, unmatched = sent.task.container, list(present.task.container.secrets)
-    if variables_of(container):  # so the client knows them
-        return sent
+def _is_unknown(option: Option) -> bool:
+    return option.since >= _FIRST_TOLD_LEVEL
 
-    def restored(secret: FileReference) -> FileReference:
-        for each in unmatched:
-            if secret.file in (each.file, each.name) and secret.target == each.target:
-                unmatched.remove(each)
-                return replace(secret, env=each.env)
-        return secret
 
-    container = replace(container, secrets=tuple(map(restored, container.secrets)))
-    return replace(sent, task=replace(sent.task, container=container))
+def _restored(sent: S, present: S, fields: Sequence[DeclaredField]) -> S:
+    changed = dict[str, object]()
+    for field in fields:
+        asked, had = getattr(sent, field.name), getattr(present, field.name)
+        if _is_unknown(field.option):
+            changed[field.name] = had if asked == field.default else asked
+        elif field.container is tuple:
+            changed[field.name] = _restored_entries(asked, list(had), field)
+        elif asked is not None and had is not None:
+            changed[field.name] = _restored(asked, had, field.fields)
+    return replace(sent, **changed)
+
+
+def _restored_entries(sent: Sequence[S], unmatched: list[S], field: DeclaredField) -> tuple[S, ...]:
+    """Equal entries are matched in their order."""
+    if any(getattr(entry, each.name) != each.default for entry in sent for each in field.fields):
+        return tuple(sent)  # so the client knows them
+    entries = list[S]()
+    for entry in sent:
+        had = next((each for each in unmatched if _IS_SAME_ENTRY[field.element](entry, each)), None)
+        if had is not None:
+            unmatched.remove(had)
+        entries.append(entry if had is None else _restored(entry, had, field.fields))
+    return tuple(entries)

@@ -159,7 +159,7 @@ def test_older_managers_nodes_and_clients_open_nothing(cluster: FakeCluster) -> 
             await client.channel.call(ControlService.update_service, request)
 
     set_cluster(cluster, 3)  # this manager would take it all the same, as an older one does
-    assert "once all nodes run this release" in covey(cluster, *create, code=1)[1]
+    assert "once all managers run this release" in covey(cluster, *create, code=1)[1]
     set_cluster(cluster)
     set_level(3)
     assert "upgrade or remove w1" in covey(cluster, *create, code=1)[1]

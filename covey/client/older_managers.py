@@ -1,0 +1,39 @@
+"""Keeps new options from managers of release 0.3.0 or earlier.
+
+They would drop what they do not know, and answer with success: the service would admit everybody, or have no backups.
+"""
+
+from contextlib import aclosing
+from typing import TYPE_CHECKING
+
+from google.protobuf.message import Message
+
+from covey.errors import FailedPrecondition
+from covey.model.names import listed, node_name
+from covey.model.objects import Node
+from covey.v1 import control_pb2 as pb
+from covey.wire.codec import from_message
+from covey.wire.request_features import needed_by_request
+from covey.wire.services import ControlService
+
+from .retry import retry_unavailable
+
+if TYPE_CHECKING:
+    from covey.wire.channel import Channel
+
+_FIRST_CHECKED_LEVEL = 4
+
+
+async def require_known_options(channel: "Channel", request: Message) -> None:
+    """Raise `FailedPrecondition` if a request has an option that the cluster's managers may not know."""
+    needed = needed_by_request(request)
+    if needed.level < _FIRST_CHECKED_LEVEL:
+        return
+    answer = await retry_unavailable(lambda: channel.call(ControlService.get_cluster, pb.GetClusterRequest()))
+    if answer.cluster.feature_level >= needed.level:
+        return
+    async with aclosing(channel.stream(ControlService.list_nodes, pb.ListNodesRequest())) as pages:
+        nodes = [from_message(each, Node) async for page in pages for each in page.nodes]
+    older = sorted(node_name(each) for each in nodes if each.description.feature_level < needed.level)
+    remedy = f"upgrade {listed(older, 20)} first" if older else "try again in a few seconds"
+    raise FailedPrecondition(f"{needed.name} can be used once all managers run this release; {remedy}")

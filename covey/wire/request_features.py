@@ -1,0 +1,62 @@
+"""Which feature level a request needs. A manager below it would drop the fields that it does not know."""
+
+from collections.abc import Iterator, Mapping
+
+from google.protobuf.message import Message
+
+from covey.feature_level import (
+    CLIENT_CERTIFICATES,
+    CLUSTER_IMAGES,
+    FILES,
+    REGISTRY_LOGINS,
+    ROOT_ROTATION,
+    ROUTE_CERTIFICATES,
+    STACKS,
+    VIEWERS,
+    VOLUME_LOCATIONS,
+    Feature,
+    needed_by_managers,
+    newest,
+)
+from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, ServiceSpec, StoredFileSpec
+from covey.v1 import cluster_images_pb2, route_certificates_pb2
+from covey.v1 import control_pb2 as pb
+
+from .codec import from_message
+
+_FEATURES_OF_REQUESTS: Mapping[type[Message], Feature] = {
+    pb.CreateFileRequest: FILES,
+    pb.UpdateFileRequest: FILES,
+    pb.IssueClientCertificateRequest: CLIENT_CERTIFICATES,
+    pb.IssueViewerCertificateRequest: VIEWERS,
+    pb.LogInToRegistryRequest: REGISTRY_LOGINS,
+    pb.RotateRootRequest: ROOT_ROTATION,
+    pb.DeployStackRequest: STACKS,
+    pb.StartServiceEmptyRequest: VOLUME_LOCATIONS,
+    cluster_images_pb2.BeginImageLoadRequest: CLUSTER_IMAGES,
+    cluster_images_pb2.TagImageRequest: CLUSTER_IMAGES,
+    cluster_images_pb2.UntagImageRequest: CLUSTER_IMAGES,
+    route_certificates_pb2.CreateRouteRootRequest: ROUTE_CERTIFICATES,
+    route_certificates_pb2.EnableAcmeRequest: ROUTE_CERTIFICATES,
+    route_certificates_pb2.DisableAcmeRequest: ROUTE_CERTIFICATES,
+    route_certificates_pb2.RenewRouteCertificateRequest: ROUTE_CERTIFICATES,
+}
+_SPECS = {kind.__name__: kind for kind in (ClusterSpec, NetworkSpec, NodeSpec, ServiceSpec, StoredFileSpec)}
+
+
+def needed_by_request(request: Message) -> Feature:
+    """Return the newest feature that a request asks for."""
+    return newest(_features_in(request))
+
+
+def _features_in(message: Message) -> Iterator[Feature]:
+    """Yield what a request needs itself, and what each spec in it needs."""
+    if type(message) in _FEATURES_OF_REQUESTS:
+        yield _FEATURES_OF_REQUESTS[type(message)]
+    if (kind := _SPECS.get(message.DESCRIPTOR.name)) is not None:
+        yield needed_by_managers(from_message(message, kind))
+        return
+    for field, value in message.ListFields():
+        for part in value if field.is_repeated and field.message_type else (value,):
+            if isinstance(part, Message):
+                yield from _features_in(part)

@@ -1,0 +1,74 @@
+"""What a client of release 0.3.0 sends back lacks the fields of level 4. The service keeps them."""
+
+from msgspec.structs import replace
+
+from covey.feature_level import FEATURE_LEVEL, without_newer_fields
+from covey.model.objects import Revision, Service
+from covey.model.specs import (
+    ContainerSpec,
+    EndpointSpec,
+    FileReference,
+    ServiceSpec,
+    TaskSpec,
+)
+from covey.option import fields_of
+from covey.parse.backup import backup_policy
+from covey.parse.routes import routes
+from manager.control.services import older_clients
+from manager.store.draft import Draft
+from manager.store.tables import Tables
+
+SPEC = ServiceSpec(
+    name="web",
+    task=TaskSpec(
+        container=ContainerSpec(
+            secrets=(FileReference("db", "db", env="DB"),), configs=(FileReference("c", "c", env="C"),)
+        )
+    ),
+    endpoint=EndpointSpec(
+        routes=routes(
+            "a.test/api,sticky=true,hsts=true,strip-prefix=true,timeout=10m,acme=false b.test,redirect=a.test"
+        ),
+        allow_from=("10.0.0.0/8",),
+        route_login="users",
+    ),
+    time_limit_ns=10**9,
+    backup=backup_policy("0 3 * * * keep-daily=7"),
+    backup_command="pg_dumpall",
+)
+
+
+def updated(sent: ServiceSpec, level: int = 0) -> ServiceSpec:
+    view = Draft(Tables())
+    view.put(Revision(id="r1", service_id="s1", spec=SPEC))
+    view.put(Service(id="s1", name="web", revision_id="r1"))
+    return older_clients.with_unknown_fields(view, sent, level)
+
+
+def unset(values, fields):
+    for field in fields:
+        if field.option.since < 4:
+            yield from unset([part for value in values for part in field.values(value)], field.fields)
+        elif all(getattr(value, field.name) == field.default for value in values):
+            yield field.path
+
+
+def test_every_new_field_is_kept() -> None:
+    assert list(unset([SPEC], fields_of(ServiceSpec, older_clients._is_unknown))) == [], "add it to SPEC"
+    sent = without_newer_fields(SPEC, 3)
+    assert sent != SPEC
+    assert updated(sent) == SPEC
+    assert updated(sent, FEATURE_LEVEL) == sent
+
+
+def test_a_route_keeps_its_options_when_its_port_changes_and_takes_them_along_when_it_goes() -> None:
+    sent = without_newer_fields(SPEC, 3)
+    sent = replace(sent, endpoint=replace(sent.endpoint, routes=routes("a.test/api=81 c.test")))
+    first, second = updated(sent).endpoint.routes
+    assert first == replace(SPEC.endpoint.routes[0], target_port=81)
+    assert second == sent.endpoint.routes[1]
+
+
+def test_a_changed_label_sets_its_option() -> None:
+    sent = replace(without_newer_fields(SPEC, 3), labels={"covey.backup-command": "none"})
+    assert updated(sent) == replace(SPEC, labels=sent.labels, backup_command="")
