@@ -87,6 +87,7 @@ def test_ports_answer_beside_other_firewalls(vm: Vm) -> None:
 def test_an_allow_list_holds_behind_ufw(vm: Vm) -> None:
     """ufw's rules for ports do not see published ones, so only the list keeps out the client of the test above."""
     outside = f"ip netns exec client {ANSWERS}"
+    vm.run("iptables -F DOCKER-USER")  # what that test has accepted there comes before the rules of ufw
     vm.run("ufw default allow incoming && ufw deny 8080/tcp && ufw --force enable")
     try:
         vm.until(f"! {outside}")
