@@ -86,7 +86,9 @@ def node_path(dev: DevCluster, name: str) -> str:
 def take(page: Page, path: str, file: Path, *, whole: bool = True) -> None:
     page.goto(path)
     if path.partition("?")[0].partition("/")[0] in ("", "map", "nodes"):  # processors need a second reading
-        expect(page.locator("main")).not_to_contain_text(re.compile(r"CPU\s*–\s*Memory\s*\d|Busiest CPU\s*–"))  # noqa: RUF001
+        expect(page.locator("main")).not_to_contain_text(
+            re.compile(r"CPU\s*\u2013[^%]{0,40}Memory\s*\d|Busiest CPU\s*\u2013")
+        )
     page.screenshot(path=file, full_page=whole, animations="disabled")
 
 
