@@ -532,6 +532,15 @@ backup_task_start_s = 600.0  # for the task that a dump is loaded into, until it
 backup_reason_chars_max = 300  # of restic's or a command's own words in an error
 backup_password_chars_advised = 16
 
+# --- notifications -----------------------------------------------------------------------------------
+notify_after_s = 60  # how long a problem must last, or be gone, before that is sent; `--notify-after`
+notify_repeat_s = 43_200  # then a problem that lasts is sent again
+notify_heartbeat_s = 60  # between the calls of a heartbeat URL
+notify_timeout_s = 20.0  # for one delivery; below `rpc_timeout_s`
+notify_receivers_max = 10  # URLs in the secret
+notify_problems_max = 2_000  # that a receiver is told of at a time; half of them may be warnings
+notify_body_chars_max = 1_700  # with the title, less than the 2,000 that Discord takes
+
 # --- stack files -------------------------------------------------------------------------------------
 stack_file_bytes_max = 16 * 1024 * 1024  # 10,000 services have about 5 MB
 stack_files_max = 200  # that one stack reads: with `-c`, `include` and `extends`

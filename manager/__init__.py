@@ -20,6 +20,7 @@ The packages are layers, and each imports only those below it (`pyproject.toml` 
     backups                       what is saved when; where a backup is restored (beside the orchestrator)
     volumes | images              which node has the data of a slot; which nodes hold the cluster's images
     certificates                  which certificate serves the host of a route; orders at an ACME CA
+    notifications                 which problems people are told of, and when
     timeline                      records when each task reached each step
     store, raft                   the state, and the log that makes it durable
 

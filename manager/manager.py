@@ -81,6 +81,7 @@ from .api.autolock import KeyReporter, UnlockKeyServer
 from .api.autoscaling import autoscaling_bindings
 from .api.certificates import CertificateServer, IssuingLoop
 from .api.node_calls import NodeCallServer
+from .api.notifications import Notifications
 from .api.root_rotation import RotationServer
 
 SERVER_STOP_GRACE_S = 2.0
@@ -165,6 +166,22 @@ class _Manager:
         self._cluster_images = ImageServer(
             store, self._node_calls, self._features.require, config.node_id, self._rng
         )
+        self._status = self._status_server()
+        self._notifications = Notifications(
+            store, config.node_id, self._status.problems, self._describe_managers, status_client(identity)
+        )
+
+    def _status_server(self) -> StatusServer:
+        return StatusServer(
+            self._store,
+            self._config.node_id,
+            self._backend.group,
+            status_client(self._identity),
+            self._backend.staleness_ms,
+            lambda: self._backend.join_error,
+            self._backend.live_managers,
+            lambda: self._audit.last_summary,
+        )
 
     def _describe_managers(self) -> tuple[ManagerInfo, ...]:
         group = group_state(self._backend.group) if self._backend.group is not None else None
@@ -179,16 +196,6 @@ class _Manager:
     # --- what the listeners serve ---
 
     def _user_bindings(self) -> list[Binding]:
-        status = StatusServer(
-            self._store,
-            self._config.node_id,
-            self._backend.group,
-            status_client(self._identity),
-            self._backend.staleness_ms,
-            lambda: self._backend.join_error,
-            self._backend.live_managers,
-            lambda: self._audit.last_summary,
-        )
         control = ControlServer(
             self._store,
             self._rng,
@@ -202,7 +209,7 @@ class _Manager:
         )
         bindings = [*control.bindings(), *self._one_offs.bindings(), *self._cluster_images.bindings()]
         bindings = keeping_log_room(bindings, self._store, self._backend.group)
-        bindings += [*status.bindings(), *BackupServer(self._store).bindings()]
+        bindings += [*self._status.bindings(), *BackupServer(self._store).bindings()]
         bindings += [*self._audit.bindings(), *self._files.bindings(), *self._feed.bindings()]
         bindings += [*self._logins.bindings(), *self._rotation.bindings(), *self._backups.bindings()]
         bindings += CertificateServer(self._store, self._features.require, self._config.node_id).bindings()
@@ -210,6 +217,7 @@ class _Manager:
             lambda id: self._planner.autoscaler.explain(id) if self._planner else ()
         )
         bindings += UnlockKeyServer(self._store, self._key_reporter).bindings()
+        bindings = [*self._notifications.checking_urls(bindings), *self._notifications.bindings()]
         bindings += [*self._remote_access.bindings(), *self._node_calls.people_bindings()]
         return self._forwarding.wrap([*bindings, *self._logs.reader_bindings()])
 
@@ -312,6 +320,7 @@ class _Manager:
                 parts.create_task(issuing.run(), name="certificates of routes")
                 parts.create_task(self._audit.run_periodically(), name="audits")
                 parts.create_task(self._one_offs.expire_leases(), name="leases of one-off tasks")
+                parts.create_task(self._notifications.run(), name="notifications")
                 parts.create_task(self._features.run(), name="feature levels")
                 parts.create_task(self._backend.watch_epoch(), name="epoch")
                 if self._traces is not None:

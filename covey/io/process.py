@@ -12,8 +12,8 @@ import io
 import os
 import shutil
 import subprocess
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Container, Generator, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from msgspec import Struct
@@ -106,6 +106,7 @@ async def run(
     pass_fds: Sequence[int] = (),
     advances: Callable[[int], bool] | None = None,
     on_start: Callable[[int], None] = lambda _pid: None,
+    stdin: bytes = b"",
 ) -> ProcessResult:
     """Run the command `argv`, whose first word is an absolute path, and return its output.
 
@@ -116,7 +117,8 @@ async def run(
     """
     with io.FileIO(memfd_create("stdout")) as stdout, io.FileIO(memfd_create("stderr")) as stderr:
         out, err = stdout.fileno(), stderr.fileno()
-        child = _spawn(argv, out, err, env, pass_fds)
+        with _holding(stdin) as source:
+            child = _spawn(argv, source, out, err, env, pass_fds)
         try:
             on_start(child.pid)
             code = await _wait_advancing(child, timeout_s, advances)
@@ -200,13 +202,30 @@ async def wait_ended(child: "subprocess.Popen[bytes]") -> int:
     return child.wait()
 
 
+@contextmanager
+def _holding(data: bytes) -> Generator[int]:
+    """Give the standard input for a program that is to read `data`."""
+    if not data:
+        yield subprocess.DEVNULL
+        return
+    with open(memfd_create("stdin"), "w+b") as source:
+        source.write(data)
+        source.seek(0)
+        yield source.fileno()
+
+
 def _spawn(
-    argv: Sequence[str], out: int, err: int, env: Mapping[str, str] | None, pass_fds: Sequence[int]
+    argv: Sequence[str],
+    source: int,
+    out: int,
+    err: int,
+    env: Mapping[str, str] | None,
+    pass_fds: Sequence[int],
 ) -> "subprocess.Popen[bytes]":
     try:
         return subprocess.Popen(
             argv,
-            stdin=subprocess.DEVNULL,
+            stdin=source,
             stdout=out,
             stderr=err,
             env=env,

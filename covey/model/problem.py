@@ -45,6 +45,8 @@ class ProblemKind(StrEnum):
     SERVICE_RESTARTING = "service-restarting"
     ROLLED_BACK = "rolled-back"
     RUN_FAILED = "run-failed"
+    NOTIFICATIONS_FAILING = "notifications-failing"
+    APPRISE_MISSING = "apprise-missing"
     PAUSED = "paused"
     ROOT_EXPIRING = "root-expiring"
     IMAGE_COPIES = "image-copies"

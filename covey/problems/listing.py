@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 
-from . import managers, nodes, pause, routes, services, stored_data
+from . import managers, nodes, notifications, pause, routes, services, stored_data
 from .facts import Finder, ProblemFacts
 
 ADVICE_FINDERS: tuple[Finder, ...] = (
@@ -27,6 +27,8 @@ FINDERS: tuple[Finder, ...] = (
     *ADVICE_FINDERS,
     managers.expiring_root,
     pause.after_restore,
+    notifications.failing_deliveries,
+    notifications.managers_without_apprise,
     nodes.down,
     nodes.invalid_certificates,
     nodes.audits,

@@ -125,6 +125,24 @@ class ResumeClusterResponse(_message.Message):
     resumed: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, resumed: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class TestNotificationsRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class TestNotificationsResponse(_message.Message):
+    __slots__ = ("results",)
+    RESULTS_FIELD_NUMBER: _ClassVar[int]
+    results: _containers.RepeatedCompositeFieldContainer[NotificationResult]
+    def __init__(self, results: _Optional[_Iterable[_Union[NotificationResult, _Mapping]]] = ...) -> None: ...
+
+class NotificationResult(_message.Message):
+    __slots__ = ("receiver", "error")
+    RECEIVER_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    receiver: str
+    error: str
+    def __init__(self, receiver: _Optional[str] = ..., error: _Optional[str] = ...) -> None: ...
+
 class RebalanceRequest(_message.Message):
     __slots__ = ("plan",)
     PLAN_FIELD_NUMBER: _ClassVar[int]

@@ -13,6 +13,7 @@ class ControlService:
     update_cluster = Unary(pb.UpdateClusterRequest, pb.UpdateClusterResponse, OPERATORS)
     accept_loss = Unary(pb.AcceptLossRequest, pb.AcceptLossResponse, OPERATORS)
     resume_cluster = Unary(pb.ResumeClusterRequest, pb.ResumeClusterResponse, OPERATORS)
+    test_notifications = Unary(pb.TestNotificationsRequest, pb.TestNotificationsResponse, OPERATORS)
     rebalance = Unary(pb.RebalanceRequest, pb.RebalanceResponse, OPERATORS)
     get_join_token = Unary(pb.GetJoinTokenRequest, pb.GetJoinTokenResponse, OPERATORS)
     rotate_root = Unary(pb.RotateRootRequest, pb.RotateRootResponse, OPERATORS)

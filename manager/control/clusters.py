@@ -17,6 +17,7 @@ from covey.validation.routes import check_route_settings
 from manager.allocator.routes import check_proxy_ports
 from manager.ca.admission import get_cluster
 from manager.group.bootstrap.epoch import next_epoch
+from manager.notifications.receivers import with_notify_settings
 from manager.store.draft import Draft
 
 _FIXED = {
@@ -75,6 +76,7 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
     denies = spec.new_node_routes_denied
     denies = present.spec.new_node_routes_denied if denies is None else denies
     spec = replace(spec, new_node_routes_denied=denies or None)
+    spec = with_notify_settings(draft, spec, present.spec)
     changed = replace(present, spec=spec, unlock_keys=keys)
     draft.touch(changed)  # also an update without changes raises the version, as with Docker
     return changed

@@ -24,6 +24,7 @@ from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.group.roles.raft_group import RaftGroup, group_state
+from manager.notifications.io.delivery import lacks_apprise
 from manager.store.store import Store
 
 from .advice import notes_on, notes_on_autolock, notes_on_ingress, notes_on_moved_manager, notes_on_root
@@ -109,6 +110,7 @@ class StatusServer:
             ),
             audit=audit,
             feature_level=FEATURE_LEVEL,
+            lacks_apprise=request.local and lacks_apprise(),
         )
 
     def _managers(self) -> tuple[ManagerInfo, ...]:

@@ -32,6 +32,7 @@ from manager.certificates.own_certificates import (
     check_own_certificate,
     is_own_certificate,
 )
+from manager.notifications.receivers import check_notify_change, check_notify_removal
 from manager.orchestrator import trials
 from manager.orchestrator.revision_files import check_variables
 from manager.orchestrator.revisions import adopt, next_revision
@@ -114,6 +115,7 @@ def update_file(
     if is_new or is_own_certificate(spec) != is_own_certificate(file.spec):
         check_own_certificate(spec, content.data if data is None else data, now_ns)
     check_login_change(draft, spec, content.data if data is None else data)
+    check_notify_change(draft, spec, content.data if data is None else data)
     file = replace(file, spec=spec)
     if data is None or not is_new:
         draft.put(file)
@@ -174,6 +176,7 @@ def remove_file(draft: Draft, file_id: str) -> StoredFile:
             "covey backup destination --rm"
         )
     check_login_removal(draft, file.spec)
+    check_notify_removal(draft, file.spec)
     if users := sorted(set(_users(draft, file))):
         noun = file.spec.kind.name.lower()
         raise FailedPrecondition(

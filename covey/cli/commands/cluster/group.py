@@ -20,8 +20,9 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.client.views import ClusterStatus, ManagerStatus, Reachability
-from covey.errors import FailedPrecondition
-from covey.model.objects import AuditSummary
+from covey.errors import FailedPrecondition, InvalidArgument
+from covey.model.objects import AuditSummary, Cluster
+from covey.model.pause import pause_words
 from covey.model.quantity import age, duration_ns, duration_text, wait_text
 from covey.model.routes import proxy_protocol_subnets, route_settings
 from covey.model.specs import ClusterSpec, DataWait, ProxyProtocol, RouteSettings
@@ -41,12 +42,17 @@ _NEWER_SETTINGS = {
     "routes": "routes",
     "closed_ingress": "--ingress",
     "new_node_routes_denied": "--new-node-routes",
+    "notify_secret": "--notify",
+    "notify_after_ns": "--notify-after",
 }
 
 _LAZY = {
     "backup": LazyCommand("cluster.backup", "Back up the whole cluster to FILE."),
     "restore": LazyCommand("cluster.backup", "Restore a cluster from the backup FILE."),
     "resume": LazyCommand("cluster.resume", "Resume what is paused after a restore of the cluster."),
+    "test-notifications": LazyCommand(
+        "cluster.notifications", "Send a test to each receiver of notifications."
+    ),
     "set-store": LazyCommand(
         "cluster.store", "Change the endpoints and credentials of the etcd that has the cluster state."
     ),
@@ -115,6 +121,19 @@ def status(host: Host, form: str | ListTemplate) -> int:
     help="Whether hosts that join as workers serve routes, and so get their private keys. With deny, each needs "
     "`covey node update --routes allow`. [default: allow]",
 )
+@click.option(
+    "--notify",
+    "notify_secret",
+    metavar="SECRET",
+    help="Send the cluster's problems to the URLs in this secret, one a line: mail, webhooks and chat services, as "
+    "Apprise writes them. A line heartbeat=URL is called each minute. none: send nothing.",
+)
+@click.option(
+    "--notify-after",
+    "notify_after_ns",
+    type=ParsedType("duration", duration_ns),
+    help="How long a problem must last before it is sent, and be gone before its end is sent. [default: 1m]",
+)
 @click.option("--route-http-port", type=_PORT, help="Port on which nodes serve routes by HTTP. [default: 80]")
 @click.option(
     "--route-https-port", type=_PORT, help="Port on which nodes serve routes by HTTPS. [default: 443]"
@@ -139,13 +158,17 @@ def update(host: Host, /, **options: Any) -> None:
     chosen = {name: value for name, value in chosen.items() if not name.startswith("route_")}
     if ingress := chosen.pop("ingress", None):
         chosen["closed_ingress"] = ingress == "closed"
+    if options["notify_secret"] == "":  # as from a variable that is not set
+        raise InvalidArgument("--notify: the name is empty; name a secret, or none")
+    if chosen.get("notify_secret") == "none":
+        chosen["notify_secret"] = ""
     if new_node_routes := chosen.pop("new_node_routes", None):
         chosen["new_node_routes_denied"] = new_node_routes == "deny"
 
-    async def work() -> ClusterSpec:
+    async def work() -> Cluster:
         async with connect(host) as manager:
 
-            async def act() -> ClusterSpec:
+            async def act() -> Cluster:
                 found = await manager.cluster()
                 if of_routes:
                     chosen["routes"] = replace(route_settings([found]), **of_routes)
@@ -157,12 +180,11 @@ def update(host: Host, /, **options: Any) -> None:
                     _check_known(chosen, (await manager.cluster()).spec)
                 if spec.autolock is False:
                     await manager.wait_autolock_applied()
-                return spec
+                return replace(found, spec=spec)
 
             return await retry_on_conflict(act)
 
-    spec = run(work)
-    _print_settings(spec)
+    _print_settings(run(work))
 
     async def show_key() -> None:
         async with connect(host) as manager:
@@ -202,7 +224,8 @@ def accept_loss(host: Host) -> None:
     )
 
 
-def _print_settings(spec: ClusterSpec) -> None:
+def _print_settings(found: Cluster) -> None:
+    spec = found.spec
     history = spec.task_history_per_slot
     echo(f"Task history limit: {'all' if history < 0 else history}")
     echo(f"Dispatcher heartbeat: {duration_text(spec.heartbeat_period_ms * 1_000_000)}")
@@ -212,6 +235,7 @@ def _print_settings(spec: ClusterSpec) -> None:
     echo(f"Autolock: {'on' if spec.autolock else 'off'}")
     echo(f"Routes on new workers: {'denied' if spec.new_node_routes_denied else 'allowed'}")
     echo(f"Ingress network: {'closed' if spec.closed_ingress else 'open'}")
+    echo(f"Notifications: {_notifications_text(found)}")
     after_ns = spec.rebalance_after_ns
     echo(f"Rebalancing: {f'once a node has been well for {duration_text(after_ns)}' if after_ns else 'off'}")
     routes = spec.routes or RouteSettings()
@@ -221,6 +245,15 @@ def _print_settings(spec: ClusterSpec) -> None:
     )
     if senders := proxy_protocol_subnets(routes):
         echo(f"PROXY protocol: from {', '.join(senders)}")
+
+
+def _notifications_text(found: Cluster) -> str:
+    if not found.spec.notify_secret:
+        return "off"
+    after = duration_text(found.spec.notify_after_ns or limits.notify_after_s * 10**9)
+    return "; ".join(
+        (f"to the URLs in secret {found.spec.notify_secret}, after {after}", *(pause_words(found) or ()))
+    )
 
 
 def _data_wait_text(wait: DataWait | None) -> str:

@@ -1,0 +1,90 @@
+"""Runs `sender`, and puts its codes into words. Apprise takes 50 MB, and blocks; so the manager never imports it."""
+
+import importlib
+import importlib.util
+import os
+import ssl
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+import msgspec
+
+from covey import limits
+from covey.errors import Unavailable
+from covey.io import process
+
+from ..messages import Message
+from ..receivers import Receiver
+
+INSTALL_APPRISE = f"{sys.executable} -m pip install apprise"
+
+_SENDER = Path(__file__).with_name("sender.py")
+_PROXY_VARIABLES = ("http_proxy", "https_proxy", "no_proxy")
+_WORDS = {
+    "": "",
+    "missing": f"Apprise is not installed on the leader; install it on all managers: {INSTALL_APPRISE}",
+    "unknown": "Apprise does not know this URL, a part of it is missing, or its service needs another package; see "
+    "https://appriseit.com/services/ (a webhook is json://HOST/PATH, or jsons:// with TLS)",
+    "local": "it names a program, file or socket of the manager's host; only receivers on the network are allowed",
+    "login": "the mail server refuses the login",
+    "mail": "the mail server refuses the message, its sender or its recipient",
+    "tls": "TLS fails: the server has none, or the manager's host does not trust its certificate",
+    "name": "the name of its host cannot be resolved",
+    "timeout": "it does not answer in time",
+    "refused": "its host refuses the connection",
+    "connection": "the connection fails",
+    "failed": "Apprise reports a failure, as it does for a URL without a recipient",
+}
+
+
+def lacks_apprise() -> bool:
+    """Tell whether the package is missing. It can be installed while the manager runs."""
+    importlib.invalidate_caches()
+    return importlib.util.find_spec("apprise") is None
+
+
+async def deliver(receiver: Receiver, message: Message, timeout_s: float = limits.notify_timeout_s) -> str:
+    """Send a message, or call a heartbeat. Returns why that has failed, or nothing."""
+    try:
+        (error,) = await _run([receiver], message, timeout_s)
+    except process.ProcessTimeout:
+        return _WORDS["timeout"]
+    except Unavailable as failure:
+        return str(failure)
+    return error
+
+
+async def find_faults(receivers: Sequence[Receiver]) -> list[str]:
+    """Name the receivers that Apprise cannot use, and say why. Nothing is sent. Raises `Unavailable`."""
+    asked = [each for each in receivers if not each.is_heartbeat]
+    errors = await _run(asked, None, limits.notify_timeout_s) if asked else []
+    return [f"{each.name}: {error}" for each, error in zip(asked, errors, strict=True) if error]
+
+
+async def _run(receivers: Sequence[Receiver], message: Message | None, timeout_s: float) -> list[str]:
+    request = {
+        "urls": [each.url for each in receivers],
+        "is_heartbeat": receivers[0].is_heartbeat,
+        "message": message,
+        "timeout_s": timeout_s,
+    }
+    argv = [sys.executable, "-P", "-B", str(_SENDER)]
+    result = await process.run(
+        argv, timeout_s=timeout_s, env=_environment(), stdin=msgspec.json.encode(request)
+    )
+    if result.code:  # its traceback may quote a URL
+        raise Unavailable(f"the process that uses the URLs has ended with code {result.code}")
+    return [
+        f"it answers with HTTP status {int(code[5:])}" if code.startswith("http ") else _WORDS[code]
+        for code in msgspec.json.decode(result.stdout, type=list[str])
+    ]
+
+
+def _environment() -> dict[str, str]:
+    """The host's proxy and the CAs that it trusts count. Root's `.netrc` does not."""
+    kept = (*_PROXY_VARIABLES, *map(str.upper, _PROXY_VARIABLES), "PYTHONPATH", "SSL_CERT_FILE")
+    found = {name: os.environ[name] for name in kept if name in os.environ}
+    if bundle := ssl.get_default_verify_paths().cafile:
+        found["REQUESTS_CA_BUNDLE"] = bundle
+    return {**found, "NETRC": "/nonexistent", "PYTHONUTF8": "1"}

@@ -1,0 +1,109 @@
+"""The process that sends notifications, with the real Apprise, an SMTP server and a webhook."""
+
+import asyncio
+import socket
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+import pytest
+
+from manager.notifications.io.delivery import deliver, find_faults
+from manager.notifications.messages import Message
+from manager.notifications.receivers import Receiver
+from tests.support.receivers import TOKEN, Receivers, receivers
+
+MESSAGE = Message("Covey abc: Node w1 is down", "größer\n\nWhat to do: `covey node rm w1`", "failure")
+
+
+@pytest.fixture
+def inbox(tmp_path: Path) -> Iterator[Receivers]:
+    with receivers(tmp_path) as running:
+        yield running
+
+
+async def deliver_all(wanted: Iterable[Receiver]) -> list[str]:
+    return await asyncio.gather(*(deliver(each, MESSAGE) for each in wanted))
+
+
+def test_mail_webhook_and_heartbeat_arrive(inbox: Receivers) -> None:
+    heartbeat = Receiver("c", inbox.heartbeat.replace("//", "//u:p%40@"), is_heartbeat=True)
+    all_three = (Receiver("a", inbox.hook), Receiver("b", inbox.mail), heartbeat)
+    assert asyncio.run(deliver_all(all_three)) == ["", "", ""]
+    (posted,), (mail,), (called,) = inbox.got("POST"), inbox.got("mail"), inbox.got("GET")
+    assert (posted["title"], posted["message"], posted["type"]) == (MESSAGE.title, MESSAGE.body, "failure")
+    assert (mail["title"], mail["message"].split()) == (MESSAGE.title, MESSAGE.body.split())
+    assert called["login"] == "Basic dTpwQA=="
+
+
+def test_a_failure_says_why_and_quotes_nothing(inbox: Receivers) -> None:
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        port = closed.getsockname()[1]
+        wanted = {
+            Receiver("", f"{inbox.hook}/status/403"): "it answers with HTTP status 403",
+            Receiver(
+                "", f"{inbox.heartbeat}/status/404", is_heartbeat=True
+            ): "it answers with HTTP status 404",
+            Receiver(
+                "", inbox.mail.replace(str(inbox.smtp_port), str(port))
+            ): "its host refuses the connection",
+            Receiver(
+                "", inbox.hook.replace(str(inbox.http_port), str(port))
+            ): "its host refuses the connection",
+        }
+        assert asyncio.run(deliver_all(wanted)) == list(wanted.values())
+
+
+def test_a_receiver_that_hangs_is_given_up_and_its_url_is_in_no_process_list(inbox: Receivers) -> None:
+    def senders() -> list[bytes]:
+        children = Path("/proc/thread-self/children").read_text().split()
+        found = [
+            b"".join(Path(f"/proc/{pid}/{n}").read_bytes() for n in ("cmdline", "environ"))
+            for pid in children
+        ]
+        return [each for each in found if b"io/sender.py" in each]
+
+    async def send() -> None:
+        sending = asyncio.create_task(
+            deliver(Receiver("", f"{inbox.hook}/hang?rto=100"), MESSAGE, timeout_s=2)
+        )
+        await asyncio.wait([sending], timeout=0.5)
+        (shown,) = senders()
+        assert TOKEN.encode() not in shown
+        assert await sending == "it does not answer in time"
+
+    asyncio.run(send())
+    assert senders() == []
+
+
+def test_only_receivers_on_the_network_pass_the_check(inbox: Receivers, tmp_path: Path) -> None:
+    (file := tmp_path / "template.json").write_text("{}")
+    good = [
+        inbox.hook,
+        inbox.mail,
+        f"discord://{'1' * 24}/{'t' * 64}",
+        f"ntfy://127.0.0.1:{inbox.http_port}/topic",
+    ]
+    unknown = [f"nothing://{TOKEN}", inbox.heartbeat, "discord://", f"file://{file}"]
+    local = ["syslog://", "dbus://", f"{good[2]}?template={file}", f"{inbox.mail}&pgppub={file}"]
+    faults = asyncio.run(
+        find_faults([Receiver(str(n), url) for n, url in enumerate((*good, *unknown, *local))])
+    )
+    assert [each[:14] for each in faults] == [
+        *(f"{n}: Apprise does not"[:14] for n in range(4, 8)),
+        *(f"{n}: it names a program"[:14] for n in range(8, 12)),
+    ]
+    assert TOKEN not in str(faults)
+    assert not inbox.file.read_text()
+
+
+def test_without_apprise_only_the_heartbeat_works(
+    inbox: Receivers, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "apprise.py").write_text("raise ModuleNotFoundError")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    hook, heartbeat = asyncio.run(
+        deliver_all([Receiver("", inbox.hook), Receiver("", inbox.heartbeat, is_heartbeat=True)])
+    )
+    assert "-m pip install apprise" in hook
+    assert heartbeat == ""
