@@ -33,7 +33,12 @@ class Notice(Struct, frozen=True):
     @property
     def subjects(self) -> frozenset[tuple[str, str]]:
         """What it is about, without the texts, which change."""
-        parts = {"begun": self.begun, "worse": self.worse, "lasting": self.lasting, "ended": self.ended}
+        parts: dict[str, Sequence[ClusterProblem | SentProblem]] = {
+            "begun": self.begun,
+            "worse": self.worse,
+            "lasting": self.lasting,
+            "ended": self.ended,
+        }
         return frozenset((name, each.key) for name, part in parts.items() for each in part)
 
 
