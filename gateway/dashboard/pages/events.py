@@ -57,7 +57,7 @@ async def events(visit: Visit) -> Html:
         if kind in ("", each.kind) and visit.wants(each.name, each.action, *each.attributes.values())
     ]
     paged = visit.paged(found)
-    rows = [(each, _TONES.get(each.action, "idle"), _link(tables, each)) for each in paged.rows]
+    rows = [(each, _tone(each), _link(tables, each)) for each in paged.rows]
     return Html("events.html", paged=paged, rows=rows, kinds=KINDS, kind=kind)
 
 
@@ -77,6 +77,11 @@ async def _read(visit: Visit, seen: _Seen) -> None:
                         return
     except TimeoutError:
         raise Unavailable(f"the manager has not sent its events within {_READ_S:g} s") from None
+
+
+def _tone(event: ClusterEvent) -> str:
+    """Of a run or a node, the new state says more than the action."""
+    return "bad" if event.attributes.get("state") in ("failed", "down") else _TONES.get(event.action, "idle")
 
 
 def _link(tables: StateTables, event: ClusterEvent) -> str:

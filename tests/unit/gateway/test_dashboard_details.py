@@ -1,18 +1,23 @@
 """What the dashboard's pages say of revisions, tasks, runs and variables, and how they sort and link."""
 
 import dataclasses
+from collections.abc import AsyncGenerator
+from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
+from covey.client.cluster import ClusterClient
 from covey.errors import InvalidArgument
 from covey.model import objects as o
 from covey.model import specs
 from covey.model.stacks import NAMESPACE_LABEL
 from covey.model.states import FileKind, NodeState, RunState
+from covey.v1 import cluster_images_pb2 as pb
 from gateway.dashboard.page import stack_url
 from gateway.dashboard.pages import (
     cluster_map,
+    images,
     logs,
     nodes,
     overview,
@@ -185,3 +190,24 @@ def test_a_bad_range_of_time_is_refused() -> None:
         html(logs.logs, tables_with([]), OF_WEB, since="soon")
     with pytest.raises(InvalidArgument, match="swap them"):
         html(logs.logs, tables_with([]), OF_WEB, since="1m", until="2m")
+
+
+class ImagesChannel:
+    """A manager that keeps one image."""
+
+    async def stream(self, *_: Any) -> AsyncGenerator[pb.ListClusterImagesResponse, None]:
+        listed = pb.ListedImage(
+            holders=[pb.ImageHolder(node_id="n", name="w1")], services=["web"], problem="lost"
+        )
+        listed.image.names.extend(["app:1", "app:latest"])
+        listed.image.layers.add(size_bytes=5_000_000)
+        yield pb.ListClusterImagesResponse(image=listed)
+
+
+def test_an_image_is_shown_with_its_copies_and_services() -> None:
+    channel: Any = ImagesChannel()
+    visit = dataclasses.replace(visit_of(StateTables(), sort="-size"), client=lambda: ClusterClient(channel))
+    page = html_of(images.images, visit)
+    assert all(
+        each in page for each in ("app:1", "app:latest", 'bad">w1<', ">lost<", ">5MB<", "services/web")
+    )
