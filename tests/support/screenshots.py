@@ -113,7 +113,7 @@ def main(folder: Path | None) -> None:
             take_all(page, list(all_paths(dev)), folder, "busy")
         else:
             take(page, "services/web/timeline", IMAGES / "dashboard-timeline.png", whole=False)
-            take(page, node_path(dev, "w2") + "?sort=-memory", IMAGES / "dashboard-node.png", whole=False)
+            take(page, "nodes", IMAGES / "dashboard-node.png", whole=False)
         break_services(dev)
         page.goto("")
         expect(page.locator("#problems")).to_contain_text("mailer: failing")
