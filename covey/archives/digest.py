@@ -41,7 +41,11 @@ class ArchiveDigest:
     def _work(self) -> Steps[None]:
         reader = TarReader(self._input, exact=True)
         while (entry := (yield from reader.next())) is not None:
-            self._hash.update(b"entry\n" + header(replace(entry, pieces=None)))
+            # GNU tar has attributes in the file system's order, and repeats them for hard links.
+            attributes = (
+                {} if entry.kind is ArchivedKind.HARD_LINK else dict(sorted(entry.attributes.items()))
+            )
+            self._hash.update(b"entry\n" + header(replace(entry, pieces=None, attributes=attributes)))
             if entry.kind is ArchivedKind.FILE:
                 yield from self._content(entry)
 

@@ -84,6 +84,7 @@ _COMMANDS = {
     "system": LazyCommand(
         "system.group", "Check the cluster for problems, free disk space, and set up hosts."
     ),
+    "migrate": LazyCommand("migrate", "Move the services and data of a Docker Swarm into this cluster."),
     "events": LazyCommand("events", "Print what happens in the cluster, as it happens."),
 }
 

@@ -189,8 +189,8 @@ def _mount(mount: Mount) -> tuple[str, str]:
     parts = [mount.kind.name.lower(), *([mount.source] if mount.source else [])]
     parts += [word for word, given in (("read-only", mount.read_only), ("no-copy", mount.no_copy)) if given]
     parts += [mount.propagation] if mount.propagation else []
-    parts += [f"{key}={text}" for key, text in mount.labels.items()]
-    parts += [f"{key}={text}" for key, text in shown_options(mount.volume_options).items()]
+    parts += [f"{key}={text}" for key, text in sorted(mount.labels.items())]
+    parts += [f"{key}={text}" for key, text in sorted(shown_options(mount.volume_options).items())]
     parts += [f"subpath {mount.subpath}"] if mount.subpath else []
     parts += ["not recursive"] if mount.not_recursive else []
     if mount.tmpfs is not None:

@@ -38,7 +38,7 @@ exec "$@"
 
 def push(place: ClusterPaths) -> str:
     """Put the image into a dev cluster's registry; returns its name."""
-    sample = samples.Sample("test/postgres", "1", _image())
+    sample = samples.Sample("test/postgres", "1", image())
     with tempfile.TemporaryDirectory() as made:
         oci_layout.write(sample.image, Path(made) / sample.folder, sample.tag, compression=0)
         enter = namespaces.command(place.netns(REGISTRY), [])
@@ -46,7 +46,8 @@ def push(place: ClusterPaths) -> str:
     return f"{place.registry}/{sample.reference}"
 
 
-def _image() -> oci_layout.Image:
+def image() -> oci_layout.Image:
+    """The image, for a layout or an archive."""
     installed = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb"))
     assert installed, "deploy/install.sh --dev installs postgresql"
     home = installed[-1].parents[1]

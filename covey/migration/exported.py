@@ -1,0 +1,124 @@
+"""What an export of a swarm has. Nodes go by their names. These fields are stored in files: add, but do not rename."""
+
+from typing import Any
+
+from msgspec import Struct
+
+from covey.model.stacks import stack_of
+from covey.model.states import FileKind
+
+Json = dict[str, Any]
+
+
+class SwarmNode(Struct, frozen=True):
+    """A node, with the `address` of its dockerd. `data_root` is empty if the export could not ask it.
+
+    `read_at` is the time of the export by the node's own clock.
+    """
+
+    id: str
+    name: str
+    address: str = ""
+    data_root: str = ""
+    labels: dict[str, str] = {}
+    read_at: str = ""
+
+
+class SwarmVolume(Struct, frozen=True):
+    """A volume of one node, and the `path` of its files there."""
+
+    name: str
+    node: str
+    path: str
+    driver: str = "local"
+    options: dict[str, str] = {}
+    labels: dict[str, str] = {}
+
+
+class MountedVolume(Struct, frozen=True):
+    """A volume that a service mounts, and the `nodes` on which its tasks had it; none if no task is known.
+
+    It is `anonymous` if the next task would get another one. `by_host`: its name has that of the node in it.
+    """
+
+    name: str
+    target: str
+    nodes: tuple[str, ...] = ()
+    writes: bool = True
+    anonymous: bool = False
+    by_host: bool = False
+
+
+class SwarmImage(Struct, frozen=True):
+    """An image that no registry has: Docker's id of it, its name in the cluster, and a node that has it."""
+
+    id: str
+    name: str
+    node: str
+
+
+class SwarmService(Struct, frozen=True):
+    """A service, and the `nodes` of its tasks. Its image is the saved one `image_id`, or a registry's."""
+
+    spec: Json
+    nodes: tuple[str, ...] = ()
+    volumes: tuple[MountedVolume, ...] = ()
+    image_id: str = ""
+    image_digest: str = ""
+
+    @property
+    def name(self) -> str:
+        """The name of the service."""
+        return str(self.spec["Name"])
+
+    @property
+    def stack(self) -> str:
+        """The name of its stack, if it has one."""
+        return stack_of(self.spec.get("Labels") or {})
+
+
+class SwarmFile(Struct, frozen=True):
+    """A secret or config. The spec of a secret has `Data` only if that was read."""
+
+    kind: FileKind
+    spec: Json
+
+    def __repr__(self) -> str:
+        """Leave out the data, because it can be secret."""
+        return f"SwarmFile({self.spec.get('Name')!r})"
+
+
+class SwarmExport(Struct, frozen=True):
+    """A swarm, as the host `machine` has read it from the manager at `address`.
+
+    `network_names` are by id. `address_pools` and `subnet_size` say which subnets the swarm assigns by itself.
+    """
+
+    swarm_id: str
+    address: str
+    machine: str
+    nodes: tuple[SwarmNode, ...] = ()
+    services: tuple[SwarmService, ...] = ()
+    networks: tuple[Json, ...] = ()
+    network_names: dict[str, str] = {}
+    files: tuple[SwarmFile, ...] = ()
+    volumes: tuple[SwarmVolume, ...] = ()
+    images: tuple[SwarmImage, ...] = ()
+    address_pools: tuple[str, ...] = ("10.0.0.0/8",)
+    subnet_size: int = 24
+
+    def copies(self, name: str) -> dict[str, SwarmVolume]:
+        """Return all copies of a volume, by node."""
+        return {each.node: each for each in self.volumes if each.name == name}
+
+    def users(self, name: str) -> list[tuple[SwarmService, MountedVolume]]:
+        """List the services that mount a volume."""
+        return [(each, mount) for each in self.services for mount in each.volumes if mount.name == name]
+
+    def current_nodes(self, name: str) -> list[str]:
+        """Name the nodes whose copies of a volume count: those of its writers, else of its readers, else the only one."""
+        mounts = [mount for _, mount in self.users(name)]
+        used = [each for each in mounts if each.writes] or mounts
+        nodes, copies = sorted({node for each in used for node in each.nodes}), self.copies(name)
+        is_only = len(copies) == 1 and all(each.data_root for each in self.nodes)
+        return nodes or (list(copies) if is_only else [])

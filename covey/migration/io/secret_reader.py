@@ -1,0 +1,131 @@
+"""Reads the secrets of a swarm, which its API never shows, from a service that mounts them all.
+
+Its one task runs on the manager that is asked, which has the secrets anyway. It only sleeps, has no log, and is never
+restarted: if the export is killed, it ends by itself. Swarm gives no service the network `none`, so its container is
+taken off the default bridge.
+"""
+
+import io
+import json
+import struct
+import tarfile
+from collections.abc import Sequence
+from secrets import token_hex
+from urllib.parse import quote
+
+from covey.errors import CoveyError, FailedPrecondition
+from covey.io.waiting import Poll
+
+from ..exported import Json
+from .docker_api import DockerApi
+
+READER_LABEL = "covey.migrate.reads-secrets"
+LIFETIME_S = 60
+ENDED = ("complete", "shutdown", "failed", "rejected", "orphaned", "remove")
+
+_START_TIMEOUT_S = 300.0  # it may have to pull its image
+_POLL_S = 0.2
+_FRAME = struct.Struct(">BxxxI")  # of the output of a command: 1 for stdout or 2 for stderr, and the length
+
+
+def is_reader(service: Json) -> bool:
+    """Tell whether an export has made a service."""
+    return READER_LABEL in (service["Spec"].get("Labels") or {})
+
+
+def remove_ended_readers(docker: DockerApi, services: Sequence[Json]) -> None:
+    """Remove what killed exports have left. Until then, Docker removes none of the secrets."""
+    for service in filter(is_reader, services):
+        tasks = _tasks(docker, service["ID"])
+        if tasks and all(each["Status"]["State"] in ENDED for each in tasks):
+            docker.ask(f"/services/{service['ID']}", "DELETE")
+
+
+def read_secrets(docker: DockerApi, node_id: str, secrets: Sequence[Json], image: str) -> dict[str, bytes]:
+    """Return the data of secrets by id. `image` needs `sleep` and `tar`."""
+    spec = _reader_spec(node_id, secrets, image)
+    service_id = docker.ask("/services/create", "POST", spec)["ID"]
+    try:
+        container = _wait_for_container(docker, service_id, image)
+        for network in docker.ask(f"/containers/{container}/json")["NetworkSettings"]["Networks"]:
+            docker.ask(f"/networks/{network}/disconnect", "POST", {"Container": container})
+        archive = _output(docker, container, ["tar", "-cf", "-", "-C", "/run/secrets", "."], image)
+    finally:
+        try:
+            docker.ask(f"/services/{service_id}", "DELETE")
+        except CoveyError as error:
+            raise FailedPrecondition(
+                f"{error}; run `docker service rm {spec['Name']}`, and export again"
+            ) from error
+    with tarfile.open(fileobj=io.BytesIO(archive)) as files:
+        found = {
+            each.name.removeprefix("./"): file.read() for each in files if (file := files.extractfile(each))
+        }
+    if missing := [each["Spec"]["Name"] for each in secrets if not found.get(each["ID"])]:
+        raise FailedPrecondition(f"the secrets {', '.join(missing)} could not be read; export again")
+    return found
+
+
+def _reader_spec(node_id: str, secrets: Sequence[Json], image: str) -> Json:
+    mounted = [
+        {
+            "SecretID": each["ID"],
+            "SecretName": each["Spec"]["Name"],
+            "File": {"Name": each["ID"], "UID": "0", "GID": "0", "Mode": 0o400},
+        }
+        for each in secrets
+    ]
+    return {
+        "Name": f"covey-migrate-{token_hex(4)}",
+        "Labels": {READER_LABEL: ""},
+        "TaskTemplate": {
+            "ContainerSpec": {
+                "Image": image,
+                "Command": ["sleep", str(LIFETIME_S)],
+                "User": "0:0",
+                "ReadOnly": True,
+                "CapabilityDrop": ["ALL"],
+                "StopSignal": "SIGKILL",
+                "Healthcheck": {"Test": ["NONE"]},
+                "Secrets": mounted,
+            },
+            "LogDriver": {"Name": "none"},
+            "RestartPolicy": {"Condition": "none"},
+            "Placement": {"Constraints": [f"node.id=={node_id}"]},
+        },
+    }
+
+
+def _tasks(docker: DockerApi, service_id: str) -> list[Json]:
+    return list(docker.ask(f"/tasks?filters={quote(json.dumps({'service': [service_id]}))}"))
+
+
+def _wait_for_container(docker: DockerApi, service_id: str, image: str) -> str:
+    poll = Poll(_POLL_S, _START_TIMEOUT_S)
+    while True:
+        status: Json = next((each["Status"] for each in _tasks(docker, service_id)), {"State": "new"})
+        if status["State"] == "running":
+            return str(status["ContainerStatus"]["ContainerID"])
+        if status["State"] in ENDED or not poll.again_blocking():
+            raise _unfit(image, status.get("Err") or f"its task is {status['State']}")
+
+
+def _output(docker: DockerApi, container: str, command: Sequence[str], image: str) -> bytes:
+    wanted = {"Cmd": command, "AttachStdout": True, "AttachStderr": True}
+    id = docker.ask(f"/containers/{container}/exec", "POST", wanted)["Id"]
+    data = io.BytesIO(b"".join(docker.stream(f"/exec/{id}/start", "POST", {})))
+    output = bytearray()
+    while len(head := data.read(_FRAME.size)) == _FRAME.size:
+        stream, length = _FRAME.unpack(head)
+        piece = data.read(length)
+        output += piece if stream == 1 else b""
+    if (code := docker.ask(f"/exec/{id}/json")["ExitCode"]) != 0:
+        raise _unfit(image, f"tar ended with exit code {code}")
+    return bytes(output)
+
+
+def _unfit(image: str, why: str) -> FailedPrecondition:
+    return FailedPrecondition(
+        f"the secrets cannot be read with the image {image}: {why}; name with --secrets-image one that has sleep and "
+        "tar, and that this manager has or can pull"
+    )

@@ -1,0 +1,163 @@
+"""Reads a running swarm: its state from a manager, and from each node the volumes, images and containers."""
+
+import base64
+import socket
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from covey.client.remote_address import RemoteAddress
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
+from covey.model import network_options, predefined
+from covey.model.states import FileKind
+
+from ..exported import Json, SwarmExport, SwarmFile, SwarmNode
+from ..inventory import DockerHost, Inventory, host_notes, node_names, volume_notes
+from ..translation import Translation
+from .docker_api import DockerApi
+from .secret_reader import is_reader, read_secrets, remove_ended_readers
+
+
+@dataclass(frozen=True, slots=True)
+class ExportOptions:
+    """`addresses` are those of nodes' daemons, by name. Secrets are read only if there is a `secrets_image`."""
+
+    address: str
+    addresses: Mapping[str, str] = field(default_factory=dict)
+    skipped: Collection[str] = ()
+    secrets_image: str = ""
+
+
+def read_swarm(options: ExportOptions) -> tuple[SwarmExport, list[str]]:
+    """Return a swarm, and the names of all that will not move."""
+    with DockerApi(options.address) as docker:
+        own = docker.ask("/info").get("Swarm") or {}
+        if not own.get("ControlAvailable"):
+            raise FailedPrecondition(
+                f"Docker at {options.address} is no manager of a swarm; name one with --from"
+            )
+        listed, notes = docker.ask("/nodes"), list[str]()
+        nodes, hosts = _read_nodes(listed, own["NodeID"], options, notes)
+        services = docker.ask("/services")
+        inventory = Inventory(nodes, hosts, docker.ask("/tasks"))
+        by_name = sorted(services, key=lambda each: each["Spec"]["Name"])
+        exported = tuple(inventory.service(each) for each in by_name if not is_reader(each))
+        networks = [each for each in docker.ask("/networks") if each["Scope"] == "swarm"]
+        names = _network_names(docker, networks, services)
+        remove_ended_readers(docker, services)
+        can_read = any(
+            each["ID"] == own["NodeID"] and each["Spec"]["Availability"] == "active" for each in listed
+        )
+        export = SwarmExport(
+            own["Cluster"]["ID"],
+            options.address,
+            socket.gethostname(),
+            nodes=tuple(nodes),
+            services=exported,
+            networks=tuple(
+                each for each in networks if not (each["Ingress"] or each["Name"] in predefined.NAMES)
+            ),
+            network_names=names,
+            files=tuple(_files(docker, own["NodeID"], options.secrets_image, is_active=can_read)),
+            volumes=inventory.volumes(),
+            images=tuple(inventory.images.values()),
+            address_pools=tuple(own["Cluster"].get("DefaultAddrPool") or ("10.0.0.0/8",)),
+            subnet_size=own["Cluster"].get("SubnetSize") or 24,
+        )
+    for network in networks:
+        if network["Ingress"] and (
+            set_ := sorted((network.get("Options") or {}).keys() - network_options.VNI)
+        ):
+            notes.append(
+                f"the options of the ingress network ({', '.join(set_)}): Covey has its own such network"
+            )
+    return export, [*Translation(export).all_notes(), *volume_notes(export), *inventory.notes, *notes]
+
+
+def saved_images(export: SwarmExport) -> Iterator[Iterator[bytes]]:
+    """Yield the archive of each image. They are saved by id, as a name may stand for another image by now."""
+    addresses = {each.name: each.address for each in export.nodes}
+    for image in export.images:
+        with DockerApi(addresses[image.node]) as docker:
+            yield docker.stream(f"/images/{image.id}/get")
+
+
+def _read_nodes(
+    listed: Sequence[Json], own_id: str, options: ExportOptions, notes: list[str]
+) -> tuple[list[SwarmNode], dict[str, DockerHost]]:
+    names = node_names(listed)
+    if unknown := sorted({*options.addresses, *options.skipped} - set(names.values())):
+        raise InvalidArgument(
+            f"the swarm has no node {unknown[0]}; it has {', '.join(sorted(names.values()))}"
+        )
+    nodes, hosts = list[SwarmNode](), dict[str, DockerHost]()
+    for each in sorted(listed, key=lambda each: names[each["ID"]]):
+        name = names[each["ID"]]
+        address, info = options.addresses.get(name, ""), dict[str, str]()
+        if name in options.skipped or not (address or each["Status"]["State"] == "ready"):
+            notes.append(f"the volumes and images of node {name}: it is skipped, or down")
+        else:
+            address = address or (
+                options.address if each["ID"] == own_id else _ssh_address(options.address, each)
+            )
+            hosts[name] = _read_host(name, each["ID"], address)
+            info = hosts[name].info
+            notes += host_notes(name, hosts[name])
+        labels = each["Spec"].get("Labels") or {}
+        nodes.append(
+            SwarmNode(
+                each["ID"], name, address, info.get("DockerRootDir", ""), labels, info.get("SystemTime", "")
+            )
+        )
+    return nodes, hosts
+
+
+def _ssh_address(manager: str, node: Json) -> str:
+    """Return the address of a node for ssh, with the login and port of the manager's."""
+    like = RemoteAddress.parse(manager) if manager.startswith("ssh://") else RemoteAddress("ssh", "")
+    advertised = (node.get("ManagerStatus") or {}).get("Addr", "").rpartition(":")[0].strip("[]")
+    return str(replace(like, name=advertised or node["Status"]["Addr"]))
+
+
+def _read_host(name: str, id: str, address: str) -> DockerHost:
+    try:
+        with DockerApi(address) as docker:
+            info = docker.ask("/info")
+            if (info.get("Swarm") or {}).get("NodeID") != id:
+                raise FailedPrecondition(f"Docker at {address} is another node")
+            volumes = docker.ask("/volumes").get("Volumes") or ()
+            return DockerHost(info, docker.ask("/containers/json"), docker.ask("/images/json?all=1"), volumes)
+    except CoveyError as error:
+        raise FailedPrecondition(
+            f"node {name}: {error}; give its address with --node {name}=ssh://USER@HOST, or do without its volumes and "
+            f"images with --skip-node {name}"
+        ) from error
+
+
+def _network_names(docker: DockerApi, networks: Sequence[Json], services: Sequence[Json]) -> dict[str, str]:
+    """Return names by id. In a swarm, `host` and `bridge` have ids that no list shows."""
+    names = {each["Id"]: each["Name"] for each in networks}
+    for spec in (each["Spec"] for each in services):
+        for attachment in spec["TaskTemplate"].get("Networks") or spec.get("Networks") or ():
+            if (id := attachment["Target"]) not in names:
+                names[id] = docker.ask(f"/networks/{id}")["Name"]
+    return names
+
+
+def _files(docker: DockerApi, node_id: str, image: str, *, is_active: bool) -> Iterator[SwarmFile]:
+    """Yield all configs and secrets. A template would come out filled in for the wrong service, so it is not read."""
+    yield from (SwarmFile(FileKind.CONFIG, each["Spec"]) for each in docker.ask("/configs"))
+    secrets = docker.ask("/secrets")
+    plain = [
+        each
+        for each in secrets
+        if image and not any((each["Spec"].get(key) or {}).get("Name") for key in ("Driver", "Templating"))
+    ]
+    if plain and not is_active:
+        raise FailedPrecondition(
+            f"the manager at {docker.address} is drained or paused, so it cannot run the service that reads secrets; "
+            "name another one with --from, or use `docker node update --availability active`"
+        )
+    data = read_secrets(docker, node_id, plain, image) if plain else {}
+    for each in secrets:
+        encoded = base64.b64encode(data.get(each["ID"], b"")).decode()
+        yield SwarmFile(FileKind.SECRET, {**each["Spec"], "Data": encoded})

@@ -1,0 +1,44 @@
+"""What people choose for an import."""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+
+from msgspec.structs import replace
+
+from covey.errors import InvalidArgument
+
+from .exported import SwarmExport
+
+
+@dataclass(frozen=True, slots=True)
+class ImportOptions:
+    """The flags of `covey migrate import`. `addresses` and `renamed` are by the names of the swarm's nodes."""
+
+    stack: str = ""
+    plan: bool = False
+    address: str = ""
+    addresses: Mapping[str, str] = field(default_factory=dict)
+    renamed: Mapping[str, str] = field(default_factory=dict)
+    volume_nodes: Mapping[str, str] = field(default_factory=dict)
+    use_existing: Collection[str] = ()
+    copy_live: bool = False
+    start_anyway: bool = False
+
+    def applied_to(self, export: SwarmExport, machine: str) -> SwarmExport:
+        """Return an export with the addresses that count on this machine. Raises `InvalidArgument` for unknown names."""
+        names = [each.name for each in export.nodes]
+        if unknown := sorted({*self.addresses, *self.renamed} - set(names)):
+            raise InvalidArgument(f"the export has no node {unknown[0]}; it has {', '.join(names)}")
+        for volume, node in self.volume_nodes.items():
+            if node not in (copies := export.copies(volume)):
+                known = f"it is on {', '.join(copies)}" if copies else "no node has it"
+                raise InvalidArgument(f"--volume {volume}={node}: the export has no such copy; {known}")
+
+        def usable(address: str) -> str:
+            return "" if address.startswith("unix://") and machine != export.machine else address
+
+        nodes = (
+            replace(each, address=self.addresses.get(each.name) or usable(each.address))
+            for each in export.nodes
+        )
+        return replace(export, address=self.address or usable(export.address), nodes=tuple(nodes))
