@@ -135,7 +135,7 @@ class BackupOperations:
         wanted = command_in(self._node, known_task_id(self._node, call), Exec(argv=argv, interactive=True))
         async with self._node.runtime.open_command(call.task_id, wanted) as session:
 
-            async def listen() -> int:
+            async def listen() -> int | None:
                 async for _ in _output(session, errors):
                     pass
                 return (await session.wait()).code

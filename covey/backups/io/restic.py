@@ -238,9 +238,9 @@ def _find_restic() -> str:
 def _reason(said: str) -> str:
     """Choose the line that says most. restic ends with hints and stack traces, and ssh speaks before it."""
     lines = [line.strip() for line in said.splitlines() if line.strip()]
-    telling = [line for line in lines if line.startswith("subprocess ssh:")][-1:] or [
-        line for line in lines if line.startswith("Fatal:")
-    ]
+    # ssh frames its warnings with @, and the first line in the frame says enough.
+    of_ssh = [line for line in lines if line.startswith("subprocess ") and not line.endswith("@@")]
+    telling = of_ssh or [line for line in lines if line.startswith("Fatal:")]
     return (telling or lines)[0].removeprefix("Fatal: ")[: limits.backup_reason_chars_max]
 
 
