@@ -160,11 +160,11 @@ class _Manager:
         self._node_calls = NodeCallServer(
             store, config.node_id, self._own_address, self._send_to_node, self._forwarding, self._rng
         )
-        self._backups = SeriesServer(
-            store, self._node_calls.call_for_manager, self._features.require, self._rng
-        )
         self._cluster_images = ImageServer(
             store, self._node_calls, self._features.require, config.node_id, self._rng
+        )
+        self._backups = SeriesServer(
+            store, self._node_calls.call_for_manager, self._cluster_images, self._features.require, self._rng
         )
         self._status = self._status_server()
         self._notifications = Notifications(

@@ -2,6 +2,7 @@
 
 * `destination`: reads the secret that names the destination.
 * `retention`: which backups of a series stay.
+* `selection`: which backups people mean by their names.
 * `io.restic`: runs restic on one repository. Nodes use only its `save` and `read`.
 * `io.catalog`: the series of a destination, their keys and their whole backups, for whoever has the owner's password.
 

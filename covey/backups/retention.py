@@ -17,7 +17,7 @@ def expired(backups: Iterable[Backup], keep: Retention, zone: tzinfo, newest_id:
     """
     if keep == Retention():
         return []
-    ordered = sorted(backups, key=lambda each: each.at_ns, reverse=True)
+    ordered = sorted(backups, key=lambda each: each.at_ns)[::-1]  # of two in one second, the later counts
     kept = {newest_id, *(each.id for each in ordered[: keep.last])}
     rules: tuple[tuple[int, _Period], ...] = (
         (keep.hourly, lambda at: (at.date(), at.hour)),

@@ -39,9 +39,12 @@ class BackupClient:
         answers = self._channel.stream(Calls.list_backups, pb.ListBackupsRequest(names=names))
         return [from_message(each.series, SeriesEntry) async for each in answers]
 
-    async def run(self, service: str) -> list[BackupSeries]:
-        """Ask for backups of a service. A series has made its attempt once `finished` has reached this `wanted`."""
-        request = pb.RunBackupsRequest(service=service)
+    async def run(self, service: str | None) -> list[BackupSeries]:
+        """Ask for backups of a service, or with None of the cluster itself.
+
+        A series has made its attempt once `finished` has reached this `wanted`.
+        """
+        request = pb.RunBackupsRequest(service=service, cluster=service is None)
         answer = await retry_unavailable(lambda: self._channel.call(Calls.run_backups, request), NOT_DONE)
         return [from_message(each, BackupSeries) for each in answer.series]
 

@@ -1,14 +1,12 @@
 """Takes the cluster's images out of it: into an archive, or to a registry. The channel is to a manager."""
 
-import hashlib
 from collections.abc import AsyncGenerator, Sequence
-from contextlib import aclosing
 
 from msgspec.structs import replace
 
-from covey.errors import Corrupt, InvalidArgument, NotFound, Unavailable
-from covey.images.archives.writing import archive_parts
-from covey.model.cluster_images import ClusterImage, ImageBlob, ListedImage, find_image, image_name
+from covey.errors import InvalidArgument, NotFound, Unavailable
+from covey.images.archives.writing import archive_stream
+from covey.model.cluster_images import ClusterImage, ListedImage, find_image, image_name
 from covey.model.reference import DOCKER_HUB, parse
 from covey.model.specs import RegistryAuth
 from covey.v1 import specs_pb2
@@ -46,25 +44,9 @@ async def images_to_save(channel: Channel, references: Sequence[str]) -> list[Cl
     return list(chosen.values())
 
 
-async def save_images(channel: Channel, images: Sequence[ClusterImage]) -> AsyncGenerator[bytes, None]:
+def save_images(channel: Channel, images: Sequence[ClusterImage]) -> AsyncGenerator[bytes, None]:
     """Yield an archive of these images, which Docker, skopeo and Covey can load. Each blob is verified."""
-    for part in archive_parts(images):
-        if isinstance(part, bytes):
-            yield part
-            continue
-        async with aclosing(_verified(channel, *part)) as pieces:
-            async for piece in pieces:
-                yield piece
-
-
-async def _verified(channel: Channel, image: ClusterImage, blob: ImageBlob) -> AsyncGenerator[bytes, None]:
-    hashed = hashlib.sha256()
-    async with aclosing(ClusterImages(channel).read_blob(image.id, blob.digest)) as pieces:
-        async for piece in pieces:
-            hashed.update(piece)
-            yield piece
-    if f"sha256:{hashed.hexdigest()}" != blob.digest:
-        raise Corrupt(f"a node has sent a damaged copy of blob {blob.digest}; run the command again")
+    return archive_stream(images, lambda image, blob: ClusterImages(channel).read_blob(image.id, blob.digest))
 
 
 async def image_to_push(channel: Channel, wanted: str, target: str = "") -> tuple[ListedImage, str]:

@@ -1,7 +1,8 @@
 """Backups as people see them: series, their names, and when one is overdue. Pure.
 
-A *series* has the backups of one copy of a volume, or the dumps of one task. The destination lists all series
-(`SeriesEntry`). The store knows only those that are being written, and only their last result (`BackupSeries`).
+A *series* has the backups of one copy of a volume, or the dumps of one task. The cluster has two of its own, whose
+sources have no service. The destination lists all series (`SeriesEntry`).
+The store knows only those that are being written, and only their last result (`BackupSeries`).
 """
 
 import hashlib
@@ -19,8 +20,11 @@ from .quantity import duration_text
 from .schedules import schedule_text
 from .specs import BackupPolicy
 
-VOLUME_FILE, DUMP_FILE = "volume.tar", "dump"
+VOLUME_FILE, DUMP_FILE, STATE_FILE, IMAGES_FILE = "volume.tar", "dump", "state", "images.tar"
 """The name of the one file in a backup."""
+
+STATE, IMAGES = BackupSource(place="state"), BackupSource(place="images")
+"""The sources of the cluster's own series."""
 
 _VOLUME_CHARS = 64  # in the name of a series, which is that of a directory
 _PLAIN_WORDS = re.compile(r"[\w./-]+( +[\w@%+=:,./-]+)*")
@@ -47,16 +51,25 @@ def series_name(cluster_id: str, source: BackupSource) -> str:
     """Return the name of a series. No other cluster, and no other copy of the volume, has the same."""
     parts = (cluster_id, source.service, source.place, source.volume, source.lineage)
     digest = hashlib.sha256("\n".join(parts).encode()).hexdigest()[:10]
+    if not source.service:
+        return f"{slot_name(source)}.{digest}"
     return f"{slot_name(source)}.{source.volume[:_VOLUME_CHARS] or DUMP_FILE}.{digest}"
 
 
 def slot_name(source: BackupSource) -> str:
     """Name the slot that a series is of: `db.1`; for a global service, with the beginning of the node's id."""
-    return f"{source.service}.{source.place[:12]}"
+    return f"{source.service or 'cluster'}.{source.place[:12]}"
+
+
+def run_command(source: BackupSource) -> str:
+    """Return the command that makes a backup of a series now."""
+    return f"covey backup run {source.service or '--cluster'}"
 
 
 def source_text(source: BackupSource) -> str:
     """Say what a series is of: `volume data of db.1`."""
+    if not source.service:
+        return f"the cluster's {source.place}"
     return f"{f'volume {source.volume}' if source.volume else 'the dump'} of {slot_name(source)}"
 
 

@@ -11,7 +11,10 @@ RESUME_COMMAND = "covey cluster resume"
 
 def paused_work(cluster: Cluster) -> list[str]:
     """Name what the pause holds back, in plural. Empty if there is no pause, or if nothing of that is set up."""
-    is_set_up = {"notifications": bool(cluster.spec.notify_secret)}
+    is_set_up = {
+        "notifications": bool(cluster.spec.notify_secret),
+        "backups": bool(cluster.backups.secret_id),
+    }
     return [name for name, is_set in is_set_up.items() if is_set and cluster.is_paused]
 
 

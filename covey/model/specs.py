@@ -824,3 +824,5 @@ class ClusterSpec(Spec, frozen=True):
     new_node_routes_denied: Annotated[bool | None, Option(since=4, label="--new-node-routes")] = None
     notify_secret: Annotated[str | None, Option(since=4, label="--notify")] = None
     notify_after_ns: Annotated[int | None, Option(since=4, label="notify-after", bounds=_NOTIFY_AFTER)] = None
+    backup: Annotated[BackupPolicy | None, Option(since=4, label="--backup")] = None
+    """When the cluster saves its state and images. An update ends that with one that has no times; None keeps it."""

@@ -74,10 +74,12 @@ class Backup(_message.Message):
     def __init__(self, id: _Optional[str] = ..., at_ns: _Optional[int] = ..., size_bytes: _Optional[int] = ...) -> None: ...
 
 class RunBackupsRequest(_message.Message):
-    __slots__ = ("service",)
+    __slots__ = ("service", "cluster")
     SERVICE_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_FIELD_NUMBER: _ClassVar[int]
     service: str
-    def __init__(self, service: _Optional[str] = ...) -> None: ...
+    cluster: bool
+    def __init__(self, service: _Optional[str] = ..., cluster: _Optional[bool] = ...) -> None: ...
 
 class RunBackupsResponse(_message.Message):
     __slots__ = ("series",)

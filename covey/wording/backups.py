@@ -10,16 +10,23 @@ from covey.model.quantity import age, data_size
 from .text import ago, first_line, table
 
 
-def series_table(listed: Sequence[SeriesEntry], written: Iterable[BackupSeries], now_ns: int) -> str:
-    """List the series at the destination, and those that are to begin."""
-    active, entries = {each.id: each for each in written}, {each.name: each for each in listed}
+def series_table(
+    listed: Sequence[SeriesEntry],
+    written: Iterable[BackupSeries] | None,
+    now_ns: int,
+    *,
+    paused: bool = False,
+) -> str:
+    """List the series at the destination, and those that are to begin. Without a cluster, none is `written`."""
+    active, entries = {each.id: each for each in written or ()}, {each.name: each for each in listed}
     rows = list[tuple[str, ...]]()
     for name in sorted({*active, *entries}):
         backups = entries[name].backups if name in entries else ()
         last = (
             (ago(backups[-1].at_ns, now_ns), data_size(backups[-1].size_bytes)) if backups else ("never", "")
         )
-        rows.append((name, str(len(backups)), *last, status_text(active.get(name), now_ns)))
+        status = "paused" if paused and name in active else status_text(active.get(name), now_ns)
+        rows.append((name, str(len(backups)), *last, "unknown" if written is None else status))
     return table(("SERIES", "BACKUPS", "LAST", "SIZE", "STATUS"), rows)
 
 

@@ -257,7 +257,13 @@ class NodeCallServer:
         async def requests() -> AsyncIterator[NodeCallRequest]:
             yield request
 
-        return self.call_node(requests(), Caller(Role.MANAGER, self._node_id))
+        return self.call_with_input(requests())
+
+    def call_with_input(
+        self, requests: AsyncIterable[NodeCallRequest]
+    ) -> AsyncGenerator[NodeCallResponse, None]:
+        """Make a call for this manager itself."""
+        return self.call_node(requests, Caller(Role.MANAGER, self._node_id))
 
     def is_pulling(self, node_id: str, digest: str) -> bool:
         """Tell whether this manager holds a call that has a node pull the cluster's image with this digest."""

@@ -1,10 +1,9 @@
 """Decides what is saved when, and what a restore has to do. `manager.api.backup` has the nodes and restic do it.
 
 * `destination`: the secret that names the destination, and what may not be done with it.
-* `sources`: the copies of volumes and the tasks that a service's backups are of.
+* `sources`: the copies of volumes and the tasks that a service's backups are of, and the cluster's own.
 * `planner`: keeps a `BackupSeries` for each of them, begins attempts, and records how they end.
-* `selection`: which backups people mean by their names.
-* `restore_plan`: where they go, and what the store notes before and after.
+* `restore_plan`: where the backups that people have chosen go, and what the store notes before and after.
 * `cluster_restore`: the data that a restored cluster waits for.
 
 What always holds:

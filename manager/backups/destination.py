@@ -6,6 +6,9 @@ from covey.backups.destination import Repository, read_destination
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument
 from covey.model.names import listed
 from covey.model.objects import BackupSettings, Cluster, FileContent, StoredFile, content_id
+from covey.model.pause import RESUME_COMMAND
+from covey.model.specs import BackupPolicy, ClusterSpec
+from covey.validation.schedules import check_times
 from manager.store.draft import Draft
 from manager.store.view import View
 
@@ -31,12 +34,17 @@ def destination_secret(view: View) -> StoredFile:
     return secret
 
 
+def is_paused(view: View) -> bool:
+    """Tell whether the cluster was restored, and has not been resumed."""
+    return any(cluster.is_paused for cluster in view.all(Cluster))
+
+
 def check_not_paused(view: View, what: str) -> None:
     """Refuse to change anything at the destination while the cluster is paused: it may be a drill."""
-    if any(cluster.is_paused for cluster in view.all(Cluster)):
+    if is_paused(view):
         raise FailedPrecondition(
-            f"{what} is paused since the cluster was restored, as this may be a drill; if it is none, and the old "
-            "cluster is gone: covey cluster resume"
+            f"{what} is paused since the cluster was restored, as this may be a drill; if it is the cluster that "
+            f"serves, run `{RESUME_COMMAND}`"
         )
 
 
@@ -76,4 +84,19 @@ def clear_destination(draft: Draft) -> None:
             "SERVICE"
         )
     cluster = next(iter(draft.all(Cluster)))
+    if cluster.spec.backup is not None:
+        raise FailedPrecondition(
+            "the destination is in use by the cluster itself; end its backups first: covey cluster update --backup none"
+        )
     draft.put(replace(cluster, backups=replace(cluster.backups, secret_id="", address="")))
+
+
+def with_backup_setting(view: View, spec: ClusterSpec, present: ClusterSpec) -> ClusterSpec:
+    """Check the schedule of the cluster's own backups in an update of its settings, and return what to store."""
+    if spec.backup is None or spec.backup == present.backup:
+        return replace(spec, backup=present.backup)
+    if spec.backup == BackupPolicy():
+        return replace(spec, backup=None)
+    check_times("backup", spec.backup.schedule)
+    destination_secret(view)
+    return spec

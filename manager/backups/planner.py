@@ -1,7 +1,7 @@
 """Keeps a `BackupSeries` for all that is to be saved, begins attempts when they are due, and records how they end."""
 
 from collections import Counter
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from random import Random
 from typing import NamedTuple
 
@@ -22,9 +22,10 @@ from covey.statemachine.backoff import doubled
 from manager.store.draft import Draft
 from manager.store.revisions import stable_revision
 from manager.store.view import BY_VOLUME, View
+from manager.volumes.awaited_backups import awaited_backups
 
 from .destination import check_not_paused, destination_secret
-from .sources import Feed, feeds_of, has_data, is_ready, services_with_backups, slots_of
+from .sources import Feed, cluster_feeds, feeds_of, has_data, is_ready, services_with_backups, slots_of
 
 _LINEAGE_CHARS = 12
 
@@ -52,7 +53,7 @@ class BackupPlanner:
         cluster = next(iter(draft.all(Cluster)), None)
         if cluster is None or cluster.feature_level < BACKUPS.level:
             return []
-        feeds = dict[str, Feed]()
+        feeds = _keep_fed(draft, cluster, cluster_feeds(draft, cluster), now_ns)
         for service, spec in services_with_backups(draft):
             feeds |= _keep_series(draft, cluster, service, spec, self._rng, now_ns)
         for series in list(draft.all(BackupSeries)):
@@ -106,19 +107,26 @@ def _keep_series(
     draft: Draft, cluster: Cluster, service: Service, spec: ServiceSpec, rng: Random, now_ns: int
 ) -> dict[str, Feed]:
     """Create and update the series of a service, and return their feeds by name."""
-    assert spec.backup is not None, "it has backups"
     slots = (each for each in slots_of(draft, service, spec) if each.place not in service.unloaded)
     for copy in {copy.id: copy for slot in slots for copy in slot.copies}.values():
         if has_data(copy) and not copy.lineage:
             draft.put(replace(copy, lineage=new_id(rng)[:_LINEAGE_CHARS]))
-    feeds = {series_name(cluster.id, each.source): each for each in feeds_of(draft, service, spec)}
+    return _keep_fed(draft, cluster, feeds_of(draft, service, spec), now_ns, stopped=service.stopped)
+
+
+def _keep_fed(
+    draft: Draft, cluster: Cluster, fed_by: Iterable[Feed], now_ns: int, *, stopped: bool = False
+) -> dict[str, Feed]:
+    feeds = {series_name(cluster.id, each.source): each for each in fed_by}
     for name, feed in feeds.items():
+        spec = feed.spec
+        assert spec.backup is not None, "it has backups"
         before = draft.get(BackupSeries, name)
         series = replace(before or BackupSeries(name, source=feed.source), node_id=feed.node_id)
         if series.address not in ("", cluster.backups.address):  # the good backups are at another destination
             series = replace(series, address="", good_id="", good_at_ns=0)
-        times = following(series.schedule, spec.backup.schedule, now_ns, stopped=service.stopped)
-        owed_ns = 0 if service.stopped and spec.backup_command else series.owed_ns  # no task could make it
+        times = following(series.schedule, spec.backup.schedule, now_ns, stopped=stopped)
+        owed_ns = 0 if stopped and spec.backup_command else series.owed_ns  # no task could make it
         if due := due_ns(times, now_ns):
             times, owed_ns = past_due(times, spec.backup.schedule, now_ns), owed_ns or due
         if (series := replace(series, schedule=times, owed_ns=owed_ns)) != before:
@@ -135,6 +143,13 @@ def _has_turn(feed: Feed, running: Collection[Feed]) -> bool:
 
 def _obstacle(view: View, feed: Feed) -> str:
     node, task, service = view.get(Node, feed.node_id), feed.slot.task, feed.source.service
+    if not service:
+        return ""
+    if any(
+        (each.service, each.place) == (service, feed.slot.place) and not each.now_on
+        for each in awaited_backups(view)
+    ):
+        return f"{slot_name(feed.source)} waits for its restore; see `covey service why {service}`"
     if node is None or node.status.state is NodeState.DOWN:
         name = feed.node_id if node is None else node_name(node)
         return f"node {name} is down; start it, or go on from the last backup: covey backup restore {service}"
@@ -197,12 +212,28 @@ def request_backups(draft: Draft, service: Service, rng: Random, now_ns: int) ->
             f"service {service.name} has no backups; add them: covey service update --backup '@daily keep-daily=7' "
             f"{service.name}"
         )
-    names = _keep_series(draft, cluster, service, spec, rng, now_ns)
-    found = filter(None, [draft.get(BackupSeries, name) for name in names])
-    if not (asked := [replace(each, wanted=each.attempts + 1) for each in found]):
+    if not (asked := _ask(draft, _keep_series(draft, cluster, service, spec, rng, now_ns))):
         raise FailedPrecondition(
             f"service {service.name} has no data to save yet; `covey service why {service.name}` says what it waits for"
         )
+    return asked
+
+
+def request_cluster_backups(draft: Draft, now_ns: int) -> list[BackupSeries]:
+    """Ask for an attempt of each of the cluster's own series, which begins after now."""
+    destination_secret(draft)
+    check_not_paused(draft, "making backups")
+    cluster = next(iter(draft.all(Cluster)))
+    if cluster.spec.backup is None:
+        raise FailedPrecondition(
+            "the cluster has no backups of its own; add them: covey cluster update --backup '@hourly keep-daily=7'"
+        )
+    return _ask(draft, _keep_fed(draft, cluster, cluster_feeds(draft, cluster), now_ns))
+
+
+def _ask(draft: Draft, names: Iterable[str]) -> list[BackupSeries]:
+    found = filter(None, [draft.get(BackupSeries, name) for name in names])
+    asked = [replace(each, wanted=each.attempts + 1) for each in found]
     for series in asked:
         draft.put(series)
     return asked

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from covey.backups.selection import ChosenBackup
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import BACKUPS
 from covey.model.backups import slot_name
@@ -27,7 +28,6 @@ from manager.volumes.awaited_backups import awaited_backups, end_waits
 from manager.volumes.claims import claim_restored
 from manager.volumes.inventory import mounted_volumes
 
-from .selection import ChosenBackup
 from .sources import SlotCopies, has_data, mounts_on, newest_tasks, slots_of
 
 
@@ -57,6 +57,7 @@ def plan_restore(
 ) -> RestorePlan:
     """Plan the restore of what `choose_backups` has chosen, or refuse it."""
     source = chosen[0].series.source
+    assert source.service, "no node gets the key of one of the cluster's own series"
     dump = None if source.volume else chosen[0]
     if bool(command) != bool(dump):
         raise InvalidArgument(

@@ -4,13 +4,24 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from covey.model.backups import IMAGES, STATE
 from covey.model.names import place_name
-from covey.model.objects import BackupSource, Node, Revision, Service, Task, VolumeLocation, location_id
+from covey.model.objects import (
+    BackupSource,
+    Cluster,
+    Node,
+    Revision,
+    Service,
+    Task,
+    VolumeLocation,
+    location_id,
+)
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import HealthState, MountKind, TaskState
 from covey.model.volume_doubts import is_gone
 from covey.model.volumes import volume_name
 from covey.validation.backups import saved_mounts
+from manager.images.catalog import images_in_use
 from manager.store.revisions import stable_revision
 from manager.store.view import BY_BACKUP, BY_SERVICE, View
 
@@ -116,6 +127,17 @@ def feeds_of(view: View, service: Service, spec: ServiceSpec) -> Iterator[Feed]:
             )
             if node_id:
                 yield Feed(BackupSource(service.name, slot.place, "", lineage), spec, node_id, slot)
+
+
+def cluster_feeds(view: View, cluster: Cluster) -> list[Feed]:
+    """List what feeds the cluster's own series. They have no node: the leader saves them."""
+    if cluster.spec.backup is None:
+        return []
+    sources, spec = (
+        (STATE, IMAGES) if images_in_use(view) else (STATE,),
+        ServiceSpec(backup=cluster.spec.backup),
+    )
+    return [Feed(each, spec, "", SlotCopies(each.place, None, ())) for each in sources]
 
 
 def _has_files_of_node(spec: ServiceSpec) -> bool:

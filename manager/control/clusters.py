@@ -15,6 +15,7 @@ from covey.model.specs import ClusterSpec, RouteSettings
 from covey.validation.errors import check_bounds, check_labels, invalid
 from covey.validation.routes import check_route_settings
 from manager.allocator.routes import check_proxy_ports
+from manager.backups.destination import with_backup_setting
 from manager.ca.admission import get_cluster
 from manager.group.bootstrap.epoch import next_epoch
 from manager.notifications.receivers import with_notify_settings
@@ -77,6 +78,7 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
     denies = present.spec.new_node_routes_denied if denies is None else denies
     spec = replace(spec, new_node_routes_denied=denies or None)
     spec = with_notify_settings(draft, spec, present.spec)
+    spec = with_backup_setting(draft, spec, present.spec)
     changed = replace(present, spec=spec, unlock_keys=keys)
     draft.touch(changed)  # also an update without changes raises the version, as with Docker
     return changed

@@ -67,6 +67,15 @@ def only_copies_on(view: View, node_id: str) -> list[ClusterImage]:
     ]
 
 
+def images_without_holder(view: View) -> list[ClusterImage]:
+    """List the images in use that have no ready holder."""
+    return [
+        image
+        for image in images_in_use(view)
+        if all(node.status.state is not NodeState.READY for node in holders_of(view, image))
+    ]
+
+
 def orphans_among(view: View, blobs: Container[str], node_id: str) -> list[ClusterImage]:
     """List the images in use that have no ready holder, and that a node could hold with these blobs.
 
@@ -74,10 +83,8 @@ def orphans_among(view: View, blobs: Container[str], node_id: str) -> list[Clust
     """
     return [
         image
-        for image in images_in_use(view)
-        if node_id not in image.holders
-        and all(node.status.state is not NodeState.READY for node in holders_of(view, image))
-        and all(blob.digest in blobs for blob in image.blobs)
+        for image in images_without_holder(view)
+        if node_id not in image.holders and all(blob.digest in blobs for blob in image.blobs)
     ]
 
 

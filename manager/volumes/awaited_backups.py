@@ -8,7 +8,7 @@ of the node. The slot gets no node until one of these happens:
 * Somebody starts the service empty.
 
 A global service waits on every node that has not got the data of a former one, until none is left to restore.
-Other services wait with the slot if they shared its copy.
+Other services and one-off tasks wait with the slot, unless they have a copy of their own.
 """
 
 from collections.abc import Callable, Collection, Sequence
@@ -41,7 +41,7 @@ def awaited_backups(view: View) -> tuple[AwaitedBackup, ...]:
 
 def awaited_by(view: View, service: Service, spec: ServiceSpec, task: Task) -> AwaitedBackup | None:
     """Find what keeps a task from starting."""
-    if not (noted := awaited_backups(view)) or spec.one_off is not None:
+    if not (noted := awaited_backups(view)):
         return None
     sources, kind = {mount.source for mount in local_mounts(spec)}, spec.mode.kind
     own = [each for each in noted if each.service == service.name and each.source in (*sources, "")]

@@ -144,21 +144,17 @@ def taken_by(location: VolumeLocation, service: str) -> VolumeLocation:
 
 def claim_restored(draft: Draft, awaited: AwaitedBackup, target: VolumeLocation) -> None:
     """Send the slot that has waited for a backup to the copy that has the data now, and those that shared the old one."""
-    node, old = (
-        draft.get(Node, target.node_id),
-        draft.get(VolumeLocation, location_id(awaited.node_id, awaited.volume)),
-    )
+    node, own = draft.get(Node, target.node_id), VolumeClaim(awaited.service, int(awaited.place))
     assert node is not None, "it has the copy"
-    coming = [VolumeClaim(awaited.service, int(awaited.place))]
-    if old is not None and old.id != target.id:
-        coming += [each for each in old.claims if each.service != awaited.service]
-        leaving = [
-            each for each in old.claims if each.service != awaited.service or each.slot == coming[0].slot
-        ]
-        draft.put(vacated(draft, old, leaving))
-    for other in draft.find(VolumeLocation, BY_VOLUME, target.name):
-        if other.restored_on == node.id:  # it is no backup of the other slots
-            draft.put(replace(other, restored_on=""))
+    coming = [own]
+    for name in dict.fromkeys((awaited.volume, target.name)):
+        for old in (each for each in draft.find(VolumeLocation, BY_VOLUME, name) if each.id != target.id):
+            leaving = [each for each in old.claims if (each.service, each.slot) == (own.service, own.slot)]
+            sharing = [each for each in old.claims if leaving and each.service != own.service]
+            coming += sharing
+            left = vacated(draft, old, (*leaving, *sharing)) if leaving else old
+            # The copy is no backup of the other slots.
+            draft.put(replace(left, restored_on="") if left.restored_on == node.id else left)
     slots = {(each.service, each.slot) for each in coming}
     stay = [each for each in target.claims if (each.service, each.slot) not in slots]
     claims = (*stay, *(accepted_on(draft, each, node) for each in coming))

@@ -128,4 +128,6 @@ def settle(
             after = replace(after, unconfirmed=False, superseded=True)
             superseded.append(after)
         draft.put(after)
+    if superseded and (chosen := draft.get(VolumeLocation, location_id(node_id, name))) is not None:
+        draft.put(replace(chosen, lineage=""))  # its series may have newer backups, of a rival
     return superseded

@@ -15,8 +15,9 @@ from tests.support.pages import ROOT, WITH_THEIR_OWN, check_output, run_commands
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
 # `make test` does what these pages say in `test_managers.py`, `test_managers_lost.py`, `test_dev_commands.py` and
-# `test_templates_and_resources.py`.
+# `test_templates_and_resources.py`, and has the decisions of a recovery in `test_awaited_backups.py`.
 SLOW = (
+    "recover-a-cluster.md",
     "recover-from-lost-quorum.md",
     "run-several-managers.md",
     "try-on-one-machine.md",

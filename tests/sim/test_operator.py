@@ -1,8 +1,12 @@
 """A few seeds of the profile "operator", and planted bugs that its promises must find."""
 
 import pytest
+from msgspec.structs import replace
 
+from covey.backups.io import catalog
+from covey.model.backups import slot_name
 from covey.model.canaries import settings_revision_id
+from covey.model.objects import Cluster
 from manager.orchestrator import trials
 from tests.sim.__main__ import run_seeds, world_of
 from tests.sim.operations.operator import COMMANDS
@@ -59,6 +63,30 @@ def trust_the_backup(patch: pytest.MonkeyPatch) -> None:
     )
 
 
+def await_no_backups(patch: pytest.MonkeyPatch) -> None:
+    """In a restored cluster, a service with backups starts empty once its node is removed."""
+    patch.setattr("manager.group.bootstrap.content.data_to_await", lambda cluster, objects: ())
+
+
+def save_during_a_drill(patch: pytest.MonkeyPatch) -> None:
+    """A restored cluster is not paused."""
+    patch.setattr(
+        "manager.group.bootstrap.content.storable",
+        lambda value, level: replace(value, is_paused=False) if isinstance(value, Cluster) else value,
+    )
+
+
+def count_failed_backups(patch: pytest.MonkeyPatch) -> None:
+    """Retention counts every snapshot."""
+    whole = catalog._whole
+    patch.setattr(catalog, "_whole", lambda found: whole(replace(each, tags=("whole",)) for each in found))
+
+
+def name_series_by_slot(patch: pytest.MonkeyPatch) -> None:
+    """A task that has started without its data goes on with the series of its slot."""
+    patch.setattr("manager.backups.planner.series_name", lambda cluster_id, source: slot_name(source))
+
+
 @pytest.mark.parametrize(
     ("plant", "expected"),
     [
@@ -66,6 +94,15 @@ def trust_the_backup(patch: pytest.MonkeyPatch) -> None:
         (limit_at_the_promotion, "which its allow list excludes|has the login"),
         pytest.param(roll_back_limits, "nothing loosens the limits", marks=pytest.mark.campaign),
         (trust_the_backup, "starts on an (old|empty) copy"),
+        (await_no_backups, "starts on an empty copy"),
+        *(
+            pytest.param(*each, marks=pytest.mark.campaign)
+            for each in (
+                (save_during_a_drill, "while the cluster is paused"),
+                (count_failed_backups, "has lost the good backups"),
+                (name_series_by_slot, "goes on with a copy that lacks"),
+            )
+        ),
         pytest.param(  # few seeds show it, so the search is long once the known one is stale
             forget_rejected_canaries, "a rollback of .* which nobody promoted", marks=pytest.mark.campaign
         ),

@@ -158,6 +158,14 @@ EXPECTED = {
         r"yes \(2 of 3",
     ),
     "back-up.md": (r"COVEY-BACKUP encrypted 1", r"web\.\d .*Running"),
+    "recover-a-cluster.md": (
+        r"backups are paused",
+        r"\nworth keeping\n",
+        r"notes\.1\.notes\.\w+ +1 .* next in ",
+        r"in the archive: worth keeping",
+        r'"RepoTags":\["notes:1"\]',
+        r"COVEY-BACKUP 1",
+    ),
     "recover-from-lost-quorum.md": (
         r"2 of 3 managers do not answer",
         r"Quorum: yes \(1 of 1 managers respond\)",

@@ -7,9 +7,12 @@ from collections.abc import AsyncIterator, Collection, Iterable
 from contextlib import suppress
 from datetime import tzinfo
 
+from msgspec.structs import replace
+
 from covey import limits
 from covey.backups.destination import Repository
 from covey.backups.retention import expired
+from covey.backups.selection import series_meant
 from covey.errors import FailedPrecondition, NotFound, Unauthenticated, Unavailable
 from covey.io.waiting import cancel_and_wait
 from covey.model.backups import Backup, SeriesEntry
@@ -33,12 +36,15 @@ class Catalog:
         self._restic = Restic(destination.below(CATALOG))
         self._keys = dict[str, str]()
 
-    async def open(self, *, create: bool) -> bool:
-        """Check that the password opens the catalog, and tell whether there was one. With `create`, one is made."""
+    async def open(self, *, create: bool, hands_off: bool = False) -> bool:
+        """Check that the password opens the catalog, and tell whether there was one.
+
+        With `create`, one is made. One that exists is written to then, as a check, unless it is `hands_off`.
+        """
         restic = Restic(self.destination.below(CATALOG), limits.backup_check_timeout_s)
         try:
             await (
-                restic.keys() if create else restic.snapshots()
+                restic.keys() if create and not hands_off else restic.snapshots()
             )  # the first takes a lock, and so tries to write
         except NotFound:
             if create:
@@ -47,6 +53,11 @@ class Catalog:
         except Unauthenticated:
             raise self._wrong_password() from None
         return True
+
+    async def require(self) -> None:
+        """Check, without writing, that there are backups which the password opens."""
+        if not await self.open(create=False):
+            raise NotFound(f"there are no backups at {self.destination.shown}; check RESTIC_REPOSITORY")
 
     def _wrong_password(self) -> FailedPrecondition:
         return FailedPrecondition(
@@ -71,6 +82,13 @@ class Catalog:
         """List the series by name, without their backups. Those that were `removed` still have a repository."""
         entries = await self._entries()
         return [_entry(each) for _, each in sorted(entries.items()) if removed or "removed" not in each.facts]
+
+    async def listed(self, names: Collection[str]) -> list[SeriesEntry]:
+        """Read the series that these names mean, or all, with their backups."""
+        found = await self.series()
+        found = series_meant(found, names) if names else found
+        backups = await self.backups(each.name for each in found)
+        return [replace(each, backups=tuple(backups[each.name])) for each in found]
 
     async def repository(self, name: str) -> Repository:
         """Return a series with its own key, which is all that a node may have."""
@@ -139,6 +157,12 @@ class Catalog:
             )
         return made[-1], snapshots
 
+    async def unchanged(self, name: str, tag: str) -> tuple[Backup, list[ResticSnapshot]] | None:
+        """Return what `commit` would, if the newest whole backup has this tag, which stands for its content."""
+        snapshots = await Restic(await self.repository(name)).snapshots()
+        newest = [each for each in snapshots if WHOLE in each.facts][-1:]
+        return (_whole(newest)[0], snapshots) if newest and tag in (newest[0].tags or ()) else None
+
     async def retain(
         self,
         name: str,
@@ -150,9 +174,7 @@ class Catalog:
         prune: bool,
     ) -> None:
         """Remove the snapshots that are not whole, or have expired. With `prune`, also what failed attempts have left."""
-        old = {each.id for each in expired(_whole(snapshots), keep, zone, newest_id)}
-        ids = [each.id for each in snapshots if WHOLE not in each.facts or each.id[:_ID_CHARS] in old]
-        if ids or prune:
+        if (ids := to_forget(snapshots, keep, zone, newest_id)) or prune:
             await Restic(await self.repository(name)).forget(ids)
 
     async def remove(self, series: SeriesEntry, ids: Collection[str] = ()) -> None:
@@ -185,6 +207,14 @@ class Catalog:
     async def set_password(self, password: str) -> None:
         """Change the password of the catalog itself, after that of all series. This object is of no use afterwards."""
         await self._restic.change_password(password)
+
+
+def to_forget(
+    snapshots: Collection[ResticSnapshot], keep: Retention, zone: tzinfo, newest_id: str
+) -> list[str]:
+    """Select the ids of the snapshots that are not whole, or have expired. Only whole ones count for `keep`."""
+    old = {each.id for each in expired(_whole(snapshots), keep, zone, newest_id)}
+    return [each.id for each in snapshots if WHOLE not in each.facts or each.id[:_ID_CHARS] in old]
 
 
 def _whole(snapshots: Iterable[ResticSnapshot]) -> list[Backup]:

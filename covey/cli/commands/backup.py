@@ -8,7 +8,9 @@ from typing import BinaryIO
 import click
 from click import echo
 
+from covey.backups.io.catalog import Catalog
 from covey.cli.app import print_error, print_notes, print_warnings, run
+from covey.cli.destination_file import DESTINATION_FILE, DestinationFile
 from covey.cli.docker_compat import DockerCompatGroup
 from covey.cli.options import example
 from covey.cli.show.jsonable import json_array
@@ -108,43 +110,61 @@ def password(host: Host, file: BinaryIO) -> None:
 @click.option(
     "--format", "form", type=click.Choice(["table", "json"]), default="table", help="The form of the output."
 )
+@click.option(
+    "--destination",
+    type=DESTINATION_FILE,
+    help="Ask the destination that this file names, and no cluster. The file is that of the secret.",
+)
 @click.pass_obj
-def list_(host: Host, names: tuple[str, ...], form: str) -> None:
+def list_(host: Host, names: tuple[str, ...], form: str, destination: DestinationFile | None) -> None:
     """List the series at the destination or, with names, their backups.
 
-    A series has the backups of one copy of a volume, or the dumps of one task. Only whole backups are listed.
+    A series has the backups of one copy of a volume, or the dumps of one task. The cluster has cluster.state and
+    cluster.images. Only whole backups are listed.
     """
 
-    async def work() -> tuple[list[SeriesEntry], list[BackupSeries]]:
+    async def work() -> tuple[list[SeriesEntry], list[BackupSeries] | None, bool]:
+        if destination is not None:
+            catalog = Catalog(destination.repository)
+            await catalog.require()
+            return await catalog.listed(names), None, False
         async with connect(host) as cluster:
             client = BackupClient(cluster.channel)
-            return await client.listed(names), await client.series()
+            return await client.listed(names), await client.series(), (await cluster.cluster()).is_paused
 
-    listed, written = run(work)
+    listed, written, paused = run(work)
     if form == "json":
         echo(json_array(listed))
         return
-    echo(backups_table(listed, time.time_ns()) if names else series_table(listed, written, time.time_ns()))
+    echo(
+        backups_table(listed, time.time_ns())
+        if names
+        else series_table(listed, written, time.time_ns(), paused=paused)
+    )
     shown = {each.name for each in listed}
     print_warnings(
-        f"{each.id}: {each.error}" for each in written if each.error and (each.id in shown or not names)
+        f"{each.id}: {each.error}" for each in written or () if each.error and (each.id in shown or not names)
     )
 
 
-@backup.command("run", epilog=example("covey backup run shop_db"))
-@click.argument("services", nargs=-1, required=True, metavar="SERVICE...")
+@backup.command("run", epilog=example("covey backup run shop_db", "covey backup run --cluster"))
+@click.argument("services", nargs=-1, metavar="[SERVICE]...")
+@click.option("--cluster", "own", is_flag=True, help="Save the cluster itself: its state, and its images.")
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the backups.")
 @click.pass_obj
-def run_(host: Host, services: tuple[str, ...], detach: bool) -> None:
+def run_(host: Host, services: tuple[str, ...], own: bool, detach: bool) -> None:
     """Make the backups of services now, and wait for them.
 
     It also saves the volumes of a service that is stopped. The backups go on if this command is interrupted.
     """
+    if not (services or own):
+        raise click.UsageError("name a service, or use --cluster")
+    wanted = [*dict.fromkeys(services), *([None] if own else [])]
 
     async def work() -> None:
         async with connect(host) as cluster:
             client = BackupClient(cluster.channel)
-            asked = [each for service in dict.fromkeys(services) for each in await client.run(service)]
+            asked = [each for service in wanted for each in await client.run(service)]
             if detach:
                 echo("\n".join(each.id for each in asked))
             elif failed := await _wait_for_attempts(client, asked):
@@ -183,6 +203,7 @@ async def _wait_for_attempts(client: BackupClient, asked: Sequence[BackupSeries]
     epilog=example(
         "covey backup restore shop_files --node w2",
         "covey backup restore shop_db --command 'psql -q -U postgres'",
+        "covey backup restore cluster.images",
         "covey backup restore --force shop_files.1.shop_uploads.3fa81c09d2:5e0c77ab",
     )
 )
@@ -206,6 +227,8 @@ def restore(host: Host, names: tuple[str, ...], node: str, command: str, force: 
 
     A task that waits for its node goes to the restored volumes. For a dump, it starts on empty ones, and gets
     no clients until the command has succeeded. If a name may mean several series, they are listed, and nothing is done.
+
+    cluster.images brings back the images of the cluster that no node holds any more.
     """
     _follow(host, lambda client: client.restore(names, node=node, force=force, command=command.strip()))
 

@@ -1,16 +1,36 @@
 """Makes an archive that is both an OCI image layout and what `docker save` writes. Equal images give equal bytes."""
 
-from collections.abc import Iterator, Sequence
+import hashlib
+from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
+from contextlib import aclosing
 
 import msgspec
 
 from covey.archives.entry import ArchivedKind, ArchiveEntry, padding
 from covey.archives.tar_headers import END, header
+from covey.errors import Corrupt
 from covey.model.cluster_images import ClusterImage, ImageBlob
 from covey.model.reference import parse
 
 from . import documents
 from .documents import Descriptor, Manifest, SavedImage, blob_file
+
+
+async def archive_stream(
+    images: Sequence[ClusterImage], read: Callable[[ClusterImage, ImageBlob], AsyncGenerator[bytes, None]]
+) -> AsyncGenerator[bytes, None]:
+    """Yield the archive, with the blobs that `read` gives. Each is verified."""
+    for part in archive_parts(images):
+        if isinstance(part, bytes):
+            yield part
+            continue
+        hashed, (image, blob) = hashlib.sha256(), part
+        async with aclosing(read(image, blob)) as pieces:
+            async for piece in pieces:
+                hashed.update(piece)
+                yield piece
+        if f"sha256:{hashed.hexdigest()}" != blob.digest:
+            raise Corrupt(f"a node has sent a damaged copy of blob {blob.digest}; run the command again")
 
 
 def archive_parts(images: Sequence[ClusterImage]) -> Iterator[bytes | tuple[ClusterImage, ImageBlob]]:

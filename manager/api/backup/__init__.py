@@ -9,6 +9,7 @@
 * `archive`: writes and reads the format. It refuses a file that is damaged, cut off or of another format, with the
   reason.
 * `backup_server`: `Control.Backup`.
+* `cluster_series`: saves this file, and the images, on a schedule.
 
 A backup has the state at one index, whatever is written meanwhile: objects are immutable, so the rows are copied at
 once, and encoded chunk by chunk. Nothing of a file is used before its checksum was verified. A backup contains the

@@ -10,6 +10,8 @@ from contextlib import aclosing
 from functools import partial
 from random import Random
 
+from msgspec.structs import replace
+
 from covey.backups.io.catalog import Catalog
 from covey.backups.io.restic import Restic, ResticSnapshot
 from covey.errors import (
@@ -35,6 +37,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
 from manager.store.store import Store
 
+from .cluster_series import ClusterData, ClusterSeries
 from .destination_access import DestinationAccess
 
 BACKUP_PLAN_PERIOD_S = 1.0  # requests and finished attempts do not wait for it
@@ -57,11 +60,18 @@ class BackupLoop:
     """Makes backups while this manager leads. Each term has a new one. Setting `due` has it plan at once."""
 
     def __init__(
-        self, store: Store, access: DestinationAccess, call_node: CallNode, rng: Random, due: asyncio.Event
+        self,
+        store: Store,
+        access: DestinationAccess,
+        call_node: CallNode,
+        own: ClusterSeries,
+        rng: Random,
+        due: asyncio.Event,
     ) -> None:
         self._store = store
         self._access = access
         self._call_node = call_node
+        self._own = own
         self._planner = BackupPlanner(rng)
         self._due = due
 
@@ -99,9 +109,10 @@ class BackupLoop:
 
     async def _attempt(self, attempt: BackupAttempt) -> None:
         """Make one attempt. If it is cancelled, the planner finds it interrupted, and begins another."""
-        name = attempt.series.id
+        name, source = attempt.series.id, attempt.series.source
         try:
-            made, snapshots = await self._save_in_time(attempt)
+            own = None if source.service else self._own.data(source)
+            made, snapshots = await self._save_in_time(attempt, own)
         except Exception as error:  # noqa: BLE001  whatever restic or a node has said, only this attempt fails
             log.warning("the backup of %s has failed: %s", name, text := _text(name, error))
             self._planner.note_failure(attempt, now_ms())
@@ -112,6 +123,8 @@ class BackupLoop:
             return
         log.info("made backup %s of %s, with %d bytes", made.id, name, made.size_bytes)
         try:
+            if own is not None and own.lacks:
+                raise FailedPrecondition(own.lacks)
             keep, zone = attempt.policy.keep, zone_of(attempt.policy.schedule.zone)
             await self._access.catalog().retain(
                 name, snapshots, keep, zone, made.id, prune=bool(attempt.series.error)
@@ -121,7 +134,9 @@ class BackupLoop:
             log.warning("%s: %s", name, text := f"old backups could not be removed: {_text(name, error)}")
         await self._record(partial(record_end, attempt=attempt, error=text, failed=False))
 
-    async def _save_in_time(self, attempt: BackupAttempt) -> tuple[Backup, list[ResticSnapshot]]:
+    async def _save_in_time(
+        self, attempt: BackupAttempt, own: ClusterData | None
+    ) -> tuple[Backup, list[ResticSnapshot]]:
         if attempt.obstacle:
             raise FailedPrecondition(attempt.obstacle)
         series, limit_ns = attempt.series, attempt_limit_ns(attempt.policy)
@@ -132,16 +147,24 @@ class BackupLoop:
                     async with self._access.as_owner:
                         await self._access.catalog().begin(SeriesEntry(series.id, series.source, node))
                 catalog = self._access.catalog()
-                saved = await self._save(catalog, attempt, node)
+                if own is not None and own.tag and (same := await catalog.unchanged(series.id, own.tag)):
+                    await self._note_good(attempt, catalog, replace(same[0], at_ns=time.time_ns()))
+                    return same
+                saved = await (
+                    self._save(catalog, attempt, node) if own is None else _save_own(catalog, series.id, own)
+                )
         except TimeoutError:
             raise Unavailable(
                 f"it exceeded its time limit of {duration_text(limit_ns)}; check the storage, or raise time-limit="
             ) from None
         made, snapshots = await catalog.commit(series.id, saved.snapshot_id, saved.size_bytes)
+        await self._note_good(attempt, catalog, made)
+        return made, snapshots
+
+    async def _note_good(self, attempt: BackupAttempt, catalog: Catalog, made: Backup) -> None:
         await self._record(
             partial(record_success, attempt=attempt, address=catalog.destination.shown, made=made)
         )
-        return made, snapshots
 
     async def _save(self, catalog: Catalog, attempt: BackupAttempt, node: str) -> pb.SavedBackup:
         """Have the node write a snapshot."""
@@ -166,6 +189,15 @@ class BackupLoop:
         ):  # it becomes an argument of restic
             raise Unavailable(f"node {node} has named no snapshot; see its log")
         return saved
+
+
+async def _save_own(catalog: Catalog, name: str, own: ClusterData) -> pb.SavedBackup:
+    restic = Restic(await catalog.repository(name))
+    try:
+        return await own.save(restic)
+    except Conflict:  # as above
+        await restic.unlock()
+        return await own.save(restic)
 
 
 def _text(name: str, error: Exception) -> str:

@@ -4,7 +4,7 @@
 
 import asyncio
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator
 
 from covey.errors import Unavailable
 from covey.model.objects import Cluster
@@ -30,11 +30,17 @@ class BackupServer:
 
     async def backup(self, request: pb.BackupRequest, caller: Caller) -> AsyncIterator[pb.BackupResponse]:
         """Stream a backup of the state at one index."""
-        index, objects = self._store.objects()
-        cluster = next(iter(objects[Cluster].values()), None)
-        if not isinstance(cluster, Cluster):
-            raise Unavailable("the cluster is still being set up; try again in a moment")
-        header = BackupHeader(cluster.id, cluster.epoch, index, time.time_ns(), VERSION)
-        for piece in pack(header, snapshot.encode(objects)):
+        async for piece in state_pieces(self._store):
             yield pb.BackupResponse(data=piece)
-            await asyncio.sleep(0)  # encoding a large cluster takes a second, and must not delay heartbeats
+
+
+async def state_pieces(store: Store) -> AsyncGenerator[bytes, None]:
+    """Yield a backup file of the state at one index."""
+    index, objects = store.objects()
+    cluster = next(iter(objects[Cluster].values()), None)
+    if not isinstance(cluster, Cluster):
+        raise Unavailable("the cluster is still being set up; try again in a moment")
+    header = BackupHeader(cluster.id, cluster.epoch, index, time.time_ns(), VERSION)
+    for piece in pack(header, snapshot.encode(objects)):
+        yield piece
+        await asyncio.sleep(0)  # encoding a large cluster takes a second, and must not delay heartbeats

@@ -6,13 +6,10 @@ import asyncio
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 
-from msgspec.structs import replace
-
 from covey.backups.io.catalog import Catalog
 from covey.errors import FailedPrecondition
 from covey.model.backups import SeriesEntry
 from manager.backups.destination import destination_in, destination_secret, secret_data
-from manager.backups.selection import series_meant
 from manager.backups.sources import Feed
 from manager.store.store import Store
 
@@ -37,11 +34,7 @@ class DestinationAccess:
 
     async def listed(self, names: Iterable[str]) -> list[SeriesEntry]:
         """Read the series that these names mean, or all, with their backups."""
-        catalog, wanted = self.catalog(), list(names)
-        found = await catalog.series()
-        found = series_meant(found, wanted) if wanted else found
-        backups = await catalog.backups(each.name for each in found)
-        return [replace(each, backups=tuple(backups[each.name])) for each in found]
+        return await self.catalog().listed(list(names))
 
     def busy(self) -> dict[str, Feed | None]:
         """Return the series for which no attempt may begin, with the feeds of those that have one."""

@@ -7,6 +7,7 @@ from functools import partial
 
 from covey import limits
 from covey.backups.io.catalog import Catalog
+from covey.backups.selection import ChosenBackup
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.io.waiting import Poll
 from covey.model.backups import slot_name
@@ -25,7 +26,6 @@ from manager.backups.restore_plan import (
     set_unloaded,
     task_of,
 )
-from manager.backups.selection import ChosenBackup
 from manager.backups.sources import is_ready
 from manager.control.services.changes import start_service
 from manager.store.store import Store

@@ -5,7 +5,7 @@
 import asyncio
 import logging
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing
 from functools import partial
 from random import Random
@@ -13,8 +13,10 @@ from random import Random
 from covey import limits
 from covey.backups.destination import Repository, with_password
 from covey.backups.io.catalog import Catalog
+from covey.backups.selection import ChosenBackup, choose_backups, choose_removals
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.feature_level import BACKUPS
+from covey.model.backups import IMAGES
 from covey.model.objects import BackupSeries, StoredFile
 from covey.model.quantity import counted
 from covey.model.states import FileKind
@@ -23,17 +25,18 @@ from covey.v1 import objects_pb2
 from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import BackupsService
+from manager.api.images.image_server import ImageServer
 from manager.backups.destination import (
     check_not_paused,
     clear_destination,
     destination_in,
     destination_secret,
+    is_paused,
     secret_data,
     set_destination,
 )
-from manager.backups.planner import record_removal, request_backups
+from manager.backups.planner import record_removal, request_backups, request_cluster_backups
 from manager.backups.restore_plan import plan_restore
-from manager.backups.selection import choose_backups, choose_removals
 from manager.control.files.changes import check_unused, update_file
 from manager.control.paging import split_pages
 from manager.control.services.spec_checker import RequireFeature
@@ -42,6 +45,7 @@ from manager.store.lookup import find_file, find_service
 from manager.store.store import Store
 
 from .backup_loop import BackupLoop, CallNode
+from .cluster_series import ClusterSeries
 from .destination_access import DestinationAccess
 from .restorer import Restorer
 
@@ -52,13 +56,19 @@ class SeriesServer:
     """All but the list of the store's series is served by the leader."""
 
     def __init__(
-        self, store: Store, call_node: CallNode, require_feature: RequireFeature, rng: Random
+        self,
+        store: Store,
+        call_node: CallNode,
+        images: ImageServer,
+        require_feature: RequireFeature,
+        rng: Random,
     ) -> None:
         self._store = store
         self._call_node = call_node
         self._require_feature = require_feature
         self._rng = rng
         self._access = DestinationAccess(store)
+        self._own = ClusterSeries(store, images)
         self._due = asyncio.Event()
 
     def bindings(self) -> list[Binding]:
@@ -75,7 +85,7 @@ class SeriesServer:
 
     async def make_backups(self) -> None:
         """Make the backups that are due, until cancelled. For the leader."""
-        await BackupLoop(self._store, self._access, self._call_node, self._rng, self._due).run()
+        await BackupLoop(self._store, self._access, self._call_node, self._own, self._rng, self._due).run()
 
     async def _list_series(
         self, request: pb.ListBackupSeriesRequest, caller: Caller
@@ -103,7 +113,7 @@ class SeriesServer:
             set_destination(draft, secret, destination)
 
         async with self._access.as_owner:
-            existed = await Catalog(destination).open(create=True)
+            existed = await Catalog(destination).open(create=True, hands_off=is_paused(self._store))
             await self._store.update(change)
         log.info("%s made %s the destination of backups", caller, destination.shown)
         yield pb.BackupProgress(result=destination.shown)
@@ -156,18 +166,26 @@ class SeriesServer:
 
     async def _run(self, request: pb.RunBackupsRequest, caller: Caller) -> pb.RunBackupsResponse:
         asked = await self._store.update(
-            lambda draft: request_backups(
-                draft, find_service(draft, request.service), self._rng, time.time_ns()
+            lambda draft: (
+                request_cluster_backups(draft, time.time_ns())
+                if request.cluster
+                else request_backups(draft, find_service(draft, request.service), self._rng, time.time_ns())
             )
         )
         self._due.set()
-        log.info("%s asked for backups of %s", caller, request.service)
+        log.info("%s asked for backups of %s", caller, request.service or "the cluster")
         return pb.RunBackupsResponse(series=[to_message(each, objects_pb2.BackupSeries) for each in asked])
 
     async def _restore(
         self, request: pb.RestoreBackupsRequest, caller: Caller
     ) -> AsyncIterator[pb.BackupProgress]:
         chosen = choose_backups(await self._access.listed(request.names), request.names)
+        if not chosen[0].series.source.service:
+            async with aclosing(self._restore_own(chosen[0], request)) as own_steps:
+                async for step in own_steps:
+                    yield step
+            log.info("%s restored the cluster's images", caller)
+            return
         plan = plan_restore(self._store, chosen, request.node, request.command, force=request.force)
         log.info("%s restores %s on node %s", caller, ", ".join(request.names), plan.node.id)
         async with self._access.holding(each.series.name for each in chosen):
@@ -182,6 +200,25 @@ class SeriesServer:
             async with aclosing(steps):
                 async for step in steps:
                     yield step
+
+    async def _restore_own(
+        self, chosen: ChosenBackup, request: pb.RestoreBackupsRequest
+    ) -> AsyncGenerator[pb.BackupProgress, None]:
+        series = chosen.series
+        if series.source != IMAGES:
+            raise FailedPrecondition(
+                f"{series.name} has the state of a whole cluster; restore it on a host that is in none: "
+                f"covey cluster recover FILE {series.name}"
+            )
+        if request.node or request.command or request.force:
+            raise InvalidArgument(
+                "images get their nodes from the cluster, and replace nothing; leave out --node, --command and --force"
+            )
+        only_id = chosen.backup.id if ":" in request.names[0] else ""
+        steps = self._own.restore_images(self._access.catalog(), series, only_id)
+        async with self._access.holding([series.name]), aclosing(steps):
+            async for step in steps:
+                yield step
 
     async def _remove(
         self, request: pb.RemoveBackupsRequest, caller: Caller

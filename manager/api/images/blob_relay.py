@@ -11,7 +11,7 @@ from random import Random
 from covey import limits
 from covey.errors import CoveyError, InvalidArgument, NotFound, PermissionDenied, Unavailable
 from covey.model.image_copies import available_holders, shortage
-from covey.model.objects import ClusterImage
+from covey.model.objects import ClusterImage, ImageBlob
 from covey.v1 import cluster_images_pb2 as pb
 from covey.v1.images_pb2 import ReadBlob
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -70,8 +70,12 @@ class BlobRelay:
 
     async def read_config(self, image: ClusterImage) -> bytes:
         """Return the configuration of an image, for this manager itself."""
-        async with aclosing(self._pieces(image, ReadBlob(digest=image.config.digest))) as pieces:
+        async with aclosing(self.pieces(image, image.config)) as pieces:
             return b"".join([piece async for piece in pieces])
+
+    def pieces(self, image: ClusterImage, blob: ImageBlob) -> AsyncGenerator[bytes, None]:
+        """Yield a blob, for this manager itself."""
+        return self._pieces(image, ReadBlob(digest=blob.digest))
 
     def _readable(self, digest: str, caller: Caller) -> ClusterImage:
         image = self._store.get(ClusterImage, digest)

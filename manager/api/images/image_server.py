@@ -4,7 +4,7 @@
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Callable, Sequence
 from functools import partial
 from random import Random
 from typing import TypeVar
@@ -28,6 +28,7 @@ from manager.store.view import BY_NODE
 
 from .blob_relay import BlobRelay
 from .image_copier import ImageCopier
+from .image_recovery import ImageRecovery
 
 R = TypeVar("R")
 log = logging.getLogger(__name__)
@@ -71,6 +72,10 @@ class ImageServer:
             await self._copier.run()
         finally:
             self._copier = None
+
+    def recover(self, images: Sequence[ClusterImage]) -> ImageRecovery:
+        """Begin to bring back images that have no holder. For the leader."""
+        return ImageRecovery(self._store, self._node_calls, self._leading_copier(), images)
 
     def _leading_copier(self) -> ImageCopier:
         if self._copier is None:

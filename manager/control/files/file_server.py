@@ -19,7 +19,7 @@ from covey.v1 import dispatcher_pb2, objects_pb2
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService, DispatcherService
-from manager.backups.destination import destination_in, is_destination, secret_data
+from manager.backups.destination import destination_in, is_destination, is_paused, secret_data
 from manager.control.paging import split_pages
 from manager.control.services.details import author_of
 from manager.control.services.spec_checker import RequireFeature
@@ -133,7 +133,7 @@ class FileServer:
         ):
             return None
         destination = destination_in(secret, data)
-        await Catalog(destination).open(create=create)
+        await Catalog(destination).open(create=create, hands_off=is_paused(self._store))
         return destination
 
     async def _remove_file(self, request: pb.RemoveFileRequest, caller: Caller) -> pb.RemoveFileResponse:

@@ -5,6 +5,7 @@
 * `operator` chooses the commands, and sends them.
 * `told` is what the operator believes of each service, from what was typed and answered.
 * `promise` is the base of the checkers: `versions`, `replicas`, `data` and `jobs`.
+* `backups` has the scheduled backups, with their commands and checkers.
 * `world` runs all this under faults, and lists the checkers.
 
 Checkers look at containers, at the network tables of nodes, and at what `ps` and `inspect` would show. They import

@@ -18,6 +18,7 @@ class Disks:
     def __init__(self) -> None:
         self.rows: dict[tuple[str, str], frozenset[str]] = defaultdict(frozenset)  # by node and volume
         self.committed: dict[str, frozenset[str]] = defaultdict(frozenset)
+        self.may_leave: set[str] = set()  # the services that were told to start empty
 
     def newest(self, volume: str) -> list[str]:
         """List the nodes that have all rows of a volume."""
@@ -28,13 +29,9 @@ class Disks:
 class DataHasOneHistory(Promise):
     """No task of a service or job starts on an older or empty copy of its volume, unless somebody has said so."""
 
-    def __init__(self, world) -> None:
-        super().__init__(world)
-        self._may_leave: set[str] = set()  # services
-
     def on_command(self, typed: Typed, commit: Commit) -> None:
         if typed.verb == "start --empty":
-            self._may_leave.add(typed.name)
+            self.world.disks.may_leave.add(typed.name)
 
     def on_start(self, container: RunningContainer) -> None:
         spec, disks, task = container.revision.spec, self.world.disks, self.world.current(container.task)
@@ -44,12 +41,12 @@ class DataHasOneHistory(Promise):
         copy = container.node, volume
         was_empty = not disks.rows[copy]
         if spec.one_off is None and (lost := disks.committed[volume] - disks.rows[copy]):
-            if spec.name not in self._may_leave:
+            if spec.name not in disks.may_leave:
                 raise InvariantViolation(
                     f"{spec.name} starts on {'an empty' if was_empty else 'an old'} copy of {volume} on "
                     f"{container.node}, without {len(lost)} rows that {disks.newest(volume)} have"
                 )
-            self._may_leave.discard(spec.name)
+            disks.may_leave.discard(spec.name)
         disks.rows[copy] |= {self.world.new_name("row")}
         if spec.one_off is None:
             disks.committed[volume] = disks.rows[copy]

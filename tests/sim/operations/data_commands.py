@@ -11,6 +11,7 @@ from manager.control.volumes.empty_start import start_empty as release
 from manager.control.volumes.move_plan import plan_moves
 from manager.control.volumes.other_copy import use_volume
 from manager.store.draft import Draft
+from tests.sim.operations.backups import lose_everything
 from tests.sim.operations.stack import volume_of
 from tests.sim.operations.told import Typed, inspect
 
@@ -83,6 +84,7 @@ def back_up(operator: "Operator", draft: Draft) -> Typed:
         operator.world.back_up()
         operator.follow_up(move_volume, chance=0.5)  # so that the nodes know more than the backup
         operator.follow_up(restore, chance=0.4, within_ms=15_000)
+        operator.follow_up(lose_everything, chance=0.25, within_ms=15_000)
 
     return Typed("backup", then=write_file)
 

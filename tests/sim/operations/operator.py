@@ -11,7 +11,7 @@ from covey.model.states import Availability
 from manager.store import entry as entries
 from manager.store.draft import Draft
 from manager.store.transaction import Commit, Transaction
-from tests.sim.operations import access, commands, data_commands
+from tests.sim.operations import access, backups, commands, data_commands
 from tests.sim.operations.stack import draw_stack
 from tests.sim.operations.told import Typed, find_service, inspect
 
@@ -43,6 +43,10 @@ COMMANDS: dict[Command, int] = {
     data_commands.use_newest_copy: 1,
     data_commands.back_up: 1,
     data_commands.restore: 1,
+    backups.run: 1,
+    backups.resume: 2,
+    backups.lose_everything: 1,
+    backups.recover: 1,
     commands.deny_or_allow_routes: 1,
 }
 """With their weights. A run leaves out some at random, so that the others meet more often."""
@@ -55,6 +59,8 @@ _MENDS: tuple[Command, ...] = (
     commands.go_on,
     commands.limit_time,
     data_commands.use_newest_copy,
+    backups.recover,
+    backups.resume,
 )
 _PAUSES_MS = (60, 400, 1_500, 1_500, 3_000, 3_000, 7_000)
 _RETRY_MS = 150

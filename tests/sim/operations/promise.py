@@ -8,6 +8,7 @@ from tests.sim.containers import RunningContainer
 from tests.sim.operations.told import Told, Typed
 
 if TYPE_CHECKING:
+    from tests.sim.operations.backups import Snapshot
     from tests.sim.operations.world import OperatorWorld
 
 
@@ -28,6 +29,9 @@ class Promise:
 
     def on_start(self, container: RunningContainer) -> None:
         """A container starts."""
+
+    def on_backup(self, name: str, snapshot: "Snapshot") -> None:
+        """A node begins to write a backup to a series."""
 
     def on_restore(self) -> None:
         """The cluster was restored from a backup, and `world.told` with it."""

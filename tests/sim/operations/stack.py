@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from covey.model.specs import (
     FOREVER_NS,
     Autoscale,
+    BackupPolicy,
     Canary,
     ContainerSpec,
     Dependency,
@@ -19,6 +20,7 @@ from covey.model.specs import (
     Placement,
     PortConfig,
     RestartPolicy,
+    Retention,
     Schedule,
     ServiceMode,
     ServiceSpec,
@@ -43,6 +45,7 @@ REPLICAS_MAX = 5
 CONNECTIONS = 600  # the target of autoscaling, for each task
 WINDOW_MS = 4_000
 TIME_LIMIT_MS = 7_000
+KEEP_LAST = 2
 BAD_IMAGES = ("crash", "absent")
 
 _MS = 1_000_000
@@ -131,6 +134,8 @@ def _service(rng: Random, role: str, roles: tuple[str, ...]) -> ServiceSpec:
     if role == "db" or (role == "report" and rng.random() < 0.7):
         spec = with_container(spec, mounts=(Mount(MountKind.VOLUME, f"{role}-data", "/data"),))
         spec = replace(spec, task=replace(spec.task, placement=Placement(data_wait_ns=FOREVER_NS)))
+    if role == "db":
+        spec = replace(spec, backup=BackupPolicy("*/4 * * * * *", keep=Retention(KEEP_LAST)))
     if role in ("report", "sweep"):
         spec = replace(spec, schedule=Schedule("*/5 * * * * *", overlap=rng.choice(tuple(Overlap))))
     if not kind.job:

@@ -11,7 +11,7 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.model.objects import Cluster, Network, Node, Object, Revision, Service, Task
+from covey.model.objects import BackupSettings, Cluster, Network, Node, Object, Revision, Service, Task
 from covey.model.specs import DataWait, NetworkSpec, StoredFileSpec
 from covey.model.states import Availability, NodeState, ServiceModeKind
 from manager.control.files.changes import create_file
@@ -19,6 +19,7 @@ from manager.group.bootstrap.content import restored_content
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
+from manager.volumes.claims import forget_node
 from manager.volumes.inventory import write_inventory
 from tests.sim.checkers import InvariantViolation, SafetyChecker, check_valid
 from tests.sim.clock import Periods
@@ -26,7 +27,7 @@ from tests.sim.containers import ContainerChecker, RunningContainer
 from tests.sim.host import behavior_of
 from tests.sim.logs import LogChecker
 from tests.sim.manager import Manager
-from tests.sim.operations import access, commands, data, jobs, replicas, versions
+from tests.sim.operations import access, backups, commands, data, jobs, replicas, versions
 from tests.sim.operations.operator import Operator
 from tests.sim.operations.promise import Promise
 from tests.sim.operations.stack import LOGINS, NETWORKS, SECRET, image_of, is_bad, volume_of
@@ -46,6 +47,10 @@ PROMISES: tuple[type[Promise], ...] = (
     replicas.LoadIsCarried,
     data.DataHasOneHistory,
     data.RebalancingLeavesFiles,
+    backups.OnlyWholeBackupsCount,
+    backups.ASeriesHasOneHistory,
+    backups.DrillsTouchNoBackups,
+    backups.RowsGetSaved,
     jobs.SchedulesGoOn,
     jobs.RollbackPassesRuns,
 )
@@ -98,7 +103,12 @@ class OperatorWorld(World):
         self.told: dict[str, Told] = {}
         self.promises = [kind(self) for kind in PROMISES]
         self.backup: tuple[list[Object], dict[str, Told]] | None = None
+        self.destination = backups.Destination(self)
+        self._saved_with_data: set[str] = (
+            set()
+        )  # the volumes that had backups and data when the state was saved
         self.restoring = False
+        self.is_drill = False  # from a restore until the operator resumes
         self.disturbed_ms = 0.0  # when a fault was last seen
         self.quiet_ms = 0.0  # when the operator was last done
         self._leading: object = None
@@ -118,6 +128,7 @@ class OperatorWorld(World):
         self.clock.after(2_500, self.operator.work)
         self.clock.after(self.faults.rng.uniform(3_000, 15_000), self.faults.inject)
         self._look()
+        self.destination.plan()
         self.clock.run(4_000 + self.faults.duration_ms)
         self.faults_stopped = True
         self.faults.heal_all()
@@ -127,7 +138,9 @@ class OperatorWorld(World):
 
     def _prepare(self, draft: Draft) -> None:
         cluster = next(iter(draft.all(Cluster)))
-        draft.put(replace(cluster, spec=replace(cluster.spec, data_wait=DataWait())))
+        destination = create_file(draft, StoredFileSpec(name="backups"), b"keys", self.rng, 1)
+        settings = BackupSettings(destination.id, backups.ADDRESS)
+        draft.put(replace(cluster, spec=replace(cluster.spec, data_wait=DataWait()), backups=settings))
         draft.put(Network(id=NETWORKS[1], spec=NetworkSpec(name="b")))
         create_file(draft, StoredFileSpec(name=SECRET), f"{SECRET} 1".encode(), self.rng, 1)
         for name in LOGINS:
@@ -212,6 +225,7 @@ class OperatorWorld(World):
         """Tell the model and the checkers of a command."""
         sent = " ".join(f"{name}={image_of(spec)}*{spec.mode.replicas}" for name, spec in typed.specs.items())
         self.trace(f"$ {typed.verb} {sent or typed.name} {typed.number or ''}")
+        self.is_drill = self.is_drill and typed.verb != "resume"
         for promise in self.promises:
             promise.on_command(typed, commit)
         self._update_told(typed)
@@ -234,11 +248,18 @@ class OperatorWorld(World):
         """Note the state of the cluster, and what the operator believes of it."""
         objects = [item for rows in self.tables.objects().values() for item in rows.values()]
         self.backup = objects, dict(self.told)
+        volumes = (volume_of(told.asked) for told in self.told.values() if told.asked.backup)
+        self._saved_with_data = {each for each in volumes if self.disks.newest(each)}
 
-    def restore(self) -> None:
-        """Replace all managers by one that has the backup, as `manager/group/bootstrap` does."""
+    def restore(self, *, blank: bool = False) -> None:
+        """Replace all managers by one that has the backup, as `manager/group/bootstrap` does.
+
+        With `blank`, the workers lose their volumes. `node rm` forgets these, and the new hosts keep the old ids.
+        """
         objects, told = self.backup
-        self.restoring = True
+        self.restoring = self.is_drill = True
+        if blank:
+            self._lose_volumes()
         for old in self.managers.values():
             old.power_off()
         for stream in self.streams:
@@ -253,6 +274,8 @@ class OperatorWorld(World):
         def write(draft: Draft) -> None:
             for item in content.objects():
                 draft.put(item)
+            for agent in self.agents if blank else ():
+                forget_node(draft, agent.name, agent.name)
 
         def begin(result: Commit | Exception) -> None:
             assert isinstance(result, Commit), result
@@ -264,6 +287,17 @@ class OperatorWorld(World):
                 promise.on_restore()
 
         self.clock.after(1_500, lambda: manager.update(write, begin))
+
+    def _lose_volumes(self) -> None:
+        """Give the workers blank disks. Only a service with backups must not go on as if it never had rows."""
+        self.disks.rows.clear()
+        for volume in set(self.disks.committed) - self._saved_with_data:
+            del self.disks.committed[volume]
+        for agent in self.agents:
+            if agent.running:
+                agent.power_off()
+                self.clock.after(300, lambda agent=agent: agent.running or agent.boot())
+            agent.host.volumes.clear()
 
     def _report_no_volumes(self) -> None:
         """Stand in for the agent of the restored manager, which is not simulated."""

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from covey.backups.destination import read_destination, sftp_server, with_password
 from covey.backups.retention import expired
+from covey.backups.selection import choose_backups, choose_removals
 from covey.cli.spec.apply_options import update_spec
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import BASELINE, Feature, needed_by_agents, needed_by_managers
@@ -29,7 +30,6 @@ from covey.model.states import MountKind, ServiceModeKind
 from covey.parse.backup import backup_policy
 from covey.validation.validate import check_service, doubts_about
 from manager.backups.destination import set_destination
-from manager.backups.selection import choose_backups, choose_removals
 from manager.control.files.changes import create_file, remove_file, update_file
 from manager.control.files.references import with_files
 from manager.store.draft import Draft

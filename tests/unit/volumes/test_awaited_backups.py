@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from covey.backups.selection import ChosenBackup
 from covey.errors import FailedPrecondition
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.backups import Backup, SeriesEntry
@@ -12,7 +13,6 @@ from covey.model.states import NodeState
 from covey.parse.backup import backup_policy
 from manager.backups.planner import BackupAttempt, BackupPlanner, request_backups
 from manager.backups.restore_plan import note_loaded, note_written, plan_restore, set_unloaded
-from manager.backups.selection import ChosenBackup
 from manager.control.nodes import remove_node
 from manager.control.volumes.empty_start import start_empty
 from manager.group.bootstrap.content import restored_content
@@ -252,3 +252,18 @@ def test_nothing_is_saved_while_paused_nor_from_a_copy_in_doubt(cluster: Recover
     cluster.set_cluster(is_paused=False)
     (attempt,) = cluster.begun()
     assert "may be an old copy" in attempt.obstacle
+
+
+def test_the_copy_that_somebody_chooses_among_rivals_begins_a_new_series(cluster: RecoveredCluster) -> None:
+    cluster.only("c")
+    cluster.saved()
+    cluster.only("a", "b", "c")
+    state, (before,) = cluster.state(), cluster.tables.all(BackupSeries)
+    cluster.move("a")
+    cluster.come_back(state, "b")
+    for node in "abc":
+        cluster.report_volumes(node)
+    cluster.use("c")
+    cluster.begun()
+    (series,) = cluster.tables.all(BackupSeries)
+    assert (series.node_id, series.id != before.id) == ("c", True)

@@ -21,11 +21,13 @@ from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.client.views import ClusterStatus, ManagerStatus, Reachability
 from covey.errors import FailedPrecondition, InvalidArgument
+from covey.model.backups import policy_text
 from covey.model.objects import AuditSummary, Cluster
 from covey.model.pause import pause_words
 from covey.model.quantity import age, duration_ns, duration_text, wait_text
 from covey.model.routes import proxy_protocol_subnets, route_settings
-from covey.model.specs import ClusterSpec, DataWait, ProxyProtocol, RouteSettings
+from covey.model.specs import BackupPolicy, ClusterSpec, DataWait, ProxyProtocol, RouteSettings
+from covey.parse.backup import backup_policy
 from covey.parse.data_wait import cluster_wait
 from covey.parse.routes import trusted_proxies
 from covey.wording import text
@@ -49,6 +51,7 @@ _NEWER_SETTINGS = {
 _LAZY = {
     "backup": LazyCommand("cluster.backup", "Back up the whole cluster to FILE."),
     "restore": LazyCommand("cluster.backup", "Restore a cluster from the backup FILE."),
+    "recover": LazyCommand("cluster.recover", "Restore a cluster from its scheduled backups."),
     "resume": LazyCommand("cluster.resume", "Resume what is paused after a restore of the cluster."),
     "test-notifications": LazyCommand(
         "cluster.notifications", "Send a test to each receiver of notifications."
@@ -134,6 +137,12 @@ def status(host: Host, form: str | ListTemplate) -> int:
     type=ParsedType("duration", duration_ns),
     help="How long a problem must last before it is sent, and be gone before its end is sent. [default: 1m]",
 )
+@click.option(
+    "--backup",
+    type=ParsedType("settings", lambda text: backup_policy(text) or BackupPolicy()),
+    help="Save the cluster's state and images at the destination of backups at these times, as in '@hourly keep-daily=7'."
+    " The settings are those of services. none ends it.",
+)
 @click.option("--route-http-port", type=_PORT, help="Port on which nodes serve routes by HTTP. [default: 80]")
 @click.option(
     "--route-https-port", type=_PORT, help="Port on which nodes serve routes by HTTPS. [default: 443]"
@@ -197,6 +206,8 @@ def update(host: Host, /, **options: Any) -> None:
 
 def _check_known(chosen: Mapping[str, Any], stored: ClusterSpec) -> None:
     """Fail if the manager has ignored a setting, because its release does not have it."""
+    if "backup" in chosen and chosen["backup"].cron and stored.backup is None:
+        raise FailedPrecondition("this manager's release has no --backup; upgrade all managers first")
     for field, what in _NEWER_SETTINGS.items():
         if chosen.get(field) and not getattr(stored, field):
             raise FailedPrecondition(f"this manager's release has no {what}; upgrade all managers first")
@@ -236,6 +247,7 @@ def _print_settings(found: Cluster) -> None:
     echo(f"Routes on new workers: {'denied' if spec.new_node_routes_denied else 'allowed'}")
     echo(f"Ingress network: {'closed' if spec.closed_ingress else 'open'}")
     echo(f"Notifications: {_notifications_text(found)}")
+    echo(f"Backups of the cluster: {policy_text(spec.backup) if spec.backup and spec.backup.cron else 'off'}")
     after_ns = spec.rebalance_after_ns
     echo(f"Rebalancing: {f'once a node has been well for {duration_text(after_ns)}' if after_ns else 'off'}")
     routes = spec.routes or RouteSettings()

@@ -32,7 +32,11 @@ def series_meant(all_series: Sequence[SeriesEntry], names: Iterable[str]) -> lis
 
 def _meant_by(all_series: Sequence[SeriesEntry], name: str) -> list[SeriesEntry]:
     name = name.partition(":")[0]
-    return [each for each in all_series if name in (each.name, each.source.service, slot_name(each.source))]
+    return [
+        each
+        for each in all_series
+        if name and name in (each.name, each.source.service, slot_name(each.source))
+    ]
 
 
 def backup_named(series: SeriesEntry, id: str) -> Backup:
@@ -71,16 +75,18 @@ def choose_backups(all_series: Sequence[SeriesEntry], names: Sequence[str]) -> l
 
 
 def _which(names: Sequence[str], chosen: Sequence[ChosenBackup]) -> str:
+    advice = "for each volume of one slot, or one dump. The newest may be of a task that started empty"
+    if not chosen[0].series.source.service:
+        advice = "of them. They are of different clusters, or of different times"
     lines = [
         f"  {series.name}: {counted(len(series.backups), 'backup')}, the last of "
-        f"{datetime.fromtimestamp(last.at_ns // 10**9, UTC):%Y-%m-%d %H:%M:%S} UTC, {data_size(last.size_bytes)}, "
-        f"begun on {series.node}"
+        f"{datetime.fromtimestamp(last.at_ns // 10**9, UTC):%Y-%m-%d %H:%M:%S} UTC, {data_size(last.size_bytes)}"
+        + (f", begun on {series.node}" if series.node else "")
         for series, last in sorted(chosen, key=lambda each: -each.backup.at_ns)[:_CHOICES_SHOWN]
     ]
     return "\n".join(
         (
-            f"{listed(names)} may mean several series; name one for each volume of one slot, or one dump. The newest may "
-            "be of a task that started empty:",
+            f"{listed(names)} may mean several series; name one {advice}:",
             *lines,
         )
     )

@@ -1,0 +1,102 @@
+"""Saves the cluster's state and its images, and restores the images. The leader runs restic: no node gets these keys."""
+
+# shell: reads the store and blobs, and runs restic
+
+import hashlib
+import time
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from contextlib import aclosing
+from functools import partial
+from typing import NamedTuple
+
+import msgspec
+
+from covey.backups.io.catalog import Catalog
+from covey.backups.io.restic import Restic
+from covey.errors import FailedPrecondition
+from covey.images.archives.writing import archive_stream
+from covey.model.backups import IMAGES_FILE, STATE, STATE_FILE, SeriesEntry
+from covey.model.image_copies import available_holders
+from covey.model.names import listed
+from covey.model.objects import BackupSource
+from covey.v1 import backups_pb2 as pb
+from manager.api.images.image_server import ImageServer
+from manager.images.catalog import images_in_use, images_without_holder
+from manager.store.store import Store
+
+from .backup_server import state_pieces
+
+
+class ClusterData(NamedTuple):
+    """What a backup of the cluster's is to have.
+
+    Equal data has the same `tag`, if it has one. `lacks` says what only the older backups have, which must stay then.
+    """
+
+    file: str
+    pieces: Callable[[], AsyncGenerator[bytes, None]]
+    tag: str = ""
+    lacks: str = ""
+
+    async def save(self, restic: Restic) -> pb.SavedBackup:
+        """Write a snapshot, and name it if it has all."""
+        saved = pb.SavedBackup()
+
+        async def counted() -> AsyncIterator[bytes]:
+            async for piece in data:
+                saved.size_bytes += len(piece)
+                yield piece
+
+        async with aclosing(self.pieces()) as data:
+            saved.snapshot_id = await restic.save(
+                self.file, counted(), time.time_ns(), filter(None, [self.tag])
+            )
+        return saved
+
+
+class ClusterSeries:
+    """The two series of the cluster itself."""
+
+    def __init__(self, store: Store, images: ImageServer) -> None:
+        self._store = store
+        self._images = images
+
+    def data(self, source: BackupSource) -> ClusterData:
+        """Choose what to save now."""
+        if source == STATE:
+            return ClusterData(STATE_FILE, partial(state_pieces, self._store))
+        in_use = images_in_use(self._store)
+        images = [each for each in in_use if available_holders(self._store, each)]
+        lacks = ""
+        if lost := [each.title for each in in_use if each not in images]:
+            lacks = f"no node that is up holds image {listed(lost)}; restore it: covey backup restore cluster.images"
+            if not images:
+                raise FailedPrecondition(lacks)
+        digest = hashlib.sha256(msgspec.json.encode([(each.id, each.names) for each in images])).hexdigest()
+        pieces = partial(archive_stream, images, self._images.relay.pieces)
+        return ClusterData(IMAGES_FILE, pieces, f"content={digest[:32]}", lacks)
+
+    async def restore_images(
+        self, catalog: Catalog, series: SeriesEntry, only_id: str
+    ) -> AsyncGenerator[pb.BackupProgress, None]:
+        """Bring back the images that have no holder: from one backup, or from the newest that have them."""
+        if not (images := images_without_holder(self._store)):
+            yield pb.BackupProgress(
+                note="nodes hold all images of the cluster, so there is nothing to restore"
+            )
+            return
+        recovery, restic = self._images.recover(images), Restic(await catalog.repository(series.name))
+        for backup in reversed(series.backups):
+            if recovery.incomplete and only_id in ("", backup.id):
+                yield pb.BackupProgress(note=f"reading {series.name}:{backup.id}")
+                async with aclosing(restic.read(backup.id, IMAGES_FILE)) as archive:
+                    await recovery.take(archive)
+        for image in images:
+            if image not in recovery.incomplete:
+                await recovery.finish(image)
+                yield pb.BackupProgress(result=image.title)
+        if lost := [each.title for each in recovery.incomplete]:
+            raise FailedPrecondition(
+                f"image {listed(lost)} is not in {'that backup' if only_id else 'any backup'}; load it again "
+                "(`covey image load`, or `covey build`)"
+            )
