@@ -42,6 +42,7 @@ from manager.api.autoscaling import autoscaling_bindings
 from manager.api.backup import open_archive
 from manager.api.backup.backup_server import BackupServer
 from manager.api.feed.feed_server import FeedServer
+from manager.api.notifications import Notifications
 from manager.api.registries.login_server import LoginServer
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
 from manager.api.root_rotation import RotationServer
@@ -150,6 +151,7 @@ class FakeCluster:
             *RotationServer(store, lambda _level, _what: None, Random(1)).bindings(),
             *LoginServer(store, _check_login, lambda _level, _what: None, "m1".ljust(25, "0")).bindings(),
             *ClusterAuditServer(store, lambda: None, lambda: None, Random(4)).bindings(),
+            *Notifications(store, "m1".ljust(25, "0"), lambda _now: (), lambda: (), self._ask).bindings(),
             bind(ControlService.get_cluster_status, self._status),
         ]
         servers = [
@@ -174,6 +176,9 @@ class FakeCluster:
         if image.registry in self.silent_registries:
             raise Unavailable(f"{image.registry} does not answer")
         return ResolvedImage(self.digests.get(image.tag, "sha256:" + "a" * 64))
+
+    async def _ask(self, _address: str, _local: bool) -> control_pb2.GetClusterStatusResponse:
+        return self.status
 
     async def _status(
         self, request: control_pb2.GetClusterStatusRequest, caller: Caller
